@@ -22,7 +22,7 @@ export { TempRef } from './refs/temp-ref.ts'
 export { FunctionRef } from './refs/function-ref.ts'
 export { internal, type InternalRef, type LocalRef, printAsText } from './refs/internal-ref.ts'
 export { limitHandlers, limitMailbox, renewHandlerLimit } from './cell/control.ts'
-export { type OwnAskOptions, PromiseRef } from './refs/promise-ref.ts'
+export { type OwnAskOptions, PromiseRef, timeoutHints } from './refs/promise-ref.ts'
 export { RUN_TIME } from './patterns/retry.ts'
 export { markReported } from './fault-tolerance/reported-error.ts'
 export { setPersistent, signalSelf } from './cell/control.ts'
@@ -49,7 +49,7 @@ export {
   tracerOf,
   withCarried,
 } from './system/tap.ts'
-export { ActorTimer, remainingMs, singleTimers } from './timers/actor-timers.ts'
+export { ActorTimer, remainingMs, singleTimers, unfiredPeriodicTimer } from './timers/actor-timers.ts'
 export { livenessMs, timerTask } from './platform.ts'
 export { isPlainJsonObject, jsonProblem } from './storage/json-check.ts'
 export { checkLmdbFile, lmdbCheckSteps } from './storage/lmdb-check.ts'

@@ -56,6 +56,13 @@ export interface StartOptions {
    * @internal
    */
   readonly finishing?: Finishing | undefined
+  /**
+   * With false, this node routes and may coordinate, but hosts no shards. Unlike `role`, nodes need not agree on it,
+   * so a deploy or a rollback can change it in any order.
+   *
+   * @internal
+   */
+  readonly mayHost?: boolean
 }
 
 /** Entities by id, each running on one node of the cluster at a time. One per system. */
@@ -140,7 +147,7 @@ export class ClusterSharding {
     const { coordinatorRole = role } = options
     const settings = shardingSettings(options.settings)
     const { roles } = cluster.settings
-    const isHosting = role === undefined || roles.includes(role)
+    const isHosting = options.mayHost !== false && (role === undefined || roles.includes(role))
     const isCoordinating = coordinatorRole === undefined || roles.includes(coordinatorRole)
     const common = commonOptions(options, isHosting || isCoordinating)
     const links = new ShardingLinks(
@@ -239,5 +246,6 @@ const OPTIONS: Readonly<Record<keyof StartOptions, true>> = {
   lease: true,
   standby: true,
   finishing: true,
+  mayHost: true,
 }
 const TYPE_NAME_MAX = 200

@@ -1,6 +1,6 @@
 import { type JSX, render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import type { ClusterReport } from '../src/client/node-reports.ts'
+import { type ClusterReport, roleWarnings } from '../src/client/node-reports.ts'
 import { Actors } from './actors.tsx'
 import { TOKEN, usePolled } from './api.ts'
 import { Calls, countsOf, useCallHistory } from './calls.tsx'
@@ -82,6 +82,11 @@ function Dashboard(): JSX.Element {
               <code>troupe node heal</code>.
             </p>
           )}
+          {roleWarnings(cluster?.nodes ?? []).map((warning) => (
+            <p class="notice" role="status">
+              {warning}
+            </p>
+          ))}
           {page === '#actors' && <Actors />}
           {cluster && page === '#cluster' && (
             <>

@@ -35,6 +35,7 @@ export function Nodes({ cluster: { nodes, isDev } }: { cluster: ClusterReport })
       </button>
     )
   }
+  const hasRoles = nodes.some(({ answer }) => answer?.roles)
   const rows = nodes.map((node) => {
     const { name, state, isIsolated, delayMs, answer } = node
     const faults = (
@@ -69,6 +70,7 @@ export function Nodes({ cluster: { nodes, isDev } }: { cluster: ClusterReport })
       ]
         .filter(Boolean)
         .join(', '),
+      ...(hasRoles ? [answer?.roles?.join(', ')] : []),
       answer?.types.reduce((sum, { shards }) => sum + shards.length, 0),
       answer?.types.reduce((sum, { entities }) => sum + entities, 0).toLocaleString('en'),
       ...(isDev ? [faults] : []),
@@ -86,7 +88,7 @@ export function Nodes({ cluster: { nodes, isDev } }: { cluster: ClusterReport })
         ))}
       </p>
       <Table
-        head={['Node', 'State', 'Shards', 'Active entities', ...(isDev ? ['Faults'] : [])]}
+        head={['Node', 'State', ...(hasRoles ? ['Roles'] : []), 'Shards', 'Active entities', ...(isDev ? ['Faults'] : [])]}
         rows={rows}
         empty="No members."
       />
@@ -168,6 +170,7 @@ function Picture({
           <circle cx={x} cy={y} r={radius} />
           <text x={x} y={y + radius + 17}>
             {node.name}
+            {node.answer?.roles && `: ${node.answer.roles.join(', ')}`}
             {stateOf(node) !== 'up' && ` (${stateOf(node)})`}
             {node.delayMs && ` +${node.delayMs} ms`}
           </text>

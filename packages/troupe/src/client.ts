@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Client, EntityClient } from './api/app.ts'
+import type { Client, EntityClient, WithoutRole } from './api/app.ts'
 import type { Entity, Shape } from './api/entity.ts'
 import { checkOptionNames } from './client/stream-client.ts'
 import { TroupeError } from './errors.ts'
@@ -42,20 +42,20 @@ export interface UserOptions extends ClientOptions {
 
 /** A client for the types made with `entity`. Behavior-based types have no HTTP interface. */
 export type RemoteClient<E> = Client<{
-  [K in keyof E as '~types' extends keyof E[K] ? K : never]: E[K]
+  [K in keyof E as '~types' extends keyof WithoutRole<E[K]> ? K : never]: E[K]
 }>
 
 /** A client for the names that are listed under `access`. */
 export type UserClient<E> = {
   readonly [
-    K in keyof E as E[K] extends Entity<unknown, unknown, infer S>
+    K in keyof E as WithoutRole<E[K]> extends Entity<unknown, unknown, infer S>
       ? [S['open']] extends [never]
         ? never
-        : '~types' extends keyof E[K]
+        : '~types' extends keyof WithoutRole<E[K]>
           ? K
           : never
       : never
-  ]: E[K] extends Entity<infer Methods, unknown, infer S>
+  ]: WithoutRole<E[K]> extends Entity<infer Methods, unknown, infer S>
     ? UserEntityClient<
         EntityClient<
           Listed<Methods, S>,

@@ -6,11 +6,14 @@ export {
   defineApp,
   type Entities,
   type EntityClient,
+  type EntityWithRole,
   type HttpListener,
+  type ListedEntities,
   type ListQuery,
   type NodeContext,
   type RequiredDeps,
   type ShardedType,
+  type WithoutRole,
 } from './api/app.ts'
 export { actor, type ActorDefinition, type ActorOptions } from './api/actor.ts'
 export { refOf } from './actors/ref-of.ts'

@@ -2,8 +2,9 @@ FROM node:22-slim
 WORKDIR /app
 ENV NODE_ENV=production
 COPY . .
-# The lock file selects the package manager: pnpm, Yarn 1, a later Yarn, or npm.
-RUN if [ -f pnpm-lock.yaml ]; then corepack pnpm install --frozen-lockfile --prod; \
+# The lock file selects the package manager: pnpm, Yarn 1, a later Yarn, or npm. Node.js 25 and later lack corepack.
+RUN command -v corepack >/dev/null || corepack() { npx --yes corepack "$@"; }; \
+  if [ -f pnpm-lock.yaml ]; then corepack pnpm install --frozen-lockfile --prod; \
   elif grep -qs 'yarn lockfile v1' yarn.lock; then corepack yarn install --frozen-lockfile --production; \
   elif [ -f yarn.lock ]; then YARN_NODE_LINKER=node-modules corepack yarn workspaces focus --all --production; \
   else npm ci --omit=dev; fi

@@ -10,10 +10,10 @@ import type sample from './troupe-sample.ts'
 
 const TROUPE = 'packages/troupe/bin/troupe.js'
 
-/** A new folder with the sample as app.ts. */
-export function sampleFolder() {
+/** A new folder with a sample of this folder as app.ts. */
+export function sampleFolder(file = 'troupe-sample.ts') {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-sample-'))
-  copyFileSync(join(root, 'test/processes/support/troupe-sample.ts'), join(folder, 'app.ts'))
+  copyFileSync(join(root, 'test/processes/support', file), join(folder, 'app.ts'))
   return folder
 }
 

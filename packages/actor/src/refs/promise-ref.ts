@@ -204,11 +204,13 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
   private timedOut(lateMs: number): ActorError {
     const { target, timeoutMs, rare } = this
     const notice = rare?.undelivered
+    const hint = timeoutHints.get(this.system)?.(target.path)
     const text =
       `${target.path} did not answer ${typeOf(this.question)} within ${timeoutMs} ms ` +
       `(waited ${timeoutMs + lateMs} ms)` +
       (internal(target).isTerminated ? '; it has stopped meanwhile' : '') +
-      (notice ? `; it was forwarded to ${notice.path}, and lost there (${notice.reason})` : '')
+      (notice ? `; it was forwarded to ${notice.path}, and lost there (${notice.reason})` : '') +
+      (hint === undefined ? '' : `; ${hint}`)
     return withoutStack('ASK_TIMED_OUT', text)
   }
 
@@ -457,3 +459,6 @@ function rejectionWith(
     },
   }
 }
+
+/** By actor system: returns the known reason why the recipient with this path cannot reply, for an ask's timeout. */
+export const timeoutHints: WeakMap<object, (path: string) => string | undefined> = new WeakMap()

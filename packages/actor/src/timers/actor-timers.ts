@@ -37,7 +37,10 @@ export class CellTimers implements TimerScheduler<unknown> {
     this.#cell.inTurn('timers.startTimerWithFixedDelay')
     checkInterval(delayMs)
     checkDelay(initialDelayMs)
-    startTimer(new FixedDelayTimer(this.#cell, key, message, delayMs), initialDelayMs)
+    startTimer(
+      new FixedDelayTimer(this.#cell, key, message, delayMs, initialDelayMs),
+      initialDelayMs,
+    )
   }
 
   startTimerAtFixedRate(
@@ -108,15 +111,25 @@ export class ActorTimer implements TimerTask {
 
 /** Delivers again `everyMs` after it fired, and never while one delivery waits in the mailbox. */
 class FixedDelayTimer extends ActorTimer {
+  /** 0 once it has fired. */
+  initialDelayMs: number
   readonly #everyMs: number
   #isQueued = false
 
-  constructor(cell: ActorCell, key: string, message: unknown, everyMs: number) {
+  constructor(
+    cell: ActorCell,
+    key: string,
+    message: unknown,
+    everyMs: number,
+    initialDelayMs: number,
+  ) {
     super(cell, key, message)
+    this.initialDelayMs = initialDelayMs
     this.#everyMs = everyMs
   }
 
   override fire(): void {
+    this.initialDelayMs = 0
     this.cell.system.platform.timers.start(this, this.#everyMs)
     if (this.#isQueued) return
     this.#isQueued = true
@@ -130,6 +143,8 @@ class FixedDelayTimer extends ActorTimer {
 
 /** Delivers at multiples of `everyMs`: all that a pause, or the ticks of a wheel, made late. */
 class FixedRateTimer extends ActorTimer {
+  /** 0 once it has fired. */
+  initialDelayMs: number
   readonly #everyMs: number
   #dueAt: number
 
@@ -141,6 +156,7 @@ class FixedRateTimer extends ActorTimer {
     initialDelayMs: number,
   ) {
     super(cell, key, message)
+    this.initialDelayMs = initialDelayMs
     this.#everyMs = everyMs
     this.#dueAt = cell.system.platform.clock.monotonicMs() + initialDelayMs
   }
@@ -148,6 +164,7 @@ class FixedRateTimer extends ActorTimer {
   override fire(): void {
     const { clock, timers } = this.cell.system.platform
     const now = clock.monotonicMs()
+    this.initialDelayMs = 0
     // The first was due in any case.
     do {
       this.deliver()
@@ -168,9 +185,21 @@ export function takeTimer(cell: ActorCell, timer: ActorTimer): unknown {
 
 /** The single timers of an actor whose message has not been handled yet. */
 export function singleTimers(cell: ActorCell): ActorTimer[] {
+  return timersOf(cell).filter((timer) => timer.constructor === ActorTimer)
+}
+
+/** A periodic timer of an actor that has not fired yet, and whose initial delay exceeds `delayMs`. */
+export function unfiredPeriodicTimer(cell: ActorCell, delayMs: number): ActorTimer | undefined {
+  return timersOf(cell).find(
+    (timer) =>
+      (timer instanceof FixedDelayTimer || timer instanceof FixedRateTimer) &&
+      timer.initialDelayMs > delayMs,
+  )
+}
+
+function timersOf(cell: ActorCell): ActorTimer[] {
   const timers = cell.extras?.timers
-  const all = timers instanceof ActorTimer ? [timers] : [...(timers?.values() ?? [])]
-  return all.filter((timer) => timer.constructor === ActorTimer)
+  return timers instanceof ActorTimer ? [timers] : [...(timers?.values() ?? [])]
 }
 
 /** The time until `timer` is due; 0 once it has fired. */

@@ -51,6 +51,11 @@ export interface SingletonOptions<M> {
   readonly bufferSize?: number
   /** It comes from `actor()`, and runs on the oldest member whose release has it. @internal */
   readonly isAppActor?: boolean
+  /**
+   * With false, this node declines to run an app's singleton. Unlike `role`, nodes need not agree on it, so a deploy
+   * that changes it cannot start a second instance. @internal
+   */
+  readonly mayHost?: boolean
 }
 
 /**
@@ -67,9 +72,10 @@ export class ClusterSingleton {
   private constructor(cluster: Cluster) {
     this.#cluster = cluster
     cluster.remoting.register(searchProtocol, (from, name) => {
-      if (this.#singletons.get(name)?.manager !== undefined)
-        this.#dispatch(from, { name, message: { type: 'WhereIs' } })
-      else if (appSetups.get(cluster.system) === 'Ended') this.#decline(from, name)
+      const known = this.#singletons.get(name)
+      if (known?.manager !== undefined) this.#dispatch(from, { name, message: { type: 'WhereIs' } })
+      else if (known !== undefined || appSetups.get(cluster.system) === 'Ended')
+        this.#decline(from, name)
     })
   }
 
@@ -138,7 +144,7 @@ export class ClusterSingleton {
     )
     const isRunner = role === undefined || cluster.settings.roles.includes(role)
     const manager =
-      isRunner && !this.#promised.has(name)
+      isRunner && options.mayHost !== false && !this.#promised.has(name)
         ? system.systemActorOf(
             singletonManagerActor<M>(cluster, {
               name,
@@ -278,4 +284,5 @@ const OPTIONS: Readonly<Record<keyof SingletonOptions<never>, true>> = {
   lease: true,
   bufferSize: true,
   isAppActor: true,
+  mayHost: true,
 }

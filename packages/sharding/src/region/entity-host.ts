@@ -19,6 +19,7 @@ import {
   type MessageTracer,
   tracerOf,
   typeOf,
+  unfiredPeriodicTimer,
   untold,
   withCarried,
 } from '@troupe/actor/spi'
@@ -90,6 +91,7 @@ export class EntityHost<M> {
   #unfinished: Set<Entity> | undefined
   /** When `hasBacklog` last saw a routed message. */
   #routedAt: number | undefined
+  #hasWarnedOfTimer = false
   readonly #env: Environment<M>
   readonly #parked: ParkedWork
   /** The first timer of each key that has kept an entity from passivating since its last message. */
@@ -325,9 +327,22 @@ export class EntityHost<M> {
     for (const entity of this.#entities.idleFor(checks)) {
       const cell = entity.ref
       if (cell.intake?.hasWork === true) continue
-      if (!isBusy(cell) && !hasStash(cell) && !this.#awaitsTimer(entity))
-        this.#passivate(entity, 'Idle')
+      if (isBusy(cell) || hasStash(cell) || this.#awaitsTimer(entity)) continue
+      if (!this.#hasWarnedOfTimer) this.#warnOfUnfiredTimer(entity)
+      this.#passivate(entity, 'Idle')
     }
+  }
+
+  /** A periodic timer keeps no entity active, so one that is slower than passivation never fires while it is idle. */
+  #warnOfUnfiredTimer({ id, ref }: Entity): void {
+    const { passivateAfterMs } = this.#env.settings
+    const timer = unfiredPeriodicTimer(ref, passivateAfterMs)
+    if (timer === undefined) return
+    this.#hasWarnedOfTimer = true
+    this.#context.log.warn(
+      { entityType: this.#type.name, entity: id, timer: timer.key, passivateAfterMs },
+      'idle entity is passivated before its periodic timer has ever fired. Use the reminder of an entity() for a deadline, or rememberEntities for periodic work',
+    )
   }
 
   /** Whether a behavior is becoming idle. Its passivation erases its memory, so a test must not skip the checks. */

@@ -39,10 +39,13 @@ export function startActors(
     name,
     create,
     isSingleton,
+    role,
     mailboxCapacity,
     stopTimeoutMs,
     bufferSize,
   } of definitions) {
+    const mayHost = role === undefined || node.cluster.settings.roles.includes(role)
+    if (!mayHost && !isSingleton) continue
     const start = Behaviors.setup<never>((context) => {
       if (mailboxCapacity !== undefined) limitMailbox(context, mailboxCapacity)
       return create(node)
@@ -53,6 +56,7 @@ export function startActors(
           name,
           behavior,
           isAppActor: true,
+          mayHost,
           ...(stopTimeoutMs !== undefined && { stopTimeoutMs }),
           ...(bufferSize !== undefined && { bufferSize }),
         })

@@ -1,7 +1,8 @@
 import type { ActorRef, ActorSystem } from '@troupe/actor'
 import type { EntityRef, EntityType } from '@troupe/sharding'
 import { type ActorDefinition, isActorDefinition } from '../api/actor.ts'
-import { type AppNode, type Entities, type EntityClient, typeOfEntry } from '../api/app.ts'
+import { type App, type AppNode, type EntityClient, listingsOf, typeOfEntry } from '../api/app.ts'
+import { depsBySystem } from '../api/deps.ts'
 import {
   type CallOptions,
   Definition,
@@ -74,6 +75,11 @@ export function refOf(
   options?: CallOptions,
 ): unknown {
   const find = directories.get(where) ?? directories.get(where?.system ?? (where?.deps as object))
+  if (find === undefined && where?.system instanceof Object && !depsBySystem.has(where.system))
+    throw new TroupeError(
+      'INVALID_SETTING',
+      `refOf needs an app, and the actor system ${where.system.name} runs none, as under ActorTestKit. Test this actor with testApp, which can list a stub in place of ${definition?.name}, or pass the ref to the behavior as an argument`,
+    )
   if (find === undefined)
     throw new TroupeError(
       'INVALID_SETTING',
@@ -101,12 +107,12 @@ export const directories: WeakMap<object, Directory> = new WeakMap()
 /** Finds a definition by its name and kind, so that the definition of another release works too. */
 export function directoryOf(
   { name: node, client }: AppNode,
-  entities: Entities,
+  app: App,
   actors: ReadonlyMap<string, ActorRef<never>>,
 ): Directory {
   type ById = (id: string, options?: CallOptions) => object
   const [stored, sharded] = [new Map<string, ById>(), new Map<string, ById>()]
-  for (const [key, entry] of Object.entries(entities)) {
+  for (const { key, entry } of listingsOf(app)) {
     const types = entry instanceof Definition ? stored : sharded
     types.set(typeOfEntry(entry).name, client[key] as unknown as ById)
   }
@@ -114,6 +120,12 @@ export function directoryOf(
     const found = listed.get(name)
     if (found !== undefined) return found
     const list = listed === actors ? 'actors' : 'entities'
+    const role = list === 'actors' && app.actors?.find((each) => each.name === name)?.role
+    if (role)
+      throw new TroupeError(
+        'UNKNOWN_ENTITY',
+        `actor ${name} runs only on nodes with the role ${role}, which node ${node} lacks. To reach it from any node, make it a singleton, or register it with the receptionist`,
+      )
     throw new TroupeError(
       'UNKNOWN_ENTITY',
       `the app on node ${node} lists no ${kind} named ${name}; add it to ${list} in defineApp. Listed: ${[...listed.keys()].join(', ') || 'none'}`,

@@ -3,11 +3,14 @@ import { checkNames, isRuntimeName } from '@troupe/actor/spi'
 import { TroupeError } from '../errors.ts'
 import { checkName } from './entity.ts'
 import type { NodeContext } from './node-context.ts'
+import { checkRole } from './roles.ts'
 
 /** Options of `actor`. */
 export interface ActorOptions {
   /** Runs one instance in the cluster, on its oldest node. Default false: one instance on each node. */
   readonly singleton?: boolean | undefined
+  /** Runs it only on the nodes with this role, or as a singleton on one of them. Default: any node. */
+  readonly role?: string | undefined
   /** The most messages that wait. Further ones are dropped, and their asks fail with MAILBOX_FULL. Default: no limit. */
   readonly mailboxCapacity?: number | undefined
   /** For a singleton: its time for its mailbox at a handover, in milliseconds. The rest goes to its successor. Default 10 s. */
@@ -24,6 +27,8 @@ export interface ActorDefinition<in M> {
   readonly create: (node: NodeContext) => Behavior<M>
   /** Whether the cluster runs one instance, instead of one on each node. */
   readonly isSingleton: boolean
+  /** The role of the nodes that run it, if it is set. */
+  readonly role?: string
   /** The most messages that wait, if there is a limit. */
   readonly mailboxCapacity: number | undefined
   /** A singleton's time for its mailbox at a handover, if it is set. */
@@ -50,7 +55,8 @@ export function actor<M>(
 ): ActorDefinition<M> {
   checkName(name, 'an actor')
   checkNames(options, OPTIONS, TroupeError)
-  const { singleton = false, mailboxCapacity } = options
+  const { singleton = false, mailboxCapacity, role } = options
+  if (role !== undefined) checkRole(role, `actor ${name}`, 'INVALID_DEFINITION')
   if (typeof create !== 'function' || Object(create)[Symbol.toStringTag] === 'AsyncFunction')
     throw invalid(
       `actor ${name} needs a synchronous function that returns a behavior: actor('${name}', () => Behaviors.receive(…)). To await something at its start, use Behaviors.withResource`,
@@ -80,11 +86,12 @@ export function actor<M>(
       )
     limits[option] = value
   }
-  return { name, create, isSingleton: singleton, mailboxCapacity, ...limits }
+  return { name, create, isSingleton: singleton, mailboxCapacity, ...limits, ...(role && { role }) }
 }
 
 const OPTIONS = {
   singleton: true,
+  role: true,
   mailboxCapacity: true,
   stopTimeoutMs: true,
   bufferSize: true,

@@ -15,6 +15,7 @@ import type { FindOptions, Found, IndexPrefix, ReadOptions } from './index-types
 import type { FollowOptions, User, Watched, WatchOptions } from './live-types.ts'
 import { type ActorDefinition, checkActors } from './actor.ts'
 import type { NodeContext } from './node-context.ts'
+import { checkRole, joinRoles } from './roles.ts'
 import { type AppSettings, checkSettings } from './settings.ts'
 import { TroupeError } from '../errors.ts'
 
@@ -28,6 +29,32 @@ export interface ShardedType<M> extends StartOptions {
 
 /** The entity types of an app, by the name that clients use. */
 export type Entities = Readonly<Record<string, Entity | EntityType<never> | ShardedType<never>>>
+
+/**
+ * An `entity()` type whose methods, tasks and reminders run only on some nodes. Every node can call it.
+ *
+ * @typeParam Type - A result of `entity`.
+ */
+export interface EntityWithRole<Type extends Entity = Entity> {
+  /** The type to start on every node. */
+  readonly type: Type
+  /** The role of the nodes that run its entities. Undefined: any node does. */
+  readonly role: string | undefined
+}
+
+/** What `defineApp` accepts as `entities`. `Entities` stays narrower, because programs may handle it exhaustively. */
+export type ListedEntities = Readonly<Record<string, Entities[string] | EntityWithRole>>
+
+/**
+ * An entry of `entities` without its role.
+ *
+ * @typeParam Entry - A value of `ListedEntities`.
+ */
+export type WithoutRole<Entry> = Entry extends { readonly type: infer Type }
+  ? '~types' extends keyof Type
+    ? Type
+    : Entry
+  : Entry
 
 /** The entities of one type: call it with an id. */
 export interface EntityClient<Methods, S extends Shape = Shape> {
@@ -63,7 +90,7 @@ export interface ListQuery extends ReadOptions {
 export type Client<E> = {
   readonly [K in keyof E]: E[K] extends EntityType<infer M> | ShardedType<infer M>
     ? (id: string) => Pick<EntityRef<M>, 'tell' | 'ask'>
-    : E[K] extends Entity<infer Methods, unknown, infer S>
+    : WithoutRole<E[K]> extends Entity<infer Methods, unknown, infer S>
       ? EntityClient<Methods, S>
       : never
 }
@@ -118,7 +145,7 @@ export interface App<E = Entities, Deps = unknown> {
 
 /** The dependencies that the entity types `E` declare, all together. */
 export type RequiredDeps<E> = {
-  [K in keyof E]: (deps: E[K] extends Entity<unknown, infer Deps> ? Deps : unknown) => void
+  [K in keyof E]: (deps: WithoutRole<E[K]> extends Entity<unknown, infer Deps> ? Deps : unknown) => void
 }[keyof E] extends (deps: infer All) => void
   ? All
   : unknown
@@ -126,7 +153,7 @@ export type RequiredDeps<E> = {
 /** The callers that the entity types `E` declare, all together. */
 export type CallerOf<E> = {
   [K in keyof E]: (
-    caller: E[K] extends Entity<unknown, unknown, infer S> ? S['caller'] : User,
+    caller: WithoutRole<E[K]> extends Entity<unknown, unknown, infer S> ? S['caller'] : User,
   ) => void
 }[keyof E] extends (caller: infer All) => void
   ? All & User
@@ -145,7 +172,7 @@ export type CallerOf<E> = {
  * })
  * ```
  */
-export function defineApp<E extends Entities, Deps extends RequiredDeps<E> = RequiredDeps<E>>(
+export function defineApp<E extends ListedEntities, Deps extends RequiredDeps<E> = RequiredDeps<E>>(
   app: App<E, Deps> & (unknown extends RequiredDeps<E> ? unknown : Record<'deps', unknown>),
 ): App<E, Deps> {
   checkApp(app)
@@ -161,12 +188,21 @@ export function checkApp(value: unknown): asserts value is App {
   checkNames(app, OPTIONS, TroupeError)
   checkName(app.name, 'an app')
   const taken = new Map<string, unknown>()
-  for (const [key, entry] of Object.entries(app.entities)) {
+  const roles = new Map<unknown, string | undefined>()
+  for (const { key, entry, role } of listingsOf(app)) {
     const type = typeOfEntry(entry) as EntityType<never>
     if (!(entry instanceof Definition) && typeof type?.behavior !== 'function') {
       throw invalid(
         `entities.${key} must come from entity() or EntityType.create() of this Troupe; list an actor() in actors`,
       )
+    }
+    if (entry instanceof Definition) {
+      const listed = app.entities[key] as object
+      if (listed !== entry) checkNames(listed, { type: true, role: true }, TroupeError)
+      if (role !== undefined) checkRole(role, `entities.${key}`, 'INVALID_DEFINITION')
+      if (roles.has(entry) && roles.get(entry) !== role)
+        throw invalid(`entities lists ${entry.name} with different roles; use one for all its keys`)
+      roles.set(entry, role)
     }
     for (const name of new Set([key, type.name])) {
       if ((taken.get(name) ?? entry) !== entry)
@@ -198,10 +234,53 @@ export function typeOfEntry(entry: Entities[string]): Entity | EntityType<never>
   return (entry as ShardedType<never> | undefined)?.type ?? (entry as Entity)
 }
 
+/** One key of `entities`. */
+export interface Listing {
+  readonly key: string
+  /** For an `entity()` type, always its `Definition`. */
+  readonly entry: Entities[string]
+  readonly role: string | undefined
+}
+
+/** Read `entities` through this, because an `entity()` type may be listed with a role. */
+export function listingsOf({ entities }: Pick<App, 'entities'>): readonly Listing[] {
+  return Object.entries(entities).map(([key, listed]) => {
+    const { type, role } = (listed ?? {}) as Partial<EntityWithRole>
+    return { key, entry: type instanceof Definition ? type : listed, role }
+  })
+}
+
 /** The `entity()` types of an app, by the name under which they are stored. */
-export function definitionsOf({ entities }: App): ReadonlyMap<string, Definition> {
-  const definitions = Object.values(entities).filter((entry) => entry instanceof Definition)
-  return new Map(definitions.map((definition) => [definition.name, definition]))
+export function definitionsOf(app: App): ReadonlyMap<string, Definition> {
+  return new Map(
+    listingsOf(app).flatMap(({ entry }) =>
+      entry instanceof Definition ? [[entry.name, entry] as const] : [],
+    ),
+  )
+}
+
+/** The roles that the app's lists name, each with the entity types and actors that need it. */
+export function rolesOf(app: App): ReadonlyMap<string, readonly string[]> {
+  const needs = new Map<string, readonly string[]>()
+  const add = (role: string | undefined, name: string): unknown =>
+    role && needs.set(role, [...new Set(needs.get(role)).add(name)])
+  for (const { entry, role } of listingsOf(app))
+    for (const each of [role, (entry as ShardedType<never>).coordinatorRole])
+      add(each, typeOfEntry(entry).name)
+  for (const { role, name } of app.actors ?? []) add(role, name)
+  return needs
+}
+
+/**
+ * The roles of a node in a test or under `troupe dev`: those of its settings, and the `given` ones. With neither, it
+ * has all that the app names, so that an app with roles also runs without any options.
+ */
+export function localRoles(
+  app: App,
+  own: readonly string[] | undefined,
+  given: readonly string[] | undefined,
+): string[] {
+  return joinRoles(own, given ?? (own?.length ? [] : [...rolesOf(app).keys()]))
 }
 
 function invalid(message: string): TroupeError {

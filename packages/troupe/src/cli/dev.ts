@@ -1,4 +1,5 @@
 import { once } from 'node:events'
+import { TroupeError } from '../errors.ts'
 import { appStack } from '../launcher/explain.ts'
 import { launch, type LaunchEvent, type LocalNode } from '../launcher/index.ts'
 import { hasInspectFlag } from '../launcher/inspect-flags.ts'
@@ -10,6 +11,7 @@ interface DevOptions {
   readonly port: number
   readonly data: string
   readonly store?: string
+  readonly role?: readonly string[]
   readonly dotenv: boolean
   readonly inspect?: boolean
   readonly inspectPort?: number
@@ -26,12 +28,13 @@ interface LogRecord {
 
 export async function dev(
   file: string,
-  { json, verbose = false, data, store, dotenv, inspect, ...flags }: DevOptions,
+  { json, verbose = false, data, store, dotenv, inspect, role, ...flags }: DevOptions,
 ): Promise<void> {
   const inspectPort = flags.inspectPort ?? defaultInspectPort(inspect)
   const options = {
     ...flags,
     ...(store === undefined ? { data } : { store }),
+    ...(role !== undefined && { roles: holdersOf(role) }),
     ...(dotenv && { envFile: '.env' }),
     ...(inspectPort !== undefined && { inspectPort }),
   }
@@ -51,6 +54,20 @@ export async function dev(
   } catch (error) {
     if (!signal.aborted) throw error
   }
+}
+
+/** Parses the values of `--role`. A node may have its number or its name, as in `troupe node`. */
+function holdersOf(texts: readonly string[]): Record<string, number[]> {
+  const holders = new Map<string, number[]>()
+  for (const text of texts) {
+    const [, role, nodes] = /^([^=]*)=((?:(?:node-)?\d+(?:, *|$))+)$/.exec(text) ?? []
+    if (role === undefined || nodes === undefined) {
+      const message = `--role takes a role and the numbers of its nodes, as in --role worker=2,3; got ${JSON.stringify(text)}`
+      throw new TroupeError('INVALID_SETTING', message)
+    }
+    holders.set(role, [...(holders.get(role) ?? []), ...(nodes.match(/\d+/g) ?? []).map(Number)])
+  }
+  return Object.fromEntries(holders)
 }
 
 /** A debugger that is meant for this process is of use only on the nodes. */

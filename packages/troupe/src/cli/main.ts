@@ -33,6 +33,11 @@ program
       'a PostgreSQL URL in place of --data; never read from the environment',
     ).conflicts('data'),
   )
+  .option(
+    '--role <role=nodes>',
+    'give a role to these nodes, as in worker=2,3; can be repeated',
+    (text: string, texts?: readonly string[]) => [...(texts ?? []), text],
+  )
   .option('--no-dotenv', 'do not load .env')
   .option('--inspect', 'open a debugger port on each node: 9229, 9230 and so on')
   .option(
@@ -69,6 +74,7 @@ program
     ),
   )
   .addOption(fromEnv('--name <name>', 'the name of this node (default: HOSTNAME-PORT)'))
+  .addOption(fromEnv('--roles <roles>', 'comma-separated roles of this node, such as api,worker'))
   .addOption(
     fromEnv(
       '--app-version <version>',

@@ -6,7 +6,7 @@ import { watchedValues } from '../client/live-client.ts'
 import type { User } from '../api/live-types.ts'
 import { TroupeError, UserError } from '../errors.ts'
 import { entityPath, GatewayClient } from '../client/http-client.ts'
-import { type AnyFault, type ClusterReport, hotEntities } from '../client/node-reports.ts'
+import { type AnyFault, type ClusterReport, hotEntities, roleWarnings } from '../client/node-reports.ts'
 import { listIds, type Transport } from '../client/handles.ts'
 import { serviceTransport } from '../client/websocket-client.ts'
 import { encode } from '../values.ts'
@@ -101,6 +101,8 @@ export async function status(options: Options): Promise<void> {
       address: answer?.address,
       pid: answer?.pid,
       appVersion: answer?.appVersion,
+      roles: answer?.roles,
+      missingRoles: answer?.missingRoles,
       isLeader: answer?.isLeader ?? false,
       shards: Object.fromEntries(
         answer?.types.map((type) => [type.name, type.shards.length]) ?? [],
@@ -122,6 +124,7 @@ export async function status(options: Options): Promise<void> {
   }
   const hasUrl = members.some(({ url }) => url !== undefined)
   const hasRelease = members.some(({ appVersion }) => appVersion !== undefined)
+  const hasRoles = members.some(({ roles }) => roles !== undefined)
   printTable([
     [
       'NODE',
@@ -131,6 +134,7 @@ export async function status(options: Options): Promise<void> {
       'ACTIVE ENTITIES',
       'SHARDS',
       ...(hasRelease ? ['RELEASE'] : []),
+      ...(hasRoles ? ['ROLES'] : []),
       ...(hasUrl ? ['URL'] : []),
     ],
     ...members.map(
@@ -147,6 +151,7 @@ export async function status(options: Options): Promise<void> {
         shards,
         entities,
         appVersion,
+        roles = [],
       }) => [
         name,
         state +
@@ -161,10 +166,12 @@ export async function status(options: Options): Promise<void> {
           .map(([type, count]) => `${type} ${count}`)
           .join(', '),
         ...(hasRelease ? [appVersion ?? ''] : []),
+        ...(hasRoles ? [roles.join(', ')] : []),
         ...(hasUrl ? [url] : []),
       ],
     ),
   ])
+  for (const warning of roleWarnings(nodes)) console.log(`\n${printable(warning)}`)
   for (const [title, entities] of [
     ['BUSIEST ENTITY', busiest],
     ['LONGEST QUEUE', longestQueues],

@@ -3,6 +3,7 @@ import type { ClusterSettings } from '@troupe/cluster'
 import { hostname, networkInterfaces } from 'node:os'
 import { pino } from 'pino'
 import { checkApp } from '../api/app.ts'
+import { checkRole, joinRoles } from '../api/roles.ts'
 import { type ServedNode, serveNode } from '../server/http-node.ts'
 import { compileAndLoad } from '../loader/load-app.ts'
 import { deployAllocation } from '../node/deploy-allocation.ts'
@@ -18,6 +19,7 @@ interface StartFlags extends TlsFlags {
   readonly token?: string
   readonly secret?: string
   readonly name?: string
+  readonly roles?: string
   readonly appVersion?: string
   readonly seeds?: string
   readonly clusterPort: number
@@ -68,6 +70,7 @@ export async function start(file: string, flags: StartFlags, signal: AbortSignal
       address: node.cluster.self.address,
       gateway: token !== undefined,
       ...releaseOf(node.cluster),
+      ...(node.cluster.settings.roles.length > 0 && { roles: node.cluster.settings.roles }),
     },
     'node is ready',
   )
@@ -99,7 +102,10 @@ function clusterOf(
   }
   const value = (flag: 'clusterPort' | 'acceptablePauseMs', setting: number | undefined): number =>
     flags.isGiven(flag) ? flags[flag] : (setting ?? flags[flag])
+  const roles = (flags.roles ?? '').split(',').flatMap((role) => role.trim() || [])
+  for (const role of roles) checkRole(role, '--roles or TROUPE_ROLES', 'INVALID_SETTING')
   return {
+    ...(roles.length > 0 && { roles: joinRoles(own.roles, roles) }),
     port: value('clusterPort', own.port),
     acceptablePauseMs: value('acceptablePauseMs', own.acceptablePauseMs),
     ...(flags.seeds && { seeds: flags.seeds.split(',').map((seed) => seed.trim()) }),

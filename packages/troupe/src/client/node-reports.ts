@@ -46,6 +46,10 @@ export interface NodeReport {
   readonly app: string
   /** Absent if the release has no name. */
   readonly appVersion?: string
+  /** Absent if the node has none, and up to release 0.6.1. */
+  readonly roles?: readonly string[]
+  /** The roles that the app needs and no member has. Absent if there are none. */
+  readonly missingRoles?: readonly string[]
   readonly pid: number
   readonly uid: string
   readonly address: string
@@ -85,6 +89,14 @@ export interface EntityLoad {
   /** Over about the last ten seconds. */
   readonly callsPerSecond: number
   readonly waitingCalls: number
+}
+
+/** A warning for each role that any node misses. */
+export function roleWarnings(nodes: ClusterReport['nodes']): string[] {
+  return Array.from(
+    new Set(nodes.flatMap(({ answer }) => answer?.missingRoles ?? [])),
+    (role) => `No member has the role ${role}, so its entities and actors cannot run.`,
+  )
 }
 
 /** The five busiest entities of the cluster and its five longest queues, each with its node. */

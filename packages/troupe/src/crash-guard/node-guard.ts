@@ -1,9 +1,8 @@
 import { type ActorSystem, type Logger, reasonOf } from '@troupe/actor'
 import { detached } from '@troupe/actor/spi'
 import type { Cluster } from '@troupe/cluster'
-import type { App } from '../api/app.ts'
+import { type App, definitionsOf } from '../api/app.ts'
 import type { Records } from '../store/coordination/records.ts'
-import { Definition } from '../api/entity.ts'
 import { isPostgres } from '../store/open-store.ts'
 import { Timers } from '../timers.ts'
 import { fieldsOf, labelOf } from './attribution.ts'
@@ -29,7 +28,7 @@ export function startGuard(
   { name, store, records }: GuardOptions,
 ): CrashGuard {
   if (typeof store !== 'string' || records === undefined) return NO_GUARD
-  if (!Object.values(app.entities).some((each) => each instanceof Definition)) return NO_GUARD
+  if (definitionsOf(app).size === 0) return NO_GUARD
   const settings = { name, uid: cluster.self.uid, store: isPostgres(store) ? store : records.place }
   let watchdog: Watchdog
   try {

@@ -33,6 +33,10 @@ import type { Timers } from '../timers.ts'
 export interface StartedType {
   readonly definition: Definition
   readonly shards: Shards<Command>
+  /** False if this node lacks the type's role. */
+  readonly mayHost: boolean
+  /** Names the type's role while no member has it. */
+  readonly roleProblem: () => string | undefined
 }
 
 interface OpenCall {
@@ -276,6 +280,7 @@ export class Caller {
         call.resendAt = timers.elapsed() + RESEND_MS
         call.isProbed = false
       }
+      reason = this.types.get(type)?.roleProblem() ?? reason
       throw new TroupeError(
         'CALL_TIMED_OUT',
         `${label(request)} did not finish within ${timeoutMs} ms and may or may not be applied: ${reason ?? 'the entity did not reply'}`,

@@ -39,6 +39,8 @@ export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
 
 export interface NodeConfig {
   readonly name: string
+  /** Undefined if the launcher gives no node a role. */
+  readonly roles: readonly string[] | undefined
   readonly store: string
   readonly seeds: readonly string[]
   readonly secret: string

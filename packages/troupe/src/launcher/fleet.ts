@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { createServer } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
+import { rolesHeld } from '../api/roles.ts'
 import { Timeline } from '../entity/timeline/timeline.ts'
 import { TroupeError } from '../errors.ts'
 import { type AnyFault, DELAY_MS_MAX, type Fault } from '../client/node-reports.ts'
@@ -414,6 +415,7 @@ export class Fleet {
     ]
     const config = {
       name: slot.name,
+      roles: rolesHeld(this.#options.roles, this.slots.indexOf(slot) + 1),
       store: this.#store,
       secret: this.#secret,
       seeds: seeds.map(addressOf),

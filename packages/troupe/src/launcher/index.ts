@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { checkHolders } from '../api/roles.ts'
 import { TroupeError } from '../errors.ts'
 import { listen } from '../server/http-listen.ts'
 import { watchEnvFile } from './env-file.ts'
@@ -31,6 +32,10 @@ export async function launch(file: string, options: LaunchOptions = {}): Promise
       `nodes must be a whole number from 1 to ${NODES_MAX}, got ${count}`,
     )
   }
+  checkHolders(
+    options.roles ?? {},
+    Array.from({ length: count }, (_, i) => i + 1),
+  )
   const store = storeOf(options)
   const fleet = new Fleet(file, store, options)
   const nodes = (): LocalNode[] =>

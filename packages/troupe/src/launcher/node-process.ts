@@ -6,7 +6,7 @@ import { downingSuspended, injectedDelayMs } from '@troupe/cluster/spi'
 import { readSync } from 'node:fs'
 import { Worker } from 'node:worker_threads'
 import { pino } from 'pino'
-import type { App } from '../api/app.ts'
+import { type App, localRoles } from '../api/app.ts'
 import { portableCluster } from '../api/settings.ts'
 import { toFailure } from '../record/failure.ts'
 import { TroupeError } from '../errors.ts'
@@ -34,7 +34,7 @@ const api: NodeApi = {
   async load(file, source) {
     app = await loadApp(file, source).catch(startFailed)
   },
-  async start({ name, store, seeds, secret, httpPort, clusterPort }) {
+  async start({ name, roles, store, seeds, secret, httpPort, clusterPort }) {
     const cluster = {
       ...localClusterSettings(),
       gossipIntervalMs: 100,
@@ -43,6 +43,7 @@ const api: NodeApi = {
       // Otherwise the sides of a partition that is held overnight would down each other.
       watchGiveUpMs: 2 ** 31 - 1,
       ...portableCluster(app.settings),
+      roles: localRoles(app, app.settings?.cluster?.roles, roles),
       seeds,
       secret,
       port: clusterPort,

@@ -5,6 +5,11 @@ import type { Duration } from '../duration.ts'
 export interface LaunchOptions {
   /** How many node processes, from 1 to 32. Default 3. */
   readonly nodes?: number
+  /**
+   * The numbers of the nodes that have each role, such as `{ worker: [2, 3] }`. If neither this nor the app's settings
+   * give a node a role, every node has all roles that the app's lists name.
+   */
+  readonly roles?: Readonly<Record<string, readonly number[]>>
   /** The loopback port in front of all nodes; 0 for any. Default 7070. */
   readonly port?: number
   /** The folder for the store. One cluster uses it at a time. Default `.troupe`. */

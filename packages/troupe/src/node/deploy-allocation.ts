@@ -31,7 +31,12 @@ export function stayingHosts(
   members: readonly Member[],
 ): readonly ShardHost[] {
   const isHost = ({ node }: Member): boolean => hosts.some((host) => host.node.uid === node.uid)
-  const oldestFirst = byAge(members)
+  // A member without a role that all hosts have, such as an API node beside workers, has not stopped hosting.
+  const [first = [], ...others] = members.filter(isHost).map(({ roles }) => roles)
+  const needed = first.filter((role) => others.every((roles) => roles.includes(role)))
+  const oldestFirst = byAge(
+    members.filter(({ roles }) => needed.every((role) => roles.includes(role))),
+  )
   // Younger members are still starting.
   const started = oldestFirst.slice(0, oldestFirst.findLastIndex(isHost) + 1)
   const latest = [...new Set(started.map(({ appVersion }) => appVersion))].at(-1)

@@ -89,9 +89,12 @@ export class Monitor {
   #status(): NodeReport {
     const { app, cluster, system, shards, metrics, persistence, budget } = this.#node
     const { members, unreachable, leader } = cluster.state
+    const [{ roles }, missingRoles] = [cluster.settings, this.#node.missingRoles.all]
     return {
       app: app.name,
       ...releaseOf(cluster),
+      ...(roles.length > 0 && { roles }),
+      ...(missingRoles.length > 0 && { missingRoles }),
       pid: process.pid,
       ...cluster.self,
       isLeader: leader?.uid === cluster.self.uid,

@@ -26,6 +26,7 @@ import {
   definitionsOf,
   type Entities,
   type ListQuery,
+  listingsOf,
   type ShardedType,
 } from '../api/app.ts'
 import { startActors } from '../actors/app-actors.ts'
@@ -73,6 +74,7 @@ import { AppMetrics } from '../entity/metrics.ts'
 import { Scheduler } from '../entity/work/scheduler.ts'
 import { UnconfirmedWrites } from '../entity/unconfirmed-writes.ts'
 import { WorkLimit } from '../entity/work/work-limit.ts'
+import { MissingRoles } from './missing-roles.ts'
 import { RepairTools } from './repair-tools.ts'
 import type { RepairRequest } from '../client/repair-reports.ts'
 import { WorkGauges } from './work-gauges.ts'
@@ -142,6 +144,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly timers: Timers
   readonly metrics: AppMetrics
   readonly mismatches: Mismatches
+  readonly missingRoles: MissingRoles
   readonly taskRuns: TaskRuns
   readonly workGauges: WorkGauges
   readonly filler: IndexFiller
@@ -174,7 +177,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     await node.#createDeps(options.deps ?? {}, options.viewOfDep)
     node.#startEntities({ ...app.settings?.sharding, ...options.sharding }, options.allocation)
     node.actors = startActors(node, app.actors ?? [], node.timers)
-    const directory = directoryOf(node, app.entities, node.actors)
+    const directory = directoryOf(node, app, node.actors)
     directories.set(node.system, directory).set(node.deps, directory)
     node.#drainTasks(options.drainMs ?? DRAIN_MS)
     // Only a warning depends on it, so its failure must not count against the health of the store.
@@ -226,6 +229,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     this.filler = new IndexFiller(this, definitionsOf(app).values())
     this.mismatches = new Mismatches(options.mismatchLog ?? system.log)
     this.taskRuns = new TaskRuns(this.timers)
+    this.missingRoles = new MissingRoles(app, cluster, this.timers)
   }
 
   /** Ends the setup: from now on the node takes its share of the shards. */
@@ -416,19 +420,25 @@ export class RunningNode implements AppNode, Environment, Transport {
     const client = this.client as Record<string, unknown>
     const common = { settings, ...(allocation && { allocation }) }
     const started = new Map<unknown, Shards<never>>()
-    for (const [key, entry] of Object.entries(this.app.entities)) {
-      const shards = started.get(entry) ?? this.#startType(entry, common)
+    for (const { key, entry, role } of listingsOf(this.app)) {
+      const mayHost = role === undefined || this.cluster.settings.roles.includes(role)
+      const shards = started.get(entry) ?? this.#startType(entry, mayHost, common)
       started.set(entry, shards)
       this.shards.set(key, shards)
       if (entry instanceof Definition) {
-        for (const name of [key, entry.name])
-          this.caller.types.set(name, { definition: entry, shards: shards as Shards<Command> })
+        const type = {
+          definition: entry,
+          shards: shards as Shards<Command>,
+          mayHost,
+          roleProblem: () => (mayHost ? undefined : this.missingRoles.problemOf(entry.name)),
+        }
+        for (const name of [key, entry.name]) this.caller.types.set(name, type)
         client[key] = entityClient(this, entry.name)
       } else client[key] = (id: string) => shards.entityRef(id)
     }
   }
 
-  #startType(entry: Entities[string], { settings, ...common }: StartOptions): Shards<never> {
+  #startType(entry: Entities[string], mayHost: boolean, { settings, ...common }: StartOptions): Shards<never> {
     const sharding = ClusterSharding.get(this.system)
     if (!(entry instanceof Definition)) {
       const { type, ...options }: ShardedType<never> =
@@ -446,6 +456,7 @@ export class RunningNode implements AppNode, Environment, Transport {
       // The entity counts its waiting calls itself.
       settings: { ...settings, mailboxCapacity: 0 },
       standby: true,
+      mayHost,
       finishing: settings?.leaveTimeoutMs === undefined ? FINISHING : undefined,
     })
     this.metrics.addType(entry.name, [...entry.methods.keys(), ...entry.queries.keys()])
@@ -462,7 +473,7 @@ function trustsRows(app: App, { rowProbe }: ProbedStore): boolean {
   return [...definitionsOf(app).values()].some(({ rowFeatures }) => rowFeatures.length > 0)
 }
 
-function checkStore({ entities }: App, store: ProbedStore, log: Pick<Logger, 'warn'>): void {
+function checkStore(app: App, store: ProbedStore, log: Pick<Logger, 'warn'>): void {
   const { rowProbe } = store
   if (rowProbe?.type === 'Inconclusive')
     log.warn(
@@ -477,8 +488,8 @@ function checkStore({ entities }: App, store: ProbedStore, log: Pick<Logger, 'wa
     )
   const lacking = (['rows', 'peek', 'stateIndexes'] as const).find((name) => !store[name])
   if (lacking === undefined && !losesRows) return
-  for (const entry of Object.values(entities)) {
-    if (!(entry instanceof Definition) || entry.rowFeatures.length === 0) continue
+  for (const entry of definitionsOf(app).values()) {
+    if (entry.rowFeatures.length === 0) continue
     if (!losesRows && lacking === 'stateIndexes' && entry.indexes.size === 0) continue
     const problem = losesRows
       ? 'does not read back the rows that it writes; a wrapper must pass on all fields of a write, and change ids also in rows, peek and stateIndexes'

@@ -47,13 +47,15 @@ interface Internals extends Pick<
   'opensLater' | 'timeline' | 'drainMs' | 'allocation'
 > {
   readonly isDev?: boolean
+  /** Called after the app's `setup`, before the node is ready. */
+  readonly onSetUp?: (node: RunningNode) => void
 }
 
 /** `start` for the command and the gateway, which need the node's internals. */
 export async function startNode(
   app: unknown,
   options: StartOptions,
-  { isDev = false, ...internals }: Internals = {},
+  { isDev = false, onSetUp, ...internals }: Internals = {},
 ): Promise<RunningNode> {
   checkApp(app)
   checkNames(options, OPTIONS, TroupeError)
@@ -143,6 +145,7 @@ export async function startNode(
         ...internals,
       }),
     )
+    onSetUp?.(node)
     await step(whenReady(node))
     if (!hasWarned) reportConnections(system.log, limit, member.state.members.length, total)
     return node
@@ -176,6 +179,7 @@ export async function whenReady(node: RunningNode): Promise<void> {
       const reason =
         node.persistence.health.reason ??
         node.data.health.reason ??
+        node.missingRoles.problemOf() ??
         (node.data.isComplete ? 'no shard coordinator replied' : 'replicated data has not arrived')
       throw new TroupeError('START_FAILED', `the node joined but cannot serve calls: ${reason}`)
     }

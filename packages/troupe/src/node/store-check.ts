@@ -1,6 +1,6 @@
 /** Compares an app with the items of a store, for `troupe check`. Its memory does not grow with the store. */
 import { reasonOf } from '@troupe/actor'
-import { type App, definitionsOf } from '../api/app.ts'
+import { type App, definitionsOf, listingsOf } from '../api/app.ts'
 import { Definition } from '../api/entity.ts'
 import { missingFields, tooNew, upgradeState } from '../entity/upgrade.ts'
 import { TroupeError } from '../errors.ts'
@@ -193,7 +193,8 @@ export class StoreCheck {
       const { kind, name, key } = item
       if (kind === 'send') {
         const type = key.slice(0, key.indexOf('/'))
-        const target = this.#definitions.get(type) ?? this.#app.entities[type]
+        const target =
+          this.#definitions.get(type) ?? listingsOf(this.#app).find(({ key }) => key === type)?.entry
         if (!(target instanceof Definition && target.methods.has(name)))
           this.#report('HANDLER_MISSING', item, name, `send to ${type}.${name}`)
       } else if (!(kind === 'task' ? tasks : reminders).has(name))

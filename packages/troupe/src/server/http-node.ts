@@ -52,15 +52,16 @@ export async function serveNode(
     logger.error({ err }, 'unhandled promise rejection; look for a missing await'),
   )
   let served: ServedNode | undefined
+  let node: RunningNode | undefined
   let appRoutes: HttpListener = (_, response) => refuse(response, 503, 'NODE_STOPPED', STARTING)
   const server = serverOf(
     () => served,
     () => appRoutes,
     http.access,
+    { starting: () => node },
   )
   if (http.keepAliveMs !== undefined) server.keepAliveTimeout = http.keepAliveMs
   const port = await listen(server, http.host, http.port)
-  let node: RunningNode | undefined
   try {
     node = await startNode(app, options, {
       opensLater: true,
@@ -68,6 +69,7 @@ export async function serveNode(
       timeline: http.timeline,
       drainMs: http.drainMs,
       allocation: http.allocation,
+      onSetUp: (starting) => void (node = starting),
     })
     const sockets = new AppSockets(node)
     appRoutes = await routesOf(node, sockets.server)
@@ -95,8 +97,14 @@ export async function unboundServer(
     () => served,
     () => routes,
     { token: undefined },
-    onError,
+    { onError },
   )
+}
+
+interface ServerHooks {
+  /** The node, also before it is ready. */
+  readonly starting?: () => RunningNode | undefined
+  readonly onError?: (error: unknown) => void
 }
 
 /** `current` returns undefined while the node starts. */
@@ -104,9 +112,9 @@ function serverOf(
   current: () => Served | undefined,
   appRoutes: () => HttpListener,
   access: Access,
-  onError?: (error: unknown) => void,
+  { starting, onError }: ServerHooks,
 ): Server {
-  const backend = backendOf(current)
+  const backend = backendOf(current, starting)
   const ownRoutes = gateway(backend, access)
   return createServer(TIMEOUTS, (request, response) => {
     const fail = (err: unknown): void => {

@@ -1,10 +1,14 @@
 import type { ActorSystem, Random } from '@troupe/actor'
 import type { MessageLog } from '@troupe/testkit/cluster'
-import type { App } from '../api/app.ts'
+import type { ClusterSettings } from '@troupe/cluster'
+import { type App, localRoles } from '../api/app.ts'
+import { rolesHeld } from '../api/roles.ts'
+import { portableCluster } from '../api/settings.ts'
 import { TroupeError } from '../errors.ts'
-import type { NodeOptions, RunningNode } from '../node/running-node.ts'
+import { LINK_SETTINGS, type NodeOptions, type RunningNode } from '../node/running-node.ts'
 import type { TestRecord } from './test-record.ts'
 import type { TestStore } from './test-store.ts'
+import type { TestAppOptions } from './types.ts'
 
 /** A test cluster, on virtual or on real time. */
 export interface Backend {
@@ -41,6 +45,20 @@ export interface Backend {
 /** What a node runs. */
 export interface Release extends Pick<NodeOptions, 'deps' | 'mismatchLog'> {
   readonly app: App
+  /** The settings of an earlier release have given roles, so a node without any does not get all. */
+  readonly followsRoles?: boolean
+}
+
+/** The cluster settings of the node with this name. */
+export function clusterSettingsOf(
+  name: string,
+  release: Release | undefined,
+  { cluster, roles }: TestAppOptions,
+): Partial<ClusterSettings> {
+  const settings = { ...LINK_SETTINGS, ...portableCluster(release?.app.settings), ...cluster }
+  if (release === undefined) return settings
+  const given = rolesHeld(roles, name) ?? (release.followsRoles ? [] : undefined)
+  return { ...settings, roles: localRoles(release.app, settings.roles, given) }
 }
 
 /** The place of one node across its restarts. */
@@ -99,4 +117,12 @@ export function waitFor(
 
 export function nodeStopped({ name }: Machine): TroupeError {
   return new TroupeError('NODE_STOPPED', `node ${name} is down; restart it, or use another node`)
+}
+
+/** What to do about nodes that do not become ready. */
+export function adviceFor(late: readonly Machine[]): string {
+  const [problem] = late.flatMap(({ node }) => node?.missingRoles.problemOf() ?? [])
+  return problem === undefined
+    ? 'heal the network and the store, or pass a logger to see the cause'
+    : `${problem} with the option roles`
 }

@@ -1,7 +1,7 @@
 import { checkNames } from '@troupe/actor/spi'
-import { type App, checkApp, definitionsOf } from '../api/app.ts'
+import { type App, checkApp, definitionsOf, listingsOf } from '../api/app.ts'
 import { TroupeError } from '../errors.ts'
-import { type Backend, type Machine, machineNamed, waitFor } from './backend.ts'
+import { adviceFor, type Backend, type Machine, machineNamed, waitFor } from './backend.ts'
 import type { DeployOptions } from './types.ts'
 
 /** The rolling deploys of one test. */
@@ -25,7 +25,7 @@ export class Deploys {
 
   /** The entity types of all releases, by key. */
   get entities(): App['entities'] {
-    return Object.fromEntries(this.apps.flatMap(({ entities }) => Object.entries(entities)))
+    return Object.fromEntries(this.apps.flatMap((app) => listingsOf(app)).map(({ key, entry }) => [key, entry]))
   }
 
   /** Begins when the previous deploy has ended. */
@@ -60,9 +60,10 @@ export class Deploys {
     const warn = (fields: object, message: string): void =>
       record.mismatch(fields, message, this.#isNewField(fields))
     const others = machines.filter(({ release }) => release.app !== app)
+    const followsRoles = this.apps.some(({ settings }) => settings?.cluster?.roles?.length)
     for (const machine of chosen ?? (others.length > 0 ? others : machines)) {
       record.timeline.note(backend.now(), machine.name, 'deploy')
-      await machine.replace({ app, deps, mismatchLog: { warn } })
+      await machine.replace({ app, deps, followsRoles, mismatchLog: { warn } })
       await this.#whenReady(machine)
     }
     // Otherwise a new node would run no stored entity yet, and the test would only exercise the old release.
@@ -95,7 +96,7 @@ export class Deploys {
     }
     throw new TroupeError(
       'START_FAILED',
-      `the deploy has stopped at node ${machine.name}, which is not ready after 2 minutes; heal the network and the store, or pass a logger to see the cause`,
+      `the deploy has stopped at node ${machine.name}, which is not ready after 2 minutes; ${adviceFor([machine])}`,
     )
   }
 }
@@ -103,10 +104,10 @@ export class Deploys {
 /** Whether the nodes that host a type have about the same number of its shards. */
 function isBalanced(machines: readonly Machine[]): boolean {
   const counts = new Map<string, number[]>()
-  for (const { typeName, state } of machines.flatMap(({ node }) => [
-    ...(node?.shards.values() ?? []),
-  ]))
-    counts.set(typeName, [...(counts.get(typeName) ?? []), state.shards.length])
+  for (const { node } of machines)
+    for (const { typeName, state } of node?.shards.values() ?? [])
+      if (node?.caller.types.get(typeName)?.mayHost !== false)
+        counts.set(typeName, [...(counts.get(typeName) ?? []), state.shards.length])
   return [...counts.values()].every((each) => Math.max(...each) - Math.min(...each) <= 1)
 }
 

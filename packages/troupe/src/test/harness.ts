@@ -3,7 +3,7 @@ import { PromiseRef, RUN_TIME, type SystemCore } from '@troupe/actor/spi'
 import { TestKitError } from '@troupe/testkit'
 import type { EntityRef } from '@troupe/sharding'
 import { directories, type Directory } from '../actors/ref-of.ts'
-import type { App } from '../api/app.ts'
+import { type App, listingsOf } from '../api/app.ts'
 import { durationMs } from '../duration.ts'
 import { Definition } from '../api/entity.ts'
 import type { TimelineEntry } from '../entity/timeline/types.ts'
@@ -11,6 +11,7 @@ import { TroupeError } from '../errors.ts'
 import { CALL_TIMEOUT_MS, entityClient, type Transport } from '../client/handles.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import {
+  adviceFor,
   type Backend,
   type Machine,
   machineNamed,
@@ -212,7 +213,7 @@ export async function whenAllReady(backend: Backend): Promise<void> {
     .join(', ')
   throw new TroupeError(
     'START_FAILED',
-    `not ready after 5 minutes: node ${names}; heal the network and the store, or pass a logger to see the cause`,
+    `not ready after 5 minutes: node ${names}; ${adviceFor(late())}`,
   )
 }
 
@@ -341,7 +342,7 @@ function clientOf(app: App, router: Router): object {
       }
     }
   return Object.fromEntries(
-    Object.entries(app.entities).map(([key, entry]) => [
+    listingsOf(app).map(({ key, entry }) => [
       key,
       entry instanceof Definition ? entityClient(router, key) : behaviorClient(key),
     ]),

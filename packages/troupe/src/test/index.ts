@@ -8,6 +8,7 @@ import { memoryStore, type PersistenceStore } from '@troupe/persistence'
 import { TestCluster } from '@troupe/testkit/cluster'
 import { checkSimulation, type PlayOptions, type SimulationBody } from '@troupe/testkit/simulator'
 import { type App, checkApp } from '../api/app.ts'
+import { checkHolders } from '../api/roles.ts'
 import { type Duration, durationMs } from '../duration.ts'
 import { TroupeError } from '../errors.ts'
 import { openStore } from '../store/open-store.ts'
@@ -295,6 +296,7 @@ function checked(app: unknown, options: TestAppOptions, names: object): App {
     options,
     {
       nodes: true,
+      roles: true,
       arbiter: true,
       deps: true,
       logger: true,
@@ -313,9 +315,14 @@ function checked(app: unknown, options: TestAppOptions, names: object): App {
     )
   if (typeof strict === 'string' && strict !== 'all')
     globalThis.console.warn(`strict: ${JSON.stringify(strict)} has no effect; use true or 'all'`)
-  if (Number.isInteger(nodes) && nodes >= 1 && nodes <= 26) return app
-  throw new TroupeError(
-    'INVALID_SETTING',
-    `nodes must be a whole number from 1 to 26, got ${nodes}`,
+  if (!(Number.isInteger(nodes) && nodes >= 1 && nodes <= 26))
+    throw new TroupeError(
+      'INVALID_SETTING',
+      `nodes must be a whole number from 1 to 26, got ${nodes}`,
+    )
+  checkHolders(
+    options.roles ?? {},
+    Array.from({ length: nodes }, (_, i) => String.fromCharCode(97 + i)),
   )
+  return app
 }

@@ -7,11 +7,10 @@ import { MessageLog } from '@troupe/testkit/cluster'
 import { MemoryRoster } from '@troupe/testkit/spi'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { App } from '../api/app.ts'
-import { portableCluster } from '../api/settings.ts'
 import { TroupeError } from '../errors.ts'
 import { CuttableNetwork } from '../launcher/cuttable-network.ts'
-import { LINK_SETTINGS, RunningNode } from '../node/running-node.ts'
-import { type Backend, type Machine, nodeStopped, type Release } from './backend.ts'
+import { RunningNode } from '../node/running-node.ts'
+import { type Backend, clusterSettingsOf, type Machine, nodeStopped, type Release } from './backend.ts'
 import { SlotKeys } from './slot-keys.ts'
 import type { TestRecord } from './test-record.ts'
 import { TestStore } from './test-store.ts'
@@ -195,7 +194,7 @@ class RealMachine implements Machine {
     const backend = this.#backend
     const { name, release } = this
     const { app } = release
-    const { logger = SILENT, cluster: settings, sharding } = backend.options
+    const { logger = SILENT, sharding } = backend.options
     const observer = app.settings?.observer ?? {}
     // A node that was downed during its deploy has restarted by itself.
     if (this.node !== undefined && this.node.system.coordinatedShutdown.reason === undefined) return
@@ -232,9 +231,7 @@ class RealMachine implements Machine {
         ...(backend.hasArbiter
           ? { arbiter: backend.roster.arbiterOf(name, travel) }
           : localClusterSettings()),
-        ...LINK_SETTINGS,
-        ...portableCluster(app.settings),
-        ...settings,
+        ...clusterSettingsOf(name, release, backend.options),
         seeds: backend.hasArbiter ? [] : seeds,
       })
       backend.messages.nodeNames.set(cluster.self.address, name)

@@ -5,7 +5,7 @@ import type { ShardingSettings } from '@troupe/sharding'
 import type { TestProbe } from '@troupe/testkit'
 import type { MessageTools } from '@troupe/testkit/cluster'
 import type { FaultOptions } from '@troupe/testkit/simulator'
-import type { App, Client, NodeContext, RequiredDeps } from '../api/app.ts'
+import type { App, Client, NodeContext, RequiredDeps, WithoutRole } from '../api/app.ts'
 import type { ActorInspection } from '../client/actor-reports.ts'
 import type { Duration } from '../duration.ts'
 import type { EdgeStorage } from '../edge/client/storage.ts'
@@ -18,6 +18,11 @@ import type { TimelineEntry } from '../entity/timeline/types.ts'
 export interface TestAppOptions<Deps = unknown> {
   /** How many nodes, named `a`, `b`, `c` and so on. Default 3. */
   readonly nodes?: number
+  /**
+   * The nodes that have each role, such as `{ api: ['a'], worker: ['b', 'c'] }`. If neither this nor any settings give
+   * a node a role, every node has all roles that the app's lists name.
+   */
+  readonly roles?: Readonly<Record<string, readonly string[]>>
   /** On virtual time, the same seed gives the same run. Default 1. */
   readonly seed?: number
   /** Uses real time and sockets, so that methods can do I/O. Default false. */
@@ -178,7 +183,7 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
   inspect<Type extends keyof E & string>(
     type: Type,
     id: string,
-  ): Promise<Inspection & TypedState<StateOf<E[Type]>>>
+  ): Promise<Inspection & TypedState<StateOf<WithoutRole<E[Type]>>>>
   /**
    * Runs time, through backoff, until no send, task or due reminder is left. Rejects with the work that is
    * stuck after an hour, or with `real` also after a minute without progress.
@@ -217,7 +222,7 @@ export interface AppHarness<E = unknown, Deps = unknown> extends TestHarness<E, 
   inspect<Type extends keyof E & string>(
     type: Type,
     id: string,
-  ): Promise<Inspection & TypedState<StateOf<E[Type]>>>
+  ): Promise<Inspection & TypedState<StateOf<WithoutRole<E[Type]>>>>
   /** The time that actors and entities see. */
   readonly clock: TestApp['clock'] & {
     /** Runs time until `condition` is true. After `timeout` (default 60 s) it fails, with `what` and the last messages. */

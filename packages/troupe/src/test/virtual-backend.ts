@@ -4,11 +4,10 @@ import { MemoryStore, TestKitError } from '@troupe/testkit'
 import type { SimulatedNode, TestCluster, TestClusterOptions } from '@troupe/testkit/cluster'
 import { rosters } from '@troupe/testkit/spi'
 import type { App } from '../api/app.ts'
-import { portableCluster } from '../api/settings.ts'
-import { LINK_SETTINGS, type NodeOptions, RunningNode } from '../node/running-node.ts'
+import { type NodeOptions, RunningNode } from '../node/running-node.ts'
 import { POLL_MS } from '../entity/work/scheduler.ts'
 import { Timers } from '../timers.ts'
-import type { Backend, Machine, Release } from './backend.ts'
+import { type Backend, clusterSettingsOf, type Machine, type Release } from './backend.ts'
 import { SlotKeys } from './slot-keys.ts'
 import { TestRecord } from './test-record.ts'
 import { TestStore } from './test-store.ts'
@@ -20,19 +19,13 @@ export const STORE_TRAVEL_MS = 0.5
 /** The nodes to which a test has deployed. The others run its first app. */
 const deployed = new WeakMap<SimulatedNode, Release>()
 
-export function clusterOptions(
-  { nodes = 3, arbiter, cluster, logger }: TestAppOptions,
-  app?: App,
-): TestClusterOptions {
+export function clusterOptions(options: TestAppOptions, app?: App): TestClusterOptions {
+  const { nodes = 3, arbiter, logger } = options
   return {
     nodes,
     arbiter,
     virtualGlobals: true,
-    settings: (node) => ({
-      ...LINK_SETTINGS,
-      ...portableCluster((deployed.get(node)?.app ?? app)?.settings),
-      ...cluster,
-    }),
+    settings: (node) => clusterSettingsOf(node.name, deployed.get(node) ?? (app && { app }), options),
     ...(logger && { logger: ({ name }) => logger.child({ node: name }) }),
   }
 }

@@ -96,7 +96,10 @@ export class Scheduler {
         while (this.#waking >= wakingMax && !timers.isStopped) await timers.sleep(5)
         if (timers.isStopped) return { entries: listed, resumeAt }
         const now = timers.elapsed()
-        const isPaused = (this.#pausedTypes.get(type) ?? 0) > now
+        // Wakes that no node can serve would time out slowly, and keep those of other types waiting.
+        const isPaused =
+          (this.#pausedTypes.get(type) ?? 0) > now ||
+          caller.types.get(type)?.roleProblem() !== undefined
         if (!isPaused && entry.notBefore <= now) void this.#wake(id, entry, purpose)
         if (entry.wakes > 0 && listed.size < ENTRIES_MAX) listed.set(id, entry)
         else resumeAt = Math.min(resumeAt, dueAt)

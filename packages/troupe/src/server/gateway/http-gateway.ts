@@ -55,7 +55,12 @@ export function gateway(backend: Backend, access: Access): HttpListener {
   )
   routes.get('/ready', (c) => {
     const ready = backend.isReady()
-    return c.json({ ready, ...(backend.isCutOff?.() && { cutOff: true }) }, ready ? 200 : 503)
+    const missingRoles = backend.missingRoles?.() ?? []
+    const problems = {
+      ...(backend.isCutOff?.() && { cutOff: true }),
+      ...(missingRoles.length > 0 && { missingRoles }),
+    }
+    return c.json({ ready, ...problems }, ready ? 200 : 503)
   })
   routes.get('/metrics', async (c) => {
     const text = await backend.metrics()

@@ -20,6 +20,8 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   hasFailed?(): boolean
   isReady(): boolean
   isCutOff?(): boolean
+  /** The roles that the app needs and no member has. */
+  missingRoles?(): readonly string[]
   /** The wall clock that deadlines refer to. */
   now(): number
   metrics(): Promise<string>

@@ -22,7 +22,10 @@ export function servedOf(node: RunningNode): Required<Served> {
 }
 
 /** `current` returns undefined while the node starts. */
-export function backendOf(current: () => Served | undefined): Backend {
+export function backendOf(
+  current: () => Served | undefined,
+  starting: () => RunningNode | undefined = () => current()?.node,
+): Backend {
   const started = (): Served => {
     const served = current()
     if (served === undefined) throw new TroupeError('NODE_STOPPED', STARTING)
@@ -42,6 +45,7 @@ export function backendOf(current: () => Served | undefined): Backend {
       return app.settings?.readyWhenCutOff !== false || !(cluster.isCutOff && cluster.isFenced)
     },
     isCutOff: () => current()?.node.cluster.isCutOff ?? false,
+    missingRoles: () => starting()?.missingRoles.all ?? [],
     now: () => current()?.node.timers.now() ?? Date.now(),
     call: (call) => started().node.callEncoded(call),
     refusalOf: (call, timeoutMs) => started().node.refusalOf(call, timeoutMs),

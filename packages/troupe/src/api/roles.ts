@@ -1,0 +1,49 @@
+/** The roles that an app names, and those that the nodes of a local cluster get. */
+import { TroupeError } from '../errors.ts'
+
+/** Throws unless `role` can be written in a list such as `--roles api,worker`. */
+export function checkRole(
+  role: unknown,
+  where: string,
+  code: 'INVALID_DEFINITION' | 'INVALID_SETTING',
+): void {
+  if (typeof role === 'string' && /^\w[\w.:-]{0,63}$/.test(role)) return
+  throw new TroupeError(
+    code,
+    `${where}: a role is one name of up to 64 letters, digits and - _ . :, such as 'worker'; got ${JSON.stringify(role)}`,
+  )
+}
+
+/** The nodes that have each role. */
+export type RoleHolders<Node = string> = Readonly<Record<string, readonly Node[]>>
+
+/** Throws INVALID_SETTING unless `holders` gives valid roles to some of the `nodes`. */
+export function checkHolders(holders: RoleHolders<unknown>, nodes: readonly unknown[]): void {
+  const invalid = (message: string): TroupeError => new TroupeError('INVALID_SETTING', message)
+  const example = `{ worker: ${JSON.stringify(nodes.slice(-2))} }`
+  if (typeof holders !== 'object' || holders === null || Array.isArray(holders))
+    throw invalid(`roles must list the nodes of each role, such as ${example}`)
+  for (const [role, listed] of Object.entries(holders)) {
+    checkRole(role, 'roles', 'INVALID_SETTING')
+    if (!Array.isArray(listed)) throw invalid(`roles.${role} must be an array, as in ${example}`)
+    for (const node of listed.filter((each) => !nodes.includes(each)))
+      throw invalid(
+        `the role ${role} is given to the unknown node ${JSON.stringify(node)}; the nodes are ${nodes.join(', ')}`,
+      )
+  }
+}
+
+/** The roles that `holders` gives to `node`, or undefined if it names no role. */
+export function rolesHeld<Node>(
+  holders: RoleHolders<Node> | undefined,
+  node: Node,
+): string[] | undefined {
+  const given = Object.entries(holders ?? {})
+  if (given.length === 0) return undefined
+  return given.filter(([, nodes]) => nodes.includes(node)).map(([role]) => role)
+}
+
+/** The roles of both lists, each once. */
+export function joinRoles(own: readonly string[] = [], added: readonly string[] = []): string[] {
+  return [...new Set([...own, ...added])]
+}

@@ -1,0 +1,64 @@
+import { timeoutHints } from '@troupe/actor/spi'
+import type { Cluster } from '@troupe/cluster'
+import { type App, rolesOf } from '../api/app.ts'
+import type { Timers } from '../timers.ts'
+
+/** Knows which of the app's roles no member has, and names them in the log and in timeouts. */
+export class MissingRoles {
+  readonly #cluster: Cluster
+  /** By role: the entity types and actors that need it. Without the roles of this node. */
+  readonly #needs: ReadonlyMap<string, readonly string[]>
+
+  constructor(app: App, cluster: Cluster, timers: Timers) {
+    this.#cluster = cluster
+    const { system, settings } = cluster
+    this.#needs = new Map([...rolesOf(app)].filter(([role]) => !settings.roles.includes(role)))
+    if (this.#needs.size === 0) return
+    timeoutHints.set(system, (path) => this.problemOf(TARGET.exec(path)?.[1] ?? ''))
+    void this.#logChanges(timers)
+  }
+
+  /** Empty until the node has joined, because it does not know the other members before. */
+  get all(): readonly string[] {
+    if (this.#needs.size === 0 || this.#cluster.selfMember === undefined) return []
+    const members = this.#cluster.state.members.filter(({ status }) => status !== 'Down')
+    return [...this.#needs.keys()].filter((role) =>
+      members.every(({ roles }) => !roles.includes(role)),
+    )
+  }
+
+  /** Why the entity type or actor with this name cannot run, or without a name, why any of them cannot. */
+  problemOf(name?: string): string | undefined {
+    const role = this.all.find(
+      (each) => name === undefined || this.#needs.get(each)?.includes(name),
+    )
+    return role && `no member has the role ${role}; give it to a node`
+  }
+
+  /** A role is reported when two looks in a row have missed it, because nodes start in any order. */
+  async #logChanges(timers: Timers): Promise<void> {
+    const { log, coordinatedShutdown } = this.#cluster.system
+    const reported = new Set<string>()
+    for (let before = this.all; ;) {
+      await timers.idle(LOOK_MS)
+      if (timers.isStopped || coordinatedShutdown.reason !== undefined) return
+      const missing = this.all
+      for (const [role, needs] of this.#needs) {
+        if (!missing.includes(role)) {
+          if (reported.delete(role)) log.info({ role }, 'a member has the missing role now')
+        } else if (before.includes(role) && !reported.has(role)) {
+          reported.add(role)
+          log.warn(
+            { role, needs },
+            'no member has a role that the app needs; the listed entity types and actors cannot run, and their calls wait. Start a node with --roles, or check the spelling',
+          )
+        }
+      }
+      before = missing
+    }
+  }
+}
+
+/** Captures the name in the path of an entity, or of a singleton's proxy. */
+const TARGET = /^(?:entity:\/\/|\/system\/singleton-proxy-)([^/]+)/
+const LOOK_MS = 2_500

@@ -1,0 +1,41 @@
+import { rmSync } from 'node:fs'
+import { connect } from 'troupe/client'
+import { afterAll, expect, it } from 'vitest'
+import { chromiumPath, launchChromium } from '../support/chromium.ts'
+import type app from '../support/roles-sample.ts'
+import { sampleFolder, troupe, troupeDev } from '../support/troupe-command.ts'
+
+const folder = sampleFolder('roles-sample.ts')
+afterAll(() => rmSync(folder, { recursive: true }))
+
+it('troupe dev gives roles to its nodes, and shows them and a missing one', async () => {
+  await using dev = await troupeDev(folder, '--nodes', '2', '--role', 'api=1', '--role', 'worker=2')
+  const report = connect<typeof app>(dev.url).report('1')
+  await report.print()
+  await expect.poll(() => report.ranOn(), { timeout: 10_000 }).toEqual(['worker', 'worker'])
+  expect((await dev.run('status')).output).toMatch(/ROLES[^]*node-1.* api [^]*node-2.* worker /)
+  await dev.run('node', 'kill', '2')
+  await dev.line('no member has a role that the app needs')
+  const probe = await fetch(`${dev.nodes[0]!.url}/_troupe/ready`)
+  expect(await probe.json()).toEqual({ ready: true, missingRoles: ['worker'] })
+  expect((await dev.run('status')).output).toContain('No member has the role worker')
+  if (chromiumPath !== undefined) {
+    await using browser = await launchChromium()
+    const page = await browser.newPage()
+    await page.goto(`${dev.url}/_troupe/`)
+    await expect
+      .poll(() => page.locator('main').innerText(), { timeout: 30_000 })
+      .toMatch(/No member has the role worker[^]*node-1\s+up, leader\s+api/)
+  }
+  await dev.run('node', 'restart', '2')
+  expect(await report.ranOn()).toEqual(['worker', 'worker'])
+})
+
+it.each([
+  [['dev', '--role', 'worker'], '--role takes a role and the numbers of its nodes'],
+  [['dev', '--role', 'worker=4'], 'the role worker is given to the unknown node 4'],
+  [['start', '--roles', 'api worker', '--host', '127.0.0.1'], 'got "api worker"'],
+])('troupe %j is refused', async (args, text) => {
+  const { code, output } = await troupe(folder, [...args, '--port', '0']).ended
+  expect([code, output]).toEqual([1, expect.stringContaining(text)])
+})

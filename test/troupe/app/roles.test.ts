@@ -1,0 +1,257 @@
+import { actor, defineApp, entity, refOf } from 'troupe'
+import { type ActorRef, Behaviors, request } from 'troupe/actor'
+import type { RemoteClient, UserClient } from 'troupe/client'
+import { EntityType } from 'troupe/sharding'
+import { expectSteady, exploreApp, testApp } from 'troupe/test'
+import { ActorTestKit, CapturedLogs } from 'troupe/testkit'
+import { describe, expect, expectTypeOf, it } from 'vitest'
+
+type Where = { type: 'Where'; replyTo: ActorRef<string> }
+const answering = (name: string) =>
+  Behaviors.receive<Where>(({ replyTo }) => (replyTo.tell(name), Behaviors.same))
+const where = { type: 'Where' } as const
+
+const report = entity('report', {
+  state: { ranOn: [] as string[] },
+  deps: {} as { node: string },
+  methods: {
+    print(self) {
+      self.remind('later', '1m')
+      self.start('render')
+      return self.state.ranOn.push(self.deps.node)
+    },
+  },
+  queries: { ranOn: (self) => self.state.ranOn },
+  indexes: { byRuns: (state) => [state.ranOn.length] },
+  access: { ranOn: () => true },
+  reminders: { later: (self) => void self.state.ranOn.push(self.deps.node) },
+  tasks: { render: (task) => task.commit((self) => void self.state.ranOn.push(task.deps.node)) },
+})
+const cart = entity('cart', {
+  state: { reminded: 0 },
+  methods: {
+    order: (self) => self.send(report, self.id).print(),
+    remind: (self) => self.remind('count', '61s'),
+  },
+  reminders: { count: (self) => void self.state.reminded++ },
+})
+const Local = actor('local', ({ name }) => answering(name), { role: 'worker' })
+const Single = actor('single', ({ name }) => answering(name), { role: 'worker', singleton: true })
+const Sharded = EntityType.create('sharded', ({ id }) => answering(id))
+const app = defineApp({
+  name: 'shop',
+  entities: { cart: { type: cart, role: 'api' }, printing: { type: report, role: 'worker' } },
+  actors: [Local, Single],
+  deps: { node: ({ name }) => name },
+})
+const sharded = defineApp({ name: 'shop', entities: { sharded: { type: Sharded, role: 'worker' } } })
+const roles = { api: ['a'], worker: ['b', 'c'] }
+const ids = Array.from({ length: 12 }, (_, i) => `${i}`)
+const NO_WORKER = 'no member has the role worker'
+
+describe('an entity() with a role', () => {
+  it('runs its methods, tasks and reminders on that role, and is reached from the others', async () => {
+    await using t = await testApp(app, { roles, arbiter: true, strict: true })
+    const { client } = t.nodes[0]
+    for (const id of ids) await client.cart(id).order()
+    await t.clock.advance('2m')
+    const runs = await Promise.all(ids.map((id) => client.printing(id).ranOn()))
+    expect([runs.flat().length, new Set(runs.flat())]).toEqual([36, new Set(['b', 'c'])])
+    expect((await t.inspect('cart', '7')).node).toBe('a')
+    expect(await refOf(t.nodes[0], report, '1').ranOn()).toEqual(runs[1])
+    expect(t.timeline('printing', '1')).not.toEqual([])
+    const found = []
+    for await (const id of client.printing.list()) found.push(id)
+    for await (const { id } of client.printing.find('byRuns', [3])) found.push(id)
+    for await (const ranOn of client.printing.watch('1').ranOn()) {
+      expect(ranOn).toEqual(runs[1])
+      break
+    }
+    expect(found).toHaveLength(24)
+  })
+
+  it('keeps the types of its clients, its state and its dependencies', async () => {
+    await using t = await testApp(app)
+    expectTypeOf(t.client.printing('1').print).returns.toEqualTypeOf<Promise<number>>()
+    expectTypeOf((await t.inspect('printing', '1')).state.ranOn).toExtend<string[]>()
+    expectTypeOf<keyof RemoteClient<typeof app.entities>>().toEqualTypeOf<'cart' | 'printing'>()
+    expectTypeOf<keyof UserClient<typeof app.entities>>().toEqualTypeOf<'printing'>()
+    // @ts-expect-error The dependency `node` is missing.
+    expect(defineApp({ name: 'shop', entities: app.entities }).deps).toBeUndefined()
+  })
+
+  it('works under exploreApp and expectSteady', { tags: 'long' }, async () => {
+    const { runs } = await exploreApp(app, { roles, arbiter: true }, async (t) => {
+      const node = await request(refOf(t.nodes[0], Single), where).catch(() => 'b')
+      expect(node).not.toBe('a')
+    })
+    expect(runs).toBeGreaterThan(0)
+    const options = { roles, deploy: true, roundsPerDay: 2 }
+    await expectSteady(app, options, (t) => t.client.cart('1').remind())
+  })
+
+  it('stays on the workers in real time', { tags: 'long' }, async () => {
+    await using t = await testApp(app, { roles, real: true })
+    for (const id of ids) await t.nodes[0].client.printing(id).print()
+    const nodes = await Promise.all(ids.map(async (id) => (await t.inspect('printing', id)).node))
+    expect(nodes).not.toContain('a')
+  })
+})
+
+describe('an actor() with a role', () => {
+  it('runs on each node with that role, and is refused on another', async () => {
+    await using t = await testApp(app, { roles })
+    expect(await request(refOf(t.nodes[2], Local), where)).toBe('c')
+    expect(() => refOf(t.nodes[0], Local)).toThrow(
+      'actor local runs only on nodes with the role worker, which node a lacks',
+    )
+  })
+
+  it('moves as a singleton past an older node without the role, and loses no request', async () => {
+    await using t = await testApp(app, { roles: { api: ['b'], worker: ['a', 'c'] }, arbiter: true })
+    const single = refOf(t.nodes[1], Single)
+    const first = await request(single, where)
+    const startedAt = t.clock.now()
+    const leaving = t.nodes.find(({ name }) => name === first)!.leave()
+    const replies = new Set<string>()
+    for (let i = 0; i < 50; i++) {
+      replies.add(await request(single, where))
+      await t.clock.advance(100)
+    }
+    await leaving
+    expect([...replies].at(-1)).toBe(first === 'a' ? 'c' : 'a')
+    expect(t.clock.now() - startedAt).toBeLessThan(8_000)
+  })
+
+  it('replies as a singleton to the setup of an older node without the role', async () => {
+    const replies: string[] = []
+    const asking = defineApp({
+      ...app,
+      setup: async (node) => replies.push(await request(refOf(node, Single), where, { timeoutMs: 30_000 })),
+    })
+    await using _ = await testApp(asking, { roles: { api: ['a', 'b'], worker: ['c'] } })
+    expect(replies).toEqual(['c', 'c', 'c'])
+  })
+})
+
+describe('the roles of a test', () => {
+  const rolesIn = ({ nodes }: { nodes: readonly { cluster: { settings: { roles: unknown } } }[] }) =>
+    nodes.map(({ cluster }) => String(cluster.settings.roles))
+
+  it('are all that the app names, if nothing gives any', async () => {
+    await using t = await testApp(app, { nodes: 2 })
+    expect(rolesIn(t)).toEqual(['api,worker', 'api,worker'])
+    await using other = await testApp(sharded)
+    expect(await request(other.client.sharded('x'), where)).toBe('x')
+  })
+
+  it("add to the app's settings, and outlast a restart and a deploy", async () => {
+    const eu = { ...app, settings: { cluster: { roles: ['eu'] } } }
+    await using t = await testApp(eu, { roles: { worker: ['b'] }, nodes: 2 })
+    await t.restart()
+    await t.deploy(app, { nodes: ['a'] })
+    expect(rolesIn(t)).toEqual(['', 'eu,worker'])
+  })
+
+  it('stay empty for a release without any, after one whose settings gave some', async () => {
+    await using t = await testApp({ ...sharded, settings: { cluster: { roles: ['worker'] } } })
+    await t.deploy(sharded, { nodes: ['a'] })
+    expect(rolesIn(t)).toEqual(['', 'worker', 'worker'])
+  })
+
+  it.each([
+    [{ worker: ['d'] }, 'the role worker is given to the unknown node "d"; the nodes are a, b, c'],
+    [{ 'api,worker': ['a'] }, 'roles: a role is one name'],
+    [{ worker: 'a' }, 'roles.worker must be an array, as in { worker: ["b","c"] }'],
+    [['worker'], 'roles must list the nodes of each role'],
+  ])('are refused as %j', async (given, text) => {
+    await expect(testApp(app, { roles: given as never })).rejects.toThrow(text)
+  })
+})
+
+describe('a role that no member has', () => {
+  it('is named once in the log, by the probe and by timeouts, and its node stays ready', async () => {
+    const logs = new CapturedLogs()
+    await using t = await testApp(app, { roles, arbiter: true, logger: logs.logger })
+    const [a, b, c] = t.nodes
+    await Promise.all([b.leave(), c.leave()])
+    await expect(a.client.printing('1', { timeout: '20s' }).print()).rejects.toThrow(NO_WORKER)
+    await expect(request(refOf(a, Single), where)).rejects.toThrow(NO_WORKER)
+    const probe = await a.fetch('/_troupe/ready')
+    expect([probe.status, await probe.json()]).toEqual([200, { ready: true, missingRoles: ['worker'] }])
+    expect(logs.matching({ pattern: /^no member has a role/ })).toMatchObject([
+      { fields: { role: 'worker', needs: ['report', 'local', 'single'] } },
+    ])
+    await b.restart()
+    expect(await (await a.fetch('/_troupe/ready')).json()).toEqual({ ready: true })
+    expect(await a.client.printing('2').print()).toBe(1)
+  })
+
+  it('is named when an EntityType keeps the nodes from becoming ready', async () => {
+    await expect(testApp(sharded, { roles: { api: ['a'] }, nodes: 1 })).rejects.toThrow(NO_WORKER)
+  })
+
+  it('is named by a request to an EntityType', async () => {
+    await using t = await testApp(sharded, { roles: { worker: ['b'] }, nodes: 2 })
+    await t.nodes[1].leave()
+    await expect(request(t.client.sharded('x'), where)).rejects.toThrow(NO_WORKER)
+  })
+
+  it('does not delay the reminders of other types by its own', { tags: 'long' }, async () => {
+    await using t = await testApp(app, { roles, arbiter: true })
+    await Promise.all(Array.from({ length: 4_500 }, (_, i) => t.client.printing(`${i}`).print()))
+    await t.client.cart('1').remind()
+    await t.restart()
+    for (const node of t.nodes.slice(1)) await node.leave()
+    await t.clock.until(() => t.timeline('cart', '1').some(({ kind }) => kind === 'reminder'), '63s')
+    const [set, fired] = [t.timeline('cart', '1').at(0)!, t.timeline('cart', '1').at(-1)!]
+    expect(fired.at - set.at).toBeLessThan(62_000)
+  })
+})
+
+it.each([
+  [{ report: { type: report, role: '' } }, 'entities.report: a role is one name'],
+  [{ report: { type: report, role: ['worker'] } }, 'got ["worker"]'],
+  [{ report: { type: report, roles: 'worker' } }, 'roles'],
+  [{ report, old: { type: report, role: 'worker' } }, 'lists report with different roles'],
+])('defineApp refuses the roles of listing %#', (entities, text) => {
+  expect(() => defineApp({ name: 'shop', entities } as never)).toThrow(text)
+})
+
+it('actor() refuses a bad role', () => {
+  expect(() => actor('x', () => Behaviors.empty, { role: 'a b' })).toThrow('actor x: a role is')
+})
+
+it('refOf says what to do under ActorTestKit', async () => {
+  await using kit = ActorTestKit.create()
+  expect(() => refOf(kit, Single)).toThrow(/ActorTestKit.*testApp.*a stub in place of single/)
+})
+
+describe('a periodic timer of a sharded actor', () => {
+  const warningsWith = async (everyMs: number, restarts = false) => {
+    const Ticker = EntityType.create<'Tick'>('ticker', () =>
+      Behaviors.setup(({ timers }) => {
+        const start = () => timers.startTimerWithFixedDelay('expire', 'Tick', everyMs)
+        start()
+        return Behaviors.receive(() => (restarts && start(), Behaviors.same))
+      }),
+    )
+    const logs = new CapturedLogs()
+    const tickers = defineApp({ name: 'shop', entities: { ticker: Ticker } })
+    await using t = await testApp(tickers, { nodes: 1, logger: logs.logger })
+    for (const id of ids) t.client.ticker(id).tell('Tick')
+    await t.clock.advance('5m')
+    expect(await t.inspect('ticker')).toEqual([])
+    return logs.matching({ pattern: /periodic timer/ })
+  }
+
+  it('causes one warning for its type if passivation comes before it has fired', async () => {
+    expect(await warningsWith(1_800_000)).toMatchObject([
+      { fields: { entityType: 'ticker', timer: 'expire' }, phrase: expect.stringContaining('reminder') },
+    ])
+  })
+
+  it('causes none if it has fired, also if its handler starts it again', async () => {
+    expect([...(await warningsWith(60_000)), ...(await warningsWith(60_000, true))]).toEqual([])
+  })
+})
