@@ -1,5 +1,5 @@
 // npm run bench -- ad-soak [--minutes 60] [--rate 1000] [--scale 10] [--checkout DIR]
-// Three ad nodes under traffic, with edits, a deploy and a crash. See docs/benchmarks.md.
+// Three ad nodes under traffic, with edits, a deploy and a crash. See test/bench/README.md.
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
