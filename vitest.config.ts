@@ -3,7 +3,8 @@ import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
 import { LongFirstSequencer } from './scripts/lib/long-first-sequencer.ts'
 import { useBuilds } from './scripts/lib/use-builds.ts'
-import { type Suite, suitesOf } from './test/repo/suites.ts'
+import { FOR_RELEASES, type Suite, suitesOf } from './test/repo/suites.ts'
+import { IS_SHORT_RUN } from './test/simulation/seeds.ts'
 
 // Runs inside of a test, such as those of an acceptance run, select their own files.
 const suite = process.env['TROUPE_SUITE'] as Suite | undefined
@@ -50,6 +51,7 @@ function testsIn(folders: readonly string[]): string[] {
       ),
     )
     .filter((file) => file.endsWith('.test.ts'))
+    .filter((file) => suite === undefined || !(IS_SHORT_RUN && FOR_RELEASES.includes(file)))
     .filter((file) => suite === undefined || suitesOf(file, textOf(file)).includes(suite))
 }
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { sourcesIn } from './repository.ts'
-import { SIZED, suitesOf, TAGGED } from './suites.ts'
+import { FOR_RELEASES, SIZED, suitesOf, TAGGED } from './suites.ts'
 
 it.each([
   ['test/actor/a.test.ts', '', ['quick']],
@@ -29,4 +29,9 @@ it('finds tags and sizes only in test files, because the long suite does not loo
   expect(helpers.length).toBeGreaterThan(100)
   const found = helpers.filter(({ text }) => SIZED.test(text) || TAGGED.test(text))
   expect(found.map(({ path }) => path)).toEqual([])
+})
+
+it('leaves only existing files of the long suite to a release', () => {
+  const long = sourcesIn(['test']).filter(({ path, text }) => suitesOf(path, text).includes('long'))
+  expect(long.map(({ path }) => path)).toEqual(expect.arrayContaining([...FOR_RELEASES]))
 })

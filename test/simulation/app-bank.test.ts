@@ -2,16 +2,17 @@ import { expect, it, vi } from 'vitest'
 import { ReceiptLog } from '../../packages/troupe/src/record/history/receipt-log.ts'
 import { Sessions } from '../../packages/troupe/src/record/history/sessions.ts'
 import { simulateBank } from './app-bank.ts'
+import { mutants, seeds } from './seeds.ts'
 
 it('conserves money, applies no call twice and loses no reminder under faults', async () => {
-  const { confirmed, refused, unknown } = await simulateBank({ seeds: 20 })
+  const { confirmed, refused, unknown } = await simulateBank({ seeds: seeds(20, 8) })
   expect(confirmed).toBeGreaterThan(refused + unknown)
 })
 
-it.each([
+it.each(mutants([
   ['calling nodes', Sessions],
   ['sends and outside clients', ReceiptLog],
-])('applies a call twice without the call ids of %s', async (_, { prototype }) => {
+] as const))('applies a call twice without the call ids of %s', async (_, { prototype }) => {
   const find = vi.spyOn(prototype, 'find').mockReturnValue(undefined)
   try {
     await expect(simulateBank({ seeds: 50, shrinkRunsMax: 0 })).rejects.toThrow('applied twice')

@@ -11,7 +11,7 @@ import { whenAllReady } from '../../packages/troupe/src/test/harness.ts'
 import { injectFaults } from '../../packages/troupe/src/test/inject-faults.ts'
 import { clusterOptions, virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
 import { Device } from './app-live-sockets.ts'
-import { arbiter } from './seeds.ts'
+import { arbiter, IS_SHORT_RUN } from './seeds.ts'
 
 const STORM_MS = 20_000
 const till = entity('till', {
@@ -101,12 +101,12 @@ it('applies each call once, and gives every attempt its result', async () => {
   await simulate({ seeds: 4 })
 })
 
-it('applies a call twice if the sessions of clients keep no results', async () => {
+if (!IS_SHORT_RUN) it('applies a call twice if the sessions of clients keep no results', async () => {
   vi.spyOn(ClientSessions.prototype, 'find').mockReturnValue(undefined)
   await expect(simulate({ seeds: 20, shrinkRunsMax: 0 })).rejects.toThrow('applied twice')
 })
 
-it('applies a key twice if a scan misses receipts', async () => {
+if (!IS_SHORT_RUN) it('applies a key twice if a scan misses receipts', async () => {
   const scanned = Reflect.get(ReceiptRows.prototype, 'scanned')
   vi.spyOn(ReceiptRows.prototype, 'scanned').mockImplementation(function (this: ReceiptRows) {
     scanned.call(this, [], true)

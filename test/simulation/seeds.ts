@@ -1,6 +1,9 @@
+/** The CI run of a commit that is not a release. */
+export const IS_SHORT_RUN: boolean = process.env['TROUPE_FEWER_SEEDS'] === '1'
+
 /** All of these seeds, or `fewer` of them in the CI run of a commit that is not a release. */
 export function seeds(full: number, fewer: number = shareOf(full)): number {
-  return process.env['TROUPE_FEWER_SEEDS'] === '1' ? fewer : full
+  return IS_SHORT_RUN ? fewer : full
 }
 
 /** A sixteenth of many seeds, and an eighth of few. */
@@ -13,7 +16,12 @@ export function arbiter(seed: number): boolean {
   return seed % 4 >= 2
 }
 
-/** The mutants that a simulation must find. They test the test, so CI runs only the first unless it checks a release. */
+/** The mutants that a simulation must find. They test the test, so CI runs them only for a release. */
 export function mutants<T>(all: readonly T[]): readonly T[] {
-  return process.env['TROUPE_FEWER_SEEDS'] === '1' ? all.slice(0, 1) : all
+  return IS_SHORT_RUN ? [] : all
+}
+
+/** The kinds of store for a slow test of processes. A short run takes only the last, which is the one of production. */
+export function storeKinds<T>(all: readonly T[]): readonly T[] {
+  return IS_SHORT_RUN ? all.slice(-1) : all
 }

@@ -9,6 +9,7 @@ import { EntityType } from 'troupe/sharding'
 import { describe, expect, it } from 'vitest'
 import { account } from '../../persistence/account.ts'
 import { root } from '../../repo/repository.ts'
+import { storeKinds } from '../../simulation/seeds.ts'
 import { contentOf, KINDS, useStores } from '../support/transfers.ts'
 import { troupe, troupeStart } from '../support/troupe-command.ts'
 
@@ -74,7 +75,7 @@ async function findings(folder: string, store: string, ...flags: string[]) {
   return found.map((each) => `${each.code} ${each.type} ${each.name} ${each.count}`)
 }
 
-describe.each(KINDS)('on a %s store', { timeout: 120_000 }, (kind) => {
+describe.each(storeKinds(KINDS))('on a %s store', { timeout: 120_000 }, (kind) => {
   it('checks a release, and finishes its migration with a backfill', async () => {
     const store = await newStore(kind)
     const v1 = project()

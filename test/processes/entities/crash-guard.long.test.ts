@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { Execution } from '../../../packages/troupe/src/crash-guard/guard.ts'
+import { storeKinds } from '../../simulation/seeds.ts'
 import { errorsIn, execution, guardedProcess, localNode } from '../support/guarded-nodes.ts'
 import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 
@@ -13,7 +14,7 @@ const THREW = 'threw an uncaught exception on node guarded: TypeError'
 const EXITED = 'called process.exit() on node guarded'
 const PATIENTLY = { timeout: 60_000, interval: 100 }
 
-describe.each(programs ? ['a folder', 'PostgreSQL'] : ['a folder'])(
+describe.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
   'the crash guard on %s',
   (kind) => {
     const folder = mkdtempSync(join(tmpdir(), 'troupe-guard-'))

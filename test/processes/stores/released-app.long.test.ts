@@ -7,7 +7,7 @@ import { startAdServer } from '../../compat/ad-server.ts'
 import { ALL_ACTIVE, RELOADING_NODE, startWithFile } from '../../compat/ad-takedowns.ts'
 import { restore, unpack } from '../../compat/fixture.ts'
 import type { Place } from '../../compat/formats.ts'
-import { isAtLeast } from '../../compat/releases/releases.ts'
+import { isAtLeast, RUNS_ALL_RELEASES } from '../../compat/releases/releases.ts'
 import { setsOf } from '../../compat/sets.ts'
 import {
   Ads,
@@ -40,6 +40,7 @@ describe.each(setsOf('app'))('release %s', (release) => {
     async () => expectAppContinues(await restore(release, 'app', programs as string)),
   )
 
+  if (!RUNS_ALL_RELEASES && release !== setsOf('app').at(-1)) return
   it.skipIf(programs === undefined)(
     'left an app that continues after export and import',
     async () => {

@@ -6,13 +6,11 @@ import { recoveryTwins } from './recovery-twins.ts'
 import { replicaTwins } from './replica-twins.ts'
 import { storageTwins } from './storage-twins.ts'
 
-/** The short form finds every bug with the arbiter, and tries the single faults on every fifth twin. */
-const isShort = process.env['TROUPE_FEWER_SEEDS'] === '1'
 /** Their `foundBy` is written for `faults: 'all'`, and that of the others for the default faults. */
 const forAllFaults = [...raceTwins, ...recoveryTwins, ...replicaTwins]
 const apps = [...forAllFaults, ...storageTwins, ...protocolTwins]
 
-describe.each(isShort ? [true] : [true, false])('all faults and pairs, arbiter: %s', (arbiter) => {
+describe.each([true, false])('all faults and pairs, arbiter: %s', (arbiter) => {
   const options = { faults: 'all', depth: 2, runsMax: 500, arbiter } as const
 
   it.each(apps)('finds $bug', async (twins) => {
@@ -23,12 +21,12 @@ describe.each(isShort ? [true] : [true, false])('all faults and pairs, arbiter: 
     if (forAllFaults.includes(twins)) expect(error.message.split('\n')[0]).toMatch(twins.foundBy)
   })
 
-  it.each(apps.filter((_, i) => !isShort || i % 5 === 4))(
+  it.each(apps)(
     'passes the twin of $bug',
     { timeout: 900_000 },
     async (twins) => {
       const { app, scenario } = twins.create(true)
-      const { runs } = await exploreApp(app, { ...options, depth: isShort ? 1 : 2 }, scenario)
+      const { runs } = await exploreApp(app, options, scenario)
       expect(runs).toBeGreaterThan(1)
     },
   )
