@@ -9,7 +9,7 @@ export const deployMutants: readonly Mutant[] = [
   {
     name: 'app actors: a node declines a singleton during its setup',
     file: 'packages/cluster/src/singleton/cluster-singleton.ts',
-    search: "else if (appSetups.get(cluster.system) === 'Ended')",
+    search: "else if (known !== undefined || appSetups.get(cluster.system) === 'Ended')",
     replacement: 'else',
     tests: ['test/troupe/app/actors'],
   },

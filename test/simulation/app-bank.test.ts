@@ -9,10 +9,12 @@ it('conserves money, applies no call twice and loses no reminder under faults', 
   expect(confirmed).toBeGreaterThan(refused + unknown)
 })
 
-it.each(mutants([
-  ['calling nodes', Sessions],
-  ['sends and outside clients', ReceiptLog],
-] as const))('applies a call twice without the call ids of %s', async (_, { prototype }) => {
+it.each(
+  mutants([
+    ['calling nodes', Sessions],
+    ['sends and outside clients', ReceiptLog],
+  ] as const),
+)('applies a call twice without the call ids of %s', async (_, { prototype }) => {
   const find = vi.spyOn(prototype, 'find').mockReturnValue(undefined)
   try {
     await expect(simulateBank({ seeds: 50, shrinkRunsMax: 0 })).rejects.toThrow('applied twice')

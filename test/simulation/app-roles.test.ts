@@ -37,10 +37,11 @@ const job = entity('job', {
     },
   },
   tasks: {
-    async render(task) {
-      // An aborted attempt may overlap the next one, so each has its own name.
-      await runOn(task.deps.host, `task ${running.size} ${task.id} ${task.deps.host.name}`)
-      await task.commit((self) => void (self.state.rendered = self.state.received.length))
+    render: {
+      async run(task) {
+        await runOn(task.deps.host, 'task')
+        await task.commit((self) => void (self.state.rendered = self.state.received.length))
+      },
     },
   },
 })
@@ -82,7 +83,8 @@ it('runs each entity once and on its role, and loses no send or reminder, throug
     hosts = new Map([...hosts].filter(([, host]) => isLive(host)))
     const live = () => [...running].filter(({ host }) => isLive(host))
     t.always('nothing runs twice', () => {
-      const names = live().flatMap(({ what }) => (what.startsWith('task') ? [] : what))
+      // The aborted attempt of a task may overlap the next one.
+      const names = live().flatMap(({ what }) => (what === 'task' ? [] : what))
       expect(names).toEqual([...new Set(names)])
     })
     t.always('an API node runs no work of the workers', () =>

@@ -101,15 +101,17 @@ it('applies each call once, and gives every attempt its result', async () => {
   await simulate({ seeds: 4 })
 })
 
-if (!IS_SHORT_RUN) it('applies a call twice if the sessions of clients keep no results', async () => {
-  vi.spyOn(ClientSessions.prototype, 'find').mockReturnValue(undefined)
-  await expect(simulate({ seeds: 20, shrinkRunsMax: 0 })).rejects.toThrow('applied twice')
-})
-
-if (!IS_SHORT_RUN) it('applies a key twice if a scan misses receipts', async () => {
-  const scanned = Reflect.get(ReceiptRows.prototype, 'scanned')
-  vi.spyOn(ReceiptRows.prototype, 'scanned').mockImplementation(function (this: ReceiptRows) {
-    scanned.call(this, [], true)
+if (!IS_SHORT_RUN)
+  it('applies a call twice if the sessions of clients keep no results', async () => {
+    vi.spyOn(ClientSessions.prototype, 'find').mockReturnValue(undefined)
+    await expect(simulate({ seeds: 20, shrinkRunsMax: 0 })).rejects.toThrow('applied twice')
   })
-  await expect(simulate({ seeds: 20, shrinkRunsMax: 0 })).rejects.toThrow('applied twice')
-})
+
+if (!IS_SHORT_RUN)
+  it('applies a key twice if a scan misses receipts', async () => {
+    const scanned = Reflect.get(ReceiptRows.prototype, 'scanned')
+    vi.spyOn(ReceiptRows.prototype, 'scanned').mockImplementation(function (this: ReceiptRows) {
+      scanned.call(this, [], true)
+    })
+    await expect(simulate({ seeds: 20, shrinkRunsMax: 0 })).rejects.toThrow('applied twice')
+  })

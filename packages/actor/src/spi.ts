@@ -49,7 +49,12 @@ export {
   tracerOf,
   withCarried,
 } from './system/tap.ts'
-export { ActorTimer, remainingMs, singleTimers, unfiredPeriodicTimer } from './timers/actor-timers.ts'
+export {
+  ActorTimer,
+  remainingMs,
+  singleTimers,
+  unfiredPeriodicTimer,
+} from './timers/actor-timers.ts'
 export { livenessMs, timerTask } from './platform.ts'
 export { isPlainJsonObject, jsonProblem } from './storage/json-check.ts'
 export { checkLmdbFile, lmdbCheckSteps } from './storage/lmdb-check.ts'

@@ -88,7 +88,14 @@ export function Nodes({ cluster: { nodes, isDev } }: { cluster: ClusterReport })
         ))}
       </p>
       <Table
-        head={['Node', 'State', ...(hasRoles ? ['Roles'] : []), 'Shards', 'Active entities', ...(isDev ? ['Faults'] : [])]}
+        head={[
+          'Node',
+          'State',
+          ...(hasRoles ? ['Roles'] : []),
+          'Shards',
+          'Active entities',
+          ...(isDev ? ['Faults'] : []),
+        ]}
         rows={rows}
         empty="No members."
       />

@@ -10,7 +10,7 @@ const report = entity('report', {
   },
   queries: { ranOn: (self) => self.state.ranOn },
   tasks: {
-    render: (task) => task.commit((self) => void self.state.ranOn.push(task.deps.roles)),
+    render: { run: (task) => task.commit((self) => void self.state.ranOn.push(task.deps.roles)) },
   },
 })
 const cart = entity('cart', {

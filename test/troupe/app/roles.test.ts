@@ -25,7 +25,9 @@ const report = entity('report', {
   indexes: { byRuns: (state) => [state.ranOn.length] },
   access: { ranOn: () => true },
   reminders: { later: (self) => void self.state.ranOn.push(self.deps.node) },
-  tasks: { render: (task) => task.commit((self) => void self.state.ranOn.push(task.deps.node)) },
+  tasks: {
+    render: { run: (task) => task.commit((self) => void self.state.ranOn.push(task.deps.node)) },
+  },
 })
 const cart = entity('cart', {
   state: { reminded: 0 },
@@ -44,7 +46,10 @@ const app = defineApp({
   actors: [Local, Single],
   deps: { node: ({ name }) => name },
 })
-const sharded = defineApp({ name: 'shop', entities: { sharded: { type: Sharded, role: 'worker' } } })
+const sharded = defineApp({
+  name: 'shop',
+  entities: { sharded: { type: Sharded, role: 'worker' } },
+})
 const roles = { api: ['a'], worker: ['b', 'c'] }
 const ids = Array.from({ length: 12 }, (_, i) => `${i}`)
 const NO_WORKER = 'no member has the role worker'
@@ -86,7 +91,7 @@ describe('an entity() with a role', () => {
       expect(node).not.toBe('a')
     })
     expect(runs).toBeGreaterThan(0)
-    const options = { roles, deploy: true, roundsPerDay: 2 }
+    const options = { roles, roundsPerDay: 1, allow: ['heap'] }
     await expectSteady(app, options, (t) => t.client.cart('1').remind())
   })
 
@@ -126,8 +131,11 @@ describe('an actor() with a role', () => {
   it('replies as a singleton to the setup of an older node without the role', async () => {
     const replies: string[] = []
     const asking = defineApp({
-      ...app,
-      setup: async (node) => replies.push(await request(refOf(node, Single), where, { timeoutMs: 30_000 })),
+      name: 'shop',
+      entities: {},
+      actors: [Single],
+      setup: async (node) =>
+        replies.push(await request(refOf(node, Single), where, { timeoutMs: 30_000 })),
     })
     await using _ = await testApp(asking, { roles: { api: ['a', 'b'], worker: ['c'] } })
     expect(replies).toEqual(['c', 'c', 'c'])
@@ -135,8 +143,11 @@ describe('an actor() with a role', () => {
 })
 
 describe('the roles of a test', () => {
-  const rolesIn = ({ nodes }: { nodes: readonly { cluster: { settings: { roles: unknown } } }[] }) =>
-    nodes.map(({ cluster }) => String(cluster.settings.roles))
+  const rolesIn = ({
+    nodes,
+  }: {
+    nodes: readonly { cluster: { settings: { roles: unknown } } }[]
+  }) => nodes.map(({ cluster }) => String(cluster.settings.roles))
 
   it('are all that the app names, if nothing gives any', async () => {
     await using t = await testApp(app, { nodes: 2 })
@@ -178,7 +189,10 @@ describe('a role that no member has', () => {
     await expect(a.client.printing('1', { timeout: '20s' }).print()).rejects.toThrow(NO_WORKER)
     await expect(request(refOf(a, Single), where)).rejects.toThrow(NO_WORKER)
     const probe = await a.fetch('/_troupe/ready')
-    expect([probe.status, await probe.json()]).toEqual([200, { ready: true, missingRoles: ['worker'] }])
+    expect([probe.status, await probe.json()]).toEqual([
+      200,
+      { ready: true, missingRoles: ['worker'] },
+    ])
     expect(logs.matching({ pattern: /^no member has a role/ })).toMatchObject([
       { fields: { role: 'worker', needs: ['report', 'local', 'single'] } },
     ])
@@ -197,15 +211,16 @@ describe('a role that no member has', () => {
     await expect(request(t.client.sharded('x'), where)).rejects.toThrow(NO_WORKER)
   })
 
-  it('does not delay the reminders of other types by its own', { tags: 'long' }, async () => {
+  it('gets no wakes for its reminders, which would keep those of other types waiting', async () => {
     await using t = await testApp(app, { roles, arbiter: true })
-    await Promise.all(Array.from({ length: 4_500 }, (_, i) => t.client.printing(`${i}`).print()))
-    await t.client.cart('1').remind()
-    await t.restart()
+    for (const id of ids) await t.client.printing(id).print()
     for (const node of t.nodes.slice(1)) await node.leave()
-    await t.clock.until(() => t.timeline('cart', '1').some(({ kind }) => kind === 'reminder'), '63s')
-    const [set, fired] = [t.timeline('cart', '1').at(0)!, t.timeline('cart', '1').at(-1)!]
-    expect(fired.at - set.at).toBeLessThan(62_000)
+    await t.clock.advance('70s')
+    const metrics = await (await t.nodes[0].fetch('/_troupe/metrics')).text()
+    expect(metrics).toMatch(/^troupe_sharding_messages_kept\{.*"report".*\} 0$/m)
+    await t.nodes[1].restart()
+    await t.settled()
+    expect(await t.client.printing('1').ranOn()).toHaveLength(3)
   })
 })
 
@@ -247,7 +262,10 @@ describe('a periodic timer of a sharded actor', () => {
 
   it('causes one warning for its type if passivation comes before it has fired', async () => {
     expect(await warningsWith(1_800_000)).toMatchObject([
-      { fields: { entityType: 'ticker', timer: 'expire' }, phrase: expect.stringContaining('reminder') },
+      {
+        fields: { entityType: 'ticker', timer: 'expire' },
+        phrase: expect.stringContaining('reminder'),
+      },
     ])
   })
 

@@ -21,13 +21,9 @@ describe.each([true, false])('all faults and pairs, arbiter: %s', (arbiter) => {
     if (forAllFaults.includes(twins)) expect(error.message.split('\n')[0]).toMatch(twins.foundBy)
   })
 
-  it.each(apps)(
-    'passes the twin of $bug',
-    { timeout: 900_000 },
-    async (twins) => {
-      const { app, scenario } = twins.create(true)
-      const { runs } = await exploreApp(app, options, scenario)
-      expect(runs).toBeGreaterThan(1)
-    },
-  )
+  it.each(apps)('passes the twin of $bug', { timeout: 900_000 }, async (twins) => {
+    const { app, scenario } = twins.create(true)
+    const { runs } = await exploreApp(app, options, scenario)
+    expect(runs).toBeGreaterThan(1)
+  })
 })

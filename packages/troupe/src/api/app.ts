@@ -145,7 +145,9 @@ export interface App<E = Entities, Deps = unknown> {
 
 /** The dependencies that the entity types `E` declare, all together. */
 export type RequiredDeps<E> = {
-  [K in keyof E]: (deps: WithoutRole<E[K]> extends Entity<unknown, infer Deps> ? Deps : unknown) => void
+  [K in keyof E]: (
+    deps: WithoutRole<E[K]> extends Entity<unknown, infer Deps> ? Deps : unknown,
+  ) => void
 }[keyof E] extends (deps: infer All) => void
   ? All
   : unknown

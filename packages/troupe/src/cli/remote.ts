@@ -6,7 +6,12 @@ import { watchedValues } from '../client/live-client.ts'
 import type { User } from '../api/live-types.ts'
 import { TroupeError, UserError } from '../errors.ts'
 import { entityPath, GatewayClient } from '../client/http-client.ts'
-import { type AnyFault, type ClusterReport, hotEntities, roleWarnings } from '../client/node-reports.ts'
+import {
+  type AnyFault,
+  type ClusterReport,
+  hotEntities,
+  roleWarnings,
+} from '../client/node-reports.ts'
 import { listIds, type Transport } from '../client/handles.ts'
 import { serviceTransport } from '../client/websocket-client.ts'
 import { encode } from '../values.ts'

@@ -9,7 +9,11 @@ it.each([
   ['a deploy whose new node is not ready', ['1', '1', '2 starts'], [0, 1]],
   ['a deploy in which a new node stops', ['1', '2 stops', '2'], [2]],
   ['the rollback of an unfinished deploy', ['1', '2', '2 stops', '1'], [0, 3]],
-  ['a deploy beside API nodes, in which an old worker has restarted', ['1', '2 api', '2', '1'], [2]],
+  [
+    'a deploy beside API nodes, in which an old worker has restarted',
+    ['1', '2 api', '2', '1'],
+    [2],
+  ],
 ])('chooses the nodes that will stay in %s', (_, oldestFirst, expected) => {
   const members = oldestFirst.map((label, i) => ({
     node: { address: `${i}`, uid: `${i}` },

@@ -438,7 +438,11 @@ export class RunningNode implements AppNode, Environment, Transport {
     }
   }
 
-  #startType(entry: Entities[string], mayHost: boolean, { settings, ...common }: StartOptions): Shards<never> {
+  #startType(
+    entry: Entities[string],
+    mayHost: boolean,
+    { settings, ...common }: StartOptions,
+  ): Shards<never> {
     const sharding = ClusterSharding.get(this.system)
     if (!(entry instanceof Definition)) {
       const { type, ...options }: ShardedType<never> =

@@ -194,7 +194,8 @@ export class StoreCheck {
       if (kind === 'send') {
         const type = key.slice(0, key.indexOf('/'))
         const target =
-          this.#definitions.get(type) ?? listingsOf(this.#app).find(({ key }) => key === type)?.entry
+          this.#definitions.get(type) ??
+          listingsOf(this.#app).find(({ key }) => key === type)?.entry
         if (!(target instanceof Definition && target.methods.has(name)))
           this.#report('HANDLER_MISSING', item, name, `send to ${type}.${name}`)
       } else if (!(kind === 'task' ? tasks : reminders).has(name))

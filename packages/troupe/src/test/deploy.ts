@@ -25,7 +25,9 @@ export class Deploys {
 
   /** The entity types of all releases, by key. */
   get entities(): App['entities'] {
-    return Object.fromEntries(this.apps.flatMap((app) => listingsOf(app)).map(({ key, entry }) => [key, entry]))
+    return Object.fromEntries(
+      this.apps.flatMap((app) => listingsOf(app)).map(({ key, entry }) => [key, entry]),
+    )
   }
 
   /** Begins when the previous deploy has ended. */

@@ -10,7 +10,13 @@ import type { App } from '../api/app.ts'
 import { TroupeError } from '../errors.ts'
 import { CuttableNetwork } from '../launcher/cuttable-network.ts'
 import { RunningNode } from '../node/running-node.ts'
-import { type Backend, clusterSettingsOf, type Machine, nodeStopped, type Release } from './backend.ts'
+import {
+  type Backend,
+  clusterSettingsOf,
+  type Machine,
+  nodeStopped,
+  type Release,
+} from './backend.ts'
 import { SlotKeys } from './slot-keys.ts'
 import type { TestRecord } from './test-record.ts'
 import { TestStore } from './test-store.ts'

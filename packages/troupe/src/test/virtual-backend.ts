@@ -25,7 +25,8 @@ export function clusterOptions(options: TestAppOptions, app?: App): TestClusterO
     nodes,
     arbiter,
     virtualGlobals: true,
-    settings: (node) => clusterSettingsOf(node.name, deployed.get(node) ?? (app && { app }), options),
+    settings: (node) =>
+      clusterSettingsOf(node.name, deployed.get(node) ?? (app && { app }), options),
     ...(logger && { logger: ({ name }) => logger.child({ node: name }) }),
   }
 }
