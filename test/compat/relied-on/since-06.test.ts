@@ -1,0 +1,64 @@
+// Programs of release 0.6.1. Each passes and compiles there too.
+import {
+  type App,
+  type Client,
+  defineApp,
+  type Entities,
+  type Entity,
+  entity,
+  type EntityClient,
+  type RequiredDeps,
+  type Shape,
+} from 'troupe'
+import { type ActorRef, Behaviors, request } from 'troupe/actor'
+import type { RemoteClient } from 'troupe/client'
+import { EntityType } from 'troupe/sharding'
+import { testApp } from 'troupe/test'
+import { expect, expectTypeOf, it } from 'vitest'
+
+const counter = entity('counter', {
+  state: { count: 0 },
+  methods: { add: (self, amount: number) => (self.state.count += amount) },
+})
+const Echo = EntityType.create<{ type: 'Ping'; replyTo: ActorRef<string> }>('echo', () =>
+  Behaviors.receive(({ replyTo }) => (replyTo.tell('pong'), Behaviors.same)),
+)
+
+it('generic helpers pass on apps, clients and dependencies', async () => {
+  const appOf = <M>(main: Entity<M>) => defineApp({ name: 'generic', entities: { main } })
+  const widened = <E extends Entities>(app: App<E>): App => app
+  const local = <M, D, S extends Shape>(
+    client: Client<{ main: Entity<M, D, S> }>,
+  ): EntityClient<M, S> => client.main
+  const remote = <M, D, S extends Shape>(
+    client: RemoteClient<{ main: Entity<M, D, S> }>,
+  ): EntityClient<M, S> => client.main
+  const depsOf = <M, D>(deps: RequiredDeps<{ main: Entity<M, D> }>): D => deps
+  expectTypeOf(remote).toBeFunction()
+  expect(depsOf<unknown, { rate: number }>({ rate: 2 }).rate).toBe(2)
+  expect(widened(appOf(counter)).name).toBe('generic')
+
+  await using t = await testApp(appOf(counter), { nodes: 1 })
+  expect(await local(t.client)('a').add(2)).toBe(2)
+})
+
+it('a tool handles every kind of entry of an app', () => {
+  const namesOf = ({ entities }: App): string[] =>
+    Object.values(entities).map((entry) => ('type' in entry ? entry.type.name : entry.name))
+  const entities = { counter, echo: { type: Echo, role: 'worker' } }
+  expect(namesOf(defineApp({ name: 'listed', entities }))).toEqual(['counter', 'echo'])
+})
+
+it('a test node has only the roles of its settings, whatever their spelling', async () => {
+  let roles: readonly string[] = []
+  const app = defineApp({
+    name: 'roles',
+    entities: { echo: { type: Echo, role: 'worker', coordinatorRole: 'eu west/1' } },
+    setup: ({ cluster }) => void (roles = cluster.settings.roles),
+  })
+  await using t = await testApp(app, { nodes: 1, cluster: { roles: ['eu west/1'] } })
+  expect(roles).toEqual(['eu west/1'])
+  await expect(request(t.client.echo('a'), { type: 'Ping' })).rejects.toMatchObject({
+    code: 'ASK_TIMED_OUT',
+  })
+})
