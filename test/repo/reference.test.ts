@@ -105,7 +105,7 @@ it('commands.md has every command, and every flag with its variable and default'
         /\.default\(\s*'?([^')]+)/.exec(call) ?? /, '?([\w.]+)'?\)\s*$/.exec(call) ?? []
       return [[flag, call.includes('fromEnv') ? variable : '', value.replaceAll('_', '')]]
     })
-  const rows = page('commands').match(/^\| `.*/gm) ?? []
+  const rows = page('commands').match(/^\| `-.*/gm) ?? []
   const literals = rows.map((row) =>
     row
       .split('|')

@@ -21,10 +21,10 @@ async function runOn(host: Host, what: string) {
 
 const job = entity('job', {
   state: { received: [] as number[], reminded: [] as number[], rendered: 0 },
-  deps: {} as { host: Host },
+  deps: {} as { host: () => Host },
   methods: {
     async add(self, n: number) {
-      await runOn(self.deps.host, `job ${self.id}`)
+      await runOn(self.deps.host(), `job ${self.id}`)
       self.state.received.push(n)
       self.remind('follow', '3s', { key: `${n}` })
       self.start('render')
@@ -32,14 +32,14 @@ const job = entity('job', {
   },
   reminders: {
     async follow(self, n) {
-      await runOn(self.deps.host, `job ${self.id}`)
+      await runOn(self.deps.host(), `job ${self.id}`)
       self.state.reminded.push(Number(n))
     },
   },
   tasks: {
     render: {
       async run(task) {
-        await runOn(task.deps.host, 'task')
+        await runOn(task.deps.host(), 'task')
         await task.commit((self) => void (self.state.rendered = self.state.received.length))
       },
     },
@@ -64,7 +64,7 @@ const release = (role: string | undefined) =>
     name: 'shop',
     entities: { order: { type: order, role: role && 'api' }, job: { type: job, role } },
     actors: [actor('clerk', clerk, { singleton: true, role })],
-    deps: { host: (node) => (hosts.set(node.name, node as Host), node as Host) },
+    deps: { host: (node) => (hosts.set(node.name, node as Host), () => node as Host) },
     // Only the release with roles gives them, so its new workers are the only members that have theirs.
     settings: { cluster: { roles: role === undefined ? [] : ['api'] } },
   })
@@ -131,6 +131,7 @@ it('runs each entity once and on its role, and loses no send or reminder, throug
     isPlacing = false
     await placing
     await t.settled()
+    await t.clock.advance('10s')
     for (const id of IDS) {
       const { count } = (await t.inspect('order', id)).state
       const { received, reminded, rendered } = (await t.inspect('job', id)).state
