@@ -62,3 +62,13 @@ it('a test node has only the roles of its settings, whatever their spelling', as
     code: 'ASK_TIMED_OUT',
   })
 })
+
+it('takes the types of defineApp for those of any App', () => {
+  const untyped = JSON.parse('{ "name": "loaded", "entities": {} }')
+  const appWith = (options: Partial<Parameters<typeof defineApp>[0]>): App =>
+    defineApp({ name: 'made', entities: {}, ...options })
+  const entitiesOf = (app: ReturnType<typeof defineApp>): Entities => app.entities
+  const apps: App[] = [defineApp(untyped), appWith({})]
+
+  expect(apps.map(entitiesOf)).toEqual([{}, {}])
+})

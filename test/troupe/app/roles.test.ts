@@ -1,4 +1,4 @@
-import { actor, defineApp, entity, refOf } from 'troupe'
+import { actor, type App, defineApp, entity, type ListedEntities, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import type { RemoteClient, UserClient } from 'troupe/client'
 import { EntityType } from 'troupe/sharding'
@@ -81,6 +81,7 @@ describe('an entity() with a role', () => {
     expectTypeOf((await t.inspect('printing', '1')).state.ranOn).toExtend<string[]>()
     expectTypeOf<keyof RemoteClient<typeof app.entities>>().toEqualTypeOf<'cart' | 'printing'>()
     expectTypeOf<keyof UserClient<typeof app.entities>>().toEqualTypeOf<'printing'>()
+    expectTypeOf(app).toExtend<App<ListedEntities>>()
     // @ts-expect-error The dependency `node` is missing.
     expect(defineApp({ name: 'shop', entities: app.entities }).deps).toBeUndefined()
   })
@@ -128,6 +129,28 @@ describe('an actor() with a role', () => {
     expect(t.clock.now() - startedAt).toBeLessThan(8_000)
   })
 
+  it('lets its node stop at once, although the next nodes by age lack the role', async () => {
+    const slow = async () => (await new Promise((done) => setTimeout(done, 100)), Behaviors.same)
+    const Busy = actor<'Work'>('busy', () => Behaviors.receive(slow), {
+      role: 'worker',
+      singleton: true,
+    })
+    const busy = defineApp({ name: 'shop', entities: {}, actors: [Busy] })
+    await using t = await testApp(busy, {
+      nodes: 4,
+      seed: 2,
+      roles: { worker: ['a', 'd'] },
+      arbiter: true,
+    })
+    // Node d becomes the host, and the others join after it.
+    await t.deploy(busy, { nodes: ['a', 'b', 'c', 'a'] })
+    await t.clock.advance(1_074)
+    for (let i = 0; i < 22; i++) refOf(t.nodes[1], Busy).tell('Work')
+    const startedAt = t.clock.now()
+    await t.nodes[3]!.leave()
+    expect(t.clock.now() - startedAt).toBeLessThan(5_000)
+  })
+
   it('replies as a singleton to the setup of an older node without the role', async () => {
     const replies: string[] = []
     const asking = defineApp({
@@ -141,6 +164,31 @@ describe('an actor() with a role', () => {
     expect(replies).toEqual(['c', 'c', 'c'])
   })
 })
+
+it.each(['abc', 'cba'])(
+  'an EntityType with a coordinatorRole of all nodes gains and loses its role in the order %s',
+  { tags: 'long' },
+  async (order) => {
+    const before = defineApp({ name: 'shop', entities: { sharded: Sharded } })
+    const listed = { type: Sharded, role: 'worker', coordinatorRole: 'all' }
+    const after = defineApp({ name: 'shop', entities: { sharded: listed } })
+    await using t = await testApp(before, { roles: { ...roles, all: [...order] }, arbiter: true })
+    const hosts = async () => {
+      const nodes = new Set()
+      for (const id of ids) {
+        await request(t.client.sharded(id), where)
+        nodes.add((await t.inspect('sharded', id)).node)
+      }
+      return nodes
+    }
+    expect(await hosts()).toContain('a')
+    await t.deploy(after, { nodes: [...order] })
+    expect(await hosts()).not.toContain('a')
+    await t.deploy(before, { nodes: [...order] })
+    await t.clock.advance('1m')
+    expect(await hosts()).toContain('a')
+  },
+)
 
 describe('the roles of a test', () => {
   const rolesIn = ({
@@ -188,6 +236,7 @@ describe('a role that no member has', () => {
     await Promise.all([b.leave(), c.leave()])
     await expect(a.client.printing('1', { timeout: '20s' }).print()).rejects.toThrow(NO_WORKER)
     await expect(request(refOf(a, Single), where)).rejects.toThrow(NO_WORKER)
+    await expect(t.inspect('printing', '1')).rejects.toThrow(NO_WORKER)
     const probe = await a.fetch('/_troupe/ready')
     expect([probe.status, await probe.json()]).toEqual([
       200,

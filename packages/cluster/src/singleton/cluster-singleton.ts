@@ -220,6 +220,9 @@ export class ClusterSingleton {
     if (known?.manager !== undefined) {
       known.manager.tell({ type: 'FromManager', from, message })
     } else if (message.type === 'HandOverToMe') this.#decline(from, name)
+    // A leaving host waits for the next member by age, unless that one has declined. So it is told early.
+    else if (known?.options.mayHost === false && FROM_HOST.includes(message.type))
+      this.#decline(from, name)
   }
 
   /** Promises that the singleton never runs on this node. */
@@ -230,7 +233,7 @@ export class ClusterSingleton {
 }
 
 interface Started {
-  readonly options: object
+  readonly options: Pick<SingletonOptions<never>, 'mayHost'>
   readonly proxy: ActorRef<ProxyNews>
   /** None on nodes that do not run it. */
   readonly manager: ActorRef<ManagerCommand> | undefined
@@ -266,6 +269,7 @@ const singletonExtension: Extension<ClusterSingleton> = {
   create: (system) => ClusterSingleton.create(system),
 }
 
+const FROM_HOST: readonly string[] = ['InstanceAt', 'TakeOverFromMe']
 const BUFFER_MAX = 1_000_000
 /** The default of `bufferSize` in a long outage, and its only default in earlier releases. */
 const OUTAGE_BUFFER_SIZE = 1_000

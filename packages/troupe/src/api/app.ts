@@ -42,7 +42,7 @@ export interface EntityWithRole<Type extends Entity = Entity> {
   readonly role: string | undefined
 }
 
-/** What `defineApp` accepts as `entities`. `Entities` stays narrower, because programs may handle it exhaustively. */
+/** What `defineApp` accepts as `entities`: `Entities`, and those with a role. Any app is an `App<ListedEntities>`. */
 export type ListedEntities = Readonly<Record<string, Entities[string] | EntityWithRole>>
 
 /**
@@ -174,8 +174,15 @@ export type CallerOf<E> = {
  * })
  * ```
  */
-export function defineApp<E extends ListedEntities, Deps extends RequiredDeps<E> = RequiredDeps<E>>(
-  app: App<E, Deps> & (unknown extends RequiredDeps<E> ? unknown : Record<'deps', unknown>),
+export function defineApp<
+  // With `ListedEntities` here, `ReturnType<typeof defineApp>` would not be assignable to `App`.
+  // oxlint-disable-next-line typescript/no-explicit-any
+  E extends Readonly<Record<string, any>> = Entities,
+  Deps extends RequiredDeps<E> = RequiredDeps<E>,
+>(
+  app: App<E, Deps> & { readonly entities: ListedEntities } & (unknown extends RequiredDeps<E>
+      ? unknown
+      : Record<'deps', unknown>),
 ): App<E, Deps> {
   checkApp(app)
   return app

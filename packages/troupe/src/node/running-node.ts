@@ -360,6 +360,9 @@ export class RunningNode implements AppNode, Environment, Transport {
   }
 
   async inspect(type: string, id: string): Promise<Inspection> {
+    const problem = this.caller.types.get(type)?.roleProblem()
+    if (problem !== undefined)
+      throw new TroupeError('CALL_TIMED_OUT', `${type} cannot be inspected: ${problem}`)
     const reply = await askAgain<Command, Reply>(
       this.caller.ref(type, id),
       (replyTo) => ({ type: 'Inspect', replyTo }),
