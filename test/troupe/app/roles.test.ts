@@ -165,14 +165,14 @@ describe('an actor() with a role', () => {
   })
 })
 
-it.each(['abc', 'cba'])(
-  'an EntityType with a coordinatorRole of all nodes gains and loses its role in the order %s',
+it.each([[['a', 'b', 'c']], [['c', 'b', 'a']]])(
+  'an EntityType with a coordinatorRole of all nodes gains and loses its role in the order %j',
   { tags: 'long' },
   async (order) => {
     const before = defineApp({ name: 'shop', entities: { sharded: Sharded } })
     const listed = { type: Sharded, role: 'worker', coordinatorRole: 'all' }
     const after = defineApp({ name: 'shop', entities: { sharded: listed } })
-    await using t = await testApp(before, { roles: { ...roles, all: [...order] }, arbiter: true })
+    await using t = await testApp(before, { roles: { ...roles, all: order }, arbiter: true })
     const hosts = async () => {
       const nodes = new Set()
       for (const id of ids) {
@@ -182,9 +182,9 @@ it.each(['abc', 'cba'])(
       return nodes
     }
     expect(await hosts()).toContain('a')
-    await t.deploy(after, { nodes: [...order] })
+    await t.deploy(after, { nodes: order })
     expect(await hosts()).not.toContain('a')
-    await t.deploy(before, { nodes: [...order] })
+    await t.deploy(before, { nodes: order })
     await t.clock.advance('1m')
     expect(await hosts()).toContain('a')
   },
