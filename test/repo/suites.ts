@@ -20,14 +20,17 @@ export function suitesOf(file: string, text: string): readonly Suite[] {
   return TAGGED.test(text) ? [...quick, 'tagged'] : quick
 }
 
-/** Files of the long suite that CI runs only for a release. Each is slow, and other tests cover most of its code. */
+/** Files of the long suite that CI runs only for a release. Each takes about a minute or more. */
 export const FOR_RELEASES: readonly string[] = [
   'test/processes/apps/ad-outage.long.test.ts',
+  'test/processes/apps/start-page.long.test.ts',
   'test/processes/apps/start-real.long.test.ts',
   'test/processes/install/packed-packages.long.test.ts',
+  'test/processes/install/runtime-install.long.test.ts',
   'test/processes/server/live-examples.long.test.ts',
   'test/processes/server/memory.long.test.ts',
   'test/troupe/explore/twenty-twins.long.test.ts',
+  'test/troupe/explore/twins.long.test.ts',
 ]
 
 const USES_HOST =

@@ -141,7 +141,7 @@ function traffic(run: Run, node: Node, from: string): () => Promise<unknown> {
 }
 
 it('handles each message once and in order, through throws, slow resources and deploys', async () => {
-  await simulateBoth(app, { name: 'app messages', nodes: 3, seeds: seeds(300, 6) }, async (t) => {
+  await simulateBoth(app, { name: 'app messages', nodes: 3, seeds: seeds(300, 4) }, async (t) => {
     const r = (run = new Run(t))
     try {
       let lives = 0

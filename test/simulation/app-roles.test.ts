@@ -73,7 +73,7 @@ const worker = { ...api, settings: { cluster: { roles: ['worker'] } } }
 const ROLES = { a: api, b: api, c: worker, d: worker }
 
 it('runs each entity once and on its role, and loses no send or reminder, through deploys, a rollback and the loss of all workers', async () => {
-  const options = { name: 'app roles', nodes: 4, arbiter: true, seeds: seeds(48, 4) }
+  const options = { name: 'app roles', nodes: 4, arbiter: true, seeds: seeds(48, 2) }
   await simulateApp(plain, options, async (t) => {
     const isLive = (host: Host) => {
       const node = t.nodes.find(({ name }) => name === host.name)!

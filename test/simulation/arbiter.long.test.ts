@@ -5,11 +5,12 @@ import { pino } from 'pino'
 import { describe, expect, it, vi } from 'vitest'
 import { Arbitration } from '../../packages/cluster/src/arbiter/arbitration.ts'
 import { arbiterUnderFaults, arbitrated } from './arbiter.ts'
+import { IS_SHORT_RUN } from './seeds.ts'
 
 const seeds = (count: number) => Array.from({ length: count }, (_, i) => i + 1)
 const names = (nodes: readonly { name: string }[]) => nodes.map(({ name }) => name).sort()
 
-describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? 2)))(
+describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2))))(
   'with an arbiter, seed %i',
   (seed) => {
     it.each([

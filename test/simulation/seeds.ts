@@ -6,9 +6,9 @@ export function seeds(full: number, fewer: number = shareOf(full)): number {
   return IS_SHORT_RUN ? fewer : full
 }
 
-/** A sixteenth of many seeds, and an eighth of few. */
+/** A 32nd of many seeds, and an eighth of few. */
 function shareOf(full: number): number {
-  return Math.ceil(Math.max(full / 16, Math.min(full / 8, 3)))
+  return Math.ceil(Math.max(full / 32, Math.min(full / 8, 3)))
 }
 
 /** Half of the seeds run on the arbiter: 2, 3, 6, 7 and so on, so that odd and even seeds each meet both mechanisms. */
