@@ -3,7 +3,7 @@ import { connect } from 'troupe/client'
 import { afterAll, expect, it } from 'vitest'
 import { chromiumPath, launchChromium } from '../support/chromium.ts'
 import type app from '../support/roles-sample.ts'
-import { sampleFolder, troupe, troupeDev } from '../support/troupe-command.ts'
+import { sampleFolder, troupe, troupeDev, troupeStart } from '../support/troupe-command.ts'
 
 const folder = sampleFolder('roles-sample.ts')
 afterAll(() => rmSync(folder, { recursive: true }))
@@ -38,4 +38,9 @@ it.each([
 ])('troupe %j is refused', async (args, text) => {
   const { code, output } = await troupe(folder, [...args, '--port', '0']).ended
   expect([code, output]).toEqual([1, expect.stringContaining(text)])
+})
+
+it('troupe start warns of a TROUPE_ROLES in another format, and starts as 0.6.1 did', async () => {
+  await using node = await troupeStart(folder, { TROUPE_ROLES: 'api worker', TROUPE_STORE: 'own' })
+  expect((await node.stop()).output).toMatch(/api worker.*TROUPE_ROLES is ignored/)
 })

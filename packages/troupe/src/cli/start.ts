@@ -1,4 +1,4 @@
-import { type Logger, terminateOnSignals } from '@troupe/actor'
+import { type Logger, reasonOf, terminateOnSignals } from '@troupe/actor'
 import type { ClusterSettings } from '@troupe/cluster'
 import { hostname, networkInterfaces } from 'node:os'
 import { pino } from 'pino'
@@ -48,7 +48,7 @@ export async function start(file: string, flags: StartFlags, signal: AbortSignal
     if (own !== undefined && 'level' in own && flags.isGiven('logLevel')) own.level = flags.logLevel
     logger = own ?? logger
     reportUnusedPort(logger, port)
-    const cluster = clusterOf(flags, tls, app.settings?.cluster ?? {})
+    const cluster = clusterOf(flags, tls, app.settings?.cluster ?? {}, addedRoles(flags, logger))
     const allocation = flags.appVersion ? deployAllocation : undefined
     served = await serveNode(
       app,
@@ -88,11 +88,28 @@ function reportUnusedPort(logger: Logger, port: number): void {
   )
 }
 
+/** An app of release 0.6 may read `TROUPE_ROLES` itself, in another format, so only the flag is refused. */
+function addedRoles({ roles: text = '' }: StartFlags, logger: Logger): readonly string[] {
+  const roles = text.split(',').flatMap((role) => role.trim() || [])
+  try {
+    for (const role of roles) checkRole(role, '--roles or TROUPE_ROLES', 'INVALID_SETTING')
+    return roles
+  } catch (error) {
+    if (text !== process.env['TROUPE_ROLES']) throw error
+    logger.warn(
+      { reason: reasonOf(error) },
+      'TROUPE_ROLES is ignored; separate its roles with commas',
+    )
+    return []
+  }
+}
+
 /** A flag that was given beats the app's setting, which beats the default of the flag. */
 function clusterOf(
   flags: StartFlags,
   tls: ClusterSettings['tls'],
   own: Partial<ClusterSettings>,
+  roles: readonly string[],
 ): Partial<ClusterSettings> {
   const security = { secret: flags.secret ?? own.secret, tls: tls ?? own.tls }
   const isProtected = security.secret !== undefined || security.tls !== undefined
@@ -102,8 +119,6 @@ function clusterOf(
   }
   const value = (flag: 'clusterPort' | 'acceptablePauseMs', setting: number | undefined): number =>
     flags.isGiven(flag) ? flags[flag] : (setting ?? flags[flag])
-  const roles = (flags.roles ?? '').split(',').flatMap((role) => role.trim() || [])
-  for (const role of roles) checkRole(role, '--roles or TROUPE_ROLES', 'INVALID_SETTING')
   return {
     ...(roles.length > 0 && { roles: joinRoles(own.roles, roles) }),
     port: value('clusterPort', own.port),
