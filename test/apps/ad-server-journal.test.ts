@@ -85,14 +85,16 @@ it.each([
   expect(journal.spendOf(LEASE_ID, 0)).toEqual(more)
 })
 
-it('journals the lines of a lease while the store has not confirmed the last write', async () => {
+it('journals the lines of a lease when the store has not confirmed a write for three calls', async () => {
   await using t = await startBooks()
   const journal = new SpendJournal(t.nodes[0].data, { ...MIXED, state: HEALTHY })
   journal.forgetSettled(t.clock.now())
   await t.clock.advance('1s')
 
-  // No time passes between the two, so the first is not confirmed yet.
-  for (const _ of [1, 2]) journal.write('durable', new Map([[LEASE_ID, SPEND]]))
+  // No time passes between the calls, so the first write is not confirmed yet.
+  for (const _ of [1, 2, 3]) journal.write('durable', new Map([[LEASE_ID, SPEND]]))
+  expect(t.nodes[0].data.read(JOURNAL)?.toJSON()).toEqual({ [LEASE_ID]: SPEND.spentMicros })
+  journal.write('durable', new Map([[LEASE_ID, SPEND]]))
   await t.clock.advance('1s')
 
   expect(journal.spendOf(LEASE_ID, 0)).toEqual(SPEND)

@@ -51,17 +51,24 @@ it('forgets settled leases, and no repair sends them back', { tags: 'long' }, as
   expect(repairs()).toEqual(settled)
 })
 
-it('keeps settled leases while a member would send them back', { tags: 'long' }, async () => {
-  const ads = await startAds(SHOES)
-  // As on release 0.6, this node neither marks itself nor forgets.
-  const { journal, data, cluster } = ads.node(2)
-  journal.forgetSettled = () => {}
-  void data.update(TOTALS, (map) => map.remove(`node|${cluster.self.uid}`))
-  await serveFor(ads, 2)
-  await ads.wait(220)
+it(
+  'keeps settled leases and removed views while a member would send them back',
+  { tags: 'long' },
+  async () => {
+    const ads = await startAds(SHOES)
+    // As on release 0.6, this node neither marks itself nor forgets.
+    const { journal, data, cluster } = ads.node(2)
+    journal.forgetSettled = () => {}
+    void data.update(TOTALS, (map) => map.remove(`node|${cluster.self.uid}`))
+    await serveFor(ads, 2)
+    await ads.admin('POST /campaigns/shoes/pause')
+    await ads.wait(220)
 
-  expect(Math.min(...tombstonesOf(ads))).toBeGreaterThan(2)
-})
+    const bucket = LWWMapKey.create([...data.keys()].find(parseMapKey)!)
+    expect(ads.node().data.read(bucket)).toMatchObject({ tombstones: 1 })
+    expect(Math.min(...tombstonesOf(ads))).toBeGreaterThan(2)
+  },
+)
 
 it('charges the ads of a short outage across midnight to the day on which it began', async () => {
   const ads = await startAds(SHOES, { arbiter: true, startMs: MIDNIGHT_MS - 20_000 })
@@ -139,7 +146,8 @@ it('drops the keys of a removed slot, and of no other', { tags: 'long' }, async 
   await admin('DELETE /sites/site-1/slots/side')
   expect(slots()).toEqual([2, 2, 2])
 
-  await wait(210)
+  // The key's last use is the end of its tombstone, which takes up to three real minutes.
+  await wait(180 + 210)
   expect(slots()).toEqual([1, 1, 1])
 
   await admin('POST /sites/site-1/slots', slot)

@@ -23,8 +23,10 @@ export class SpendJournal {
   /** By lease. */
   readonly #written = { memory: new Map<string, Written>(), durable: new Map<string, Written>() }
   #seenAtLastSweep = new Set<string>()
-  /** Whether the store has confirmed the last write of the durable key. */
-  #isStored = true
+  /** For how many calls, which come once a second, a durable write has waited. Infinity after a failed one. */
+  #unconfirmedCalls: number | undefined
+  /** The last minute in which tombstones were forgotten. */
+  #forgotAt = 0
 
   constructor(data: DistributedData, members: JournalMembers) {
     this.#members = members
@@ -66,6 +68,7 @@ export class SpendJournal {
     withLines?: { has(leaseId: string): boolean },
   ): void {
     const written = this.#written[to]
+    if (to === 'durable' && this.#unconfirmedCalls !== undefined) this.#unconfirmedCalls++
     const omitsLines = this.#omitsLines(to)
     const changed: [string, Entry][] = []
     const settled: string[] = []
@@ -93,8 +96,10 @@ export class SpendJournal {
       for (const key of settled) map.remove(key)
     })
     if (to === 'memory') return
-    this.#isStored = false
-    void updated.then(({ type }) => (this.#isStored = type === 'UpdateSuccess'))
+    this.#unconfirmedCalls ??= 0
+    void updated.then(({ type }) => {
+      this.#unconfirmedCalls = type === 'UpdateSuccess' ? undefined : Infinity
+    })
   }
 
   /**
@@ -106,8 +111,12 @@ export class SpendJournal {
     if (!this.#data.read(KEYS.memory)?.has(mark))
       void this.#data.update(KEYS.memory, (map) => map.put(mark, 1))
     // A node on an earlier release would send the tombstones back.
-    if (!this.#areAllMarked) return
+    if (!this.areAllMarked) return
     const minuteAt = wallMs - (wallMs % MINUTE_MS)
+    // Each pass reads all tombstones. Only a minute's first seconds repeat it, because the replicator resets the
+    // compared time just after the full hour, and a slower node may send tombstones back.
+    if (minuteAt === this.#forgotAt && wallMs - minuteAt > REPEAT_MS) return
+    this.#forgotAt = minuteAt
     for (const key of ALL_KEYS)
       void this.#data.update(key, (map) => {
         // A tombstone leaves the digests first. Otherwise a node that forgets it later would send it back.
@@ -127,7 +136,8 @@ export class SpendJournal {
       void this.#data.update(key, (map) => old.forEach((leaseId) => map.remove(leaseId)))
   }
 
-  get #areAllMarked(): boolean {
+  /** True when all members run release 0.7 or later. */
+  get areAllMarked(): boolean {
     const map = this.#data.read(KEYS.memory)
     return this.#members.state.members.every(({ node }) => map?.has(markOf(node)))
   }
@@ -136,8 +146,10 @@ export class SpendJournal {
     const members = this.#members
     // Release 0.3.0 ignores the bare totals of the in-memory key.
     if (to === 'memory') return members.allReadClientSessions
+    // One late write is no outage. Journaling every line would only add to the load that has delayed it.
+    if ((this.#unconfirmedCalls ?? 0) >= UNCONFIRMED_CALLS_MAX) return false
     // Releases up to 0.6 charge a bare total of the durable key at once, and its creatives and sites would be lost.
-    return this.#areAllMarked && members.state.unreachable.length === 0 && this.#isStored
+    return this.areAllMarked && members.state.unreachable.length === 0
   }
 }
 
@@ -187,7 +199,9 @@ function addChangedLines(
 }
 
 const GROUP = 32
+const UNCONFIRMED_CALLS_MAX = 3
 const MINUTE_MS = 60_000
+const REPEAT_MS = 5_000
 const KEYS = {
   memory: LWWMapKey.create<string, Entry>('lease-spend'),
   durable: LWWMapKey.create<string, Entry>('lease-spend-durable'),

@@ -16,6 +16,7 @@ import {
   VersionClock,
 } from './serve-index.ts'
 import type { CreativeCounts, ServeView } from '../../shared/serve-view.ts'
+import { TombstoneSchedule } from './tombstone-schedule.ts'
 
 /** Decides the edits of one slot from its current buckets. With `bucket`, `current` holds only that one. */
 export type Plan = (current: Buckets, bucket?: number) => readonly BucketEdit[]
@@ -32,6 +33,7 @@ export class IndexReplica {
   readonly #listeners = new Map<string, (slot: string, view: ServeView) => void>()
   /** Recent counts, by a hash of their numbers. */
   readonly #counts = new Map<number, CreativeCounts>()
+  readonly #tombstones = new TombstoneSchedule()
 
   constructor(data: DistributedData) {
     this.#data = data
@@ -81,6 +83,19 @@ export class IndexReplica {
     return (await this.#data.update(key, modify, { consistency })).type === 'UpdateSuccess'
   }
 
+  /**
+   * Forgets the tombstones of removed views. Call it every second on every node. The index is not stored, so only a
+   * member can hold a removed view. If one returned, the catalog would still fence it, and the next auction remove it.
+   */
+  forgetRemovals(wallMs: number, mustWait: boolean): void {
+    if (mustWait) this.#tombstones.postpone(wallMs)
+    for (const [name, cutoffMs] of this.#tombstones.takeDue(wallMs))
+      void this.#data.update(LWWMapKey.create<string, ServeView>(name), (map) => {
+        map.forgetTombstones(cutoffMs)
+        if (map.tombstones === 0) this.#tombstones.delete(name)
+      })
+  }
+
   #copy(
     name: string,
     bucket: ReadonlyLWWMap<string, ServeView>,
@@ -92,7 +107,10 @@ export class IndexReplica {
     for (const creativeId of changed) {
       const view = bucket.get(creativeId)
       // This node's own removals have left the flat index before their notification.
-      if (isNotified && view === undefined) this.#reportRemoval(key.namespace, creativeId)
+      if (isNotified && view === undefined) {
+        this.#reportRemoval(key.namespace, creativeId)
+        this.#tombstones.add(name)
+      }
       if (view !== undefined) this.#shareCounts(view)
       this.flat.set(key.namespace, creativeId, view)
       this.versions.observe(view?.version ?? 0)
@@ -117,6 +135,7 @@ export class IndexReplica {
   #forget(name: string): void {
     const key = parseMapKey(name)
     if (key === undefined) return
+    this.#tombstones.delete(name)
     for (const { creativeId } of this.flat.viewsOf(key.namespace))
       if (bucketOf(creativeId) === key.bucket) this.flat.set(key.namespace, creativeId, undefined)
   }

@@ -1,0 +1,54 @@
+import { fnv1a32 } from '../../fnv-1a.ts'
+
+/**
+ * Decides when a bucket forgets its tombstones: after two to three minutes, instead of the replicator's day.
+ *
+ * A bucket's cutoff advances once a minute, at a second that follows from its name. So its digest changes on all nodes
+ * together, and a large index does not stall them.
+ */
+export class TombstoneSchedule {
+  /** The buckets that have tombstones, by their second. */
+  readonly #names: readonly Set<string>[] = Array.from({ length: SECONDS }, () => new Set())
+  readonly #due = new Set<string>()
+  #lastSecond = 0
+  #waitUntilMs = 0
+
+  /** A bucket has got a tombstone. It is due at once, because a slower node may have sent back a forgotten one. */
+  add(name: string): void {
+    this.#names[secondOf(name)]?.add(name)
+    this.#due.add(name)
+  }
+
+  delete(name: string): void {
+    this.#names[secondOf(name)]?.delete(name)
+    this.#due.delete(name)
+  }
+
+  /** A member may be missing removals now. It gets the whole life of a tombstone to receive them. */
+  postpone(wallMs: number): void {
+    this.#waitUntilMs = wallMs + TOMBSTONE_MS
+  }
+
+  /** The buckets that have fallen due since the last call, each with the time before which it forgets. */
+  takeDue(wallMs: number): [name: string, cutoffMs: number][] {
+    const now = Math.floor(wallMs / 1_000)
+    const isWaiting = wallMs < this.#waitUntilMs
+    const passed = isWaiting ? 0 : Math.min(now - this.#lastSecond, SECONDS)
+    for (let ago = 0; ago < passed; ago++)
+      for (const name of this.#names[(now - ago) % SECONDS] ?? []) this.#due.add(name)
+    const names = isWaiting ? [] : [...this.#due]
+    this.#due.clear()
+    this.#lastSecond = now
+    return names.map((name) => {
+      const advancedAt = now - ((now - secondOf(name)) % SECONDS)
+      return [name, 1_000 * advancedAt - TOMBSTONE_MS]
+    })
+  }
+}
+
+function secondOf(name: string): number {
+  return fnv1a32(name) % SECONDS
+}
+
+const SECONDS = 60
+const TOMBSTONE_MS = 120_000
