@@ -53,6 +53,36 @@ it('runs two auctions at a time after a change of a campaign, and all in the end
   expect(new Set(t.auctioned()).size).toBe(8)
 })
 
+it.each([
+  ['has the new prices', 4e6, Array(250).fill(4e6)],
+  ['is empty if they are below the floor', 1_000, []],
+])(
+  'spreads the writes when all bids change at once, until the index %s',
+  async (_, maxCpmMicros, expected) => {
+    const catalogAt = (bid: number) =>
+      manySites(
+        [9, 1],
+        ...Array.from({ length: 25 }, (_, i) => campaignOf(`c${i}`, { maxCpmMicros: bid })),
+      )
+    await using ads = await AdCluster.start(catalogAt(5e6), { nodes: 1 })
+    const [{ clock }, node] = [ads.cluster, ads.at(0)]
+    const prices = () =>
+      node.flat
+        .namespaces()
+        .flatMap((slot) => node.flat.viewsOf(slot).map((view) => view.cpmMicros))
+    await clock.until(() => node.flat.size === 250, '60s')
+    await clock.advance('3s')
+
+    node.load(catalogAt(maxCpmMicros))
+    await clock.advance('700ms')
+    if (expected.length > 0) expect(prices()).toContain(5e6)
+    await clock.advance('3s')
+
+    expect(prices()).toEqual(expected)
+    expect(node.auctions.size).toBe(0)
+  },
+)
+
 it('does not write a bid that was lowered during the auction', async () => {
   await using t = await start([50])
   refOf(t.node, AuctioneerEntity, 'site-0').tell({

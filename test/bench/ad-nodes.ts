@@ -61,8 +61,15 @@ export class AdProcess {
 
   /** The first sample of a metric; `series` is a regular expression. NaN if there is none. */
   async metric(series: string): Promise<number> {
+    return (await this.metrics([series]))[0]!
+  }
+
+  /** The same for several metrics, from one scrape. */
+  async metrics(all: readonly string[]): Promise<number[]> {
     const page = await (await this.get('/_troupe/metrics')).text()
-    return Number(new RegExp(`^${series}(?:\\{.*\\})? (.*)`, 'm').exec(page)?.[1])
+    return all.map((series) =>
+      Number(new RegExp(`^${series}(?:\\{.*\\})? (.*)`, 'm').exec(page)?.[1]),
+    )
   }
 
   get ended(): Promise<Ended> {

@@ -136,11 +136,10 @@ async function heapOf({ name, ads, heaps }: Node): Promise<string> {
   if (!traffic.live.has(ads!)) return `${name} is down`
   const mb = (await ads!.heapBytes()) / 1e6
   heaps.push({ atMs: elapsedMs(), mb })
-  const replicatedMb = (await ads!.metric('troupe_replicator_heap_bytes')) / 1e6
-  const counts = ['keys', 'entries', 'tombstones'].map((of) =>
-    ads!.metric(`troupe_replicator_${of}`),
+  const [bytes = NaN, ...counts] = await ads!.metrics(
+    ['heap_bytes', 'keys', 'entries', 'tombstones'].map((of) => `troupe_replicator_${of}`),
   )
-  return [mb.toFixed(1), replicatedMb.toFixed(1), ...(await Promise.all(counts))].join(' ')
+  return [mb.toFixed(1), (bytes / 1e6).toFixed(1), ...counts].join(' ')
 }
 
 async function counters() {

@@ -207,7 +207,9 @@ describe.each(['main', 'serving'])('on the %s thread', (thread) => {
     })
 
     it('respects a lowered bid before the index has it', () => {
-      const node = fixture().show('top', view('a'), view('b')).pay('adv|a', 100_000)
+      const node = fixture()
+        .show('top', view('a'), view('b', { cpmMicros: 1_600_000 }))
+        .pay('adv|a', 100_000)
       node.directory.observe(record('adv|a', { maxCpmMicros: 1_500_000, revision: 2 }))
       const prices = Array.from({ length: 20 }, () => node.decide()).map((decision) =>
         decision.type === 'Served' ? decision.ads[0]!.clearingCpmMicros : NaN,
@@ -216,6 +218,14 @@ describe.each(['main', 'serving'])('on the %s thread', (thread) => {
 
       node.directory.observe(record('adv|a', { maxCpmMicros: 999_999, revision: 3 }))
       expect(node.decide().type).toBe('NoContent')
+    })
+
+    it('charges the floor when the only rival has lowered its bid below it', () => {
+      const node = fixture().show('top', view('a'), view('b')).pay('adv|a', 100_000)
+      node.directory.observe(record('adv|b', { maxCpmMicros: 999_999, revision: 2 }))
+
+      for (let i = 0; i < 20; i++)
+        expect(node.decide()).toMatchObject({ ads: [{ clearingCpmMicros: 1_000_000 }] })
     })
 
     it('shows nothing at its expiry, swept or not', () => {

@@ -72,13 +72,16 @@ export class ServePath {
       const campaign = (rows[row + Row.campaign] as number) | 0
       if (this.#gates[campaign] === -this.#request) continue
       if ((rows[row + Row.expiresAtMs] as number) <= at.clockMs) continue
-      if ((rows[row + Row.cpmMicros] as number) < (rows[row + Row.floorMicros] as number))
-        this.#note('floor')
+      const floorMicros = rows[row + Row.floorMicros] as number
+      if ((rows[row + Row.cpmMicros] as number) < floorMicros) this.#note('floor')
       else if (
         this.#takesPart(campaign) &&
         (rows[row + Row.epoch] as number) >= this.#field(campaign, Campaign.epoch)
-      )
-        this.#draw(rows, row)
+      ) {
+        const bidMicros = this.#bidOf(rows, row, campaign)
+        if (bidMicros < floorMicros) this.#note('floor')
+        else this.#draw(rows, row, bidMicros)
+      }
     }
     return this.#fill(slot, rows, at)
   }
@@ -93,7 +96,7 @@ export class ServePath {
       const rows = Float64Array.from(group.splice(0))
       this.#sampling.clear()
       for (let row = 0; row < rows.length; row += Row.fields) {
-        this.#draw(rows, row)
+        this.#draw(rows, row, rows[row + Row.cpmMicros] as number)
         // Each attempt without a lease asks for one, and one request must not ask every campaign.
         mayAsk &&= this.#field(rows[row + Row.campaign] as number, Campaign.isRefused) === 1
       }
@@ -130,7 +133,12 @@ export class ServePath {
     return probability >= 1 || this.#parts.random.next() < probability || this.#note('paced')
   }
 
-  #draw(rows: Float64Array, row: number): void {
+  /** With a large catalog, the rows get a lowered bid well after the record. */
+  #bidOf(rows: Float64Array, row: number, campaign: number): number {
+    return Math.min(rows[row + Row.cpmMicros] as number, this.#field(campaign, Campaign.cpmMicros))
+  }
+
+  #draw(rows: Float64Array, row: number, bidMicros: number): void {
     const { counts } = this.#parts.memory
     const at = 2 * ((rows[row + Row.creative] as number) & (CREATIVES_MAX - 1))
     // The node's counts are fresher than the auction's.
@@ -139,7 +147,7 @@ export class ServePath {
       (isCounted ? counts[at] : rows[row + Row.impressions]) as number,
       (isCounted ? counts[at + 1] : rows[row + Row.clicks]) as number,
       rows[row + Row.categoryScore] as number,
-      rows[row + Row.cpmMicros] as number,
+      bidMicros,
     )
     this.#offsets[position] = row
   }
@@ -159,11 +167,7 @@ export class ServePath {
         if (rows[(offsets[i] as number) + Row.campaign] === campaign) sampling.exclude(i)
         else runnerUpMeanScore = Math.max(runnerUpMeanScore, sampling.meanScore(i))
       }
-      // With a large catalog, the rows get a lowered bid seconds after the record.
-      const bidMicros = Math.min(
-        rows[row + Row.cpmMicros] as number,
-        this.#field(campaign, Campaign.cpmMicros),
-      )
+      const bidMicros = this.#bidOf(rows, row, campaign)
       if (bidMicros < (rows[row + Row.floorMicros] as number)) {
         this.#note('floor')
         continue

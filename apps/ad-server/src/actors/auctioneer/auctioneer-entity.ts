@@ -12,6 +12,7 @@ import type { Candidate, CreativeCounts } from '../../shared/serve-view.ts'
 import type { AuctionQueue } from './auction-queue.ts'
 import { REAUCTION_MS, runAuction, turnAt } from './auction.ts'
 import type { Bids, CampaignOffers } from './campaign-offers.ts'
+import { PagePacer } from './page-pacer.ts'
 import { staggerMs } from './stagger.ts'
 
 export type AuctioneerCommand =
@@ -88,6 +89,9 @@ class Auctioneer {
   #writing: { readonly bids: Bids; pagesLeft: number } | undefined
   /** Pages are written in a ring, so that frequent auctions cannot starve the last ones. */
   #nextPage = 0
+  readonly #pacer = new PagePacer()
+  /** After one `UpdateCpm`, further prices wait for the auction, which writes them page by page. By campaign. */
+  #waitingPrices: Map<string, number> | undefined
   /** Rotates equal bidders. It advances with the periodic and the requested auctions. */
   #rotation: number
   #retryMs = RETRY_MS
@@ -128,12 +132,7 @@ class Auctioneer {
         const { change } = message
         const record = directory.recordOf(change.campaignId)
         if (record === undefined || !targets(record, siteId)) return
-        if (change.type === 'CpmUpdated')
-          refOf(this.#context, ServeIndex).tell({
-            type: 'UpdateCpm',
-            scope: { site: siteId },
-            cpmMicrosByCampaign: new Map([[change.campaignId, change.cpmMicros]]),
-          })
+        if (change.type === 'CpmUpdated') this.#priceChanged(change.campaignId, change.cpmMicros)
         return this.#reauctionIn(DEBOUNCE_MS)
       }
       case 'TurnStarted':
@@ -145,7 +144,9 @@ class Auctioneer {
         return this.#writePage()
       case 'SettleNext':
         // After a handoff, the previous owner's timer can arrive.
-        return this.#writing === undefined ? undefined : this.#writePage()
+        if (this.#writing === undefined) return
+        if (this.#pacer.needsPause) return this.#settleIn(this.#pacer.takePauseMs(this.#now()))
+        return this.#writing.pagesLeft % TURN_PAGES === 0 ? this.#endTurn() : this.#writePage()
       default:
         return message satisfies never
     }
@@ -182,16 +183,23 @@ class Auctioneer {
     const site = this.#parts.catalog.site(this.#entity.id)
     const page = site?.pages[this.#nextPage++ % site.pages.length]
     const writing = this.#writing
-    if (site && page && writing) this.#putCandidates(site, page, writing.bids)
-    if (!page || !writing || --writing.pagesLeft <= 0) this.#writing = undefined
-    else if (writing.pagesLeft % TURN_PAGES !== 0)
-      return this.#context.timers.startSingleTimer('settle', { type: 'SettleNext' }, PAGE_GAP_MS)
+    if (site && page && writing) {
+      this.#putCandidates(site, page, writing.bids)
+      writing.pagesLeft = Math.max(0, writing.pagesLeft - 1)
+      if (writing.pagesLeft % TURN_PAGES !== 0 || this.#pacer.needsPause)
+        return this.#settleIn(PAGE_GAP_MS)
+    } else this.#writing = undefined
     this.#endTurn()
+  }
+
+  #settleIn(delayMs: number): void {
+    this.#context.timers.startSingleTimer('settle', { type: 'SettleNext' }, delayMs)
   }
 
   #putCandidates(site: SiteData, page: PageData, { responses, silent }: Bids): void {
     const { catalog, replica, countsOf, candidatesMax } = this.#parts
     const index = refOf(this.#context, ServeIndex)
+    let repriced = 0
     for (const slot of page.slots) {
       const place = { site: site.siteId, slot: slot.slotId }
       const candidates = runAuction(
@@ -207,13 +215,36 @@ class Auctioneer {
         .filter((candidate) => catalog.allows(place.site, place.slot, candidate))
       const held = replica.flat.read(place.site, place.slot)
       // A newcomer is appended to its own bucket. Put then writes only what else has changed.
-      const heldIds = new Set(held.map((view) => view.creativeId))
+      const heldPrices = new Map(held.map((view) => [view.creativeId, view.cpmMicros]))
       for (const candidate of held.length > 0 ? candidates : []) {
-        if (!heldIds.has(candidate.creativeId)) index.tell({ type: 'Append', ...place, candidate })
+        const heldPrice = heldPrices.get(candidate.creativeId)
+        if (heldPrice === undefined) index.tell({ type: 'Append', ...place, candidate })
+        else if (heldPrice !== candidate.cpmMicros) repriced++
       }
       const kept = held.filter((view) => silent.has(view.campaignId)).map((view) => view.creativeId)
       index.tell({ type: 'Put', ...place, candidates, keepCreativeIds: new Set(kept) })
     }
+    this.#pacer.written(repriced, this.#now())
+  }
+
+  #priceChanged(campaignId: string, cpmMicros: number): void {
+    if (this.#waitingPrices) return void this.#waitingPrices.set(campaignId, cpmMicros)
+    this.#updateCpm(new Map([[campaignId, cpmMicros]]))
+    this.#waitingPrices = new Map()
+  }
+
+  /** An auction leaves a view as it is if its campaign is silent, or if its slot gets no bid. */
+  #writeWaitingPrices(): void {
+    if (this.#waitingPrices?.size) {
+      this.#updateCpm(this.#waitingPrices)
+      this.#removeDisallowed()
+    }
+    this.#waitingPrices = undefined
+  }
+
+  #updateCpm(cpmMicrosByCampaign: ReadonlyMap<string, number>): void {
+    const scope = { site: this.#entity.id }
+    refOf(this.#context, ServeIndex).tell({ type: 'UpdateCpm', scope, cpmMicrosByCampaign })
   }
 
   /** A campaign may have lowered its bid during the auction. Writing the earlier bid would undo `UpdateCpm`. */
@@ -224,8 +255,14 @@ class Auctioneer {
 
   #endTurn(): void {
     const [{ auctions }, { self }] = [this.#parts, this.#context]
+    if (this.#writing?.pagesLeft === 0) this.#writing = undefined
     auctions.leave(self)
     if (this.#due ?? this.#writing) auctions.join(self, this.#due?.isUrgent ?? false)
+    else this.#writeWaitingPrices()
+  }
+
+  #now(): number {
+    return this.#context.system.platform.clock.monotonicMs()
   }
 
   #removeDisallowed(): void {
