@@ -2,7 +2,7 @@
 import { LWWMapKey } from '@troupe/replicator'
 import { CapturedLogs } from '@troupe/testkit'
 import { refOf } from 'troupe'
-import { expect, it, vi } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { AuctioneerEntity } from '../../apps/ad-server/src/actors/auctioneer/auctioneer-entity.ts'
 import {
   type RemoveReply,
@@ -11,7 +11,14 @@ import {
 import { placeOf } from '../../apps/ad-server/src/serving/sampling/shared-counts.ts'
 import { readSettings } from '../../apps/ad-server/src/settings-file.ts'
 import { startAds } from './ad-server-app.ts'
-import { AdCluster, campaignOf, manySites, scenarioOf, SHOES } from './ad-server-cluster.ts'
+import {
+  AdCluster,
+  campaignOf,
+  creativeOf,
+  manySites,
+  scenarioOf,
+  SHOES,
+} from './ad-server-cluster.ts'
 
 async function start(pages: readonly number[]) {
   const catalog = manySites(pages, campaignOf('shoes'), campaignOf('hats'))
@@ -80,6 +87,55 @@ it.each([
 
     expect(prices()).toEqual(expected)
     expect(node.auctions.size).toBe(0)
+  },
+)
+
+/** Three large sites on one node, whose 20 views of `shoes` in each slot have begun to get a new price. */
+async function startRepricing() {
+  const creatives = Array.from({ length: 20 }, (_, i) => creativeOf(`shoes-${i}`))
+  const catalogOf = (maxCpmMicros: number, hats: object) =>
+    manySites(
+      [40, 40, 40],
+      campaignOf('hats', hats),
+      campaignOf('shoes', { creatives, maxCpmMicros }),
+    )
+  const ads = await AdCluster.start(catalogOf(5e6, {}), { nodes: 1 })
+  onTestFinished(() => ads[Symbol.asyncDispose]())
+  const [{ clock }, node] = [ads.cluster, ads.at(0)]
+  await clock.until(() => node.flat.size === 2_520 && node.auctions.size === 0, '60s')
+  const edit = async (hats: object, shoes = 2e6) => (
+    node.load(catalogOf(shoes, hats)),
+    clock.advance('600ms')
+  )
+  for (const maxCpmMicros of [4e6, 3e6, 2e6]) await edit({ maxCpmMicros }, maxCpmMicros)
+  return { cluster: ads.cluster, node, edit }
+}
+
+it('runs a requested auction at once while others rewrite prices', { tags: 'long' }, async () => {
+  const { cluster, node } = await startRepricing()
+  expect(node.auctions.size).toBeGreaterThanOrEqual(2)
+
+  for (const siteId of ['site-0', 'site-1', 'site-2']) {
+    const reply = refOf(node, AuctioneerEntity, siteId).ask<number>(
+      (replyTo) => ({ type: 'RunAuction', replyTo }),
+      { timeoutMs: 500 },
+    )
+    expect(await cluster.run(reply)).toBe(2)
+  }
+})
+
+it(
+  'keeps a bid that was set during a pause, while an earlier one waited',
+  { tags: 'long' },
+  async () => {
+    const { cluster, node, edit } = await startRepricing()
+    await edit({ maxCpmMicros: 9e6, status: 'Paused' })
+    await edit({ maxCpmMicros: 9e6 })
+    await cluster.clock.advance('20s')
+
+    const views = node.flat.namespaces().flatMap((slot) => node.flat.viewsOf(slot))
+    const hats = views.filter((view) => view.creativeId === 'hats-1')
+    expect(hats.map((view) => view.cpmMicros)).toEqual(Array(120).fill(9e6))
   },
 )
 

@@ -70,6 +70,19 @@ it(
   },
 )
 
+it('sends no removed views back and forth after a restart', { tags: 'long' }, async () => {
+  const ads = await startAds(SHOES, { stableAfterMs: 10_000 })
+  const repairs = () => ads.cluster.nodes.reduce((sum, { data }) => sum + data.metrics.repairs, 0)
+  await ads.admin('POST /campaigns/shoes/pause')
+  await ads.wait(110)
+  await ads.cluster.nodes[2].restart()
+  await ads.wait(10)
+  const joined = repairs()
+  await ads.wait(100)
+
+  expect(repairs() - joined).toBeLessThan(20)
+})
+
 it('charges the ads of a short outage across midnight to the day on which it began', async () => {
   const ads = await startAds(SHOES, { arbiter: true, startMs: MIDNIGHT_MS - 20_000 })
   await ads.cluster.clock.until(() => ads.node().moment().clockMs >= MIDNIGHT_MS - 8_000)

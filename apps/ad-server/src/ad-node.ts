@@ -264,9 +264,7 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
         serving.memory.control[Control.servingNodes] = servingNodes()
         this.#statsReplica.share(this.moment().wallMs)
         serving.shareCounts()
-        // A node on an earlier release would send the tombstones back, and an unreachable one may lack them.
-        const mustWait = !journal.areAllMarked || cluster.state.unreachable.length > 0
-        this.replica.forgetRemovals(this.moment().wallMs, mustWait)
+        this.replica.forgetRemovals(this.moment().wallMs, cluster.state, journal.areAllMarked)
         this.thread?.checkAlive()
       },
     })

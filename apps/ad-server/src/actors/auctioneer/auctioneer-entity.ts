@@ -90,8 +90,8 @@ class Auctioneer {
   /** Pages are written in a ring, so that frequent auctions cannot starve the last ones. */
   #nextPage = 0
   readonly #pacer = new PagePacer()
-  /** After one `UpdateCpm`, further prices wait for the auction, which writes them page by page. By campaign. */
-  #waitingPrices: Map<string, number> | undefined
+  /** After one `UpdateCpm`, the prices of these campaigns wait for the auction, which writes them page by page. */
+  #waitingPrices: Set<string> | undefined
   /** Rotates equal bidders. It advances with the periodic and the requested auctions. */
   #rotation: number
   #retryMs = RETRY_MS
@@ -132,7 +132,7 @@ class Auctioneer {
         const { change } = message
         const record = directory.recordOf(change.campaignId)
         if (record === undefined || !targets(record, siteId)) return
-        if (change.type === 'CpmUpdated') this.#priceChanged(change.campaignId, change.cpmMicros)
+        if (change.type === 'CpmUpdated') this.#priceChanged(change.campaignId)
         return this.#reauctionIn(DEBOUNCE_MS)
       }
       case 'TurnStarted':
@@ -144,9 +144,7 @@ class Auctioneer {
         return this.#writePage()
       case 'SettleNext':
         // After a handoff, the previous owner's timer can arrive.
-        if (this.#writing === undefined) return
-        if (this.#pacer.needsPause) return this.#settleIn(this.#pacer.takePauseMs(this.#now()))
-        return this.#writing.pagesLeft % TURN_PAGES === 0 ? this.#endTurn() : this.#writePage()
+        return this.#writing && this.#settleNext(this.#writing.pagesLeft)
       default:
         return message satisfies never
     }
@@ -192,6 +190,15 @@ class Auctioneer {
     this.#endTurn()
   }
 
+  #settleNext(pagesLeft: number): void {
+    if (!this.#pacer.needsPause)
+      return pagesLeft % TURN_PAGES === 0 ? this.#endTurn() : this.#writePage()
+    const pauseMs = this.#pacer.takePauseMs(this.#now())
+    // A turn with pauses can last a minute, so it gives way to an urgent auction.
+    if (this.#due?.isUrgent === true || this.#parts.auctions.hasUrgent) this.#endTurn()
+    else this.#settleIn(pauseMs)
+  }
+
   #settleIn(delayMs: number): void {
     this.#context.timers.startSingleTimer('settle', { type: 'SettleNext' }, delayMs)
   }
@@ -227,22 +234,24 @@ class Auctioneer {
     this.#pacer.written(repriced, this.#now())
   }
 
-  #priceChanged(campaignId: string, cpmMicros: number): void {
-    if (this.#waitingPrices) return void this.#waitingPrices.set(campaignId, cpmMicros)
-    this.#updateCpm(new Map([[campaignId, cpmMicros]]))
-    this.#waitingPrices = new Map()
+  #priceChanged(campaignId: string): void {
+    if (this.#waitingPrices) return void this.#waitingPrices.add(campaignId)
+    this.#updateCpm([campaignId])
+    this.#waitingPrices = new Set()
   }
 
   /** An auction leaves a view as it is if its campaign is silent, or if its slot gets no bid. */
   #writeWaitingPrices(): void {
     if (this.#waitingPrices?.size) {
-      this.#updateCpm(this.#waitingPrices)
+      this.#updateCpm([...this.#waitingPrices])
       this.#removeDisallowed()
     }
     this.#waitingPrices = undefined
   }
 
-  #updateCpm(cpmMicrosByCampaign: ReadonlyMap<string, number>): void {
+  #updateCpm(campaignIds: readonly string[]): void {
+    const records = campaignIds.flatMap((id) => this.#parts.directory.recordOf(id) ?? [])
+    const cpmMicrosByCampaign = new Map(records.map((each) => [each.campaignId, each.maxCpmMicros]))
     const scope = { site: this.#entity.id }
     refOf(this.#context, ServeIndex).tell({ type: 'UpdateCpm', scope, cpmMicrosByCampaign })
   }

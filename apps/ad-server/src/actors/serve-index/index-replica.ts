@@ -1,3 +1,4 @@
+import type { Cluster } from 'troupe/cluster'
 import type { LWWMap, ReadonlyLWWMap } from 'troupe/crdt'
 import {
   type DistributedData,
@@ -34,6 +35,7 @@ export class IndexReplica {
   /** Recent counts, by a hash of their numbers. */
   readonly #counts = new Map<number, CreativeCounts>()
   readonly #tombstones = new TombstoneSchedule()
+  #memberIds = ''
 
   constructor(data: DistributedData) {
     this.#data = data
@@ -87,8 +89,13 @@ export class IndexReplica {
    * Forgets the tombstones of removed views. Call it every second on every node. The index is not stored, so only a
    * member can hold a removed view. If one returned, the catalog would still fence it, and the next auction remove it.
    */
-  forgetRemovals(wallMs: number, mustWait: boolean): void {
-    if (mustWait) this.#tombstones.postpone(wallMs)
+  forgetRemovals(wallMs: number, state: Cluster['state'], areAllUpgraded: boolean): void {
+    // A node on an earlier release would send the tombstones back, and an unreachable one may lack them. A joiner has
+    // seen neither, so every change of the members restarts the wait, which then ends on all nodes together.
+    const memberIds = state.members.map(({ node }) => node.uid).join()
+    if (!areAllUpgraded || state.unreachable.length > 0 || memberIds !== this.#memberIds)
+      this.#tombstones.postpone(wallMs)
+    this.#memberIds = memberIds
     for (const [name, cutoffMs] of this.#tombstones.takeDue(wallMs))
       void this.#data.update(LWWMapKey.create<string, ServeView>(name), (map) => {
         map.forgetTombstones(cutoffMs)
