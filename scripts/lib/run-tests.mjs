@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -7,19 +8,35 @@ import { root, runNode, tools } from './run.mjs'
 const YOUNG_GENERATION = ['--min-semi-space-size=64', '--max-semi-space-size=128']
 
 /**
+ * Short tests run much code only briefly, and V8's optimizing compiler takes a third of their CPU time. With these
+ * flags it starts later, and does less. Each version of Node.js gets those that it knows.
+ */
+function lessOptimizing() {
+  const known = execFileSync(process.execPath, ['--v8-options'], { encoding: 'utf8' })
+  return [
+    '--no-turbo-inlining',
+    '--interrupt-budget=700000',
+    '--invocation-count-for-turbofan=30000',
+  ].filter((flag) => known.includes(`  --${flag.replace(/^--(no-)?|=.*/g, '')} (`))
+}
+
+/**
  * One run of vitest with `args`, counted by our own reporter. A run that executed no test, or that
  * ended badly although every test passed, counts as one failure.
  */
-export async function runTests(args, options = {}) {
+export async function runTests(args, { nodeFlags = [], ...options } = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-tally-'))
   const file = join(folder, 'tally.json')
   try {
     const env = { ...process.env, ...options.env, TROUPE_TALLY_FILE: file }
-    const { code, output } = await runNode([...YOUNG_GENERATION, tools.vitest, 'run', ...args], {
-      cwd: root,
-      ...options,
-      env,
-    })
+    const { code, output } = await runNode(
+      [...YOUNG_GENERATION, ...nodeFlags, tools.vitest, 'run', ...args],
+      {
+        cwd: root,
+        ...options,
+        env,
+      },
+    )
     const { passed, failed, skipped, skips } = tallyIn(file)
     const badEnd = failed === 0 && (code !== 0 || passed === 0)
     const note = badEnd
@@ -38,7 +55,10 @@ export function runSuite(suite) {
   if (suite === 'quick')
     console.log('Tests with the tag `long` are skipped: `npm run test:long` runs them.')
   const filter = { quick: '!long', host: '!long', tagged: 'long' }[suite]
-  return runTests(filter ? ['--tags-filter', filter] : [], { env: { TROUPE_SUITE: suite } })
+  return runTests(filter ? ['--tags-filter', filter] : [], {
+    env: { TROUPE_SUITE: suite },
+    nodeFlags: filter ? lessOptimizing() : [],
+  })
 }
 
 /** `.ci/run` leaves out the simulations here, and runs them in the time that its other steps leave a core idle. */

@@ -3,7 +3,7 @@ import type { Reporter, TestModule } from 'vitest/node'
 /** Prints the test files that took longest, including the time to load them. */
 export default class SlowestReporter implements Reporter {
   onTestRunEnd(modules: readonly TestModule[]): void {
-    if (modules.length <= SHOWN) return
+    if (modules.length < 5) return
     const files = modules.map((module) => {
       const { collectDuration, duration } = module.diagnostic()
       return { name: module.relativeModuleId, seconds: (collectDuration + duration) / 1_000 }
@@ -15,4 +15,4 @@ export default class SlowestReporter implements Reporter {
   }
 }
 
-const SHOWN = 20
+const SHOWN = 30
