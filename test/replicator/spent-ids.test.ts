@@ -1,5 +1,6 @@
 import { encodeState, mergeState, type ORSet } from '@troupe/crdt'
 import { ORSetKey } from '@troupe/replicator'
+import { replicatorOf } from '@troupe/replicator/spi'
 import { MemoryStore } from '@troupe/testkit'
 import type { SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { expect, it } from 'vitest'
@@ -9,7 +10,7 @@ const [Room, Banned] = [ORSetKey.create<string>('room'), ORSetKey.create<string>
 const PRUNING = { pruneAfterMs: 30_000 }
 
 const hasId = (node: SimulatedNode, id: string) =>
-  new TextDecoder().decode(encodeState(dataOf(node).read(Room) as ORSet<string>)).includes(id)
+  new TextDecoder().decode(replicatorOf(dataOf(node)).table.inspect(Room.name)).includes(id)
 
 async function restart(cluster: TestCluster, node: SimulatedNode): Promise<void> {
   await node.stop()

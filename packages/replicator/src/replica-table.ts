@@ -5,6 +5,7 @@ import {
   crdtTypeNamed,
   type Digest,
   DigestTree,
+  encodeState,
   type Hashed,
   isSameDigest,
   type Replica,
@@ -143,12 +144,13 @@ export class ReplicaTable {
   /** The key and the time of the running update. */
   #updating: Entry | undefined
   #updatingAt = 0
+  #isInspecting = false
   #refusedStamps = 0
   #comparedSinceWallMs = 0
   /** Whether this node stores a key. */
   isDurable: (name: string) => boolean = () => false
-  /** Called when an update merges a state into a value of an `OR` type. */
-  onProgramMerge: () => void = () => {}
+  /** Called when the program encodes a value of an `OR` type, or merges a state into one. */
+  onProgramCopy: () => void = () => {}
   /** Of the counters that recovery has set aside and not decided on. */
   readonly livesAside: Map<string, CounterLife> = new Map()
 
@@ -169,7 +171,8 @@ export class ReplicaTable {
         if (entry !== undefined && this.#auditBudget.admits(entry, this.#updatingAt))
           audit?.check('replicated', entry.name, value)
       },
-      merging: () => this.#updating && this.onProgramMerge(),
+      merging: () => this.#updating && this.onProgramCopy(),
+      copying: () => this.#isInspecting || this.onProgramCopy(),
       stamp: () => replica.stamp(),
       observe: (stamp) => {
         const isFine = replica.observe(stamp)
@@ -397,6 +400,17 @@ export class ReplicaTable {
       state: writer.finish(),
       layout,
       upTo: upTo > from ? upTo : value.changes,
+    }
+  }
+
+  /** The encoded state of a key, for a caller that only measures it. Unlike `encodeState`, it counts as no copy. */
+  inspect(name: string): Uint8Array {
+    const value = this.#entries.get(name)?.value
+    this.#isInspecting = true
+    try {
+      return value === undefined ? new Uint8Array() : encodeState(value)
+    } finally {
+      this.#isInspecting = false
     }
   }
 

@@ -218,6 +218,7 @@ export class DotStore {
   }
 
   writeState(writer: ByteWriter): void {
+    this.replica.copying?.()
     this.#seenUpTo = this.changes
     const out = new DotWriter(writer)
     for (const author of this.#sortedAuthors()) for (const dot of author.live()) writeDot(out, dot)

@@ -111,8 +111,8 @@ export class Housekeeping {
     this.#forgetting = new Agreement(['Inactive', 'Forget', 'Forgotten'], next, 'AtNextTick')
     this.#dropping = new Agreement(['Spent', 'Spent', 'Spent', 'Drop', 'Drop'], next, 'AtNextTick')
     this.#spent = new SpentIds(settings, table, durable)
-    table.onProgramMerge = () => {
-      if (!this.#spent.programMerged()) return
+    table.onProgramCopy = () => {
+      if (!this.#spent.programCopied()) return
       for (const to of members.others) this.inheritance.send(to, [...this.#spent.facts(env.now())])
     }
   }

@@ -14,7 +14,8 @@ import type { ActiveReplicas } from './pruning.ts'
  *
  * - A member stores the key.
  * - A member that may have stored it has departed, and its copy is still valid.
- * - The program has merged a state into a key, so an addition can be in two keys.
+ * - The program has encoded a value or merged a state into one, so an addition can be in another key, or in a copy
+ *   outside the cluster.
  */
 export class SpentIds {
   readonly #table: ReplicaTable
@@ -26,7 +27,7 @@ export class SpentIds {
   readonly #others = new Set<string>()
   /** When the last of them departed. */
   #otherLeftAt = -Infinity
-  #hasMerged = false
+  #hasCopied = false
 
   constructor(settings: ReplicatorSettings, table: ReplicaTable, durable: DurableKeys | undefined) {
     this.#table = table
@@ -38,19 +39,19 @@ export class SpentIds {
   /** What the other members must know. */
   *facts(now: number): Generator<Fact> {
     yield { kind: 'Ids', name: this.#stores, at: now }
-    if (this.#hasMerged) yield { kind: 'Ids', name: 'merged', at: now }
+    if (this.#hasCopied) yield { kind: 'Ids', name: 'merged', at: now }
     if (this.#mayHaveCopy(now)) yield { kind: 'Ids', name: 'other left', at: this.#otherLeftAt }
   }
 
   learn(name: string, at: number, from: string): void {
     if (name.startsWith('stores ') && name !== this.#stores) this.mayStore(from)
-    if (name === 'merged') this.#hasMerged = true
+    if (name === 'merged') this.#hasCopied = true
     if (name === 'other left') this.#otherLeftAt = Math.max(this.#otherLeftAt, at)
   }
 
   /** Returns whether that is new. */
-  programMerged(): boolean {
-    return !this.#hasMerged && (this.#hasMerged = true)
+  programCopied(): boolean {
+    return !this.#hasCopied && (this.#hasCopied = true)
   }
 
   /** This member may store any key. */
@@ -68,7 +69,7 @@ export class SpentIds {
 
   /** One name for each key in which one of the `departed` is spent. */
   *names(departed: ActiveReplicas, now: number): Generator<string> {
-    if (this.#hasMerged || this.#mayHaveCopy(now)) return
+    if (this.#hasCopied || this.#mayHaveCopy(now)) return
     for (const { name, value } of this.#table.entries) {
       const replicas = value && departed.get(value.typeName)
       if (replicas === undefined || this.#durable?.isStored(name) === true) continue
@@ -79,7 +80,7 @@ export class SpentIds {
 
   /** Whether this node holds nothing that could bring back an addition of that replica to that key. */
   isSpent(name: string, now: number): boolean {
-    if (this.#hasMerged || this.#mayHaveCopy(now)) return false
+    if (this.#hasCopied || this.#mayHaveCopy(now)) return false
     const [id, key] = partsOf(name)
     const active = this.#table.find(key)?.value?.activeReplicas?.() ?? []
     return !active.includes(id) && this.#durable?.isStored(key) !== true

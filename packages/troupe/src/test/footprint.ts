@@ -8,7 +8,7 @@ import {
   type SystemCore,
   topicSubscribers,
 } from '@troupe/actor/spi'
-import { encodeState, LWWMap } from '@troupe/crdt'
+import { LWWMap } from '@troupe/crdt'
 import type { PersistenceStore } from '@troupe/persistence'
 import { isRuntimeKey, replicatorOf } from '@troupe/replicator/spi'
 import { TroupeError } from '../errors.ts'
@@ -77,7 +77,8 @@ export class Footprint {
 }
 
 function countReplicated({ data }: RunningNode, add: Add): void {
-  for (const { name, value } of replicatorOf(data).table.entries) {
+  const { table } = replicatorOf(data)
+  for (const { name, value } of table.entries) {
     // The keys of shards fill slowly, up to their number. Remembered entities count as running actors.
     if (isRuntimeKey(name)) continue
     const group = patternOf(name)
@@ -85,7 +86,7 @@ function countReplicated({ data }: RunningNode, add: Add): void {
     if (value === undefined) continue
     add(`replicated entries ${group}`, 'size' in value ? Number(value.size) : 0)
     add(`replicated tombstones ${group}`, value instanceof LWWMap ? value.tombstones : 0)
-    add(`replicated bytes ${group}`, encodeState(value).length)
+    add(`replicated bytes ${group}`, table.inspect(name).length)
   }
 }
 
