@@ -1,8 +1,9 @@
 import { it } from 'vitest'
 import { seedsOf } from '../../packages/testkit/src/simulation/seeds.ts'
 import { indexFollowsCatalog } from './ad-auctions.ts'
+import { seeds } from './seeds.ts'
 
-it.each([...seedsOf(process.env, 4).seeds])(
+it.each([...seedsOf(process.env, seeds(4, 2)).seeds])(
   'every index follows the catalog through late bids, crashes and handoffs, seed %i',
   indexFollowsCatalog,
 )

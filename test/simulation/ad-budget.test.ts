@@ -6,7 +6,7 @@ import {
   budgetHoldsThroughIsolation,
   budgetHoldsWhateverClocksSay,
 } from './ad-budget.ts'
-import { arbiter, seeds } from './seeds.ts'
+import { IS_SHORT_RUN, arbiter, seeds } from './seeds.ts'
 
 // Without the arbiter no node is downed here: members change by crashes and restarts only, so there is always a majority.
 const STABLE = { nodes: 3, settings: { stableAfterMs: 3_600_000 } }
@@ -30,12 +30,13 @@ simulation(
   (world) => budgetHoldsWhateverClocksSay(world),
 )
 
-it('finds nodes that each keep budgets in a store of their own', async () => {
-  const story: SimulationBody = (world) =>
-    budgetHoldsThroughIsolation(world, { hasOwnStores: true })
-  let failures = 0
-  for (let seed = 1; seed <= 10; seed++)
-    if ((await runSimulation(seed, DOWNING, story)).error !== undefined) failures++
+if (!IS_SHORT_RUN)
+  it('finds nodes that each keep budgets in a store of their own', async () => {
+    const story: SimulationBody = (world) =>
+      budgetHoldsThroughIsolation(world, { hasOwnStores: true })
+    let failures = 0
+    for (let seed = 1; seed <= 10; seed++)
+      if ((await runSimulation(seed, DOWNING, story)).error !== undefined) failures++
 
-  expect(failures).toBeGreaterThan(0)
-})
+    expect(failures).toBeGreaterThan(0)
+  })

@@ -1,8 +1,9 @@
 import { localClusterSettings } from '@troupe/cluster'
 import { simulation } from '@troupe/testkit/simulation'
 import { busyEntities } from './busy-entities.ts'
+import { seeds } from './seeds.ts'
 
-const WORLD = { nodes: 3, seeds: 3, settings: localClusterSettings() }
+const WORLD = { nodes: 3, seeds: seeds(3, 2), settings: localClusterSettings() }
 
 simulation('slow entities that ask each other lose no work when shards move', WORLD, (world) =>
   busyEntities(world, 1),

@@ -6,7 +6,7 @@ import { seeds as countOf } from './seeds.ts'
 describe('the trace of a simulated cluster', () => {
   it('is the same for each seed that tests play, in two processes that differ in all else', async () => {
     // No simulation of ours plays more than these by default.
-    const seeds = Array.from({ length: countOf(100, 25) }, (_, i) => i + 1)
+    const seeds = Array.from({ length: countOf(100, 8) }, (_, i) => i + 1)
 
     const [here, there] = await Promise.all([
       hashesElsewhere(seeds, ['--hash-seed=1'], { TZ: 'UTC', LANG: 'C' }),

@@ -3,12 +3,13 @@ import { memoryStore, type PersistenceStore, type Write } from '@troupe/persiste
 import { runSimulation, simulation } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
 import { everyDepositCountsOnce } from './durable-bank.ts'
+import { seeds } from './seeds.ts'
 
 const WORLD = { nodes: 3, settings: localClusterSettings() }
 
 simulation(
   'every deposit to a durable account counts exactly once, though nodes and calls of the store fail, and outlives all nodes',
-  { ...WORLD, seeds: 10 },
+  { ...WORLD, seeds: seeds(10, 3) },
   (world) => {
     const draws = world.random('store')
     const fault = () => (['FailsBefore', 'FailsAfter'] as const)[draws.below(40)]

@@ -3,7 +3,7 @@ import { runSimulation, simulation } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
 import { ArrivalRegister } from './planted-types.ts'
 import { replicasAgree, replicasConverge } from './replicator-convergence.ts'
-import { seeds } from './seeds.ts'
+import { IS_SHORT_RUN, seeds } from './seeds.ts'
 
 // Nobody is downed here: what a partition costs is delay, not members.
 const WORLD = { nodes: 5, settings: { stableAfterMs: 3_600_000 } }
@@ -22,7 +22,7 @@ simulation(
 
 simulation(
   'the same on a ring, where each node tells only two others',
-  { ...WORLD, seeds: 6 },
+  { ...WORLD, seeds: seeds(6, 2) },
   (world) => {
     const places = world.nodes.map(({ address }) => address)
     const placeOf = ({ node }: Member): number => places.indexOf(node.address)
@@ -32,14 +32,15 @@ simulation(
   },
 )
 
-it('finds a register that keeps what arrived first', async () => {
-  let failed = 0
-  for (let seed = 1; seed <= 5; seed++) {
-    const { error } = await runSimulation(seed, WORLD, (world) =>
-      replicasConverge(world, { registerType: ArrivalRegister }),
-    )
-    if (error !== undefined) failed++
-  }
+if (!IS_SHORT_RUN)
+  it('finds a register that keeps what arrived first', async () => {
+    let failed = 0
+    for (let seed = 1; seed <= 5; seed++) {
+      const { error } = await runSimulation(seed, WORLD, (world) =>
+        replicasConverge(world, { registerType: ArrivalRegister }),
+      )
+      if (error !== undefined) failed++
+    }
 
-  expect(failed).toBeGreaterThan(0)
-})
+    expect(failed).toBeGreaterThan(0)
+  })

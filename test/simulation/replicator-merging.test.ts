@@ -3,13 +3,14 @@ import { DistributedData, GCounterKey, LWWMapKey, writeMajority } from '@troupe/
 import { simulation } from '@troupe/testkit/simulation'
 import { expect } from 'vitest'
 import { areEqual, dataOf } from '../replicator/fixture.ts'
+import { seeds } from './seeds.ts'
 
 const Prices = LWWMapKey.create<string, number>('prices')
 const Views = GCounterKey.create('views')
 
 simulation(
   'sustained local writes share deltas, delay no other write, and all arrive',
-  { nodes: 3, settings: localClusterSettings(), seeds: 6 },
+  { nodes: 3, settings: localClusterSettings(), seeds: seeds(6, 2) },
   async ({ nodes, clock, cluster, network, onStart, random }) => {
     await onStart(({ system }) => DistributedData.start(system))
     await clock.until(() => nodes.every((node) => dataOf(node).isComplete), '30s')

@@ -7,7 +7,7 @@ import {
   type RemovalOptions,
   removalsLast,
 } from './replicator-removals.ts'
-import { seeds } from './seeds.ts'
+import { IS_SHORT_RUN, seeds } from './seeds.ts'
 
 // Nobody is downed here: members change by crashes and restarts only.
 const WORLD = { nodes: 5, settings: { stableAfterMs: 3_600_000 } }
@@ -32,7 +32,7 @@ simulation(
 
 simulation(
   'it outlives all who acknowledged it, when they go for good one after the other',
-  { ...WORLD, seeds: 10 },
+  { ...WORLD, seeds: seeds(10, 3) },
   removalOutlivesItsMajority,
 )
 
@@ -44,17 +44,20 @@ it('which was missed in this world, when a node that had removed it said that it
   expect((await runSimulation(7657, WORLD, (world) => removalsLast(world))).error).toBeUndefined()
 })
 
-it('finds a map that keeps no tombstones', async () => {
-  expect(await isFoundOut({ mapType: ForgetfulMap })).toBe(true)
-})
+if (!IS_SHORT_RUN)
+  it('finds a map that keeps no tombstones', async () => {
+    expect(await isFoundOut({ mapType: ForgetfulMap })).toBe(true)
+  })
 
-it('finds removals that only the writer acknowledged', async () => {
-  expect(await isFoundOut({ removal: writeLocal })).toBe(true)
-})
+if (!IS_SHORT_RUN)
+  it('finds removals that only the writer acknowledged', async () => {
+    expect(await isFoundOut({ removal: writeLocal })).toBe(true)
+  })
 
-it('finds removals by those who have not looked first, when clocks are off', async () => {
-  expect(await isFoundOut({ areClocksOff: true, readFirst: readLocal })).toBe(true)
-})
+if (!IS_SHORT_RUN)
+  it('finds removals by those who have not looked first, when clocks are off', async () => {
+    expect(await isFoundOut({ areClocksOff: true, readFirst: readLocal })).toBe(true)
+  })
 
 /** Whether one of the first worlds fails. */
 async function isFoundOut(options: RemovalOptions): Promise<boolean> {

@@ -11,7 +11,7 @@ import { minorityWithoutDecider } from './minority-faults.ts'
 import { nothingIsLost } from './nothing-lost.ts'
 import { oneInstanceEach } from './one-instance.ts'
 import { saysDrainedTooEarly, saysStoppedTooEarly, trustsRemoval } from './planted-sharding.ts'
-import { mutants, seeds } from './seeds.ts'
+import { IS_SHORT_RUN, mutants, seeds } from './seeds.ts'
 
 const WORLD = { nodes: 5, settings: localClusterSettings() }
 
@@ -109,14 +109,15 @@ simulation(
   (world) => nothingIsLost(world, { rememberEntities: true }),
 )
 
-it('finds a node that says that it holds messages back before it does', async () => {
-  let found = false
-  for (let seed = 1; seed <= 20 && !found; seed++) {
-    const { error } = await runSimulation(seed, CALM_WORLD, (world) =>
-      nothingIsLost(world, { plant: saysDrainedTooEarly }),
-    )
-    found = error instanceof Error && error.message.includes(' after note ')
-  }
+if (!IS_SHORT_RUN)
+  it('finds a node that says that it holds messages back before it does', async () => {
+    let found = false
+    for (let seed = 1; seed <= 20 && !found; seed++) {
+      const { error } = await runSimulation(seed, CALM_WORLD, (world) =>
+        nothingIsLost(world, { plant: saysDrainedTooEarly }),
+      )
+      found = error instanceof Error && error.message.includes(' after note ')
+    }
 
-  expect(found).toBe(true)
-})
+    expect(found).toBe(true)
+  })

@@ -10,13 +10,13 @@ const WORLD = { nodes: 4, settings: localClusterSettings(), startWithin: 1_000 }
 
 simulation(
   'a singleton never has two live instances, its epoch grows, and it answers when all is well again',
-  { ...WORLD, seeds: 8 },
+  { ...WORLD, seeds: seeds(8, 3) },
   (world) => oneSingleton(world),
 )
 
 simulation(
   'the epoch of a singleton grows whatever the clocks of its nodes show',
-  { ...WORLD, seeds: 8 },
+  { ...WORLD, seeds: seeds(8, 3) },
   (world) =>
     oneSingleton(world, {
       kinds: ['ClockJump', 'ClockFreeze', 'Crash', 'BreakLinks', 'Partition'],

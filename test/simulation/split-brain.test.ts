@@ -29,25 +29,33 @@ const withOldest: Expectation = (part, rest) => {
 
 simulation(
   'SplitBrainSpec: of two parts the larger one stays (KeepMajority)',
-  { nodes: 5, seeds: 3 },
+  { nodes: 5, seeds: seeds(3, 2) },
   cleanSplit(larger),
 )
 
 simulation(
   'SplitBrainSpec: the part with the quorum stays (StaticQuorum)',
-  { nodes: 5, seeds: 3, settings: { downing: { strategy: 'StaticQuorum', quorumSize: 3 } } },
+  {
+    nodes: 5,
+    seeds: seeds(3, 2),
+    settings: { downing: { strategy: 'StaticQuorum', quorumSize: 3 } },
+  },
   cleanSplit(larger),
 )
 
 simulation(
   'SplitBrainSpec: the part without a quorum of four goes, so both may (StaticQuorum)',
-  { nodes: 5, seeds: 3, settings: { downing: { strategy: 'StaticQuorum', quorumSize: 4 } } },
+  {
+    nodes: 5,
+    seeds: seeds(3, 2),
+    settings: { downing: { strategy: 'StaticQuorum', quorumSize: 4 } },
+  },
   cleanSplit((part, rest) => [part, rest].find((each) => each.length >= 4)),
 )
 
 simulation(
   'SplitBrainSpec: the part of the oldest stays, unless it is alone (KeepOldest)',
-  { nodes: 5, seeds: 3, settings: { downing: { strategy: 'KeepOldest' } } },
+  { nodes: 5, seeds: seeds(3, 2), settings: { downing: { strategy: 'KeepOldest' } } },
   cleanSplit(withOldest),
 )
 
@@ -59,7 +67,7 @@ simulation(
 
 simulation(
   'SplitBrainSpec: a split of which only one direction is cut ends like any other',
-  { nodes: 5, seeds: 3 },
+  { nodes: 5, seeds: seeds(3, 2) },
   oneWaySplit(larger),
 )
 
@@ -101,13 +109,13 @@ simulation(
 
 simulation(
   'two parts that both reach a bridge go, and the bridge stays',
-  { nodes: 5, seeds: 3 },
+  { nodes: 5, seeds: seeds(3, 2) },
   bridge,
 )
 
 simulation(
   'of three parts the one with a majority stays, or none',
-  { nodes: 5, seeds: 3 },
+  { nodes: 5, seeds: seeds(3, 2) },
   threeParts,
 )
 
@@ -126,7 +134,7 @@ const leaseMajority = {
 
 simulation(
   'LeaseMajority5NodeSpec: the larger part gets the lease and stays',
-  { ...leaseMajority, seeds: 3 },
+  { ...leaseMajority, seeds: seeds(3, 2) },
   leaseSplit('Nobody'),
 )
 
@@ -144,12 +152,12 @@ simulation(
 
 simulation(
   'SurviveNetworkInstabilitySpec: splits that are over before a decision remove nobody',
-  { nodes: 5, seeds: 3 },
+  { nodes: 5, seeds: seeds(3, 2) },
   shortSplits,
 )
 
 simulation(
   'whatever is cut, there are never two clusters for longer than it may take to decide',
-  { nodes: 5, seeds: 6 },
+  { nodes: 5, seeds: seeds(6, 2) },
   anySplit,
 )

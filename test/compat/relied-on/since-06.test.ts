@@ -75,23 +75,27 @@ it('takes the types of defineApp for those of any App', () => {
   expect(apps.map(entitiesOf)).toEqual([{}, {}])
 })
 
-it('a saved copy of a set brings no removed element back after a deploy', { tags: 'long' }, async () => {
-  const [Room, Banned] = [ORSetKey.create<string>('room'), ORSetKey.create<string>('banned')]
-  const settings = { replicator: { pruneAfterMs: 20_000 } }
-  const app = defineApp({ name: 'chat', entities: {}, settings })
-  await using t = await testApp(app, { arbiter: true })
-  const data = () => t.nodes[1].data
-  const encoded = () => encodeState(data().read(Room) as ORSet<string>)
-  await t.run(data().update(Room, (room) => room.add('guest')))
-  await t.run(data().update(Banned, (banned) => banned.add('spammer')))
-  const saved = encoded()
-  await t.deploy(app)
-  await t.run(data().update(Room, (room) => room.remove('guest')))
-  for (let i = 0; i < 3; i++) await t.clock.advance('1m')
+it(
+  'a saved copy of a set brings no removed element back after a deploy',
+  { tags: 'long' },
+  async () => {
+    const [Room, Banned] = [ORSetKey.create<string>('room'), ORSetKey.create<string>('banned')]
+    const settings = { replicator: { pruneAfterMs: 20_000 } }
+    const app = defineApp({ name: 'chat', entities: {}, settings })
+    await using t = await testApp(app, { arbiter: true })
+    const data = () => t.nodes[1].data
+    const encoded = () => encodeState(data().read(Room) as ORSet<string>)
+    await t.run(data().update(Room, (room) => room.add('guest')))
+    await t.run(data().update(Banned, (banned) => banned.add('spammer')))
+    const saved = encoded()
+    await t.deploy(app)
+    await t.run(data().update(Room, (room) => room.remove('guest')))
+    for (let i = 0; i < 3; i++) await t.clock.advance('1m')
 
-  const mirror = ORSet.create<string>(new HybridClock('mirror', { wallMs: () => 1 }))
-  for (const state of [saved, encoded()]) mergeState(mirror, state)
-  await t.run(data().update(Room, (room) => mergeState(room, saved)))
+    const mirror = ORSet.create<string>(new HybridClock('mirror', { wallMs: () => 1 }))
+    for (const state of [saved, encoded()]) mergeState(mirror, state)
+    await t.run(data().update(Room, (room) => mergeState(room, saved)))
 
-  expect([mirror.toJSON(), data().read(Room)?.toJSON()]).toEqual([[], []])
-})
+    expect([mirror.toJSON(), data().read(Room)?.toJSON()]).toEqual([[], []])
+  },
+)

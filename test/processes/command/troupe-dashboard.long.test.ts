@@ -1,6 +1,7 @@
 import { rmSync } from 'node:fs'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { IS_SHORT_RUN } from '../../simulation/seeds.ts'
 import { chromiumPath, launchChromium } from '../support/chromium.ts'
 import { sampleFolder, troupeDev, troupeStart } from '../support/troupe-command.ts'
 
@@ -59,15 +60,16 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
     await shows(/MailboxFull.*overloaded.*Lost to/)
   })
 
-  it('pages through 100,000 entities without loading them all', async () => {
-    expect((await fetch(`${dev.url}/fill`)).status).toBe(200)
+  it('pages through many entities without loading them all', async () => {
+    const count = IS_SHORT_RUN ? 11_000 : 100_000
+    expect((await fetch(`${dev.url}/fill/${count}`)).status).toBe(200)
     await page.getByRole('link', { name: 'Entities' }).click()
     await shows('n10000')
     await button('Next').click()
     await shows(/Page 2[^]*n1001/)
     expect(await page.locator('main *').count()).toBeLessThan(200)
     await page.getByRole('link', { name: 'Cluster' }).click()
-    await shows(/counter\.add.*ms\s+100,001\s+0/)
+    await shows(new RegExp(`counter\\.add.*ms\\s+${count / 1_000},001\\s+0`))
     expect(await page.locator('.shard').count()).toBeGreaterThan(80)
   })
 

@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { beforeEach, expect, it, onTestFinished } from 'vitest'
+import { storeKinds } from '../../simulation/seeds.ts'
 import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 import { troupeDev, troupeStart } from '../support/troupe-command.ts'
 
@@ -66,7 +67,7 @@ async function startNode(variables: Record<string, string>) {
   return node
 }
 
-it.each(programs ? ['a folder', 'PostgreSQL'] : ['a folder'])(
+it.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
   'refuses a call that has blocked one node, on %s',
   async (kind) => {
     const server = kind === 'PostgreSQL' ? await startPostgres(programs!) : undefined

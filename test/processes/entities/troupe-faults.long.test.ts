@@ -3,6 +3,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { IS_SHORT_RUN } from '../../simulation/seeds.ts'
 import { sampleFolder, troupeDev } from '../support/troupe-command.ts'
 
 let folder: string
@@ -20,7 +21,7 @@ it('applies every call once through each fault of troupe node', { timeout: 240_0
         ids.map(() => rounds + 1),
       )
       rounds++
-      await sleep(50)
+      await sleep(IS_SHORT_RUN ? 300 : 50)
     }
   })()
   const memberCounts = async () => {

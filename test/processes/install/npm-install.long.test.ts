@@ -12,6 +12,7 @@ import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { isBroken, linksOf } from '../../repo/links.ts'
 import { root } from '../../repo/repository.ts'
+import { IS_SHORT_RUN } from '../../simulation/seeds.ts'
 import {
   expectBufferutil,
   expectToWork,
@@ -24,11 +25,21 @@ vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 })
 const scratch = mkdtempSync(join(tmpdir(), 'troupe-install-'))
 const shop = join(scratch, 'shop')
 
-beforeAll(async () => {
+/** A release runs init from an installed package, which takes a second pack and install. A commit runs the checkout's. */
+const PROJECTS = IS_SHORT_RUN ? ['shop'] : ['tool', 'shop']
+
+async function installedCommand(): Promise<string> {
   const { tool } = await installCommand(scratch)
   // An editor's lock file can be a dangling link. init must skip it when it packs this installation.
   symlinkSync('missing', join(tool, 'node_modules/troupe/examples/chat/.#app.ts'))
-  await succeed(tool, ['node_modules/.bin/troupe', 'init', shop])
+  return join(tool, 'node_modules/.bin/troupe')
+}
+
+beforeAll(async () => {
+  const command = IS_SHORT_RUN
+    ? join(root, 'packages/troupe/bin/troupe.js')
+    : await installedCommand()
+  await succeed(scratch, [process.execPath, command, 'init', shop])
   await succeed(shop, INSTALL)
 })
 afterAll(() => rmSync(scratch, { recursive: true, force: true }))
@@ -51,38 +62,34 @@ it('installs the changelog and the security page, also from the copy that init m
 })
 
 // `tool` has the tarball of the checkout, and `shop` the one that init packs from that installation.
-it.each(['tool', 'shop'])(
-  'installs every file that a page or a source map names, in %s',
-  (name) => {
-    const troupe = join(scratch, name, 'node_modules/troupe')
-    const files = readdirSync(troupe, { recursive: true, encoding: 'utf8' }).filter(
-      (file) => !file.includes('node_modules'),
-    )
-    // The pages in lib/ are copied into new projects.
-    const pages = files.filter((file) => file.endsWith('.md') && !file.startsWith('lib'))
-    const maps = files.filter((file) => file.endsWith('.map'))
-    expect(pages).toContain('docs/three-actors.md')
-    expect(maps).toContain('lib/packages/actor/dist/index.d.ts.map')
+it.each(PROJECTS)('installs every file that a page or a source map names, in %s', (name) => {
+  const troupe = join(scratch, name, 'node_modules/troupe')
+  const files = readdirSync(troupe, { recursive: true, encoding: 'utf8' }).filter(
+    (file) => !file.includes('node_modules'),
+  )
+  // The pages in lib/ are copied into new projects.
+  const pages = files.filter((file) => file.endsWith('.md') && !file.startsWith('lib'))
+  const maps = files.filter((file) => file.endsWith('.map'))
+  expect(pages).toContain('docs/three-actors.md')
+  expect(maps).toContain('lib/packages/actor/dist/index.d.ts.map')
 
-    for (const page of pages) {
-      expect
-        .soft(
-          linksOf(page, troupe).filter((link) => isBroken(link, page, troupe)),
-          page,
-        )
-        .toEqual([])
-    }
-    const sources = maps.flatMap((map) =>
-      JSON.parse(readFileSync(join(troupe, map), 'utf8')).sources.map((source: string) =>
-        join(dirname(map), source),
-      ),
-    )
-    expect(sources.filter((source) => !existsSync(join(troupe, source)))).toEqual([])
-    expect(files.filter((file) => /^(packages|apps).*\.test[.-]/.test(file))).toEqual([])
-  },
-)
+  for (const page of pages) {
+    expect
+      .soft(
+        linksOf(page, troupe).filter((link) => isBroken(link, page, troupe)),
+        page,
+      )
+      .toEqual([])
+  }
+  const sources = maps.flatMap((map) =>
+    JSON.parse(readFileSync(join(troupe, map), 'utf8')).sources.map((source: string) =>
+      join(dirname(map), source),
+    ),
+  )
+  expect(sources.filter((source) => !existsSync(join(troupe, source)))).toEqual([])
+  expect(files.filter((file) => /^(packages|apps).*\.test[.-]/.test(file))).toEqual([])
+})
 
 it('gives a new project bufferutil, and adds it to no other', async () => {
-  await expectBufferutil(shop, true)
-  await expectBufferutil(join(scratch, 'tool'), false)
+  for (const name of PROJECTS) await expectBufferutil(join(scratch, name), name === 'shop')
 })

@@ -57,7 +57,8 @@ export default defineApp({
     if (request.url === '/throw') throw new Error('private detail')
     if (request.url === '/drop')
       node.system.deadLetters.drop({ type: 'Lost' }, node.system, 'MailboxFull')
-    for (let i = 0; request.url === '/fill' && i < 100_000; i += 1_000) {
+    const count = Number(/^\/fill\/(\d+)$/.exec(request.url ?? '')?.[1] ?? 0)
+    for (let i = 0; i < count; i += 1_000) {
       await Promise.all(
         Array.from({ length: 1_000 }, (_, k) => node.client.counter(`n${i + k}`).add(1)),
       )
