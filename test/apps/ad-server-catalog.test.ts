@@ -251,7 +251,7 @@ describe('a node that has missed a change during a partition', () => {
     },
   )
 
-  it('loads it without any request', async () => {
+  it('loads it without any request', { tags: 'long' }, async () => {
     const { cluster, lonely, node, wait } = await start('PATCH /campaigns/tea', {
       maxCpmMicros: 7e6,
     })

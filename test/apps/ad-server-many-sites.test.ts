@@ -183,14 +183,18 @@ it('auctions only the site that was edited', async () => {
   expect(t.auctioned()).toEqual(['site-5'])
 })
 
-it('gives a requested auction its turn while two large sites are being written', async () => {
-  await using t = await start([150, 150, 1])
-  const bidders = t.cluster.nodes[0].createProbe<number>()
-  for (const id of ['site-0', 'site-1', 'site-2'])
-    refOf(t.node, AuctioneerEntity, id).tell({ type: 'RunAuction', replyTo: bidders.ref })
+it(
+  'gives a requested auction its turn while two large sites are being written',
+  { tags: 'long' },
+  async () => {
+    await using t = await start([150, 150, 1])
+    const bidders = t.cluster.nodes[0].createProbe<number>()
+    for (const id of ['site-0', 'site-1', 'site-2'])
+      refOf(t.node, AuctioneerEntity, id).tell({ type: 'RunAuction', replyTo: bidders.ref })
 
-  expect(await bidders.receiveMessages(3, '1s')).toEqual([2, 2, 2]) // a large site takes 1.5 s
-})
+    expect(await bidders.receiveMessages(3, '1s')).toEqual([2, 2, 2]) // a large site takes 1.5 s
+  },
+)
 
 it('repeats an auction less and less often while a campaign stays silent', async () => {
   await using t = await start([1])
@@ -236,37 +240,45 @@ it('confirms a removal only when a majority has it', async () => {
   await reply.expectMessage({ type: 'Removed', entries: 3 }, '5s')
 })
 
-it("restores ads that another node removed for a pause that the auctioneer's node never saw", async () => {
-  await using ads = await AdCluster.start(manySites([3], campaignOf('shoes')))
-  const sizes = () => [0, 1, 2].map((i) => ads.at(i).flat.size)
-  await ads.cluster.clock.until(() => sizes().join() === '3,3,3', '60s')
-  await ads.cluster.clock.advance('5s')
-  const owner = ads.cluster.messages({ to: 'auctioneer/site-0', type: 'TurnStarted' }).at(-1)!
-  const i = ads.cluster.nodes.findIndex(({ name }) => name !== owner.node)
-  const reply = ads.cluster.nodes[i]!.createProbe<RemoveReply>()
+it(
+  "restores ads that another node removed for a pause that the auctioneer's node never saw",
+  { tags: 'long' },
+  async () => {
+    await using ads = await AdCluster.start(manySites([3], campaignOf('shoes')))
+    const sizes = () => [0, 1, 2].map((i) => ads.at(i).flat.size)
+    await ads.cluster.clock.until(() => sizes().join() === '3,3,3', '60s')
+    await ads.cluster.clock.advance('5s')
+    const owner = ads.cluster.messages({ to: 'auctioneer/site-0', type: 'TurnStarted' }).at(-1)!
+    const i = ads.cluster.nodes.findIndex(({ name }) => name !== owner.node)
+    const reply = ads.cluster.nodes[i]!.createProbe<RemoveReply>()
 
-  ads.at(i).load(manySites([3], campaignOf('shoes', { status: 'Paused' })))
-  refOf(ads.at(i), ServeIndex).tell({ type: 'Remove', scope: {}, replyTo: reply.ref })
-  await reply.expectMessage({ type: 'Removed', entries: 3 })
-  ads.at(i).load(manySites([3], campaignOf('shoes')))
-  await ads.cluster.clock.advance('2s')
+    ads.at(i).load(manySites([3], campaignOf('shoes', { status: 'Paused' })))
+    refOf(ads.at(i), ServeIndex).tell({ type: 'Remove', scope: {}, replyTo: reply.ref })
+    await reply.expectMessage({ type: 'Removed', entries: 3 })
+    ads.at(i).load(manySites([3], campaignOf('shoes')))
+    await ads.cluster.clock.advance('2s')
 
-  expect(sizes()).toEqual([3, 3, 3])
-})
+    expect(sizes()).toEqual([3, 3, 3])
+  },
+)
 
-it('indexes only candidatesMax bids, and serves a lower one when those cannot pay', async () => {
-  const poor = ['a', 'b'].map((id) =>
-    campaignOf(id, { maxCpmMicros: 9e6, dailyBudgetMicros: 50_000 }),
-  )
-  const { node, serve, wait } = await startAds(
-    scenarioOf(...poor, campaignOf('shoes', { dailyBudgetMicros: 1e11 })),
-    { candidatesMax: 2, isPaced: true },
-  )
-  expect([...node().flat.campaigns.keys()].toSorted()).toEqual(['adv|a', 'adv|b'])
+it(
+  'indexes only candidatesMax bids, and serves a lower one when those cannot pay',
+  { tags: 'long' },
+  async () => {
+    const poor = ['a', 'b'].map((id) =>
+      campaignOf(id, { maxCpmMicros: 9e6, dailyBudgetMicros: 50_000 }),
+    )
+    const { node, serve, wait } = await startAds(
+      scenarioOf(...poor, campaignOf('shoes', { dailyBudgetMicros: 1e11 })),
+      { candidatesMax: 2, isPaced: true },
+    )
+    expect([...node().flat.campaigns.keys()].toSorted()).toEqual(['adv|a', 'adv|b'])
 
-  for (let i = 0; i < 10; i++, await wait(0.02)) serve()
-  expect(serve()?.creativeId).toBe('shoes-1')
-})
+    for (let i = 0; i < 10; i++, await wait(0.02)) serve()
+    expect(serve()?.creativeId).toBe('shoes-1')
+  },
+)
 
 it('warns once when the index is large', async () => {
   const logs = new CapturedLogs()

@@ -57,26 +57,30 @@ describe('three nodes', () => {
     expect(new Set(digests).size).toBe(1)
   })
 
-  it('learn from each other how often a creative was shown and clicked', async () => {
-    await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
-    await ads.isServed()
-    await ads.cluster.clock.advance('2s')
-    const before = ads.at(2).countsOf('shoes-1').impressions
-    for (let i = 0; i < 5; i++) ads.decide(0)
-    const node = ads.at(1)
-    const click = {
-      site: 's',
-      slot: 'top',
-      creativeId: 'shoes-1',
-      campaignId: SHOES,
-      requestId: 'r',
-    }
-    node.click(click)
+  it(
+    'learn from each other how often a creative was shown and clicked',
+    { tags: 'long' },
+    async () => {
+      await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
+      await ads.isServed()
+      await ads.cluster.clock.advance('2s')
+      const before = ads.at(2).countsOf('shoes-1').impressions
+      for (let i = 0; i < 5; i++) ads.decide(0)
+      const node = ads.at(1)
+      const click = {
+        site: 's',
+        slot: 'top',
+        creativeId: 'shoes-1',
+        campaignId: SHOES,
+        requestId: 'r',
+      }
+      node.click(click)
 
-    await ads.cluster.clock.advance('2s')
+      await ads.cluster.clock.advance('2s')
 
-    expect(ads.at(2).countsOf('shoes-1')).toEqual({ impressions: before + 5, clicks: 1 })
-  })
+      expect(ads.at(2).countsOf('shoes-1')).toEqual({ impressions: before + 5, clicks: 1 })
+    },
+  )
 
   it('give a node that starts again what it needs to serve', { tags: 'long' }, async () => {
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))

@@ -44,17 +44,21 @@ async function start(catalog = catalogWith(), nodes = 1) {
   }
 }
 
-it('asks an edited campaign once on each node, and no other campaign', async () => {
-  await using t = await start(catalogWith(), 3)
-  await t.load(catalogWith({ creatives: [creativeOf('shoes-2')] }))
-  await t.cluster.clock.advance('10s')
+it(
+  'asks an edited campaign once on each node, and no other campaign',
+  { tags: 'long' },
+  async () => {
+    await using t = await start(catalogWith(), 3)
+    await t.load(catalogWith({ creatives: [creativeOf('shoes-2')] }))
+    await t.cluster.clock.advance('10s')
 
-  const auctions = t.cluster.messages({ to: 'auctioneer', type: 'TurnStarted' })
-  expect(t.asks()).toBe(new Set(auctions.map(({ node }) => node)).size)
-  expect(t.asks('campaign/adv|hats')).toBe(0)
-  for (const i of PAGES.keys())
-    expect(t.shoes(`site-${i}`)).toMatchObject([{ creativeId: 'shoes-2' }])
-})
+    const auctions = t.cluster.messages({ to: 'auctioneer', type: 'TurnStarted' })
+    expect(t.asks()).toBe(new Set(auctions.map(({ node }) => node)).size)
+    expect(t.asks('campaign/adv|hats')).toBe(0)
+    for (const i of PAGES.keys())
+      expect(t.shoes(`site-${i}`)).toMatchObject([{ creativeId: 'shoes-2' }])
+  },
+)
 
 it('asks no campaign for an edited site, and all for a requested auction', async () => {
   await using t = await start()
@@ -153,7 +157,7 @@ it('does not keep a reply that was in flight during a change', async () => {
   expect(t.asks('campaign/adv|hats')).toBe(1)
 })
 
-it('renews an offer once in five minutes', async () => {
+it('renews an offer once in five minutes', { tags: 'long' }, async () => {
   await using t = await start()
   await t.cluster.clock.advance('280s')
   expect(t.asks()).toBe(0)
@@ -174,25 +178,29 @@ it('drops the offer of a campaign whose record is removed', async () => {
   expect(t.node.offers.size).toBe(1)
 })
 
-it('has 64 asks in flight, and ends an auction after a second while all campaigns are silent', async () => {
-  await using t = await start(
-    manySites([1], ...Array.from({ length: 200 }, (_, i) => campaignOf(`c${i}`))),
-  )
-  for (let i = 0; i < 200; i++)
-    t.cluster.intercept({ type: 'CampaignBidResponse' }).then(
-      (reply) => reply.drop(),
-      () => {},
+it(
+  'has 64 asks in flight, and ends an auction after a second while all campaigns are silent',
+  { tags: 'long' },
+  async () => {
+    await using t = await start(
+      manySites([1], ...Array.from({ length: 200 }, (_, i) => campaignOf(`c${i}`))),
     )
-  const bidders = t.request()
-  await t.cluster.clock.advance('500ms')
-  expect(t.asks()).toBe(64)
-  await bidders.expectMessage(0, '600ms')
-  expect(t.asks()).toBe(128)
-  expect(t.node.flat.size).toBe(50)
+    for (let i = 0; i < 200; i++)
+      t.cluster.intercept({ type: 'CampaignBidResponse' }).then(
+        (reply) => reply.drop(),
+        () => {},
+      )
+    const bidders = t.request()
+    await t.cluster.clock.advance('500ms')
+    expect(t.asks()).toBe(64)
+    await bidders.expectMessage(0, '600ms')
+    expect(t.asks()).toBe(128)
+    expect(t.node.flat.size).toBe(50)
 
-  await t.cluster.clock.advance('10s')
-  expect(t.asks()).toBe(400)
-})
+    await t.cluster.clock.advance('10s')
+    expect(t.asks()).toBe(400)
+  },
+)
 
 it('lets only the first auctions of a change wait for a silent campaign', async () => {
   await using t = await start()

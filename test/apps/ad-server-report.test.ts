@@ -57,7 +57,7 @@ it(
   },
 )
 
-it('applies a batch once, and reads more lines than one page holds', async () => {
+it('applies a batch once, and reads more lines than one page holds', { tags: 'long' }, async () => {
   const { admin, cluster } = await startAds(SHOES)
   const source = { advertiserId: 'adv', incarnation: 'x', name: undefined }
   const day = Date.UTC(2026, 0, 1) / 86_400_000
@@ -77,59 +77,63 @@ it('applies a batch once, and reads more lines than one page holds', async () =>
   })
 })
 
-it('sums the rows by day, campaign, creative and site, as groupBy chooses', async () => {
-  const { admin, cluster } = await startAds(SHOES)
-  const day = Date.UTC(2026, 0, 1) / 86_400_000
-  const add = (id: string, advertiserId: string, ...lines: [number, string, string, number][]) =>
-    cluster.client.report(id).add(
-      { advertiserId, incarnation: advertiserId, name: undefined },
-      {
-        number: 1,
-        lines: lines.map(([later, creativeId, siteId, spentMicros]) => ({
-          day: day + later,
-          creativeId,
-          siteId,
-          impressions: 2,
-          clicks: 1,
-          spentMicros,
-        })),
-      },
-    )
-  await add('hats', 'ann', [0, 'red', 'news', 1], [1, 'red', 'blog', 2], [1, 'blue', 'news', 4])
-  await add('hats', 'bob', [1, 'red', 'news', 8])
-  await add('tea', 'ann', [0, 'green', 'news', 16], [1, '', '', 32], [2, 'green', 'news', 64])
-  const rowsOf = async (groupBy: string) => {
-    const { body } = await admin(`GET /reports?from=2026-01-01&to=2026-01-02&groupBy=${groupBy}`)
-    expect(body.totals).toEqual({ impressions: 12, clicks: 6, spentMicros: 63 })
-    return body.rows.map((row: object) => Object.values(row).join().slice('2026-01-'.length))
-  }
+it(
+  'sums the rows by day, campaign, creative and site, as groupBy chooses',
+  { tags: 'long' },
+  async () => {
+    const { admin, cluster } = await startAds(SHOES)
+    const day = Date.UTC(2026, 0, 1) / 86_400_000
+    const add = (id: string, advertiserId: string, ...lines: [number, string, string, number][]) =>
+      cluster.client.report(id).add(
+        { advertiserId, incarnation: advertiserId, name: undefined },
+        {
+          number: 1,
+          lines: lines.map(([later, creativeId, siteId, spentMicros]) => ({
+            day: day + later,
+            creativeId,
+            siteId,
+            impressions: 2,
+            clicks: 1,
+            spentMicros,
+          })),
+        },
+      )
+    await add('hats', 'ann', [0, 'red', 'news', 1], [1, 'red', 'blog', 2], [1, 'blue', 'news', 4])
+    await add('hats', 'bob', [1, 'red', 'news', 8])
+    await add('tea', 'ann', [0, 'green', 'news', 16], [1, '', '', 32], [2, 'green', 'news', 64])
+    const rowsOf = async (groupBy: string) => {
+      const { body } = await admin(`GET /reports?from=2026-01-01&to=2026-01-02&groupBy=${groupBy}`)
+      expect(body.totals).toEqual({ impressions: 12, clicks: 6, spentMicros: 63 })
+      return body.rows.map((row: object) => Object.values(row).join().slice('2026-01-'.length))
+    }
 
-  expect(await rowsOf('campaign')).toEqual([
-    '01,ann,hats,hats,,,6,3,7',
-    '01,bob,hats,hats,,,2,1,8',
-    '01,ann,tea,tea,,,4,2,48',
-  ])
-  expect(await rowsOf('day')).toEqual(['01,,,,,,4,2,17', '02,,,,,,8,4,46'])
-  expect(await rowsOf('creative')).toEqual([
-    '01,ann,hats,hats,blue,,2,1,4',
-    '01,ann,hats,hats,red,,4,2,3',
-    '01,bob,hats,hats,red,,2,1,8',
-    '01,ann,tea,tea,,,2,1,32',
-    '01,ann,tea,tea,green,,2,1,16',
-  ])
-  for (const list of ['site,day', 'day,%20site,day', 'day&groupBy=site'])
-    expect(await rowsOf(list)).toEqual([
-      '01,,,,,news,4,2,17',
-      '02,,,,,,2,1,32',
-      '02,,,,,blog,2,1,2',
-      '02,,,,,news,4,2,12',
+    expect(await rowsOf('campaign')).toEqual([
+      '01,ann,hats,hats,,,6,3,7',
+      '01,bob,hats,hats,,,2,1,8',
+      '01,ann,tea,tea,,,4,2,48',
     ])
-  for (const list of ['advertiser', 'day,', '', 'constructor'])
-    expect(await admin(`GET /reports?groupBy=${list}`), list).toMatchObject({
-      status: 400,
-      body: { error: expect.stringMatching(/^groupBy: .*day, campaign, creative, site/) },
-    })
-})
+    expect(await rowsOf('day')).toEqual(['01,,,,,,4,2,17', '02,,,,,,8,4,46'])
+    expect(await rowsOf('creative')).toEqual([
+      '01,ann,hats,hats,blue,,2,1,4',
+      '01,ann,hats,hats,red,,4,2,3',
+      '01,bob,hats,hats,red,,2,1,8',
+      '01,ann,tea,tea,,,2,1,32',
+      '01,ann,tea,tea,green,,2,1,16',
+    ])
+    for (const list of ['site,day', 'day,%20site,day', 'day&groupBy=site'])
+      expect(await rowsOf(list)).toEqual([
+        '01,,,,,news,4,2,17',
+        '02,,,,,,2,1,32',
+        '02,,,,,blog,2,1,2',
+        '02,,,,,news,4,2,12',
+      ])
+    for (const list of ['advertiser', 'day,', '', 'constructor'])
+      expect(await admin(`GET /reports?groupBy=${list}`), list).toMatchObject({
+        status: 400,
+        body: { error: expect.stringMatching(/^groupBy: .*day, campaign, creative, site/) },
+      })
+  },
+)
 
 it('reports a month by campaign that has too many rows to list', { tags: 'long' }, async () => {
   const counts = { impressions: 1, clicks: 0, spentMicros: 3 }

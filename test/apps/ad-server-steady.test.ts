@@ -83,20 +83,24 @@ it('sends no removed views back and forth after a restart', { tags: 'long' }, as
   expect(repairs() - joined).toBeLessThan(20)
 })
 
-it('charges the ads of a short outage across midnight to the day on which it began', async () => {
-  const ads = await startAds(SHOES, { arbiter: true, startMs: MIDNIGHT_MS - 20_000 })
-  await ads.cluster.clock.until(() => ads.node().moment().clockMs >= MIDNIGHT_MS - 8_000)
-  await serveFor(ads, 2)
-  ads.cluster.store.fail()
-  await serveFor(ads, 5)
-  await ads.wait(5)
-  ads.cluster.store.heal()
-  await ads.wait(25)
+it(
+  'charges the ads of a short outage across midnight to the day on which it began',
+  { tags: 'long' },
+  async () => {
+    const ads = await startAds(SHOES, { arbiter: true, startMs: MIDNIGHT_MS - 20_000 })
+    await ads.cluster.clock.until(() => ads.node().moment().clockMs >= MIDNIGHT_MS - 8_000)
+    await serveFor(ads, 2)
+    ads.cluster.store.fail()
+    await serveFor(ads, 5)
+    await ads.wait(5)
+    ads.cluster.store.heal()
+    await ads.wait(25)
 
-  expect((await ads.admin('GET /reports?from=2026-01-01')).body.rows).toMatchObject([
-    { date: '2026-01-01', creativeId: 'shoes-1', impressions: 21, spentMicros: 21_000 },
-  ])
-})
+    expect((await ads.admin('GET /reports?from=2026-01-01')).body.rows).toMatchObject([
+      { date: '2026-01-01', creativeId: 'shoes-1', impressions: 21, spentMicros: 21_000 },
+    ])
+  },
+)
 
 it.each([0, 1, 2])(
   'charges the right day if the store fails just after the last ad of node %i',
@@ -118,7 +122,7 @@ it.each([0, 1, 2])(
   },
 )
 
-it('sends the report a batch every ten seconds', async () => {
+it('sends the report a batch every ten seconds', { tags: 'long' }, async () => {
   const ads = await startAds(SHOES)
   let [batches, impressions] = [0, 0]
   for (const node of [0, 1, 2].map(ads.node)) {

@@ -161,13 +161,17 @@ describe('most seeds that start again while they are cut off from a cluster of f
     },
   )
 
-  it('found the only one where a cluster needs a quorum of the same seeds', async () => {
-    await using cluster = await story({ strategy: 'StaticQuorum', quorumSize: 3 })
-    const [a, , , d, e] = cluster.nodes
+  it(
+    'found the only one where a cluster needs a quorum of the same seeds',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await story({ strategy: 'StaticQuorum', quorumSize: 3 })
+      const [a, , , d, e] = cluster.nodes
 
-    expect(membersOf(a)).toBe('a:Up b:Up c:Up')
-    expect([d.isRunning, e.isRunning]).toEqual([false, false])
-  })
+      expect(membersOf(a)).toBe('a:Up b:Up c:Up')
+      expect([d.isRunning, e.isRunning]).toEqual([false, false])
+    },
+  )
 })
 
 describe('a subscriber', () => {
@@ -342,7 +346,7 @@ describe('a node that leaves', () => {
 })
 
 describe('a cut through the net', () => {
-  it('that heals in time costs nobody his place', async () => {
+  it('that heals in time costs nobody his place', { tags: 'long' }, async () => {
     await using cluster = await TestCluster.start({ nodes: 5 })
     const [a, b, c, d, e] = cluster.nodes
     const watcher = watcherOn(a)

@@ -56,24 +56,28 @@ describe('a singleton with a lease (ClusterSingletonManagerLeaseSpec)', () => {
     expect(watch.violations).toEqual([])
   })
 
-  it('gives it back, and does not ask again, on a node that is cut off and has not decided yet that it goes', async () => {
-    await using cluster = await leased(false, 5)
-    const { watch, leases, clock, network, nodes } = cluster
-    const [a, b, c, d, e] = nodes
+  it(
+    'gives it back, and does not ask again, on a node that is cut off and has not decided yet that it goes',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await leased(false, 5)
+      const { watch, leases, clock, network, nodes } = cluster
+      const [a, b, c, d, e] = nodes
 
-    network.partition([a, b], [c, d, e])
-    await clock.advance('15s')
-    b.crash()
-    await clock.until(() => watch.live === '', '25s')
-    for (let i = 0; i < 30; i++) {
-      await clock.advance('100ms')
-      expect(leases.holder).toBeUndefined()
-    }
-    expect(a.isRunning).toBe(true)
-    await clock.until(() => watch.live === 'c', '20s')
+      network.partition([a, b], [c, d, e])
+      await clock.advance('15s')
+      b.crash()
+      await clock.until(() => watch.live === '', '25s')
+      for (let i = 0; i < 30; i++) {
+        await clock.advance('100ms')
+        expect(leases.holder).toBeUndefined()
+      }
+      expect(a.isRunning).toBe(true)
+      await clock.until(() => watch.live === 'c', '20s')
 
-    expect(watch.violations).toEqual([])
-  })
+      expect(watch.violations).toEqual([])
+    },
+  )
 
   it('lets a node go that waits for the lease in vain', async () => {
     await using cluster = await leased(true)

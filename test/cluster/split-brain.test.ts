@@ -94,7 +94,7 @@ describe('a decision about a split', () => {
     expect(a.incarnation).toBe(1)
   })
 
-  it('is left to people with the strategy Manual', async () => {
+  it('is left to people with the strategy Manual', { tags: 'long' }, async () => {
     const settings = { downing: { strategy: 'Manual' } } as const
     await using cluster = await TestCluster.start({ nodes: 3, settings })
     const { nodes, clock } = cluster

@@ -38,7 +38,7 @@ describe('the list of planted bugs', () => {
     }
   })
 
-  it('names tests that are there', () => {
+  it('names tests that are there', { tags: 'long' }, () => {
     const paths = sourcesIn(['apps', 'packages', 'test']).map(({ path }) => path)
     const isThere = (filter: string): boolean =>
       paths.some((path) => path.endsWith('.test.ts') && path.includes(filter))

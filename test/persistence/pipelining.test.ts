@@ -153,7 +153,7 @@ describe.each(['DurableState', 'EventSourced'])('a pipelined %s', (kind) => {
     expect(await f.stored()).toBe(11)
   })
 
-  it('gives the same results as without pipelining', async () => {
+  it('gives the same results as without pipelining', { tags: 'long' }, async () => {
     const action = fc.constantFrom<Action>(1, 2, 5, NaN, 'Read', 'Delete', 'Throw', 'Async')
     const run = async (pipelining: boolean, bursts: Action[][]) => {
       await using f = fixture({ pipelining })

@@ -24,23 +24,27 @@ describe('the name of a deleted key', () => {
     expect(areEqual(cluster)).toBe(true)
   })
 
-  it('waits for a member that is cut off, whose old value does not come back', async () => {
-    await using cluster = await replicatedCluster({ settings: { stableAfterMs: 3_600_000 } })
-    const [a, b, c] = cluster.nodes
-    await cluster.run(dataOf(a).update(Prices, (map) => map.put('apple', 1), all))
-    cluster.network.partition([a, b], [c])
-    await cluster.run(dataOf(a).delete(Prices))
-    await cluster.clock.advance('5m')
-    const put = () => cluster.run(dataOf(b).update(Prices, (map) => map.put('pear', 2)))
-    expect(await put()).toMatchObject({ type: 'DataDeleted' })
-    expect(dataOf(c).read(Prices)?.toJSON()).toEqual({ apple: 1 })
-    cluster.network.heal()
-    await cluster.clock.advance('2m')
-    expect(await put()).toMatchObject({ type: 'UpdateSuccess' })
-    await cluster.clock.advance('10s')
+  it(
+    'waits for a member that is cut off, whose old value does not come back',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await replicatedCluster({ settings: { stableAfterMs: 3_600_000 } })
+      const [a, b, c] = cluster.nodes
+      await cluster.run(dataOf(a).update(Prices, (map) => map.put('apple', 1), all))
+      cluster.network.partition([a, b], [c])
+      await cluster.run(dataOf(a).delete(Prices))
+      await cluster.clock.advance('5m')
+      const put = () => cluster.run(dataOf(b).update(Prices, (map) => map.put('pear', 2)))
+      expect(await put()).toMatchObject({ type: 'DataDeleted' })
+      expect(dataOf(c).read(Prices)?.toJSON()).toEqual({ apple: 1 })
+      cluster.network.heal()
+      await cluster.clock.advance('2m')
+      expect(await put()).toMatchObject({ type: 'UpdateSuccess' })
+      await cluster.clock.advance('10s')
 
-    expect(dataOf(c).read(Prices)?.toJSON()).toEqual({ pear: 2 })
-  })
+      expect(dataOf(c).read(Prices)?.toJSON()).toEqual({ pear: 2 })
+    },
+  )
 
   it('leaves nothing in the store of a durable key', async () => {
     await using cluster = await replicatedCluster({
@@ -87,24 +91,28 @@ describe('the name of a deleted key', () => {
     expect(areEqual(cluster)).toBe(true)
   })
 
-  it('stays deleted when a node comes back whose disk still has the value', async () => {
-    await using cluster = await replicatedCluster({
-      replicator: (node) => ({
-        durable: { keys: ['prices'], store: new MemoryStore(node.disk) },
-      }),
-    })
-    const [a, b, c] = cluster.nodes
-    await cluster.run(dataOf(a).update(Prices, (map) => map.put('apple', 1), all))
-    c.crash()
-    await cluster.clock.advance('1m')
-    await cluster.run(dataOf(a).delete(Prices))
-    await cluster.clock.advance('10m')
-    await c.start()
-    await cluster.clock.until(() => dataOf(c).isComplete, '60s')
-    await cluster.clock.advance('10s')
+  it(
+    'stays deleted when a node comes back whose disk still has the value',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await replicatedCluster({
+        replicator: (node) => ({
+          durable: { keys: ['prices'], store: new MemoryStore(node.disk) },
+        }),
+      })
+      const [a, b, c] = cluster.nodes
+      await cluster.run(dataOf(a).update(Prices, (map) => map.put('apple', 1), all))
+      c.crash()
+      await cluster.clock.advance('1m')
+      await cluster.run(dataOf(a).delete(Prices))
+      await cluster.clock.advance('10m')
+      await c.start()
+      await cluster.clock.until(() => dataOf(c).isComplete, '60s')
+      await cluster.clock.advance('10s')
 
-    for (const node of [a, b, c]) expect(dataOf(node).read(Prices)).toBeUndefined()
-  })
+      for (const node of [a, b, c]) expect(dataOf(node).read(Prices)).toBeUndefined()
+    },
+  )
 
   it('stays deleted though only the disk of one node knew, which was down for a while', async () => {
     await using cluster = await replicatedCluster({

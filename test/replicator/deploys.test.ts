@@ -123,7 +123,7 @@ describe('expiry', () => {
     expect(keysOf(a)).toEqual(names)
   })
 
-  it('is not undone by the store of a node that had left', async () => {
+  it('is not undone by the store of a node that had left', { tags: 'long' }, async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
     const [a, b] = cluster.nodes
     await cluster.run(dataOf(a).update(Session, (hits) => hits.increment()))

@@ -220,7 +220,7 @@ describe('a disk that refuses', () => {
     expect(dataOf(a).read(Prices)?.get('apple')).toBe(1)
   })
 
-  it('is not asked at each change whether it still does', async () => {
+  it('is not asked at each change whether it still does', { tags: 'long' }, async () => {
     await using cluster = await replicatedCluster({ replicator: (node) => durable(node) })
     const [a, b] = cluster.nodes
     b.troubleDisk({ type: 'Full' })
@@ -261,41 +261,45 @@ describe('a disk that refuses', () => {
     expect(await cluster.run(reply)).toMatchObject({ type: 'GetSuccess' })
   })
 
-  it('to be read leaves the node without replicated data until it answers, and its file alone', async () => {
-    await using cluster = await replicatedCluster({
-      nodes: 1,
-      replicator: (node) => durable(node),
-    })
-    const [a] = cluster.nodes
-    await cluster.run(dataOf(a).update(Prices, (map) => map.put('apple', 1)))
-    a.crash()
-    const broken = a.troubleDisk({ type: 'Failing', chance: 1 })
-    await a.start()
-    const refused = [
-      { type: 'ModifyFailure', key: Prices, cause: { code: 'STORE_NOT_LOADED' } },
-      { type: 'GetFailure', key: Prices, reason: 'StoreNotLoaded' },
-      { type: 'ReplicationDeleteFailure', key: Prices, reason: 'StoreNotLoaded' },
-    ]
-    const replies = () =>
-      cluster.run(
-        Promise.all([
-          dataOf(a).update(Prices, (map) => map.put('pear', 2)),
-          dataOf(a).get(Prices),
-          dataOf(a).delete(Prices),
-        ]),
-      )
-    expect(await replies()).toMatchObject(refused)
-    await cluster.clock.advance('1h')
-    expect(await replies()).toMatchObject(refused)
-    expect(dataOf(a).isComplete).toBe(false)
-    const { isHealthy, reason } = dataOf(a).health
-    expect([isHealthy, reason]).toEqual([false, expect.stringContaining('EIO: i/o error, read')])
-    broken()
-    await cluster.clock.until(() => dataOf(a).health.isHealthy, '20s')
+  it(
+    'to be read leaves the node without replicated data until it answers, and its file alone',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await replicatedCluster({
+        nodes: 1,
+        replicator: (node) => durable(node),
+      })
+      const [a] = cluster.nodes
+      await cluster.run(dataOf(a).update(Prices, (map) => map.put('apple', 1)))
+      a.crash()
+      const broken = a.troubleDisk({ type: 'Failing', chance: 1 })
+      await a.start()
+      const refused = [
+        { type: 'ModifyFailure', key: Prices, cause: { code: 'STORE_NOT_LOADED' } },
+        { type: 'GetFailure', key: Prices, reason: 'StoreNotLoaded' },
+        { type: 'ReplicationDeleteFailure', key: Prices, reason: 'StoreNotLoaded' },
+      ]
+      const replies = () =>
+        cluster.run(
+          Promise.all([
+            dataOf(a).update(Prices, (map) => map.put('pear', 2)),
+            dataOf(a).get(Prices),
+            dataOf(a).delete(Prices),
+          ]),
+        )
+      expect(await replies()).toMatchObject(refused)
+      await cluster.clock.advance('1h')
+      expect(await replies()).toMatchObject(refused)
+      expect(dataOf(a).isComplete).toBe(false)
+      const { isHealthy, reason } = dataOf(a).health
+      expect([isHealthy, reason]).toEqual([false, expect.stringContaining('EIO: i/o error, read')])
+      broken()
+      await cluster.clock.until(() => dataOf(a).health.isHealthy, '20s')
 
-    expect(await cluster.run(dataOf(a).get(Prices))).toMatchObject({ type: 'GetSuccess' })
-    expect(dataOf(a).read(Prices)?.toJSON()).toEqual({ apple: 1 })
-  })
+      expect(await cluster.run(dataOf(a).get(Prices))).toMatchObject({ type: 'GetSuccess' })
+      expect(dataOf(a).read(Prices)?.toJSON()).toEqual({ apple: 1 })
+    },
+  )
 })
 
 it('write-behind answers at once, and a crash loses no more than its interval', async () => {

@@ -119,17 +119,21 @@ it('keeps the layout of a value that a quorum read fetches', async () => {
 const sparse = (id: number, bytes: number) => ({ id, [String(id).padEnd(bytes, 'x')]: undefined })
 const toAll = { consistency: writeAll({ timeoutMs: 5_000 }) }
 
-it('keeps the layouts of small entries that are too large for one delta together', async () => {
-  await using cluster = await replicatedCluster()
-  const [a, b] = cluster.nodes
-  const put = (map: LWWMap<string, unknown>) => {
-    for (let id = 0; id < 1_500; id++) map.put(String(id), sparse(id, 1_500))
-  }
-  await cluster.run(dataOf(a).update(Values, put, toAll))
+it(
+  'keeps the layouts of small entries that are too large for one delta together',
+  { tags: 'long' },
+  async () => {
+    await using cluster = await replicatedCluster()
+    const [a, b] = cluster.nodes
+    const put = (map: LWWMap<string, unknown>) => {
+      for (let id = 0; id < 1_500; id++) map.put(String(id), sparse(id, 1_500))
+    }
+    await cluster.run(dataOf(a).update(Values, put, toAll))
 
-  const values = [...(dataOf(b).read(Values)?.values() ?? [])]
-  expect(values.filter((each) => Object.keys(each as object).length === 2).length).toBe(1_500)
-})
+    const values = [...(dataOf(b).read(Values)?.values() ?? [])]
+    expect(values.filter((each) => Object.keys(each as object).length === 2).length).toBe(1_500)
+  },
+)
 
 it('completes a quorum read of a value that exceeds the queue of a link with its layouts', async () => {
   await using cluster = await replicatedCluster({

@@ -401,28 +401,32 @@ it('a node that writes to a deleted key is told, and so deletes it too', () => {
   expect(nodes.areEqual()).toBe(true)
 })
 
-it('a joiner asks one member for everything, and is complete only with the last of many keys', () => {
-  const nodes = new Nodes('ab')
-  const [a, b, fresh] = [...nodes.all, new Node('c')] as [Node, Node, Node]
-  for (let i = 0; i < 5_000; i++)
-    a.update(GCounterKey.create(`views-${i}`), (views) => views.increment())
-  nodes.deliver()
-  ;(nodes.all as Node[]).push(fresh)
-  nodes.members([
-    [a, 'Up'],
-    [b, 'Up'],
-    [fresh, 'Joining'],
-  ])
-  fresh.replicator.gossipTick()
-  expect(fresh.types()).toEqual([])
-  const sizes: number[] = []
-  nodes.loses = (_, to, { type }) => {
-    if (to === fresh && type === 'Complete') sizes.push(fresh.replicator.table.size)
-    return false
-  }
-  nodes.members(nodes.all.map((node) => [node, 'Up']))
-  nodes.deliver()
+it(
+  'a joiner asks one member for everything, and is complete only with the last of many keys',
+  { tags: 'long' },
+  () => {
+    const nodes = new Nodes('ab')
+    const [a, b, fresh] = [...nodes.all, new Node('c')] as [Node, Node, Node]
+    for (let i = 0; i < 5_000; i++)
+      a.update(GCounterKey.create(`views-${i}`), (views) => views.increment())
+    nodes.deliver()
+    ;(nodes.all as Node[]).push(fresh)
+    nodes.members([
+      [a, 'Up'],
+      [b, 'Up'],
+      [fresh, 'Joining'],
+    ])
+    fresh.replicator.gossipTick()
+    expect(fresh.types()).toEqual([])
+    const sizes: number[] = []
+    nodes.loses = (_, to, { type }) => {
+      if (to === fresh && type === 'Complete') sizes.push(fresh.replicator.table.size)
+      return false
+    }
+    nodes.members(nodes.all.map((node) => [node, 'Up']))
+    nodes.deliver()
 
-  expect(new Set(sizes)).toEqual(new Set([5_000]))
-  expect(fresh.replicator.counters.deltasReceived).toBe(5_000)
-})
+    expect(new Set(sizes)).toEqual(new Set([5_000]))
+    expect(fresh.replicator.counters.deltasReceived).toBe(5_000)
+  },
+)

@@ -91,7 +91,7 @@ describe('a node that was cut off', () => {
     expect(dataOf(c).metrics.bytesReceived - before.bytesReceived).toBeLessThan(2_000)
   })
 
-  it('does not make a queue grow without bound', async () => {
+  it('does not make a queue grow without bound', { tags: 'long' }, async () => {
     await using cluster = await replicatedCluster({ settings: { stableAfterMs: 3_600_000 } })
     const [a, b, c] = cluster.nodes
     cluster.network.partition([a, b], [c])

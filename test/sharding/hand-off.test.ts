@@ -34,31 +34,35 @@ class Writers {
 }
 
 describe('when a node joins', { timeout: 30_000 }, () => {
-  it('shards move to it until all have as many, and no message is lost, doubled or reordered', async () => {
-    await using sharded = await ShardedCluster.start({ settings: { rebalanceMs: 1_000 } }, [
-      'a',
-      'b',
-    ])
-    const { clock } = sharded.cluster
-    for (const id of ids) await sharded.where('a', id)
-    expect(sharded.hosted['c']).toBeUndefined()
+  it(
+    'shards move to it until all have as many, and no message is lost, doubled or reordered',
+    { tags: 'long' },
+    async () => {
+      await using sharded = await ShardedCluster.start({ settings: { rebalanceMs: 1_000 } }, [
+        'a',
+        'b',
+      ])
+      const { clock } = sharded.cluster
+      for (const id of ids) await sharded.where('a', id)
+      expect(sharded.hosted['c']).toBeUndefined()
 
-    await sharded.node('c').start()
-    const writers = new Writers(sharded, ids.slice(0, 20))
-    for (let i = 0; i < 160; i++) {
-      writers.write(['a', 'b'])
-      await clock.advance(60)
-    }
-    await clock.advance('2s')
+      await sharded.node('c').start()
+      const writers = new Writers(sharded, ids.slice(0, 20))
+      for (let i = 0; i < 160; i++) {
+        writers.write(['a', 'b'])
+        await clock.advance(60)
+      }
+      await clock.advance('2s')
 
-    const counts = Object.values(sharded.hosted)
-    expect(counts).toHaveLength(3)
-    expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(1)
-    expect(writers.isComplete('a')).toBe(true)
-    expect(writers.isComplete('b')).toBe(true)
-    expect(sharded.log.violations).toEqual([])
-    expect(sharded.drops).toEqual([])
-  })
+      const counts = Object.values(sharded.hosted)
+      expect(counts).toHaveLength(3)
+      expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(1)
+      expect(writers.isComplete('a')).toBe(true)
+      expect(writers.isComplete('b')).toBe(true)
+      expect(sharded.log.violations).toEqual([])
+      expect(sharded.drops).toEqual([])
+    },
+  )
 
   it(
     'nothing moves when the cluster is to be shut down as a whole; new shards still find a home',

@@ -133,7 +133,7 @@ describe('after a crash', { timeout: 30_000 }, () => {
     },
   )
 
-  it('they are back within two seconds when the node starts again', async () => {
+  it('they are back within two seconds when the node starts again', { tags: 'long' }, async () => {
     await using sharded = await ShardedCluster.start()
     for (const id of ids) await sharded.where('a', id)
     await sharded.node('b').restart()
@@ -190,21 +190,25 @@ describe('after a crash', { timeout: 30_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('of the coordinator, another one knows all homes, and gives new ones in later epochs (actor-ts #1188)', async () => {
-    await using sharded = await ShardedCluster.start()
-    const before = new Map<string, { node: string; epoch: number }>()
-    for (const id of ids) before.set(id, await sharded.where('b', id))
-    await sharded.node('a').restart()
+  it(
+    'of the coordinator, another one knows all homes, and gives new ones in later epochs (actor-ts #1188)',
+    { tags: 'long' },
+    async () => {
+      await using sharded = await ShardedCluster.start()
+      const before = new Map<string, { node: string; epoch: number }>()
+      for (const id of ids) before.set(id, await sharded.where('b', id))
+      await sharded.node('a').restart()
 
-    expect(await slowestAnswer(sharded, 'c')).toBeLessThan(3_000)
-    for (const [id, { node, epoch }] of before) {
-      const now = await sharded.where('c', id)
-      if (node === 'a') expect(now.epoch).toBeGreaterThan(epoch)
-      else expect(now).toMatchObject({ node, epoch })
-    }
-    expect(sharded.on('c').state.coordinator?.address).toBe('b:2551')
-    expect(sharded.log.violations).toEqual([])
-  })
+      expect(await slowestAnswer(sharded, 'c')).toBeLessThan(3_000)
+      for (const [id, { node, epoch }] of before) {
+        const now = await sharded.where('c', id)
+        if (node === 'a') expect(now.epoch).toBeGreaterThan(epoch)
+        else expect(now).toMatchObject({ node, epoch })
+      }
+      expect(sharded.on('c').state.coordinator?.address).toBe('b:2551')
+      expect(sharded.log.violations).toEqual([])
+    },
+  )
 
   it('of a successor that has left no trace, the one before it begins anew, and all find it at once', async () => {
     await using sharded = await ShardedCluster.start({ settings: { shards: 100 } })

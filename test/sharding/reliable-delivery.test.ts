@@ -280,29 +280,33 @@ describe('an entity that gets messages reliably', { timeout: 30_000 }, () => {
     expect(desks.cluster.nodes.map(({ system }) => system.deadLetters.total)).toEqual([0, 0, 0])
   })
 
-  it('has everything after it has moved, and after its node has died', async () => {
-    await using desks = await OrderDesks.start({ nodes: 3 })
-    const { ref } = desks.shop('a', 'shop')
-    const ids = upTo(12).map((n) => `desk-${n}`)
-    let n = 0
-    const sendAll = (): void => {
-      n++
-      for (const id of ids) ref.tell(order(id, n))
-    }
-    for (const _ of upTo(10)) sendAll()
-    await desks.settle()
+  it(
+    'has everything after it has moved, and after its node has died',
+    { tags: 'long' },
+    async () => {
+      await using desks = await OrderDesks.start({ nodes: 3 })
+      const { ref } = desks.shop('a', 'shop')
+      const ids = upTo(12).map((n) => `desk-${n}`)
+      let n = 0
+      const sendAll = (): void => {
+        n++
+        for (const id of ids) ref.tell(order(id, n))
+      }
+      for (const _ of upTo(10)) sendAll()
+      await desks.settle()
 
-    const leaving = desks.node('b').stop()
-    for (const _ of upTo(50)) {
-      sendAll()
-      await desks.cluster.clock.advance(10)
-    }
-    await desks.cluster.run(leaving)
-    expect(ids.map((id) => desks.of(id))).toEqual(ids.map(() => upTo(60)))
+      const leaving = desks.node('b').stop()
+      for (const _ of upTo(50)) {
+        sendAll()
+        await desks.cluster.clock.advance(10)
+      }
+      await desks.cluster.run(leaving)
+      expect(ids.map((id) => desks.of(id))).toEqual(ids.map(() => upTo(60)))
 
-    desks.node('c').crash()
-    for (const _ of upTo(10)) sendAll()
-    await desks.cluster.clock.advance('60s')
-    for (const id of ids) expect([...new Set(desks.of(id))], id).toEqual(upTo(70))
-  })
+      desks.node('c').crash()
+      for (const _ of upTo(10)) sendAll()
+      await desks.cluster.clock.advance('60s')
+      for (const id of ids) expect([...new Set(desks.of(id))], id).toEqual(upTo(70))
+    },
+  )
 })

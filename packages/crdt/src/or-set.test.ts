@@ -87,24 +87,28 @@ describe('a set in which adding wins', () => {
     expect(encodeState(a).length).toBeLessThan(20)
   })
 
-  it('tells a peer that is far behind about removals it has stopped keeping apart', () => {
-    const [a, behind] = [set('a'), set('behind')]
-    for (let i = 0; i < 6_000; i++) a.add(i)
-    merge(behind, a)
-    const { changes } = a
-    for (let i = 0; i < 6_000; i += 2) a.remove(i)
-    a.add('new')
-    for (let since = changes; since < a.changes;) {
-      const [delta, upTo] = deltaOf(a, since, 500)
-      expect(upTo).toBeGreaterThan(since)
-      behind.merge(new ByteReader(delta))
-      since = upTo
-    }
+  it(
+    'tells a peer that is far behind about removals it has stopped keeping apart',
+    { tags: 'long' },
+    () => {
+      const [a, behind] = [set('a'), set('behind')]
+      for (let i = 0; i < 6_000; i++) a.add(i)
+      merge(behind, a)
+      const { changes } = a
+      for (let i = 0; i < 6_000; i += 2) a.remove(i)
+      a.add('new')
+      for (let since = changes; since < a.changes;) {
+        const [delta, upTo] = deltaOf(a, since, 500)
+        expect(upTo).toBeGreaterThan(since)
+        behind.merge(new ByteReader(delta))
+        since = upTo
+      }
 
-    expect(behind.size).toBe(3_001)
-    expect(formatDigest(behind.digest)).toBe(formatDigest(a.digest))
-    expect(encodeState(behind)).toEqual(encodeState(a))
-  })
+      expect(behind.size).toBe(3_001)
+      expect(formatDigest(behind.digest)).toBe(formatDigest(a.digest))
+      expect(encodeState(behind)).toEqual(encodeState(a))
+    },
+  )
 
   it('never lacks an element in between while it is added again', () => {
     const [a, b] = [set('a'), set('b')]

@@ -60,7 +60,7 @@ it('refuses what it would change, and says where that is', () => {
   expect(() => encode(Array(1e5).fill('x'.repeat(1e5)), 'result')).toThrow('exceeds the limit')
 })
 
-it('accepts a value of exactly the limit, and refuses one byte more', () => {
+it('accepts a value of exactly the limit, and refuses one byte more', { tags: 'long' }, () => {
   const digits = fc.integer({ min: 0, max: 400 }).map((count) => 10n ** BigInt(count))
   const bigints = digits.chain((power) => fc.constantFrom(power, power - 1n, -power, 1n - power))
   fc.assert(

@@ -102,17 +102,21 @@ describe('hidden rows', () => {
     expect(await t.watched.contentOf('shop|s')).toEqual(NOTHING_LEFT)
   })
 
-  it('are erased by the next owner without a call, and the rows of the recreated entity stay', async () => {
-    let delayMs = 0
-    await using t = await filled(5_000, () => sleep(delayMs))
-    delayMs = 100
-    await t.client.shop('s').remove()
-    await t.client.shop('s').fill(0, 3)
-    await t.restart()
-    expect(await t.rows()).toBeGreaterThan(1_000)
-    await t.clock.advance('30s')
-    expect([await t.rows(), await t.client.shop('s').size()]).toEqual([6, 3])
-  })
+  it(
+    'are erased by the next owner without a call, and the rows of the recreated entity stay',
+    { tags: 'long' },
+    async () => {
+      let delayMs = 0
+      await using t = await filled(5_000, () => sleep(delayMs))
+      delayMs = 100
+      await t.client.shop('s').remove()
+      await t.client.shop('s').fill(0, 3)
+      await t.restart()
+      expect(await t.rows()).toBeGreaterThan(1_000)
+      await t.clock.advance('30s')
+      expect([await t.rows(), await t.client.shop('s').size()]).toEqual([6, 3])
+    },
+  )
 
   it('are erased after a trim: a few in its own write, and many in the background', async () => {
     await using t = await filled(2_500)
@@ -137,19 +141,23 @@ describe('a purge', () => {
     expect(await t.watched.contentOf('shop|s')).toEqual(NOTHING_LEFT)
   })
 
-  it('leaves an empty entity that erases the rest if its node crashes', async () => {
-    let isPurging = false
-    await using t = await filled(10_000, () => sleep(isPurging ? 1_000 : 0))
-    isPurging = true
-    void purge().catch(() => {})
-    await t.clock.advance(1_500)
-    await t.restart()
-    isPurging = false
-    expect(await t.rows()).toBeGreaterThan(0)
-    expect(await all(t.client.shop.stream('s', 'sales'))).toEqual([])
-    await t.clock.advance('1m')
-    expect(await t.watched.contentOf('shop|s')).toEqual(NOTHING_LEFT)
-  })
+  it(
+    'leaves an empty entity that erases the rest if its node crashes',
+    { tags: 'long' },
+    async () => {
+      let isPurging = false
+      await using t = await filled(10_000, () => sleep(isPurging ? 1_000 : 0))
+      isPurging = true
+      void purge().catch(() => {})
+      await t.clock.advance(1_500)
+      await t.restart()
+      isPurging = false
+      expect(await t.rows()).toBeGreaterThan(0)
+      expect(await all(t.client.shop.stream('s', 'sales'))).toEqual([])
+      await t.clock.advance('1m')
+      expect(await t.watched.contentOf('shop|s')).toEqual(NOTHING_LEFT)
+    },
+  )
 })
 
 it('holds back transactions while 8 MiB of rows wait for the store', { tags: 'long' }, async () => {

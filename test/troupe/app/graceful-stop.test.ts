@@ -92,7 +92,7 @@ describe('a node that leaves', () => {
     },
   )
 
-  it('does not make other shards wait for a slow method', async () => {
+  it('does not make other shards wait for a slow method', { tags: 'long' }, async () => {
     await using app = await jobs()
     const [slow, other] = app.idsOn(1)
     const { client } = app.t.nodes[0]

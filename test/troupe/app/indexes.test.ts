@@ -81,32 +81,36 @@ describe('a new index', () => {
     },
   )
 
-  it('waits for every member, and is incomplete again when one without it writes', async () => {
-    const app = { ...plain }
-    await using t = await testApp(app, { store: await storeWith(3), nodes: 2 })
-    const deploy = async (i: 0 | 1, release: object) => {
-      Object.assign(app, release)
-      await t.nodes[i].leave()
-      await t.nodes[i].restart()
-      await t.clock.advance('5s')
-    }
-    const find = () => ids(t.nodes[0].client.item.find('byPrice'))
-    await deploy(0, indexed)
-    const { address } = t.nodes[1].cluster.self
-    await expect(find()).rejects.toMatchObject(
-      incomplete(`still starting or on another release: ${address}. Wait, or finish the deploy`),
-    )
-    await deploy(1, indexed)
-    expect(await find()).toEqual(['0', '1', '2'])
+  it(
+    'waits for every member, and is incomplete again when one without it writes',
+    { tags: 'long' },
+    async () => {
+      const app = { ...plain }
+      await using t = await testApp(app, { store: await storeWith(3), nodes: 2 })
+      const deploy = async (i: 0 | 1, release: object) => {
+        Object.assign(app, release)
+        await t.nodes[i].leave()
+        await t.nodes[i].restart()
+        await t.clock.advance('5s')
+      }
+      const find = () => ids(t.nodes[0].client.item.find('byPrice'))
+      await deploy(0, indexed)
+      const { address } = t.nodes[1].cluster.self
+      await expect(find()).rejects.toMatchObject(
+        incomplete(`still starting or on another release: ${address}. Wait, or finish the deploy`),
+      )
+      await deploy(1, indexed)
+      expect(await find()).toEqual(['0', '1', '2'])
 
-    await deploy(1, plain)
-    expect(await find()).toEqual(['0', '1', '2'])
-    await t.clock.advance('1m')
-    await Promise.all(range(20).map((i) => t.client.item(`${i}`).set(-i)))
-    await expect(find()).rejects.toMatchObject({ code: 'INDEX_INCOMPLETE' })
-    await deploy(1, indexed)
-    expect(await find()).toEqual(range(20).map(String).toReversed())
-  })
+      await deploy(1, plain)
+      expect(await find()).toEqual(['0', '1', '2'])
+      await t.clock.advance('1m')
+      await Promise.all(range(20).map((i) => t.client.item(`${i}`).set(-i)))
+      await expect(find()).rejects.toMatchObject({ code: 'INDEX_INCOMPLETE' })
+      await deploy(1, indexed)
+      expect(await find()).toEqual(range(20).map(String).toReversed())
+    },
+  )
 
   it.each([
     [undefined, /is undefined.*under defaults$/],
@@ -137,34 +141,43 @@ describe('a new index', () => {
     }
   })
 
-  it('names the entities that cannot be indexed or loaded, until they are changed or purged', async () => {
-    const store = await storeWith(3)
-    const bytes = Buffer.from('damaged')
-    const write = { epoch: 0, after: 0, events: [], forgetUpTo: 0, tags: ['item'] }
-    await store.write({ ...write, id: 'item|damaged', state: { bytes, version: 1 } })
-    const picky = appOf(
-      entity('item', { ...base, indexes: { byPrice: ({ price }) => [price === 2 ? NaN : price] } }),
-    )
-    const { logger, phrases } = complaints()
-    await using t = await testApp(picky, { store, logger })
-    const find = () => ids(t.client.item.find('byPrice'))
-    await expect(find()).rejects.toMatchObject(
-      incomplete('"1": part 1 of the entry in index byPrice'),
-    )
-    await expect(find()).rejects.toMatchObject(incomplete('"damaged": the stored state'))
-    expect(phrases).toContain('entity cannot be indexed; find refuses until it is fixed or purged')
-    expect((await t.inspect('item', '1')).indexes).toEqual([
-      { name: 'byPrice', error: expect.stringContaining('NaN') },
-    ])
+  it(
+    'names the entities that cannot be indexed or loaded, until they are changed or purged',
+    { tags: 'long' },
+    async () => {
+      const store = await storeWith(3)
+      const bytes = Buffer.from('damaged')
+      const write = { epoch: 0, after: 0, events: [], forgetUpTo: 0, tags: ['item'] }
+      await store.write({ ...write, id: 'item|damaged', state: { bytes, version: 1 } })
+      const picky = appOf(
+        entity('item', {
+          ...base,
+          indexes: { byPrice: ({ price }) => [price === 2 ? NaN : price] },
+        }),
+      )
+      const { logger, phrases } = complaints()
+      await using t = await testApp(picky, { store, logger })
+      const find = () => ids(t.client.item.find('byPrice'))
+      await expect(find()).rejects.toMatchObject(
+        incomplete('"1": part 1 of the entry in index byPrice'),
+      )
+      await expect(find()).rejects.toMatchObject(incomplete('"damaged": the stored state'))
+      expect(phrases).toContain(
+        'entity cannot be indexed; find refuses until it is fixed or purged',
+      )
+      expect((await t.inspect('item', '1')).indexes).toEqual([
+        { name: 'byPrice', error: expect.stringContaining('NaN') },
+      ])
 
-    await t.client.item('1').later()
-    await t.run(nodes[0]!.repair({ action: 'Purge', type: 'item', id: 'damaged', generation: 0 }))
-    await t.clock.advance('1m')
-    await expect(find()).rejects.toMatchObject(incomplete('1 entity could not be indexed'))
-    await t.client.item('1').set(9)
-    await t.clock.advance('1m')
-    expect(await find()).toEqual(['0', '2', '1'])
-  })
+      await t.client.item('1').later()
+      await t.run(nodes[0]!.repair({ action: 'Purge', type: 'item', id: 'damaged', generation: 0 }))
+      await t.clock.advance('1m')
+      await expect(find()).rejects.toMatchObject(incomplete('1 entity could not be indexed'))
+      await t.client.item('1').set(9)
+      await t.clock.advance('1m')
+      expect(await find()).toEqual(['0', '2', '1'])
+    },
+  )
 })
 
 it('counts an entity as filled only when an owner with the index has stored its entry', async () => {

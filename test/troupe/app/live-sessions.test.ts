@@ -195,30 +195,34 @@ describe('a session', () => {
     )
   })
 
-  it('asks for the token after five minutes, and goes on only for the same caller', async () => {
-    await using s = await start()
-    s.users.set('ann, promoted', { id: 'ann', role: 'admin' })
-    const tokens = ['ann', 'ann, promoted', 'bob', 'expired', 'hangs', undefined]
-    const peers = tokens.map(() => s.connect('ann'))
-    await s.advance('299s')
-    for (const peer of peers) peer.request('watch', 'count')
-    expect(peers.map((peer) => peer.count('renew'))).toEqual(peers.map(() => 0))
-    await s.advance('3s')
-    expect(peers.map((peer) => peer.count('renew'))).toEqual(peers.map(() => 1))
-    for (const [i, token] of tokens.entries()) if (token !== undefined) peers[i]!.hello(token)
-    await s.advance('17s')
-    await s.t.client.room('r').add()
-    await s.advance(10)
-    expect(peers.map((peer) => [peer.count('value'), peer.closed])).toEqual([
-      [2, undefined],
-      [1, '1001 the caller has changed'],
-      [1, '1001 the caller has changed'],
-      [1, '4401 the token is missing, wrong or expired'],
-      [1, '1013 the token could not be checked in time'],
-      [1, '1013 no token came within 15000 ms'],
-    ])
-    await s.expectNothingHeld()
-  })
+  it(
+    'asks for the token after five minutes, and goes on only for the same caller',
+    { tags: 'long' },
+    async () => {
+      await using s = await start()
+      s.users.set('ann, promoted', { id: 'ann', role: 'admin' })
+      const tokens = ['ann', 'ann, promoted', 'bob', 'expired', 'hangs', undefined]
+      const peers = tokens.map(() => s.connect('ann'))
+      await s.advance('299s')
+      for (const peer of peers) peer.request('watch', 'count')
+      expect(peers.map((peer) => peer.count('renew'))).toEqual(peers.map(() => 0))
+      await s.advance('3s')
+      expect(peers.map((peer) => peer.count('renew'))).toEqual(peers.map(() => 1))
+      for (const [i, token] of tokens.entries()) if (token !== undefined) peers[i]!.hello(token)
+      await s.advance('17s')
+      await s.t.client.room('r').add()
+      await s.advance(10)
+      expect(peers.map((peer) => [peer.count('value'), peer.closed])).toEqual([
+        [2, undefined],
+        [1, '1001 the caller has changed'],
+        [1, '1001 the caller has changed'],
+        [1, '4401 the token is missing, wrong or expired'],
+        [1, '1013 the token could not be checked in time'],
+        [1, '1013 no token came within 15000 ms'],
+      ])
+      await s.expectNothingHeld()
+    },
+  )
 
   it('ends when the client is silent, or does not read', async () => {
     await using s = await start()

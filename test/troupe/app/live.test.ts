@@ -252,7 +252,7 @@ describe('a watch', () => {
 })
 
 describe('a follower', () => {
-  it('gets each entry once and in order, whichever node goes', async () => {
+  it('gets each entry once and in order, whichever node goes', { tags: 'long' }, async () => {
     await using t = await testApp(app)
     await t.client.room('r').invite('ann')
     await t.client.room('r').fill(2_500)
@@ -271,26 +271,30 @@ describe('a follower', () => {
     expect(followers).toEqual([1, 2_499, 2_401, 2_501].map((first) => from(first, 2_530)))
   })
 
-  it('reads what it has missed from the store, unless that was trimmed or deleted', async () => {
-    await using t = await testApp(app)
-    const handle = t.client.room('r')
-    await handle.fill(1)
-    const [slow, trimmed, deleted] = range(3).map(() =>
-      t.client.room.stream('r', 'messages', { follow: true })[Symbol.asyncIterator](),
-    )
-    for (const each of [slow, trimmed, deleted]) await each!.next()
-    await handle.fill(3_000)
-    for (const seq of from(2, 3_001)) expect((await slow!.next()).value.seq).toBe(seq)
-    await handle.trim(2_000)
-    await t.clock.advance(100)
-    expect(await codeOf(trimmed!.next())).toBe('STREAM_TRIMMED')
-    await Promise.all([handle.remove(), handle.fill(4_000)])
-    await t.restart()
-    expect([await codeOf(deleted!.next()), await codeOf(slow!.next())]).toEqual([
-      'STREAM_RESET',
-      'STREAM_RESET',
-    ])
-  })
+  it(
+    'reads what it has missed from the store, unless that was trimmed or deleted',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app)
+      const handle = t.client.room('r')
+      await handle.fill(1)
+      const [slow, trimmed, deleted] = range(3).map(() =>
+        t.client.room.stream('r', 'messages', { follow: true })[Symbol.asyncIterator](),
+      )
+      for (const each of [slow, trimmed, deleted]) await each!.next()
+      await handle.fill(3_000)
+      for (const seq of from(2, 3_001)) expect((await slow!.next()).value.seq).toBe(seq)
+      await handle.trim(2_000)
+      await t.clock.advance(100)
+      expect(await codeOf(trimmed!.next())).toBe('STREAM_TRIMMED')
+      await Promise.all([handle.remove(), handle.fill(4_000)])
+      await t.restart()
+      expect([await codeOf(deleted!.next()), await codeOf(slow!.next())]).toEqual([
+        'STREAM_RESET',
+        'STREAM_RESET',
+      ])
+    },
+  )
 
   it('gets nothing from a revocation on, even if the same write restores its access', async () => {
     await using t = await testApp(app)
@@ -318,7 +322,7 @@ describe('a follower', () => {
   })
 })
 
-it('lists each subscribed user once, also after the loss of a node', async () => {
+it('lists each subscribed user once, also after the loss of a node', { tags: 'long' }, async () => {
   await using t = await testApp(app)
   for (const { id } of [ann, bob]) await t.client.room('r').invite(id)
   const { owner, one, two } = await nodesOf(t)

@@ -235,20 +235,24 @@ it(
   },
 )
 
-it('drops a hanging reminder at once, and not its successor of the same name', async () => {
-  await using app = await testApp(appOf())
-  const { work, change } = toolsOf(app)
-  await app.client.user('u').plan('hang', 0)
-  await app.clock.advance('1s')
-  const [hanging] = await work()
+it(
+  'drops a hanging reminder at once, and not its successor of the same name',
+  { tags: 'long' },
+  async () => {
+    await using app = await testApp(appOf())
+    const { work, change } = toolsOf(app)
+    await app.client.user('u').plan('hang', 0)
+    await app.clock.advance('1s')
+    const [hanging] = await work()
 
-  await expect(change('Retry', hanging!)).rejects.toMatchObject({ code: 'REPAIR_REFUSED' })
-  await change('Drop', hanging!)
-  await app.client.user('u').plan('hang', 86_400_000)
-  await expect(change('Drop', hanging!)).rejects.toMatchObject({ code: 'NOT_FOUND' })
-  await app.clock.advance('20m')
-  expect(await app.inspect('user', 'u')).toMatchObject({ state: { runs: 0 }, reminderCount: 1 })
-})
+    await expect(change('Retry', hanging!)).rejects.toMatchObject({ code: 'REPAIR_REFUSED' })
+    await change('Drop', hanging!)
+    await app.client.user('u').plan('hang', 86_400_000)
+    await expect(change('Drop', hanging!)).rejects.toMatchObject({ code: 'NOT_FOUND' })
+    await app.clock.advance('20m')
+    expect(await app.inspect('user', 'u')).toMatchObject({ state: { runs: 0 }, reminderCount: 1 })
+  },
+)
 
 it.each([500, 600_000])(
   'applies a call once that has %i ms to go when other work is dropped',

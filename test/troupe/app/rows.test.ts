@@ -321,7 +321,7 @@ describe('erasing expired results', () => {
     expect(await t.client.note('a').add()).toBe(2)
   })
 
-  it('keeps no entity in memory', async () => {
+  it('keeps no entity in memory', { tags: 'long' }, async () => {
     const { store, contentOf } = await storeWithResult()
     await using t = await testApp(release(1), { store, nodes: 1 })
     const { system } = t.nodes[0]

@@ -274,7 +274,7 @@ describe('a setup', () => {
 })
 
 describe('a send', () => {
-  it('does not wait for the busy targets of its sender', async () => {
+  it('does not wait for the busy targets of its sender', { tags: 'long' }, async () => {
     await using t = await testApp(app, { nodes: 1 })
     await Promise.all(keys(130).map((id) => t.client.job('a').paySlowly(id, 60_000)))
     await t.client.job('a').pay('idle', 1)

@@ -18,7 +18,7 @@ async function expectCounted(field: Field, total: number | undefined, ...edges: 
 }
 
 describe('updates of an edge replica', () => {
-  it('apply locally while offline, and sync after a reload', async () => {
+  it('apply locally while offline, and sync after a reload', { tags: 'long' }, async () => {
     await using field = await startField(app)
     const storage = openStorage()
     const first = await field.client({ storage, offline: true })
@@ -39,7 +39,7 @@ describe('updates of an edge replica', () => {
     expect([second.unsynced(Views), second.unsynced(Stock)]).toEqual([0, 0])
   })
 
-  it('survive a crash of all nodes once synced', async () => {
+  it('survive a crash of all nodes once synced', { tags: 'long' }, async () => {
     await using field = await startField(app)
     const edge = await field.client()
     void view(edge, 5)

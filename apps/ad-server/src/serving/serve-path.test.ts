@@ -155,21 +155,25 @@ function shown(decision: Decision): (string | undefined)[] | string {
     : decision.reason
 }
 
-it("does not give a removed campaign's lease to the campaign that gets its cells", () => {
-  const node = new Fixture(false).show('top', view('a')).pay('adv|a', 100_000)
-  const data = node.catalog.current
-  const named = (campaignId: string) => ({ ...data.campaigns[0]!, campaignId, creatives: [] })
-  node.catalog.load({
-    ...data,
-    campaigns: Array.from({ length: CAMPAIGNS_MAX - 1 }, (_, i) => named(`other${i}`)),
-  })
-  node.catalog.load({ ...data, campaigns: [named('b')] })
-  node.show('side', view('b'))
+it(
+  "does not give a removed campaign's lease to the campaign that gets its cells",
+  { tags: 'long' },
+  () => {
+    const node = new Fixture(false).show('top', view('a')).pay('adv|a', 100_000)
+    const data = node.catalog.current
+    const named = (campaignId: string) => ({ ...data.campaigns[0]!, campaignId, creatives: [] })
+    node.catalog.load({
+      ...data,
+      campaigns: Array.from({ length: CAMPAIGNS_MAX - 1 }, (_, i) => named(`other${i}`)),
+    })
+    node.catalog.load({ ...data, campaigns: [named('b')] })
+    node.show('side', view('b'))
 
-  expect(node.serving.table.campaigns.get('adv|b')?.index).toBe(0)
-  expect(shown(node.decide(['side']))).toBe('warmup')
-  expect(shown(node.decide(['top']))).toEqual(['a'])
-})
+    expect(node.serving.table.campaigns.get('adv|b')?.index).toBe(0)
+    expect(shown(node.decide(['side']))).toBe('warmup')
+    expect(shown(node.decide(['top']))).toEqual(['a'])
+  },
+)
 
 describe.each(['main', 'serving'])('on the %s thread', (thread) => {
   const fixture = () => new Fixture(thread === 'serving')

@@ -70,40 +70,44 @@ describe('a message', () => {
     for (let i = 0; i < 3; i++) expect(cross(message)).toEqual(message)
   })
 
-  it('arrives as it was sent, whatever plain data it is, one after the other on one link', () => {
-    const { cross, receiver } = link()
-    const anywhere = new PayloadCodec({ self: A, peer: B } as RefTranslator, {
-      isSelfContained: true,
-    })
-    const keys = fc.string().filter((name) => name !== '__proto__')
-    const numbers = fc.double()
-    const value = fc.object({
-      key: keys,
-      values: [
-        fc.boolean(),
-        fc.integer(),
-        numbers,
-        fc.bigInt(),
-        fc.string({ unit: 'grapheme' }),
-        fc.uint8Array(),
-        fc.constant(null),
-        fc.constant(undefined),
-      ],
-      maxDepth: 3,
-      withDate: true,
-      withMap: true,
-      withSet: true,
-    })
+  it(
+    'arrives as it was sent, whatever plain data it is, one after the other on one link',
+    { tags: 'long' },
+    () => {
+      const { cross, receiver } = link()
+      const anywhere = new PayloadCodec({ self: A, peer: B } as RefTranslator, {
+        isSelfContained: true,
+      })
+      const keys = fc.string().filter((name) => name !== '__proto__')
+      const numbers = fc.double()
+      const value = fc.object({
+        key: keys,
+        values: [
+          fc.boolean(),
+          fc.integer(),
+          numbers,
+          fc.bigInt(),
+          fc.string({ unit: 'grapheme' }),
+          fc.uint8Array(),
+          fc.constant(null),
+          fc.constant(undefined),
+        ],
+        maxDepth: 3,
+        withDate: true,
+        withMap: true,
+        withSet: true,
+      })
 
-    fc.assert(
-      fc.property(value, (message) => {
-        const twice = [message, message]
-        expect(cross(twice)).toEqual(twice)
-        expect(receiver.unpack(anywhere.pack(twice))).toEqual(twice)
-      }),
-      { seed: 1 },
-    )
-  })
+      fc.assert(
+        fc.property(value, (message) => {
+          const twice = [message, message]
+          expect(cross(twice)).toEqual(twice)
+          expect(receiver.unpack(anywhere.pack(twice))).toEqual(twice)
+        }),
+        { seed: 1 },
+      )
+    },
+  )
 
   it('names its fields once per link', () => {
     const { sender, cross } = link()

@@ -49,7 +49,7 @@ describe('ranges of dots', () => {
     ])
   })
 
-  it('behave like a set of numbers', () => {
+  it('behave like a set of numbers', { tags: 'long' }, () => {
     const range = fc.tuple(fc.integer({ min: 1, max: 30 }), fc.nat({ max: 5 }))
     fc.assert(
       fc.property(

@@ -56,7 +56,7 @@ it("drops both slots of a node with the key's earlier life", () => {
   expect([leader.value, leader.activeReplicas()]).toEqual([0, []])
 })
 
-it('counts nothing twice, whichever deltas of takeovers arrive', () => {
+it('counts nothing twice, whichever deltas of takeovers arrive', { tags: 'long' }, () => {
   const [node, ids] = [fc.nat({ max: 2 }), [...devices(8), 'node-0', 'node-1', 'node-2']]
   const step = fc.oneof(
     fc.record({ at: node, count: fc.nat({ max: 10 }) }),

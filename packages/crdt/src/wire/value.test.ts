@@ -147,26 +147,30 @@ describe('plain data', () => {
     expect(decode(codec, bytes)).toEqual(list)
   })
 
-  it('with objects of many kinds is read back by its own bytes or not at all', () => {
-    const kinds = Array.from({ length: 20 }, (_, i) => ({ [`a${i}`]: i, b: { c: i } }))
-    const valid = encode(codec, [...kinds, ...kinds])
+  it(
+    'with objects of many kinds is read back by its own bytes or not at all',
+    { tags: 'long' },
+    () => {
+      const kinds = Array.from({ length: 20 }, (_, i) => ({ [`a${i}`]: i, b: { c: i } }))
+      const valid = encode(codec, [...kinds, ...kinds])
 
-    expect(decode(codec, valid)).toEqual([...kinds, ...kinds])
-    fc.assert(
-      fc.property(fc.nat({ max: valid.length - 1 }), fc.nat({ max: 40 }), (place, byte) => {
-        const bytes = valid.with(place, byte)
-        let data: unknown
-        try {
-          data = decode(codec, bytes)
-        } catch (error) {
-          expect(error).toBeInstanceOf(WireError)
-          return
-        }
-        expect(bytesOf(data)).toBe(Buffer.from(bytes).toString('hex'))
-      }),
-      { numRuns: 2_000, seed: 1 },
-    )
-  })
+      expect(decode(codec, valid)).toEqual([...kinds, ...kinds])
+      fc.assert(
+        fc.property(fc.nat({ max: valid.length - 1 }), fc.nat({ max: 40 }), (place, byte) => {
+          const bytes = valid.with(place, byte)
+          let data: unknown
+          try {
+            data = decode(codec, bytes)
+          } catch (error) {
+            expect(error).toBeInstanceOf(WireError)
+            return
+          }
+          expect(bytesOf(data)).toBe(Buffer.from(bytes).toString('hex'))
+        }),
+        { numRuns: 2_000, seed: 1 },
+      )
+    },
+  )
 
   it('never becomes a prototype', () => {
     const hostile: unknown = JSON.parse(

@@ -169,12 +169,16 @@ describe('with room for 500 of 20,000 entities, messages that find theirs runnin
     expect(tinyLfu).toBeGreaterThan(lru - 4)
   })
 
-  it('few with LFU, and many with the others, when only the latest ones are popular', () => {
-    const [lru, lfu, tinyLfu] = rates((i, below) => (i >> 2) - below(400) + 20_000, 160_000)
+  it(
+    'few with LFU, and many with the others, when only the latest ones are popular',
+    { tags: 'long' },
+    () => {
+      const [lru, lfu, tinyLfu] = rates((i, below) => (i >> 2) - below(400) + 20_000, 160_000)
 
-    expect(tinyLfu).toBeGreaterThan(lfu + 40)
-    expect(tinyLfu).toBeGreaterThan(lru - 5)
-  })
+      expect(tinyLfu).toBeGreaterThan(lfu + 40)
+      expect(tinyLfu).toBeGreaterThan(lru - 5)
+    },
+  )
 })
 
 /** About one in the number of the entity: Zipf's law. */

@@ -207,7 +207,7 @@ it('keeps the split of a list that changes in place and grows', () => {
   }
 })
 
-it('does not keep a part for each small item that a large one has passed', () => {
+it('does not keep a part for each small item that a large one has passed', { tags: 'long' }, () => {
   const items: unknown[] = Array.from({ length: 400 }, () => 0)
   let split = new SplitJson(JSON.stringify(items))
   for (let i = 0; i < 1_200; i++) {

@@ -241,7 +241,7 @@ describe('the budget itself', () => {
     expect(() => new Budget(broken, 0)).toThrow(/broken invariant/)
   })
 
-  it('holds spent + outstanding <= budget through any course of events', () => {
+  it('holds spent + outstanding <= budget through any course of events', { tags: 'long' }, () => {
     let seed = 7
     const below = (bound: number): number => {
       seed = (Math.imul(seed, 1_103_515_245) + 12_345) >>> 0

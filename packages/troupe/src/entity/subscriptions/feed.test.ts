@@ -211,9 +211,13 @@ function play(dice: Dice, pair: Pair, isLarge: boolean): void {
   pair.expectCurrent()
 }
 
-it('brings every subscriber up to date over a channel that loses and reorders messages', () => {
-  forSeeds(300, (dice) => play(dice, new Pair(), false))
-})
+it(
+  'brings every subscriber up to date over a channel that loses and reorders messages',
+  { tags: 'long' },
+  () => {
+    forSeeds(300, (dice) => play(dice, new Pair(), false))
+  },
+)
 
 it('notices a lost update at the next renewal, although nothing else changes', () => {
   const pair = new Pair()
@@ -241,15 +245,19 @@ it.each([100_000, LARGEST])('sends a result of %i characters once for all its wa
   expect(pair.sentBytes).toBeLessThan(3 * (3 * size))
 })
 
-it('fits many subscribers with the largest result or arguments into cluster messages', () => {
-  const pair = new Pair()
-  for (let i = 0; i < 100; i++) pair.subscribe('Watch', '0', WIDE.repeat(5_000))
-  const clients = Array.from({ length: 20_000 }, () => pair.subscribe('Watch', `${LARGEST}`))
-  pair.exchange()
-  pair.commit()
-  pair.exchange()
-  pair.expectCurrent()
-  for (const client of clients) pair.revoke(client)
-  pair.exchange()
-  pair.expectCurrent()
-})
+it(
+  'fits many subscribers with the largest result or arguments into cluster messages',
+  { tags: 'long' },
+  () => {
+    const pair = new Pair()
+    for (let i = 0; i < 100; i++) pair.subscribe('Watch', '0', WIDE.repeat(5_000))
+    const clients = Array.from({ length: 20_000 }, () => pair.subscribe('Watch', `${LARGEST}`))
+    pair.exchange()
+    pair.commit()
+    pair.exchange()
+    pair.expectCurrent()
+    for (const client of clients) pair.revoke(client)
+    pair.exchange()
+    pair.expectCurrent()
+  },
+)

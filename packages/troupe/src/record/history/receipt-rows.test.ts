@@ -65,46 +65,50 @@ it('names a bounded number of held receipts in one sweep, and erases none of the
   expect([changes, rows.earliest]).toEqual([[], START + 32])
 })
 
-it('skips the lookup only of ids without a receipt, through loads, partial scans, renewals and sweeps', () => {
-  let skipped = 0
-  forSeeds(Number(process.env['TROUPE_SEEDS'] ?? 20), (dice) => {
-    const [store, model] = [new FakeStore(), new Map<string, number>()]
-    let [rows, now, inFlight] = [new ReceiptRows(undefined), START, [] as RowChange[]]
-    const advance = () => {
-      store.apply({ rows: inFlight })
-      rows.written()
-      rows.write((inFlight = []))
-    }
-    const call = (id: string) => {
-      const keys = rows.knows(id) ? [] : rows.lookUp([id])
-      if (keys.length === 0 && !model.has(id) && now > START + 100) skipped++
-      rows.found(
-        keys,
-        keys.map((key) => store.rows.get(key)),
-      )
-      const unscanned = rows.nextScan()
-      const page = unscanned && store.range(unscanned).slice(0, 15)
-      if (page) rows.scanned(page, page.length < 15)
-      expect(rows.get(id)?.until, id).toBe(model.get(id))
-      model.set(id, now + dice.below(100))
-      rows.put({ id, until: model.get(id)!, value: '1' })
-      rows.forget(id)
-    }
-    const flushed = (step: () => unknown) => () => [advance(), advance(), step()]
-    const sweep = () => {
-      rows.sweep(store.range(EXPIRIES), true, (now += 10))
-      for (const [id, until] of model) if (until < now) model.delete(id)
-    }
-    for (let i = 0; i < 600; i++)
-      dice.run(
-        [100, () => call(dice.pick(IDS) + dice.below(15))],
-        [20, advance],
-        [8, flushed(sweep)],
-        [1, flushed(() => (rows = new ReceiptRows(rows.earliest)))],
-      )
-  })
-  expect(skipped).toBeGreaterThan(1_000)
-})
+it(
+  'skips the lookup only of ids without a receipt, through loads, partial scans, renewals and sweeps',
+  { tags: 'long' },
+  () => {
+    let skipped = 0
+    forSeeds(Number(process.env['TROUPE_SEEDS'] ?? 20), (dice) => {
+      const [store, model] = [new FakeStore(), new Map<string, number>()]
+      let [rows, now, inFlight] = [new ReceiptRows(undefined), START, [] as RowChange[]]
+      const advance = () => {
+        store.apply({ rows: inFlight })
+        rows.written()
+        rows.write((inFlight = []))
+      }
+      const call = (id: string) => {
+        const keys = rows.knows(id) ? [] : rows.lookUp([id])
+        if (keys.length === 0 && !model.has(id) && now > START + 100) skipped++
+        rows.found(
+          keys,
+          keys.map((key) => store.rows.get(key)),
+        )
+        const unscanned = rows.nextScan()
+        const page = unscanned && store.range(unscanned).slice(0, 15)
+        if (page) rows.scanned(page, page.length < 15)
+        expect(rows.get(id)?.until, id).toBe(model.get(id))
+        model.set(id, now + dice.below(100))
+        rows.put({ id, until: model.get(id)!, value: '1' })
+        rows.forget(id)
+      }
+      const flushed = (step: () => unknown) => () => [advance(), advance(), step()]
+      const sweep = () => {
+        rows.sweep(store.range(EXPIRIES), true, (now += 10))
+        for (const [id, until] of model) if (until < now) model.delete(id)
+      }
+      for (let i = 0; i < 600; i++)
+        dice.run(
+          [100, () => call(dice.pick(IDS) + dice.below(15))],
+          [20, advance],
+          [8, flushed(sweep)],
+          [1, flushed(() => (rows = new ReceiptRows(rows.earliest)))],
+        )
+    })
+    expect(skipped).toBeGreaterThan(1_000)
+  },
+)
 
 it('frees the filter of receipts that have expired', () => {
   const [store, rows, changes] = [new FakeStore(), new ReceiptRows(undefined), [] as RowChange[]]

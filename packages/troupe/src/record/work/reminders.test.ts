@@ -56,66 +56,70 @@ function runAll(reminders: Reminders, store: FakeStore): string[] {
   return keys
 }
 
-it('runs reminders by due time, kind and order of scheduling, wherever they were stored', () => {
-  const kinds = [{}, {}, {}, { isRepeat: true }, { failures: 1 }] as const
-  const rank = ({ dueAt, isRepeat, failures }: Reminder): number =>
-    3 * dueAt + (failures ? 2 : isRepeat ? 1 : 0)
-  forSeeds(40, (dice) => {
-    const store = new FakeStore()
-    let reminders = new Reminders({})
-    let [model, stored] = [new Map<string, Reminder>(), new Map<string, Reminder>()]
-    let handOver: (() => number) | undefined
-    const inOrder = (): string[] =>
-      [...model.values()].sort((a, b) => rank(a) - rank(b)).map(({ key }) => key)
-    const change = (count: number, cancels: boolean): void => {
-      for (let i = 0; i < count; i++) {
-        const key = `k${dice.below(200)}`
-        if (model.delete(key)) expect(reminders.mayHave(idOf(key))).toBe(true)
-        if (cancels) reminders.set(idOf(key), undefined)
-        else model.set(key, set(reminders, key, dice.below(4), dice.pick(kinds)))
+it(
+  'runs reminders by due time, kind and order of scheduling, wherever they were stored',
+  { tags: 'long' },
+  () => {
+    const kinds = [{}, {}, {}, { isRepeat: true }, { failures: 1 }] as const
+    const rank = ({ dueAt, isRepeat, failures }: Reminder): number =>
+      3 * dueAt + (failures ? 2 : isRepeat ? 1 : 0)
+    forSeeds(40, (dice) => {
+      const store = new FakeStore()
+      let reminders = new Reminders({})
+      let [model, stored] = [new Map<string, Reminder>(), new Map<string, Reminder>()]
+      let handOver: (() => number) | undefined
+      const inOrder = (): string[] =>
+        [...model.values()].sort((a, b) => rank(a) - rank(b)).map(({ key }) => key)
+      const change = (count: number, cancels: boolean): void => {
+        for (let i = 0; i < count; i++) {
+          const key = `k${dice.below(200)}`
+          if (model.delete(key)) expect(reminders.mayHave(idOf(key))).toBe(true)
+          if (cancels) reminders.set(idOf(key), undefined)
+          else model.set(key, set(reminders, key, dice.below(4), dice.pick(kinds)))
+        }
       }
-    }
-    const run = (count: number): void => {
-      for (const key of inOrder().slice(0, count)) {
-        expect(runNext(reminders, store)).toBe(key)
-        model.delete(key)
+      const run = (count: number): void => {
+        for (const key of inOrder().slice(0, count)) {
+          expect(runNext(reminders, store)).toBe(key)
+          model.delete(key)
+        }
       }
-    }
-    const startRead = (): void => {
-      const page = reminders.pageFor(99, 'All')
-      handOver = page && fetchPage(reminders, store, page)
-    }
-    const write = (): void => {
-      commit(reminders, store, !dice.oneIn(4))
-      stored = new Map(model)
-      const { reminders: inline = [], reminderRows } = store.record
-      expect([inline.length, store.range(REMINDER_ROWS).length, store.rows.size]).toEqual(
-        reminderRows ? [0, model.size, model.size + reminderRows.count] : [model.size, 0, 0],
-      )
-    }
-    for (let i = 0; i < 80; i++) {
-      dice.run(
-        [10, () => change(dice.pick([1, 3, 100]), false)],
-        [4, () => change(dice.pick([1, 20, 300]), true)],
-        [8, () => run(dice.pick([1, 40]))],
-        [14, write],
-        [4, startRead],
-        [4, () => handOver?.()],
-        [1, () => readAll(reminders, store)],
-        [8, () => ([reminders, model] = [new Reminders(store.load()), new Map(stored)])],
-        [1, () => (reminders.clear(), model.clear())],
-      )
-      expect(reminders.count).toBeGreaterThanOrEqual(model.size)
-      expect(reminders.dueAt).toBeLessThanOrEqual(
-        Math.min(...Array.from(model.values(), ({ dueAt }) => dueAt)),
-      )
-    }
+      const startRead = (): void => {
+        const page = reminders.pageFor(99, 'All')
+        handOver = page && fetchPage(reminders, store, page)
+      }
+      const write = (): void => {
+        commit(reminders, store, !dice.oneIn(4))
+        stored = new Map(model)
+        const { reminders: inline = [], reminderRows } = store.record
+        expect([inline.length, store.range(REMINDER_ROWS).length, store.rows.size]).toEqual(
+          reminderRows ? [0, model.size, model.size + reminderRows.count] : [model.size, 0, 0],
+        )
+      }
+      for (let i = 0; i < 80; i++) {
+        dice.run(
+          [10, () => change(dice.pick([1, 3, 100]), false)],
+          [4, () => change(dice.pick([1, 20, 300]), true)],
+          [8, () => run(dice.pick([1, 40]))],
+          [14, write],
+          [4, startRead],
+          [4, () => handOver?.()],
+          [1, () => readAll(reminders, store)],
+          [8, () => ([reminders, model] = [new Reminders(store.load()), new Map(stored)])],
+          [1, () => (reminders.clear(), model.clear())],
+        )
+        expect(reminders.count).toBeGreaterThanOrEqual(model.size)
+        expect(reminders.dueAt).toBeLessThanOrEqual(
+          Math.min(...Array.from(model.values(), ({ dueAt }) => dueAt)),
+        )
+      }
 
-    expect(runAll(reminders, store)).toEqual(inOrder())
-    commit(reminders, store)
-    expect([store.load(), store.rows.size]).toEqual([{ troupe: 1 }, 0])
-  })
-})
+      expect(runAll(reminders, store)).toEqual(inOrder())
+      commit(reminders, store)
+      expect([store.load(), store.rows.size]).toEqual([{ troupe: 1 }, 0])
+    })
+  },
+)
 
 it('changes a reminder without reading the others, until the limit is near', () => {
   const [store, before] = [new FakeStore(), new Reminders({})]

@@ -64,7 +64,7 @@ describe('the export format', () => {
     ['blank lines and blanks', `\n${TEXT.replaceAll('\n', ' \n\n\t')}`],
   ])('accepts %s', (_, text) => expect(decoded(text, 2)).toEqual(ITEMS))
 
-  it('names the line of any flipped bit', () => {
+  it('names the line of any flipped bit', { tags: 'long' }, () => {
     for (let at = 0; at < FILE.length; at++) {
       for (const bit of [1, 32, 128]) {
         const damaged = Buffer.from(FILE)
