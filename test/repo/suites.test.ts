@@ -32,6 +32,8 @@ it('finds tags and sizes only in test files, because the long suite does not loo
 })
 
 it('leaves only existing files of the long suite to a release', () => {
-  const long = sourcesIn(['test']).filter(({ path, text }) => suitesOf(path, text).includes('long'))
+  const long = sourcesIn(['test']).filter(({ path, text }) =>
+    suitesOf(path, text).some((suite) => suite === 'long' || suite === 'background'),
+  )
   expect(long.map(({ path }) => path)).toEqual(expect.arrayContaining([...FOR_RELEASES]))
 })
