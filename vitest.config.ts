@@ -30,8 +30,7 @@ const processes = ['test/processes', 'test/compat/releases', 'examples']
 // waits for the last file of another.
 const isLong = suite === 'long' || suite === 'tagged' || suite === 'compat'
 // Left to itself vitest keeps one core free, which is half of a machine with two.
-// Tagged tests rarely wait, and each further worker compiles the same code again.
-const maxWorkers = availableParallelism() + (isLong && suite !== 'tagged' ? 1 : 0)
+const maxWorkers = availableParallelism() + (isLong ? 1 : 0)
 const isBackground = suite === 'background'
 const group = (order: number) => ({ groupOrder: isLong ? 0 : order })
 
