@@ -33,6 +33,9 @@ export const MIXED = {
   state: { members: [{ node: { uid: 'new' } }, { node: { uid: 'old' } }], unreachable: [] },
 }
 
+/** A cluster of one member, which is on release 0.7 or later. */
+export const UPGRADED = { ...MIXED, state: { members: [{ node: MIXED.self }], unreachable: [] } }
+
 export function startBooks() {
   return testApp(defineApp({ name: 'books', entities: { report: reportEntity } }), { nodes: 1 })
 }
@@ -52,4 +55,16 @@ export async function writeBooks() {
     totals: [...data.read(TOTALS)!.entries()],
     ledger: states.at(-1),
   }
+}
+
+/** The journal of a healthy, upgraded cluster: the total of `SPEND` without its lines, and the node's mark. */
+export async function writeBareTotal() {
+  await using t = await startBooks()
+  const { data } = t.nodes[0]
+  const journal = new SpendJournal(data, UPGRADED)
+  journal.forgetSettled(1.75e12)
+  await t.clock.advance('1s')
+  journal.write('durable', new Map([[LEASE_ID, SPEND]]))
+  await t.clock.advance('1s')
+  return { journal: [...data.read(JOURNAL)!.entries()], totals: [...data.read(TOTALS)!.entries()] }
 }

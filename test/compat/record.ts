@@ -15,6 +15,7 @@ import {
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { gzipSync } from 'node:zlib'
+import { encodeState, formatDigest } from '@troupe/crdt'
 import { encode } from '@troupe/crdt/wire'
 import { faults, runSimulation, writeReplay } from '@troupe/testkit/simulation'
 import {
@@ -34,7 +35,7 @@ import {
   SERVICE_PATH,
 } from '../../packages/troupe/src/client/live-protocol.ts'
 import { postgresPrograms, startPostgres } from '../processes/support/postgres-server.ts'
-import { writeBooks } from './ad-books.ts'
+import { writeBareTotal, writeBooks } from './ad-books.ts'
 import { enterCampaigns, runAdServer } from './ad-server.ts'
 import { takeDown } from './ad-takedowns.ts'
 import { AGE_MESSAGES, HEADER } from './ages.ts'
@@ -54,6 +55,7 @@ import {
 } from './messages.ts'
 import { withFaults } from './replayed.ts'
 import { fillShop } from './shop.ts'
+import { counterWithEstate, ID_MESSAGES } from './spent-ids.ts'
 import { fillTill } from './till.ts'
 
 const [checkout, output] = process.argv.slice(2).map((path) => resolve(path))
@@ -157,6 +159,13 @@ saveExpected('replica-ages', {
   header: hex(encodeHeader(HEADER)),
 })
 
+const counter = counterWithEstate()
+saveExpected('spent-ids', {
+  frames: ID_MESSAGES.map((message) => hex(encode(replicatorCodec, message))),
+  counter: hex(encodeState(counter)),
+  digest: formatDigest(counter.digest),
+})
+
 saveExpected('crashed-task', crashAgain(crashAgain(crashAgain())))
 
 const tokensFor = (target: ClickTarget): object => {
@@ -168,7 +177,7 @@ saveExpected('beacon-tokens', {
   ...tokensFor(BEACON.target),
   withSite: tokensFor(TARGET_WITH_SITE),
 })
-saveExpected('ad-books', await writeBooks())
+saveExpected('ad-books', { ...(await writeBooks()), upgraded: await writeBareTotal() })
 
 const { story, error } = await runSimulation(3, {}, withFaults(faults.kinds))
 assert.ifError(error)

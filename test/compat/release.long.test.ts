@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { formatDigest, mergeState } from '@troupe/crdt'
 import { type Codec, decode, encode } from '@troupe/crdt/wire'
 import { readReplay, runSimulation } from '@troupe/testkit/simulation'
 import { describe, expect, it } from 'vitest'
@@ -9,6 +10,7 @@ import { Ledger } from '../../apps/ad-server/src/shared/ledger.ts'
 import { decodeContext, takeSender } from '../../packages/cluster/src/links/message-context.ts'
 import { FEATURES } from '../../packages/cluster/src/links/protocol.ts'
 import { decodeHeader } from '../../packages/replicator/src/durable/durable-record.ts'
+import { factOf } from '../../packages/replicator/src/housekeeping/ages.ts'
 import { replicatorProtocol } from '../../packages/replicator/src/protocol.ts'
 import { keepsCrashing } from '../../packages/troupe/src/record/work/stored-task.ts'
 import { replicaIdOf, toClient, toNode } from '../../packages/troupe/src/edge/protocol.ts'
@@ -28,6 +30,7 @@ import {
   SPEND,
   startBooks,
   TOTALS,
+  UPGRADED,
 } from './ad-books.ts'
 import { AGE_MESSAGES, HEADER } from './ages.ts'
 import { crashAgain } from './crashed-task.ts'
@@ -45,6 +48,7 @@ import {
 } from './messages.ts'
 import { withFaults } from './replayed.ts'
 import { setsOf } from './sets.ts'
+import { counterOf, ID_FACTS, ID_MESSAGES } from './spent-ids.ts'
 
 describe.each(['queue', 'crdts'] as const)('%s files', (format) => {
   it.each(setsOf(format))('of release %s open whole and accept writes', (release) =>
@@ -173,26 +177,65 @@ it.each(setsOf('links'))(
   },
 )
 
+/** Starts a node that has the recorded entries of both journal keys. */
+async function startWithJournal({
+  journal,
+  totals,
+}: Record<'journal' | 'totals', [string, number | string][]>) {
+  const t = await startBooks()
+  for (const [mapKey, entries] of [
+    [JOURNAL, journal],
+    [TOTALS, totals],
+  ] as const)
+    await t.run(
+      t.nodes[0].data.update(mapKey, (map) => {
+        for (const [key, entry] of entries) map.put(key, entry)
+      }),
+    )
+  return t
+}
+
 it.each(setsOf('ad-books', { since: '0.4.0' }))(
   'release %s journaled a total that is charged only when its node is lost',
   async (release) => {
-    await using t = await startBooks()
-    const { data } = t.nodes[0]
-    const { journal, totals } = unpack(release, 'ad-books').expected
-    for (const [mapKey, entries] of [
-      [JOURNAL, journal],
-      [TOTALS, totals],
-    ] as const)
-      await t.run(
-        data.update(mapKey, (map) => {
-          for (const [key, entry] of entries) map.put(key, entry)
-        }),
-      )
-    const reader = new SpendJournal(data, MIXED)
+    await using t = await startWithJournal(unpack(release, 'ad-books').expected)
+    const reader = new SpendJournal(t.nodes[0].data, MIXED)
     expect(reader.spendOf(LEASE_ID, 0)).toEqual(SPEND)
     expect(reader.spendOf(LEASE_ID, 0, true)).toEqual({ ...SPEND, spentMicros: LATEST_MICROS })
   },
 )
+
+it.each(setsOf('ad-books', { since: '0.7.0' }))(
+  'release %s marked its node, and stored a bare total that is charged only when that node is lost',
+  async (release) => {
+    await using t = await startWithJournal(unpack(release, 'ad-books').expected.upgraded)
+    const reader = new SpendJournal(t.nodes[0].data, UPGRADED)
+    expect(reader.areAllMarked).toBe(true)
+    expect(reader.spendOf(LEASE_ID, 0)).toBeUndefined()
+    expect(reader.spendOf(LEASE_ID, 0, true)).toEqual({ spentMicros: SPEND.spentMicros, lines: [] })
+  },
+)
+
+describe.each(setsOf('spent-ids'))('release %s', (release) => {
+  it('sent steps and facts about spent ids that keep their meaning', () => {
+    const { frames } = unpack(release, 'spent-ids').expected
+    const codec = replicatorProtocol.codec(undefined as never)
+    expectFrames(codec, ID_MESSAGES, frames)
+    const first = decode(codec, Buffer.from(frames[0], 'hex'))
+    expect(first.type === 'Ages' && first.ages.map((age) => factOf(age, 5))).toEqual(ID_FACTS)
+  })
+
+  it("stored a counter whose second slot is taken over with the node's first", () => {
+    const { expected } = unpack(release, 'spent-ids')
+    const state = Buffer.from(expected.counter, 'hex')
+    expect(state.toString()).toContain('leader+estate')
+    const counter = counterOf('next')
+    mergeState(counter, state)
+    expect([counter.value, formatDigest(counter.digest)]).toEqual([55, expected.digest])
+    counter.prune('leader', 'next')
+    expect([counter.value, counter.activeReplicas()]).toEqual([55, ['next']])
+  })
+})
 
 it.each(setsOf('replica-ages'))(
   'release %s sent and stored ages that keep their meaning',

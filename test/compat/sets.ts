@@ -27,12 +27,13 @@ export const FORMATS = {
   'ad-admin': ['0.2.0', '0.3.0', '0.4.0'],
   rows: ['0.3.0', '0.5.0'],
   'live-protocol': ['0.3.0', '0.4.0'],
-  'ad-books': ['0.3.0', '0.4.0'],
+  'ad-books': ['0.3.0', '0.4.0', '0.7.0'],
   calls: ['0.4.0'],
   'ad-takedowns': ['0.4.0'],
-  links: ['0.4.0', '0.5.0', '0.6.0'],
+  links: ['0.4.0', '0.5.0', '0.6.0', '0.7.0'],
   'replica-ages': ['0.5.0'],
   'crashed-task': ['0.5.0'],
+  'spent-ids': ['0.7.0'],
 } as const satisfies Record<string, readonly string[]>
 
 export type Fixture = keyof typeof FORMATS

@@ -30,6 +30,7 @@ const RELEASED_LINKS = [
   'docs/reference/errors.md', // since 0.2.0
   'docs/recipes.md#a-large-fan-out', // since 0.4.0, in OUTBOX_FULL
   'docs/seeds-and-downing.md', // since 0.6.0
+  'docs/leaks.md', // since 0.7.0
 ]
 
 describe('the pages', () => {
