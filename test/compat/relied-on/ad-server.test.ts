@@ -1,7 +1,13 @@
 // What scripts rely on when they use the ad server's routes.
 import { expect, it } from 'vitest'
 import { startAds } from '../../apps/ad-server-app.ts'
-import { campaignOf, scenarioOf } from '../../apps/ad-server-cluster.ts'
+import {
+  AdCluster,
+  campaignOf,
+  creativeOf,
+  manySites,
+  scenarioOf,
+} from '../../apps/ad-server-cluster.ts'
 
 const SHOES = scenarioOf(campaignOf('shoes'))
 const MIDNIGHT_MS = Date.UTC(2026, 0, 2)
@@ -43,3 +49,36 @@ it('a campaign that was removed yesterday keeps its spend, and serves when creat
   expect(shown()).toBe('shoes-1,shoes-1,shoes-1')
   expect(await history()).toEqual(yesterday)
 })
+
+it.each([
+  ['a landing page', 0, { landingUrl: 'https://new.example/' }],
+  ['a landing page', 1_000, { landingUrl: 'https://new.example/' }],
+  ['a floor', 0, { floorMicros: 2e6 }],
+])(
+  'an edit of %s reaches all slots within two seconds, %i ms after all bids have changed',
+  { tags: 'long' },
+  async (_, afterMs, edit) => {
+    const catalogOf = (
+      maxCpmMicros: number,
+      { landingUrl = 'https://old.example/', floorMicros = 1e6 },
+    ) => {
+      const { sites, ...rest } = manySites(
+        [30, 30, 30],
+        ...Array.from({ length: 25 }, (_, i) => campaignOf(`c${i}`, { maxCpmMicros })),
+        campaignOf('tea', { creatives: [{ ...creativeOf('tea-1'), landingUrl }] }),
+      )
+      return { ...rest, sites: sites.map((site) => ({ ...site, floorCpmMicros: floorMicros })) }
+    }
+    await using ads = await AdCluster.start(catalogOf(5e6, {}), { nodes: 1 })
+    const [{ clock }, node] = [ads.cluster, ads.at(0)]
+    await clock.advance('5s')
+
+    node.load(catalogOf(6e6, {}))
+    await clock.advance(afterMs)
+    node.load(catalogOf(6e6, edit))
+    await clock.advance('2s')
+
+    const views = node.flat.namespaces().flatMap((slot) => node.flat.viewsOf(slot))
+    expect(views.filter((view) => view.creativeId === 'tea-1')).toMatchObject(Array(90).fill(edit))
+  },
+)

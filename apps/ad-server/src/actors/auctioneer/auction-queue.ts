@@ -16,10 +16,6 @@ export class AuctionQueue {
     return this.#running.size + this.#waiting.size
   }
 
-  get hasUrgent(): boolean {
-    return this.#urgent.size > 0
-  }
-
   /** The auctioneer gets `TurnStarted` when it may work, and must then call `leave`. Urgent ones go first. */
   join(auctioneer: Auctioneer, isUrgent: boolean): void {
     if (this.#running.has(auctioneer)) return

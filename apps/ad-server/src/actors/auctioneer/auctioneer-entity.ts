@@ -7,6 +7,7 @@ import type { ScenarioClock } from '../../scenario-clock.ts'
 import type { CampaignChange, CampaignDirectory } from '../campaign/campaign-directory.ts'
 import { targets } from '../../shared/campaign-record.ts'
 import type { IndexReplica } from '../serve-index/index-replica.ts'
+import { isOnlyRepriced } from '../serve-index/serve-index.ts'
 import { ServeIndex } from '../serve-index/serve-index-actor.ts'
 import type { Candidate, CreativeCounts } from '../../shared/serve-view.ts'
 import type { AuctionQueue } from './auction-queue.ts'
@@ -77,6 +78,13 @@ export const AuctioneerEntity = EntityType.create<AuctioneerCommand>('auctioneer
   }),
 )
 
+/** One pass of an auction over the site's pages. */
+interface Writing {
+  readonly bids: Bids
+  pagesLeft: number
+  isPausing: boolean
+}
+
 class Auctioneer {
   readonly #entity: EntityContext
   readonly #parts: AuctioneerParts
@@ -86,7 +94,7 @@ class Auctioneer {
   /** Those who wait for the next auction's number of bidders. */
   readonly #callers: ActorRef<number>[] = []
   /** The auction whose pages are being written. */
-  #writing: { readonly bids: Bids; pagesLeft: number } | undefined
+  #writing: Writing | undefined
   /** Pages are written in a ring, so that frequent auctions cannot starve the last ones. */
   #nextPage = 0
   readonly #pacer = new PagePacer()
@@ -140,11 +148,12 @@ class Auctioneer {
       case 'BidsCollected':
       case 'BidsReused':
         this.#retryUnlessFinal(message.bids)
-        this.#writing = { bids: message.bids, pagesLeft: catalog.site(siteId)?.pages.length ?? 0 }
+        this.#pacer.auctionStarted()
+        this.#writing = this.#passOf(message.bids)
         return this.#writePage()
       case 'SettleNext':
         // After a handoff, the previous owner's timer can arrive.
-        return this.#writing && this.#settleNext(this.#writing.pagesLeft)
+        return this.#writing && this.#settleNext(this.#writing)
       default:
         return message satisfies never
     }
@@ -176,6 +185,11 @@ class Auctioneer {
     })
   }
 
+  #passOf(bids: Bids): Writing {
+    const pagesLeft = this.#parts.catalog.site(this.#entity.id)?.pages.length ?? 0
+    return { bids, pagesLeft, isPausing: false }
+  }
+
   /** Writes one page at a time, so that ad requests are served in between. A large site takes several turns. */
   #writePage(): void {
     const site = this.#parts.catalog.site(this.#entity.id)
@@ -190,13 +204,12 @@ class Auctioneer {
     this.#endTurn()
   }
 
-  #settleNext(pagesLeft: number): void {
-    if (!this.#pacer.needsPause)
-      return pagesLeft % TURN_PAGES === 0 ? this.#endTurn() : this.#writePage()
-    const pauseMs = this.#pacer.takePauseMs(this.#now())
-    // A turn with pauses can last a minute, so it gives way to an urgent auction.
-    if (this.#due?.isUrgent === true || this.#parts.auctions.hasUrgent) this.#endTurn()
-    else this.#settleIn(pauseMs)
+  #settleNext(writing: Writing): void {
+    const { isPausing } = writing
+    writing.isPausing = this.#pacer.needsPause
+    if (writing.isPausing) return this.#settleIn(this.#pacer.takePauseMs(this.#now()))
+    // A pause ends the turn, so that no other auction waits for more than one pause of this site.
+    return isPausing ? this.#endTurn() : this.#writePage()
   }
 
   #settleIn(delayMs: number): void {
@@ -206,8 +219,9 @@ class Auctioneer {
   #putCandidates(site: SiteData, page: PageData, { responses, silent }: Bids): void {
     const { catalog, replica, countsOf, candidatesMax } = this.#parts
     const index = refOf(this.#context, ServeIndex)
-    let repriced = 0
-    for (const slot of page.slots) {
+    /** The candidates whose view can be served until it gets the new price. */
+    const repriced = new Set<Candidate>()
+    const puts = page.slots.map((slot) => {
       const place = { site: site.siteId, slot: slot.slotId }
       const candidates = runAuction(
         site,
@@ -222,16 +236,21 @@ class Auctioneer {
         .filter((candidate) => catalog.allows(place.site, place.slot, candidate))
       const held = replica.flat.read(place.site, place.slot)
       // A newcomer is appended to its own bucket. Put then writes only what else has changed.
-      const heldPrices = new Map(held.map((view) => [view.creativeId, view.cpmMicros]))
+      const views = new Map(held.map((view) => [view.creativeId, view]))
       for (const candidate of held.length > 0 ? candidates : []) {
-        const heldPrice = heldPrices.get(candidate.creativeId)
-        if (heldPrice === undefined) index.tell({ type: 'Append', ...place, candidate })
-        else if (heldPrice !== candidate.cpmMicros) repriced++
+        const view = views.get(candidate.creativeId)
+        if (view === undefined) index.tell({ type: 'Append', ...place, candidate })
+        else if (isOnlyRepriced(view, candidate)) repriced.add(candidate)
       }
       const kept = held.filter((view) => silent.has(view.campaignId)).map((view) => view.creativeId)
-      index.tell({ type: 'Put', ...place, candidates, keepCreativeIds: new Set(kept) })
-    }
-    this.#pacer.written(repriced, this.#now())
+      return { type: 'Put' as const, ...place, candidates, keepCreativeIds: new Set(kept) }
+    })
+    if (this.#pacer.pageReached(repriced.size, this.#now()) === 'Defer')
+      for (const put of puts) {
+        for (const { creativeId } of put.candidates) put.keepCreativeIds.add(creativeId)
+        put.candidates = put.candidates.filter((candidate) => !repriced.has(candidate))
+      }
+    for (const put of puts) index.tell(put)
   }
 
   #priceChanged(campaignId: string): void {
@@ -264,7 +283,9 @@ class Auctioneer {
 
   #endTurn(): void {
     const [{ auctions }, { self }] = [this.#parts, this.#context]
-    if (this.#writing?.pagesLeft === 0) this.#writing = undefined
+    if (this.#writing?.pagesLeft === 0)
+      this.#writing =
+        this.#pacer.passEnded() === 'Repeat' ? this.#passOf(this.#writing.bids) : undefined
     auctions.leave(self)
     if (this.#due ?? this.#writing) auctions.join(self, this.#due?.isUrgent ?? false)
     else this.#writeWaitingPrices()

@@ -230,6 +230,14 @@ function isConfirmed(
   if (entry === undefined || entry.expiresAtMs - options.now <= options.ttlMs / 2) return false
   // The first counts are worth a write. Later ones are refreshed with the entry's lifetime.
   if (entry.ctrStats.impressions === 0 && candidate.ctrStats.impressions > 0) return false
+  return entry.cpmMicros === candidate.cpmMicros && isSameButForPrice(entry, candidate)
+}
+
+export function isOnlyRepriced(entry: ServeView, candidate: Candidate): boolean {
+  return entry.cpmMicros !== candidate.cpmMicros && isSameButForPrice(entry, candidate)
+}
+
+function isSameButForPrice(entry: ServeView, candidate: Candidate): boolean {
   // A loop over the names is several times slower.
   return (
     entry.campaignId === candidate.campaignId &&
@@ -240,7 +248,6 @@ function isConfirmed(
     entry.width === candidate.width &&
     entry.height === candidate.height &&
     entry.category === candidate.category &&
-    entry.cpmMicros === candidate.cpmMicros &&
     entry.floorMicros === candidate.floorMicros &&
     entry.categoryScore === candidate.categoryScore &&
     entry.landingUrl === candidate.landingUrl
