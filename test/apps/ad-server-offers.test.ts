@@ -229,3 +229,19 @@ it('uses a late bid in the repeated auction, without another ask', async () => {
   expect(t.asks()).toBe(1)
   expect(t.shoes()).toMatchObject([{ creativeId: 'shoes-2' }])
 })
+
+it.each([
+  ['category', { categories: ['food', 'sport'] }, { categories: ['sport'] }],
+  ['site', { siteAllowlist: PAGES.map((_, i) => `site-${i}`) }, { siteAllowlist: ['site-3'] }],
+])(
+  'keeps a campaign on a site that it still targets when it drops another %s',
+  async (_, before, after) => {
+    await using t = await start(catalogWith(before))
+    // A campaign's record reaches the auctions after its entry in the catalog.
+    const records = [...t.node.directory.records()]
+    vi.spyOn(t.node.directory, 'records').mockImplementation(() => records.values() as never)
+    await t.load(catalogWith(after))
+
+    expect(t.shoes('site-3')).toHaveLength(1)
+  },
+)

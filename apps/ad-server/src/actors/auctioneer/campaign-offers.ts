@@ -73,6 +73,8 @@ export class CampaignOffers {
       const entry = catalog.campaign(record.campaignId)
       if (record.status !== 'Active' || entry?.campaign.status !== 'Active') continue
       if (!targets(record, site.siteId, categories)) continue
+      // After an edit, a site that the campaign has dropped would get no bid, and share that reply with all sites.
+      if (!targets(entry.campaign, site.siteId, categories)) continue
       const known = this.#offers.get(record.campaignId)
       const isExpired = known?.expiresAt !== undefined && (isFresh || known.expiresAt <= now)
       const isUsable = known?.hash === entry.hash && !isExpired
@@ -102,7 +104,8 @@ export class CampaignOffers {
   #ask(record: CampaignRecord, { campaign, hash }: CatalogCampaign, site: string): Offer {
     const { system, clock } = this.#parts
     const sizes = [...new Set(campaign.creatives.map(({ width, height }) => `${width}x${height}`))]
-    const categories = [record.categories[0] ?? 'any']
+    // After an edit, the owner has the categories of either its record or this node's catalog.
+    const categories = [record, campaign].map((each) => each.categories[0] ?? 'any')
     const ask = { type: 'CampaignBidRequest', site, categories, sizes, floorMicros: 0 } as const
     const settle = (reply?: CampaignBidResponse): void => {
       if (reply) offer.reply = reply
