@@ -39,8 +39,8 @@ export interface Replica {
   written?(value: object): void
   /** Called when a value of an `OR` type merges a state. @internal */
   merging?(): void
-  /** Called when a value of an `OR` type writes its whole state, which is then a copy of it. @internal */
-  copying?(): void
+  /** Called when a value of an `OR` type writes its state or changes. @internal */
+  copying?(writer: ByteWriter): void
   /** Objects are kept without a copy: for values that are never replicated. @internal */
   readonly sharesValues?: boolean
 }

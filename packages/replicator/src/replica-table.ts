@@ -5,7 +5,6 @@ import {
   crdtTypeNamed,
   type Digest,
   DigestTree,
-  encodeState,
   type Hashed,
   isSameDigest,
   type Replica,
@@ -144,12 +143,11 @@ export class ReplicaTable {
   /** The key and the time of the running update. */
   #updating: Entry | undefined
   #updatingAt = 0
-  #isInspecting = false
   #refusedStamps = 0
   #comparedSinceWallMs = 0
   /** Whether this node stores a key. */
   isDurable: (name: string) => boolean = () => false
-  /** Called when the program encodes a value of an `OR` type, or merges a state into one. */
+  /** Called when the program or an edge feed encodes a value of an `OR` type, or merges a state into one. */
   onProgramCopy: () => void = () => {}
   /** Of the counters that recovery has set aside and not decided on. */
   readonly livesAside: Map<string, CounterLife> = new Map()
@@ -172,7 +170,7 @@ export class ReplicaTable {
           audit?.check('replicated', entry.name, value)
       },
       merging: () => this.#updating && this.onProgramCopy(),
-      copying: () => this.#isInspecting || this.onProgramCopy(),
+      copying: (writer) => writer === this.#writer || this.onProgramCopy(),
       stamp: () => replica.stamp(),
       observe: (stamp) => {
         const isFine = replica.observe(stamp)
@@ -405,13 +403,9 @@ export class ReplicaTable {
 
   /** The encoded state of a key, for a caller that only measures it. Unlike `encodeState`, it counts as no copy. */
   inspect(name: string): Uint8Array {
-    const value = this.#entries.get(name)?.value
-    this.#isInspecting = true
-    try {
-      return value === undefined ? new Uint8Array() : encodeState(value)
-    } finally {
-      this.#isInspecting = false
-    }
+    this.#writer.reset()
+    this.#entries.get(name)?.value?.writeState(this.#writer)
+    return this.#writer.finish()
   }
 
   /** See `Crdt`. */

@@ -13,6 +13,7 @@ import {
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import type { RemoteClient } from 'troupe/client'
 import { encodeState, HybridClock, mergeState, ORSet } from 'troupe/crdt'
+import { ByteWriter } from 'troupe/crdt/wire'
 import { ORSetKey } from 'troupe/replicator'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
@@ -75,25 +76,41 @@ it('takes the types of defineApp for those of any App', () => {
   expect(apps.map(entitiesOf)).toEqual([{}, {}])
 })
 
-it(
-  'a saved copy of a set brings no removed element back after a deploy',
+it.each(['encodeState', 'writeChanges', 'an edge client'])(
+  'a copy of a set that %s has made brings no removed element back after a deploy',
   { tags: 'long' },
-  async () => {
+  async (source) => {
     const [Room, Banned] = [ORSetKey.create<string>('room'), ORSetKey.create<string>('banned')]
     const settings = { replicator: { pruneAfterMs: 20_000 } }
-    const app = defineApp({ name: 'chat', entities: {}, settings })
+    const edge = { read: [Room], authorize: () => true }
+    const app = defineApp({ name: 'chat', entities: {}, settings, edge })
     await using t = await testApp(app, { arbiter: true })
     const data = () => t.nodes[1].data
-    const encoded = () => encodeState(data().read(Room) as ORSet<string>)
+    async function encoded() {
+      const room = data().read(Room) as ORSet<string>
+      if (source === 'encodeState') return encodeState(room)
+      if (source === 'writeChanges') {
+        const writer = new ByteWriter()
+        room.writeChanges(writer, 0, 1e6)
+        return writer.finish()
+      }
+      const client = await t.openEdge({})
+      client.subscribe(Room)
+      await client.whenSynced()
+      const state = encodeState(client.read(Room) as ORSet<string>)
+      await t.run(client.close())
+      return state
+    }
     await t.run(data().update(Room, (room) => room.add('guest')))
     await t.run(data().update(Banned, (banned) => banned.add('spammer')))
-    const saved = encoded()
+    await t.clock.advance('1s')
+    const saved = await encoded()
     await t.deploy(app)
     await t.run(data().update(Room, (room) => room.remove('guest')))
     for (let i = 0; i < 3; i++) await t.clock.advance('1m')
 
     const mirror = ORSet.create<string>(new HybridClock('mirror', { wallMs: () => 1 }))
-    for (const state of [saved, encoded()]) mergeState(mirror, state)
+    for (const state of [saved, await encoded()]) mergeState(mirror, state)
     await t.run(data().update(Room, (room) => mergeState(room, saved)))
 
     expect([mirror.toJSON(), data().read(Room)?.toJSON()]).toEqual([[], []])

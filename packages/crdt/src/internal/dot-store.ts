@@ -187,6 +187,7 @@ export class DotStore {
   }
 
   writeChanges(writer: ByteWriter, since: number, bytesMax: number): number {
+    this.replica.copying?.(writer)
     this.#seenUpTo = this.changes
     const start = writer.length
     const out = new DotWriter(writer)
@@ -218,7 +219,7 @@ export class DotStore {
   }
 
   writeState(writer: ByteWriter): void {
-    this.replica.copying?.()
+    this.replica.copying?.(writer)
     this.#seenUpTo = this.changes
     const out = new DotWriter(writer)
     for (const author of this.#sortedAuthors()) for (const dot of author.live()) writeDot(out, dot)
