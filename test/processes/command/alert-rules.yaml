@@ -141,6 +141,16 @@ tests:
           - { labels: '{alertname="TroupeActorsFailing",system="failing"}', value: 1 }
           - { labels: '{alertname="TroupeMailboxBacklog",system="slow"}', value: 1 }
           - { labels: '{alertname="TroupeDeadLetters",system="full"}', value: 1 }
+  - name: a role that stays missing, but not the restart of its only node
+    interval: 30s
+    input_series:
+      - { series: 'troupe_app_missing_roles{system="lost"}', values: '0 1x9' }
+      - { series: 'troupe_app_missing_roles{system="fine"}', values: '0 1 1 0x7' }
+    promql_expr_test:
+      - expr: count by (alertname, system) (count_over_time(ALERTS{alertstate="firing"}[5m]))
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="TroupeRoleMissing",system="lost"}', value: 1 }
   - name: a node that stays cut off, but not a brief cut
     interval: 30s
     input_series:

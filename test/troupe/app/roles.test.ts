@@ -4,7 +4,7 @@ import type { RemoteClient, UserClient } from 'troupe/client'
 import { EntityType } from 'troupe/sharding'
 import { expectSteady, exploreApp, testApp } from 'troupe/test'
 import { ActorTestKit, CapturedLogs } from 'troupe/testkit'
-import { describe, expect, expectTypeOf, it } from 'vitest'
+import { describe, expect, expectTypeOf, it, vi } from 'vitest'
 
 type Where = { type: 'Where'; replyTo: ActorRef<string> }
 const answering = (name: string) =>
@@ -245,10 +245,26 @@ describe('a role that no member has', () => {
     expect(logs.matching({ pattern: /^no member has a role/ })).toMatchObject([
       { fields: { role: 'worker', needs: ['report', 'local', 'single'] } },
     ])
+    const metrics = async () => (await a.fetch('/_troupe/metrics')).text()
+    expect(await metrics()).toMatch(/^troupe_app_missing_roles\S* 1$/m)
     await b.restart()
+    expect(await metrics()).toMatch(/^troupe_app_missing_roles\S* 0$/m)
     expect(await (await a.fetch('/_troupe/ready')).json()).toEqual({ ready: true })
     expect(await a.client.printing('2').print()).toBe(1)
   })
+
+  it(
+    'is named at the start and by settled() when a test misspells it',
+    { tags: 'long' },
+    async () => {
+      using warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
+      await using t = await testApp(app, { nodes: 1, roles: { api: ['a'], workers: ['a'] } })
+      expect(warn).toHaveBeenCalledWith(expect.stringMatching(/role worker, but .* api, workers/))
+
+      await t.client.cart('1').order()
+      await expect(t.settled()).rejects.toThrow(NO_WORKER)
+    },
+  )
 
   it('is named when an EntityType keeps the nodes from becoming ready', async () => {
     await expect(testApp(sharded, { roles: { api: ['a'] }, nodes: 1 })).rejects.toThrow(NO_WORKER)

@@ -80,7 +80,7 @@ export function inspected(
   const why =
     problems.length > 0
       ? `was not found; ${problems.join('; ')}`
-      : `is not running; ${id === undefined ? 'it is moving or has stopped' : 'a message starts it'}`
+      : `is not running; ${id === undefined ? 'it is moving or has stopped, or needs a role that no member has' : 'a message starts it'}`
   throw new TroupeError('NOT_FOUND', `${target} ${why}`)
 }
 

@@ -95,7 +95,8 @@ export interface EntityLoad {
 export function roleWarnings(nodes: ClusterReport['nodes']): string[] {
   return Array.from(
     new Set(nodes.flatMap(({ answer }) => answer?.missingRoles ?? [])),
-    (role) => `No member has the role ${role}, so its entities and actors cannot run.`,
+    (role) =>
+      `No member has the role ${role}. Its entities and actors run only on nodes whose app does not require it yet.`,
   )
 }
 

@@ -1,9 +1,9 @@
-import { timeoutHints } from '@troupe/actor/spi'
+import { type Figure, MetricSources, timeoutHints } from '@troupe/actor/spi'
 import type { Cluster } from '@troupe/cluster'
 import { type App, rolesOf } from '../api/app.ts'
 import type { Timers } from '../timers.ts'
 
-/** Knows which of the app's roles no member has, and names them in the log and in timeouts. */
+/** Knows which of the app's roles no member has, and names them in the log, the metrics and timeouts. */
 export class MissingRoles {
   readonly #cluster: Cluster
   /** By role: the entity types and actors that need it. Without the roles of this node. */
@@ -13,6 +13,7 @@ export class MissingRoles {
     this.#cluster = cluster
     const { system, settings } = cluster
     this.#needs = new Map([...rolesOf(app)].filter(([role]) => !settings.roles.includes(role)))
+    MetricSources.get(system).add({ counts: () => this.all, figures: FIGURES })
     if (this.#needs.size === 0) return
     timeoutHints.set(system, (path) => this.problemOf(TARGET.exec(path)?.[1] ?? ''))
     void this.#logChanges(timers)
@@ -50,7 +51,7 @@ export class MissingRoles {
           reported.add(role)
           log.warn(
             { role, needs },
-            'no member has a role that the app needs; the listed entity types and actors cannot run, and their calls wait. Start a node with --roles, or check the spelling',
+            'no member has a role that the app needs; the listed entity types and actors cannot run, and their calls wait. Give a node the role (troupe start --roles, troupe dev --role), or check the spelling',
           )
         }
       }
@@ -58,6 +59,10 @@ export class MissingRoles {
     }
   }
 }
+
+const FIGURES: readonly Figure<readonly string[]>[] = [
+  ['app_missing_roles', 'Roles that the app needs and no member has.', (roles) => roles.length],
+]
 
 /** Captures the name in the path of an entity, or of a singleton's proxy. */
 const TARGET = /^(?:entity:\/\/|\/system\/singleton-proxy-)([^/]+)/

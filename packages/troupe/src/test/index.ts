@@ -7,7 +7,7 @@ import { checkNames } from '@troupe/actor/spi'
 import { memoryStore, type PersistenceStore } from '@troupe/persistence'
 import { TestCluster } from '@troupe/testkit/cluster'
 import { checkSimulation, type PlayOptions, type SimulationBody } from '@troupe/testkit/simulator'
-import { type App, checkApp } from '../api/app.ts'
+import { type App, checkApp, rolesOf } from '../api/app.ts'
 import { checkHolders } from '../api/roles.ts'
 import { type Duration, durationMs } from '../duration.ts'
 import { TroupeError } from '../errors.ts'
@@ -324,5 +324,12 @@ function checked(app: unknown, options: TestAppOptions, names: object): App {
     options.roles ?? {},
     Array.from({ length: nodes }, (_, i) => String.fromCharCode(97 + i)),
   )
+  const given = Object.keys(options.roles ?? {})
+  const shared = [app.settings?.cluster?.roles, options.cluster?.roles].flat()
+  for (const role of given.length > 0 ? rolesOf(app).keys() : [])
+    if (!given.includes(role) && !shared.includes(role))
+      globalThis.console.warn(
+        `the app needs the role ${role}, but the option roles has only ${given.join(', ')}; check the spelling`,
+      )
   return app
 }

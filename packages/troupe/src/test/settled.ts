@@ -103,6 +103,8 @@ export class Settler {
     if (node === undefined) lines.push('No node is running; call restart().')
     else if (machines.some((machine) => machine.node?.cluster.state.unreachable.length))
       lines.push('Some nodes are unreachable; restart them, or call network.heal().')
+    const roleProblem = node?.missingRoles.problemOf()
+    if (roleProblem !== undefined) lines.push(`Work may wait because ${roleProblem}.`)
     if (store.failingShare > 0) lines.push('The store is failing; call store.heal().')
     const hint = this.#backend.timeoutHint()
     if (hint !== undefined) lines.push(hint)

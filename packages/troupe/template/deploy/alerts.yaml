@@ -34,6 +34,14 @@ groups:
         annotations:
           summary: A node cannot use the store.
           description: Search its log for "store unavailable".
+      - alert: TroupeRoleMissing
+        expr: max by (job, system) (troupe_app_missing_roles) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: No member has a role that the app needs, so its calls, sends and reminders wait.
+          description: troupe status names the role. Start a node with it.
       - alert: TroupeNodeCutOff
         expr: troupe_cluster_cut_off == 1
         for: 1m
