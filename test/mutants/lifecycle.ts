@@ -52,7 +52,7 @@ export const lifecycleMutants: readonly Mutant[] = [
     tests: ['test/actor/resources'],
   },
   {
-    name: 'lifecycle: a failed entity takes messages while it closes',
+    name: 'lifecycle: a stopped entity takes messages while it closes',
     file: 'packages/sharding/src/region/entity-host.ts',
     search: 'holdsResource(entity.ref)',
     replacement: 'false',

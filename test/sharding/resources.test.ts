@@ -8,6 +8,7 @@ import { sleep } from '../actor/sleep.ts'
 
 type Command =
   | { readonly type: 'Fail' }
+  | { readonly type: 'Stop' }
   | { readonly type: 'Get'; readonly workMs?: number; readonly replyTo: ActorRef<string> }
 
 async function fixture(kind: string, closeMs: number, passivateAfterMs = 600_000) {
@@ -26,6 +27,7 @@ async function fixture(kind: string, closeMs: number, passivateAfterMs = 600_000
       () =>
         Behaviors.receive<Command>((message, context) => {
           if (message.type === 'Fail') throw new Error('bad message')
+          if (message.type === 'Stop') return Behaviors.stopped
           const { workMs, ...done } = message
           if (workMs === undefined) message.replyTo.tell(name)
           else
@@ -98,6 +100,12 @@ describe.each(['entity', 'singleton', 'entity child', 'singleton child'])('%s', 
     ref.tell({ type: 'Fail' })
     expect([await getWhileClosing(), notes]).toEqual([owner.name, IN_TURN])
   })
+})
+
+it('an entity that has stopped itself keeps the messages that arrive while it closes', async () => {
+  const { notes, ref, owner, getWhileClosing } = await fixture('entity', 3_000)
+  ref.tell({ type: 'Stop' })
+  expect([await getWhileClosing(), notes]).toEqual([owner.name, IN_TURN])
 })
 
 it('a passivating entity is not stopped by force while it closes', async () => {

@@ -195,6 +195,28 @@ describe('a node that leaves', () => {
   )
 
   it(
+    'serves a nested call that is queued when the backlogs move, without waiting for a repeat',
+    { tags: 'long' },
+    async () => {
+      await using app = await jobs({ sharding: { shards: 3 } })
+      const [first, second, target] = app.idsOn(1)
+      const results = Promise.all(
+        [first, second].map((id) =>
+          app.t.nodes[0].client.job(id).run(id, [{ ms: 5_200 }, { job: [target, [{ ms: 600 }]] }]),
+        ),
+      )
+      await app.t.clock.advance(100)
+
+      const left = app.leave(1)
+      await app.t.clock.advance(6_600)
+
+      expect(app.finished).toHaveLength(4)
+      expect(await results).toEqual([1, 1])
+      await left
+    },
+  )
+
+  it(
     'finishes a late method and its nested calls when it is the last node',
     { tags: 'long' },
     async () => {
