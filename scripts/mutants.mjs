@@ -1,9 +1,10 @@
 // npm run mutants [-- --only NAME] [--simulated] [--changed] [--sample N [--sample-seed TEXT]] [--seeds N] [--list] [--keep]
-// Plants one small bug after another in a copy of the work tree, and runs the tests that should find it.
+// Plants one small bug after another in copies of the work tree, and runs the tests that should find it.
 import './lib/node-version.mjs'
 import { spawn, spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { compileErrors } from './lib/compile-errors.mjs'
@@ -21,13 +22,14 @@ const USAGE = `npm run mutants -- [--only NAME] [--simulated] [--changed] [--sam
   --sample N    only N of them, drawn by --sample-seed. Default seed 1
   --seeds N     the most seeds to try for each mutant. Default 1000
   --list        print their names and what should find them, and run nothing
-  --keep        leave the copy of the work tree where it is, and say where`
+  --keep        leave the copies of the work tree where they are, and say where`
 
 /** A mutant that makes the tests run for ever is found as well; it is told apart, lest the machine was only slow. */
 const TIMEOUT_MS = 120_000
 const SIMULATION_TIMEOUT_MS = 1_200_000
 /** Here it is only shown that simulations run; the seed that finds a mutant is played without it as well. */
 const SOUND_SEEDS = 2
+const COPIES_MAX = 4
 
 const { only, simulated, changed, sample, sampleSeed, seeds, list, keep } = optionsOf(
   process.argv.slice(2),
@@ -73,42 +75,58 @@ function shuffled(all) {
 
 async function runAll() {
   process.env.TROUPE_MUTANTS = '1'
-  const copy = copyTree()
+  // Most mutants have one test file, which uses one core.
+  const length = Math.min(chosen.length, availableParallelism(), COPIES_MAX)
+  const copies = Array.from({ length }, () => copyTree())
+  const removeCopies = () =>
+    copies.forEach((copy) => rmSync(copy, { recursive: true, force: true }))
   process.once('SIGINT', () => {
-    rmSync(copy, { recursive: true, force: true })
+    removeCopies()
     process.exit(130)
   })
   try {
-    if (!(await areSound(copy))) return 1
+    if (!(await areSound(copies))) return 1
     const results = []
-    for (const mutant of chosen) {
+    await shareAmong(copies, chosen, async (copy, mutant) => {
       const result = { mutant, ...(await plant(copy, mutant)) }
       results.push(result)
       const took = `${result.seconds.toFixed(1).padStart(6)} s`
       const after = result.seed === undefined ? '' : `, found by seed ${result.seed}`
       console.log(`${result.verdict.padEnd(9)} ${took}  ${mutant.name}${after}`)
-    }
+    })
     return report(results)
   } finally {
-    if (keep) console.log(`The copy is in ${copy}`)
-    else rmSync(copy, { recursive: true, force: true })
+    if (keep) console.log(`The copies are in ${copies.join(' and ')}`)
+    else removeCopies()
   }
 }
 
+/** Calls `work` for each item, with a copy that no other call is using. */
+async function shareAmong(copies, items, work) {
+  const left = items.values()
+  await Promise.all(
+    copies.map(async (copy) => {
+      for (const item of left) await work(copy, item)
+    }),
+  )
+}
+
 /** Whether the tests pass without any mutant: otherwise they can find none. */
-async function areSound(copy) {
+async function areSound(copies) {
   // One run for each selection of tests, since all of them together could exceed the timeout.
   const runs = new Map(
     chosen.map(({ tests, simulation }) => [simulation ?? tests.join(' '), { tests, simulation }]),
   )
-  for (const run of runs.values()) {
+  let isSound = true
+  await shareAmong(copies, runs, async (copy, run) => {
+    if (!isSound) return
     const { outcome, output } = await runTests(copy, run, SOUND_SEEDS)
-    if (outcome === 'passed') continue
+    if (outcome === 'passed') return
     console.error(output)
     console.error(`Without any mutant this fails: ${run.simulation ?? run.tests.join(' ')}`)
-    return false
-  }
-  return true
+    isSound = false
+  })
+  return isSound
 }
 
 function report(results) {
