@@ -139,6 +139,18 @@ it(
   },
 )
 
+it(
+  'writes all new prices although edits keep replacing the auctions',
+  { tags: 'long' },
+  async () => {
+    const { node, edit } = await startRepricing()
+    for (let i = 1; i <= 70; i++) await edit({ maxCpmMicros: 2e6, dailyBudgetMicros: 1e9 + i })
+
+    const views = node.flat.namespaces().flatMap((slot) => node.flat.viewsOf(slot))
+    expect(new Set(views.map((view) => view.cpmMicros))).toEqual(new Set([2e6]))
+  },
+)
+
 it('does not write a bid that was lowered during the auction', async () => {
   await using t = await start([50])
   refOf(t.node, AuctioneerEntity, 'site-0').tell({

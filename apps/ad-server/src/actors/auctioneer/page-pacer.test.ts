@@ -25,14 +25,14 @@ it('defers many prices to a second pass, and makes no pause in the first', () =>
   expect([pacer.pageReached(150, 0), pacer.passEnded()]).toEqual(['Write', 'Done'])
 })
 
-it('writes the prices after five minutes if no auction reaches its second pass, and then defers again', () => {
+it('writes every eleventh page without a pause if no auction reaches its second pass', () => {
   const pacer = new PagePacer()
-  const decisions = [0, 4, 5, 6].map((minute) => {
+  const written = Array.from({ length: 25 }, (_, i) => i + 1).filter(() => {
     pacer.auctionStarted()
-    const decision = pacer.pageReached(150, minute * 60_000)
+    const decision = pacer.pageReached(150, 0)
     pacer.passEnded()
-    return decision
+    return decision === 'Write'
   })
 
-  expect(decisions).toEqual(['Defer', 'Defer', 'Write', 'Defer'])
+  expect([written, pacer.needsPause]).toEqual([[11, 22], false])
 })

@@ -7,8 +7,8 @@
  */
 export class PagePacer {
   #pass: 'First' | 'FirstWithDeferred' | 'Second' = 'First'
-  /** Since when prices have been deferred, by this auction or those that it has replaced. */
-  #deferredAt: number | undefined
+  /** The pages that first passes have deferred since one with many prices was written. */
+  #deferredPages = 0
   /** When the last page was written, if it needs a pause. */
   #writtenAt: number | undefined
 
@@ -23,23 +23,21 @@ export class PagePacer {
   /** Decides about a page in which this many views change only their price. */
   pageReached(repricedViews: number, now: number): 'Write' | 'Defer' {
     if (repricedViews < VIEWS_MIN) return 'Write'
-    this.#deferredAt ??= now
-    // If each auction is replaced before its second pass, the first passes have to write the prices in the end.
-    if (this.#pass === 'Second' || now - this.#deferredAt >= DEFER_MS_MAX) {
-      this.#writtenAt = now
+    if (this.#pass === 'Second') this.#writtenAt = now
+    // Under steady edits, no auction reaches its second pass. So first passes write prices at the same slow rate.
+    if (this.#pass === 'Second' || this.#deferredPages === PAUSE_FACTOR) {
+      this.#deferredPages = 0
       return 'Write'
     }
+    this.#deferredPages++
     this.#pass = 'FirstWithDeferred'
     return 'Defer'
   }
 
   passEnded(): 'Repeat' | 'Done' {
-    if (this.#pass === 'FirstWithDeferred') {
-      this.#pass = 'Second'
-      return 'Repeat'
-    }
-    this.#deferredAt = undefined
-    return 'Done'
+    if (this.#pass !== 'FirstWithDeferred') return 'Done'
+    this.#pass = 'Second'
+    return 'Repeat'
   }
 
   /** Call it from the first timer after a page. The later that timer is, the busier is the node, and the longer the pause. */
@@ -53,4 +51,3 @@ export class PagePacer {
 const VIEWS_MIN = 20
 const PAUSE_FACTOR = 10
 const PAUSE_MS_MAX = 2_000
-const DEFER_MS_MAX = 300_000
