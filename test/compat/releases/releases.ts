@@ -12,6 +12,7 @@ export const COMMITS: Record<string, string> = {
   '0.5.0': '40573c6677e6',
   '0.6.0': '241d7c46f1fe',
   '0.6.1': '8ab378f8b64e',
+  '0.7.0': 'db6696541f3f',
 }
 
 export const RUNS_ALL_RELEASES = Boolean(process.env['TROUPE_ALL_RELEASES'])
