@@ -31,6 +31,7 @@ const RELEASED_LINKS = [
   'docs/recipes.md#a-large-fan-out', // since 0.4.0, in OUTBOX_FULL
   'docs/seeds-and-downing.md', // since 0.6.0
   'docs/leaks.md', // since 0.7.0
+  'docs/exploring.md#what-is-delayed', // since 0.8.0
 ]
 
 describe('the pages', () => {
