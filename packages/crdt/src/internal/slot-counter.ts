@@ -99,11 +99,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   mergeCounts(replica: string, total: Counts): boolean {
     const estate = total.estate ?? this.#slot(replica + ESTATE) ?? NOTHING
     const own = { up: beyond(total.up, estate.up), down: beyond(total.down, estate.down) }
-    const before = this.#slot(replica)
-    const floor = before === undefined ? NOTHING : (before.floor ?? larger(before, NOTHING))
     const hasGrown = this.#mergeCounts(replica, own)
-    const slot = this.#slot(replica)
-    if (slot && total.estate === undefined && replica !== this.#replica) slot.floor = floor
     return this.#mergeCounts(replica + ESTATE, estate) || hasGrown
   }
 
@@ -266,19 +262,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   #mergeSlot(replica: string, counts: Counts): void {
     const slot = this.#slotOf(replica)
     const { up, down } = larger(counts, slot)
-    if (slot.floor !== undefined) slot.floor = larger(counts, slot.floor)
-    if (up === slot.up && down === slot.down) return
-    if (replica.endsWith(ESTATE)) this.#deduct(writerOf(replica), up - slot.up, down - slot.down)
-    this.#raise(slot, up, down)
-  }
-
-  /** A node's estate has grown by this much. A total from `mergeCounts` may already include that. */
-  #deduct(node: string, up: number, down: number): void {
-    const slot = this.#slot(node)
-    if (slot?.floor === undefined) return
-    const rest = larger(slot.floor, { up: slot.up - up, down: slot.down - down })
-    if (rest.up + rest.down === 0) this.#drop(slot)
-    else this.#raise(slot, rest.up, rest.down)
+    if (up > slot.up || down > slot.down) this.#raise(slot, up, down)
   }
 
   #raise(slot: Slot, up: number, down: number): void {
@@ -381,7 +365,7 @@ export interface Counts {
   readonly down: number
   /**
    * The part of both sums that a node keeps apart after it has taken over more than six replicas. Pass it on to
-   * `mergeCounts`. A copy that lacks it must merge that node's state before others merge the copy's.
+   * `mergeCounts`, or a later merge of states counts that part twice.
    */
   readonly estate?: Counts
 }
@@ -395,8 +379,6 @@ class Slot implements Tracked<Slot> {
   readonly replica: string
   up = 0
   down = 0
-  /** Set once `mergeCounts` has merged a total without its estate: the part that is certainly not the estate's. */
-  floor: Counts | undefined
 
   constructor(replica: string) {
     this.replica = replica

@@ -10,7 +10,7 @@ import { ByteWriter } from '../wire/byte-writer.ts'
 const counter = (id: string) => GCounter.create(new HybridClock(id, { wallMs: () => 1 }))
 const devices = (count: number) => Array.from({ length: count }, (_, i) => `device-${i}`)
 
-function deltaOf(value: GCounter | PNCounter, since: number, bytesMax = Infinity): Uint8Array {
+function deltaOf(value: GCounter, since: number, bytesMax = Infinity): Uint8Array {
   const writer = new ByteWriter()
   value.writeChanges(writer, since, bytesMax)
   return writer.finish()
@@ -53,39 +53,6 @@ it('reports both slots of a node under its id, and does not count them again whe
   expect(leader.mergeCounts('leader', { up: 51, down: 1 })).toBe(true)
   expect([leader.countsOf('leader'), leader.value]).toMatchObject([{ up: 51, down: 20 }, 31])
   expect(() => leader.mergeCounts('leader', { up: -1, down: 0 })).toThrow(/-1/)
-})
-
-it("counts an estate once in a copy that gets a node's bare totals, and then its states", () => {
-  const step = fc.constantFrom('up', 'down', 'takeover', 'bare', 'whole', 'state', 'delta')
-  const property = fc.property(fc.array(step, { maxLength: 30, size: 'max' }), (steps) => {
-    const [former, leader, copy] = ['former', 'leader', 'copy'].map((id) =>
-      PNCounter.create(new HybridClock(id, { wallMs: () => 1 })),
-    ) as [PNCounter, PNCounter, PNCounter]
-    for (const id of devices(6)) {
-      former.mergeCounts(id, { up: 1, down: 0 })
-      takeOver(former, id, 'former')
-    }
-    mergeState(leader, encodeState(former))
-    for (const [i, each] of [...steps, 'state'].entries()) {
-      const counts = leader.countsOf('leader')
-      if (each === 'up') leader.increment()
-      else if (each === 'down') leader.decrement()
-      else if (each === 'bare') copy.mergeCounts('leader', { up: counts.up, down: counts.down })
-      else if (each === 'whole') copy.mergeCounts('leader', counts)
-      else if (each === 'state') mergeState(copy, encodeState(leader))
-      else if (each === 'delta') mergeState(copy, deltaOf(leader, leader.changes - 1))
-      else {
-        leader.mergeCounts(`kiosk-${i}`, { up: 5, down: 2 })
-        takeOver(leader, `kiosk-${i}`, 'leader')
-      }
-      expect(copy.countsOf('leader').up).toBeLessThanOrEqual(counts.up)
-      expect(copy.countsOf('leader').down).toBeLessThanOrEqual(counts.down)
-    }
-    expect([copy.value, copy.digest]).toEqual([leader.value, leader.digest])
-    expect(encodeState(copy)).toEqual(encodeState(leader))
-  })
-
-  fc.assert(property, { seed: 1, numRuns: 100 })
 })
 
 it('takes over and forgets both slots of a node under its id', () => {
