@@ -97,6 +97,8 @@ describe('a region registers', () => {
 
     expect(due(12)).toBe('xxxxxxxxx!xx')
     contact.acknowledged(3)
-    expect(due(20)).toBe('.........x.........x')
+    expect(due(29)).toBe('.........x.........x.........')
+    contact.named(b, 4)
+    expect(due(12)).toBe('xxxxxxxxx!xx')
   })
 })

@@ -122,6 +122,8 @@ export class CoordinatorContact {
   #wasRegistered = false
   /** Ticks since we have registered, or since we try. */
   #ticks = 0
+  /** Ticks without a registration since the last acknowledgement. */
+  #unansweredTicks = 0
 
   get node(): UniqueAddress | undefined {
     return this.#node
@@ -188,6 +190,7 @@ export class CoordinatorContact {
     this.#term = term
     this.#isNamed = true
     if (!this.#isRegistered) this.#ticks = 0
+    this.#unansweredTicks = 0
     this.#isRegistered = this.#wasRegistered = true
     return true
   }
@@ -199,7 +202,8 @@ export class CoordinatorContact {
    */
   tick(): { readonly isDue: boolean; readonly isUnanswered: boolean } {
     const isTenth = ++this.#ticks % 10 === 0
-    return { isDue: isTenth || !this.#isRegistered, isUnanswered: isTenth && !this.#isRegistered }
+    if (this.#isRegistered) return { isDue: isTenth, isUnanswered: false }
+    return { isDue: true, isUnanswered: ++this.#unansweredTicks % 10 === 0 }
   }
 
   #turnTo(node: UniqueAddress | undefined, isNamed: boolean): void {
