@@ -223,3 +223,23 @@ describe.each([3, 5])('a majority read on %i nodes', (nodes) => {
     expect(reads).toHaveLength((30 * (nodes - 1)) / 2)
   })
 })
+
+it("names an expired node lease in an ask's timeout, and only for actors that wait for it", async () => {
+  await using t = await testApp(app, { arbiter: true, logger: pino({ level: 'silent' }) })
+  const [a] = t.nodes
+  const blamesLease = async () => {
+    const refs = [refOf(a, sharded, '1'), refOf(a, Single), refOf(a, Local)]
+    const asks = refs.map((ref) =>
+      ref
+        .ask<string>((replyTo) => ({ type: 'Silent', replyTo }), { timeoutMs: 1_000 })
+        .catch(String),
+    )
+    return (await t.run(Promise.all(asks))).map((text) => text.includes('lease has expired'))
+  }
+
+  expect(await blamesLease()).toEqual([false, false, false])
+  t.store.fail()
+  await t.clock.advance('5s')
+  expect(await blamesLease()).toEqual([true, true, false])
+  t.store.heal()
+})

@@ -82,7 +82,11 @@ export function Calls({
   return (
     <Card title="Calls">
       <Chart history={history} />
-      <Table head={HEAD} rows={active.map(({ cells }) => cells)} empty="No calls yet." />
+      <Table
+        head={HEAD}
+        rows={active.map(({ cells }) => cells)}
+        empty={cluster.isDev ? 'No calls yet.' : 'No entity() calls yet.'}
+      />
       {idle.length > 0 && (
         <details>
           <summary>{idle.length} idle</summary>
@@ -92,6 +96,7 @@ export function Calls({
       <p class="muted">
         Rates and latencies cover the last 10 seconds. Totals, and latencies of idle methods, count
         from each node's start.
+        {!cluster.isDev && ' Messages to other actors are not counted here: see /_troupe/metrics.'}
         {reports.some(({ messages }) => messages?.length) &&
           ' The latency of a message is that of its handler.'}
       </p>

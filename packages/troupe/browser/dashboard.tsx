@@ -1,6 +1,6 @@
 import { type JSX, render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { type ClusterReport, roleWarnings } from '../src/client/node-reports.ts'
+import { type ClusterReport, outageWarnings, roleWarnings } from '../src/client/node-reports.ts'
 import { Actors } from './actors.tsx'
 import { TOKEN, usePolled } from './api.ts'
 import { Calls, countsOf, useCallHistory } from './calls.tsx'
@@ -82,11 +82,13 @@ function Dashboard(): JSX.Element {
               <code>troupe node heal</code>.
             </p>
           )}
-          {roleWarnings(cluster?.nodes ?? []).map((warning) => (
-            <p class="notice" role="status">
-              {warning}
-            </p>
-          ))}
+          {[outageWarnings, roleWarnings]
+            .flatMap((list) => list(cluster?.nodes ?? []))
+            .map((warning) => (
+              <p class="notice" role="status">
+                {warning}
+              </p>
+            ))}
           {page === '#actors' && <Actors />}
           {cluster && page === '#cluster' && (
             <>

@@ -24,7 +24,11 @@ export function Load({ cluster: { nodes } }: { cluster: ClusterReport }): JSX.El
         <Table head={HEAD} rows={rowsOf(busiest)} empty="No entity() calls in the last seconds." />
       </Card>
       <Card title="Longest queues">
-        <Table head={HEAD} rows={rowsOf(longestQueues)} empty="No call is waiting." />
+        <Table
+          head={HEAD}
+          rows={rowsOf(longestQueues)}
+          empty="No entity() call is waiting. The Actors page shows mailboxes."
+        />
       </Card>
       <Card title="Use of the budget">
         <Table

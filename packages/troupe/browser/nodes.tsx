@@ -188,8 +188,9 @@ function Picture({
   )
 }
 
-function stateOf({ state, isIsolated }: Node): string {
-  return isIsolated && state !== 'down' ? 'isolated' : state
+function stateOf({ state, isIsolated, answer }: Node): string {
+  if (isIsolated && state !== 'down') return 'isolated'
+  return state === 'up' && answer?.isFenced ? 'fenced' : state
 }
 
 function reaches(from: Node, to: Node): boolean {

@@ -10,6 +10,7 @@ import {
   type AnyFault,
   type ClusterReport,
   hotEntities,
+  outageWarnings,
   roleWarnings,
 } from '../client/node-reports.ts'
 import { listIds, type Transport } from '../client/handles.ts'
@@ -108,6 +109,8 @@ export async function status(options: Options): Promise<void> {
       appVersion: answer?.appVersion,
       roles: answer?.roles,
       missingRoles: answer?.missingRoles,
+      isFenced: answer?.isFenced,
+      storeProblem: answer?.storeProblem,
       isLeader: answer?.isLeader ?? false,
       shards: Object.fromEntries(
         answer?.types.map((type) => [type.name, type.shards.length]) ?? [],
@@ -176,6 +179,8 @@ export async function status(options: Options): Promise<void> {
       ],
     ),
   ])
+  // On standard error, because scripts read the tables.
+  for (const warning of outageWarnings(nodes)) console.error(`\n${printable(warning)}`)
   for (const warning of roleWarnings(nodes)) console.log(`\n${printable(warning)}`)
   for (const [title, entities] of [
     ['BUSIEST ENTITY', busiest],

@@ -58,6 +58,8 @@ export interface NodeReport {
   readonly uid: string
   readonly address: string
   readonly isLeader: boolean
+  /** Absent unless the node is fenced, and up to release 0.7.0. */
+  readonly isFenced?: true
   readonly storeProblem: string | undefined
   readonly members: readonly MemberReport[]
   readonly types: readonly TypeReport[]
@@ -102,6 +104,19 @@ export function roleWarnings(nodes: ClusterReport['nodes']): string[] {
     (role) =>
       `No member has the role ${role}. Its entities and actors run only on nodes whose app does not require it yet.`,
   )
+}
+
+/** Warnings about nodes that are up and cannot work: those that are fenced, and those without their store. */
+export function outageWarnings(nodes: ClusterReport['nodes']): string[] {
+  const fenced = nodes.filter(({ answer }) => answer?.isFenced)
+  const storeless = nodes.filter(({ answer }) => answer?.storeProblem)
+  const names = (some: typeof nodes): string => some.map(({ name }) => name).join(', ')
+  return [
+    fenced[0] &&
+      `Fenced: ${names(fenced)}. Entities and singletons wait there, after an expired node lease or a process pause. Check the store and the log.`,
+    storeless[0] &&
+      `The store is unavailable on ${names(storeless)}: ${storeless[0].answer?.storeProblem}`,
+  ].filter((warning) => warning !== undefined)
 }
 
 /** The five busiest entities of the cluster and its five longest queues, each with its node. */

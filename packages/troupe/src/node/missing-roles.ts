@@ -1,9 +1,9 @@
-import { type Figure, MetricSources, timeoutHints } from '@troupe/actor/spi'
+import { type Figure, MetricSources } from '@troupe/actor/spi'
 import type { Cluster } from '@troupe/cluster'
 import { type App, rolesOf } from '../api/app.ts'
 import type { Timers } from '../timers.ts'
 
-/** Knows which of the app's roles no member has, and names them in the log, the metrics and timeouts. */
+/** Knows which of the app's roles no member has, and names them in the log and the metrics. */
 export class MissingRoles {
   readonly #cluster: Cluster
   /** By role: the entity types and actors that need it. Without the roles of this node. */
@@ -15,7 +15,6 @@ export class MissingRoles {
     this.#needs = new Map([...rolesOf(app)].filter(([role]) => !settings.roles.includes(role)))
     MetricSources.get(system).add({ counts: () => this.all, figures: FIGURES })
     if (this.#needs.size === 0) return
-    timeoutHints.set(system, (path) => this.problemOf(TARGET.exec(path)?.[1] ?? ''))
     void this.#logChanges(timers)
   }
 
@@ -64,6 +63,4 @@ const FIGURES: readonly Figure<readonly string[]>[] = [
   ['app_missing_roles', 'Roles that the app needs and no member has.', (roles) => roles.length],
 ]
 
-/** Captures the name in the path of an entity, or of a singleton's proxy. */
-const TARGET = /^(?:entity:\/\/|\/system\/singleton-proxy-)([^/]+)/
 const LOOK_MS = 2_500

@@ -75,6 +75,7 @@ import { Scheduler } from '../entity/work/scheduler.ts'
 import { UnconfirmedWrites } from '../entity/unconfirmed-writes.ts'
 import { WorkLimit } from '../entity/work/work-limit.ts'
 import { MissingRoles } from './missing-roles.ts'
+import { explainTimeouts } from './timeout-hints.ts'
 import { RepairTools } from './repair-tools.ts'
 import type { RepairRequest } from '../client/repair-reports.ts'
 import { WorkGauges } from './work-gauges.ts'
@@ -235,6 +236,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     this.mismatches = new Mismatches(options.mismatchLog ?? system.log)
     this.taskRuns = new TaskRuns(this.timers)
     this.missingRoles = new MissingRoles(app, cluster, this.timers)
+    explainTimeouts(cluster, this.missingRoles)
   }
 
   /** Ends the setup: from now on the node takes its share of the shards. */

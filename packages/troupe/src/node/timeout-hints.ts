@@ -1,0 +1,17 @@
+import { timeoutHints } from '@troupe/actor/spi'
+import type { Cluster } from '@troupe/cluster'
+import type { MissingRoles } from './missing-roles.ts'
+
+/** When an ask to a sharded actor or singleton times out, its error gets the likely cause, if this node knows one. */
+export function explainTimeouts(cluster: Cluster, missingRoles: MissingRoles): void {
+  timeoutHints.set(cluster.system, (path) => {
+    const name = TARGET.exec(path)?.[1]
+    if (name === undefined) return undefined
+    const hasLapsed = cluster.settings.arbiter !== undefined && cluster.isFenced
+    return missingRoles.problemOf(name) ?? (hasLapsed ? NO_LEASE : undefined)
+  })
+}
+
+/** Captures the name in the path of an entity, or of a singleton's proxy. */
+const TARGET = /^(?:entity:\/\/|\/system\/singleton-proxy-)([^/]+)/
+const NO_LEASE = "this node's lease has expired, so check the store and the node's log"
