@@ -186,10 +186,10 @@ export function defineApp<
     // Always `unknown`, but `Deps` is inferred exactly from an argument of type `App`, which `Omit` alone prevents.
     (Given extends never ? App<E, Deps> : unknown) & {
       readonly [K in Given]?: unknown
-    } & ('entities' extends Given
-      ? { readonly entities: E } & { readonly entities: ListedEntities }
-      : unknown) &
-    (unknown extends RequiredDeps<E> ? unknown : Record<'deps', unknown>),
+    } & ('entities' extends Given ? { readonly entities: E } : unknown) & {
+      // Outside the condition, or a generic wrapper's `E` would be inferred with this type added.
+      readonly entities?: ListedEntities
+    } & (unknown extends RequiredDeps<E> ? unknown : Record<'deps', unknown>),
 ): App<'entities' extends Given ? E : Record<never, never>, Deps> {
   const isComplete = typeof app !== 'object' || app === null || 'entities' in app
   const complete: unknown = isComplete ? app : { ...(app as object), entities: {} }
