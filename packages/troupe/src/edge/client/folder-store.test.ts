@@ -1,5 +1,5 @@
 import type { BigIntStats } from 'node:fs'
-import { type FileHandle, mkdtemp, open, rm } from 'node:fs/promises'
+import { type FileHandle, mkdtemp, open, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
@@ -28,4 +28,26 @@ it.each([
   const change = vi.fn<() => undefined>()
   await storage.update('counts', change)
   expect(change).toHaveBeenCalledWith(Buffer.of(5), isCopy)
+})
+
+it('on NTFS, a file of release 0.7.0 is the original, and keeps its format', async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'troupe-edge-'))
+  const storage = await folderStorage(folder)
+  onTestFinished(async () => {
+    vi.restoreAllMocks()
+    await storage.close?.()
+    await rm(folder, { recursive: true })
+  })
+  const stats = { ino: 0x1_0000_0000_0007n, birthtimeNs: 2n } as BigIntStats
+  const identity = new Uint8Array(BigUint64Array.of(stats.ino, stats.birthtimeNs).buffer)
+  const handle = await open(join(folder, 'counts'), 'w')
+  await handle.writeFile(Buffer.of(5, ...identity))
+  await handle.close()
+  vi.spyOn(process, 'platform', 'get').mockReturnValue('win32')
+  vi.spyOn(Object.getPrototypeOf(handle) as FileHandle, 'stat').mockResolvedValue(stats)
+
+  const change = vi.fn<() => Uint8Array>(() => Uint8Array.of(6))
+  await storage.update('counts', change)
+  expect(change).toHaveBeenCalledWith(Buffer.of(5), false)
+  expect(await readFile(join(folder, 'counts'))).toEqual(Buffer.of(6, ...identity))
 })

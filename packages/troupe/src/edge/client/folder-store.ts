@@ -30,7 +30,7 @@ export async function folderStorage(path: string): Promise<EdgeStorage> {
         const [bytes, identity] = [await file.readFile(), await identityOf(file)]
         return [
           bytes.subarray(0, -identity.length),
-          !bytes.subarray(-identity.length).equals(identity),
+          !isSameFile(bytes.subarray(-identity.length), identity),
         ] as const
       }).catch((error: NodeJS.ErrnoException) =>
         error.code === 'ENOENT' ? [] : Promise.reject(error),
@@ -51,10 +51,15 @@ export async function folderStorage(path: string): Promise<EdgeStorage> {
 
 async function identityOf(file: FileHandle): Promise<Uint8Array> {
   const { ino, birthtimeNs } = await file.stat({ bigint: true })
+  return new Uint8Array(BigUint64Array.of(ino, birthtimeNs).buffer)
+}
+
+function isSameFile(stored: Uint8Array, identity: Uint8Array): boolean {
+  const [ino = 0n] = new BigInt64Array(identity.buffer)
   // Windows can give a renamed file the creation time of the one that it replaces ("tunneling"). An NTFS id
   // is enough without the time, because its top 16 bits count the reuses of the file's record.
-  const countsReuse = process.platform === 'win32' && BigInt.asIntN(64, ino) >> 48n > 0n
-  return new Uint8Array(BigUint64Array.of(ino, countsReuse ? 0n : birthtimeNs).buffer)
+  const countsReuse = process.platform === 'win32' && ino >> 48n > 0n
+  return identity.subarray(0, countsReuse ? 8 : 16).every((byte, i) => byte === stored[i])
 }
 
 /** The lock is a local socket, so it ends with a killed process. Returns the function that releases it. */
