@@ -5,7 +5,6 @@ import { DisableWinsFlag, EnableWinsFlag } from './flag.ts'
 import { GCounter } from './g-counter.ts'
 import { GSet } from './g-set.ts'
 import { printAsData } from './internal/inspect.ts'
-import { refuseAssignment } from './internal/refuse-assignment.ts'
 import { IVar } from './i-var.ts'
 import { LWWMap } from './lww-map.ts'
 import { LWWRegister } from './lww-register.ts'
@@ -31,11 +30,6 @@ const DOTTED: readonly DottedType<Dotted>[] = [
 printAsData(BoundedCounter, GCounter, GSet, IVar, LWWMap, LWWRegister, MaxRegister, PNCounter)
 printAsData(DisableWinsFlag, EnableWinsFlag, MVRegister, ORMap, ORMultiMap, ORSet, PNCounterMap)
 printAsData(ResettableCounter)
-
-refuseAssignment('value', 'increment()', BoundedCounter, GCounter, PNCounter, ResettableCounter)
-refuseAssignment('value', 'set()', IVar, LWWRegister, MaxRegister)
-refuseAssignment('values', 'set()', IVar, MVRegister)
-refuseAssignment('isEnabled', 'enable() or disable()', DisableWinsFlag, EnableWinsFlag)
 
 /** All types of this package but those that `ORMap.of` makes. */
 export const crdtTypes: readonly CrdtType<Crdt>[] = [

@@ -207,7 +207,8 @@ export function mergeState(value: Crdt, state: Uint8Array): boolean {
     throw malformed(
       'mergeState needs the Uint8Array that encodeState returned. If the bytes travel in JSON, send them as base64, and decode that',
     )
-  return value.merge(new ByteReader(state))
+  // Programs also send the bytes in JSON as an array of numbers.
+  return value.merge(new ByteReader(Array.isArray(state) ? Uint8Array.from(state) : state))
 }
 
 /** Sixteen hexadecimal digits. */

@@ -1,6 +1,6 @@
 import { actor, defineApp, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
-import { crdtTypes, encodeState, GSet, HybridClock, mergeState, ORSet } from 'troupe/crdt'
+import { encodeState, GSet, mergeState, ORSet } from 'troupe/crdt'
 import { DurableState, Effect } from 'troupe/persistence'
 import { GSetKey, ORMapKey } from 'troupe/replicator'
 import { EntityType } from 'troupe/sharding'
@@ -113,22 +113,6 @@ it('a test prints why an asynchronous access rule refuses', async () => {
   const opened = t.client.door('a', { as: { id: 'ann' } }).open()
   await expect(opened).rejects.toMatchObject({ code: 'FORBIDDEN' })
   expect(printed).toEqual([expect.stringContaining('must be synchronous')])
-})
-
-it('an assignment to the value of a CRDT names a method of that type', () => {
-  let checked = 0
-  for (const type of crdtTypes) {
-    const crdt = type.create(new HybridClock('a', { wallMs: () => 0 }))
-    for (const name of ['value', 'values', 'isEnabled']) {
-      if (!(name in crdt) || typeof Reflect.get(crdt, name) === 'function') continue
-      const method = ['increment', 'set', 'enable'].find((each) => each in crdt)
-      expect(() => Object.assign(crdt, { [name]: 1 })).toThrow(
-        `${name} cannot be assigned; call ${method}()`,
-      )
-      checked++
-    }
-  }
-  expect(checked).toBe(11)
 })
 
 const Labels = GSetKey.create<string>('labels')
