@@ -181,8 +181,10 @@ export class Attempts {
     attempt.replyTo.attempt = undefined
     // The runtime has replied in place of a behavior, as to `EntityRef.start`.
     if (attempt.state === 'Waiting' && !attempt.isAnswered) this.#end(attempt, 'Gone')
+    const repeats = this.#repeatsOf(request)
+    if (repeats === undefined || isFailure(reply)) return
     let newest = attempt
-    for (const repeat of this.#repeatsOf(request) ?? NONE) {
+    for (const repeat of repeats) {
       if (repeat.isAnswered || repeat.number > servesUpTo) continue
       repeat.isAnswered = true
       if (repeat.number > newest.number) newest = repeat
@@ -222,6 +224,11 @@ function isRequestOf(message: unknown, replyTo: ReplyRef): message is object {
   return Object.values(Object.getOwnPropertyDescriptors(message)).some(
     ({ value }) => value === replyTo,
   )
+}
+
+/** An `Error` or a `StatusReply.error`. As after a throw, a repeat may do better. */
+function isFailure(reply: unknown): boolean {
+  return reply instanceof Error || (reply as { readonly type?: unknown } | null)?.type === 'Error'
 }
 
 const NONE: readonly Attempt[] = []
