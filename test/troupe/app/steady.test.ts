@@ -141,12 +141,22 @@ describe('expectSteady over many days', { tags: 'long', timeout: 180_000 }, () =
     })
   })
 
+  it('finds children that outlast a long timer', async () => {
+    const check = withActor((context) => (round) => {
+      if (round < 0) return
+      context.spawn(Behaviors.empty)
+      context.timers.startSingleTimer('report', -1, 7 * 86_400_000)
+    })
+
+    expect(await growingIn(check({ ...QUICK, deploy: true }))).toEqual(['running actors desk/*'])
+  })
+
   it('names the lines that start the timers that stay', async () => {
     let line = 0
     const check = withActor((context) => (round) => {
       line = Number(/steady\.test\.ts:(\d+)/.exec(new Error().stack!)![1])
       for (const ms of [4e7, 5e7]) setInterval(() => {}, ms)
-      context.timers.startSingleTimer(`t${round}`, -1, 9e9)
+      context.timers.startSingleTimer(`t${round}`, -1, 9e10)
       setTimeout(() => {}, 1_000)
     })
 

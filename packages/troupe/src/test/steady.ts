@@ -73,21 +73,39 @@ export class SteadyCheck {
     const live = (days: number, deployed?: App): Promise<void> =>
       this.#live(t, origin, days, deployed)
     let readings: Figures[] = []
+    let timerDays = 0
     const count = async (days: number, deployed?: App): Promise<void> => {
       for (let i = 0; i < days; i++) {
         await live(1, deployed)
         readings.push(await footprint.measure(nodes()))
+        timerDays = Math.max(timerDays, longestTimerDays(nodes()))
       }
+    }
+    // What a long timer ends is no leak. Days without traffic show that sooner than further rounds would.
+    const withoutExpiring = async (suspects: readonly Growth[]): Promise<readonly Growth[]> => {
+      for (
+        let i = 0;
+        i < TIMER_PERIODS && timerDays >= LONG_TIMER_DAYS && suspects.length > 0;
+        i++
+      ) {
+        if (i * timerDays > TIMER_DAYS_MAX) break
+        await t.clock.advance(timerDays * DAY_MS)
+        this.#day += timerDays
+        const left = await footprint.measure(nodes())
+        suspects = suspects.filter(({ name, values: [first = 0] }) => (left.get(name) ?? 0) > first)
+      }
+      return suspects
     }
     const compare = async (daysMax: number, deployed?: App): Promise<void> => {
       const growing = (): readonly Growth[] => this.#reported(readings).filter(risesEachDay)
       // Noise, a short history and a week's retention rise for some days too, so a suspect gets time to level off.
       while (readings.length < (growing().length > 0 ? daysMax : DAYS_MIN)) await count(1, deployed)
       const days = [this.#day - 2, this.#day - 1, this.#day]
+      const leaks = this.#deploys && !deployed ? await withoutExpiring(growing()) : growing()
       // A stack trace for each timer is slow, so only a failed check takes them, on one more day.
-      const hasTimers = growing().some(({ name }) => name.startsWith('timers '))
+      const hasTimers = leaks.some(({ name }) => name.startsWith('timers '))
       const services = nodes().map(({ system }) => system.platform.timers)
-      this.#rejectFor(growing(), days, hasTimers ? await timerOrigins(services, () => live(1)) : [])
+      this.#rejectFor(leaks, days, hasTimers ? await timerOrigins(services, () => live(1)) : [])
     }
     const deployed = this.#deploys ? app : undefined
     await live(this.#warmUpDays, deployed)
@@ -170,6 +188,17 @@ export class SteadyCheck {
   }
 }
 
+/** The days until the last timer is due, of those that are worth waiting for. */
+function longestTimerDays(nodes: readonly RunningNode[]): number {
+  let longest = 0
+  for (const { system } of nodes)
+    for (const { deadlineMs } of system.platform.timers.running()) {
+      const days = Math.ceil((deadlineMs - system.platform.clock.monotonicMs()) / DAY_MS)
+      if (days <= TIMER_DAYS_MAX) longest = Math.max(longest, days)
+    }
+  return longest
+}
+
 function risesEachDay({ name, values }: Growth): boolean {
   const least = name.includes(' bytes ') ? DAILY_BYTES_MIN : 1
   return values.slice(1).every((value, i) => value - (values[i] as number) >= least)
@@ -190,6 +219,10 @@ const DAY_MS = 86_400_000
 const [DAYS_MIN, DAYS_MAX] = [3, 12]
 /** An app that is deployed daily needs no warm-up for what it keeps for a month. */
 const UNDEPLOYED_DAYS_MAX = 33
+/** A shorter timer has had its effect within that month, and a longer one counts as endless. */
+const [LONG_TIMER_DAYS, TIMER_DAYS_MAX] = [6, 366]
+/** Idle passivation takes up to five periods of its timer, which is measured up to a day late. */
+const TIMER_PERIODS = 6
 /** Numbers get longer, which is no leak. */
 const DAILY_BYTES_MIN = 10
 const HEAP_BYTES_MIN = 200
