@@ -17,8 +17,8 @@ export function strictHandler<Command, Persisted, State>(
   recipe: Checked<Command, Persisted, State>,
   { system, self }: ActorContext<Command>,
 ): Checked<Command, Persisted, State>['onCommand'] | undefined {
-  const storedBy = tracerOf(system)?.listener.storedBy
-  const actor = storedBy && actorName(self)
+  const { isStrict, storedBy } = tracerOf(system)?.listener ?? {}
+  const actor = isStrict ? actorName(self) : undefined
   if (storedBy === undefined || actor === undefined) return undefined
   const { id } = recipe
   const log = mistakeLog(system, { log: null, subject: familyOf(actor) })

@@ -327,7 +327,7 @@ export class Replicator {
 
   /** Under `strict: 'warnings'`, a reply that is used as the value throws an error with the cure. */
   explained<Reply extends { readonly type: string }>(reply: Reply): Reply {
-    return this.#env.tracer?.listener.storedBy === undefined ? reply : refuseReads(reply)
+    return this.#env.tracer?.listener.isStrict ? refuseReads(reply) : reply
   }
 
   get limitedLog(): Environment['limitedLog'] {

@@ -415,7 +415,7 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
         const drop = (): void => this.system.deadLetters.drop(value, this, 'ActorStopped')
         const tracer = this.system.tap?.tracer
         // `strict: 'warnings'` excuses an actor's own late messages, so it needs their sender.
-        if (tracer?.listener.storedBy) tracer.sendAs(sender, drop)
+        if (tracer?.listener.isStrict) tracer.sendAs(sender, drop)
         else drop()
       } else {
         const carried = this.dispatcher.tap?.told(this, value, sender)
@@ -438,7 +438,7 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
     const { system } = this
     const timer = new ScheduledMessage(system, target, message)
     const tracer = system.tap?.tracer
-    if (tracer?.listener.isIntercepting || tracer?.listener.storedBy) {
+    if (tracer?.listener.isIntercepting || tracer?.listener.isStrict) {
       const [{ sender }, fire] = [tracer, timer.fire.bind(timer)]
       timer.fire = () => tracer.sendAs(sender, fire)
     }

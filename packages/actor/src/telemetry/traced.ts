@@ -64,8 +64,10 @@ export interface TraceListener {
    * has repeated a failed start, and the actor has got no further message.
    */
   failed?(actor: string, error: unknown, isRetry: boolean): void
-  /** Set under `strict: 'warnings'`, and shared by the nodes: the actor that last used each persistence id. */
-  readonly storedBy?: Map<string, string> | undefined
+  /** True under `strict: 'warnings'`, which turns on further checks for mistakes. */
+  readonly isStrict?: boolean
+  /** Shared by the nodes: the actor that last used each persistence id. */
+  readonly storedBy?: Map<string, string>
   /** A sharded behavior is being passivated, which erases its memory. `reason` completes "because". */
   passivated?(actor: string, reason: string): void
   /** True if the runtime's messages from the node with this uid are to be lost. */

@@ -54,7 +54,7 @@ export class MessageLog {
   /** Gets the log lines that the runtime has marked as mistakes of the app. */
   onWarning: ((mistake: Mistake) => void) | undefined
   /** Turns on the checks of stored actors and of messages. See `TraceListener`. */
-  storedBy: Map<string, string> | undefined
+  isStrict = false
   /** Whether the test has held back or dropped a message. */
   hasIntercepted = false
   /** Called after each handler of the app, and after each change of a replica. */
@@ -81,6 +81,7 @@ export class MessageLog {
   readonly nodeNames: Map<string, string> = new Map()
   readonly #virtualWait: VirtualWait | undefined
   readonly #checks = new MessageChecks((mistake) => this.onWarning?.(mistake))
+  readonly #storedBy = new Map<string, string>()
   readonly #failed = new FailedActors()
   readonly #interceptors = new Set<Interceptor>()
   readonly #explained = new WeakSet<Error>()
@@ -126,14 +127,15 @@ export class MessageLog {
       if (isRunning()) this.onStep?.(`${step} on node ${node}`)
     }
     const handled = (traced: TracedMessage): void => {
-      if (this.storedBy !== undefined) this.#checks.handled(traced)
+      if (this.isStrict) this.#checks.handled(traced)
       if (this.onStep !== undefined) stepped(`${traced.to} handled ${nameOf(traced)}`)
     }
-    const storedBy = (): Map<string, string> | undefined => this.storedBy
+    const isStrict = (): boolean => this.isStrict
     const tracer = traceMessages(system, node, {
-      get storedBy() {
-        return storedBy()
+      get isStrict() {
+        return isStrict()
       },
+      storedBy: this.#storedBy,
       received: (traced) => {
         if (!isRunning()) return undefined
         const { outcome, problem, to, message } = traced
@@ -143,7 +145,7 @@ export class MessageLog {
         )
           routed(to, message)
         this.#add(traced)
-        if (this.storedBy !== undefined && !this.probes.has(to)) this.#check(traced, system)
+        if (this.isStrict && !this.probes.has(to)) this.#check(traced, system)
         const settled = this.faults?.received(traced)
         if (outcome === 'Dropped') return settled
         return () => {

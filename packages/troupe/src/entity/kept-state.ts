@@ -11,7 +11,7 @@ export function watchKeptState(
   state: unknown,
   text: string,
 ): (() => void) | undefined {
-  if (!entity.owner.environment.tracer?.listener.storedBy || text.length > LENGTH_MAX)
+  if (!entity.owner.environment.tracer?.listener.isStrict || text.length > LENGTH_MAX)
     return undefined
   checkKeptState(entity)
   const objects = objectsIn(state)

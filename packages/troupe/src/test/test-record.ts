@@ -69,7 +69,7 @@ export class TestRecord implements TimelineSink {
   /** Prints the mistakes of actors. Under `strict: 'all'` it also lists them, once for each actor and text. */
   watch(messages: MessageLog): void {
     const listsMistakes = this.#strict === 'all' || this.#strict === 'warnings'
-    if (this.listsWarnings) messages.storedBy = new Map()
+    messages.isStrict = this.listsWarnings
     messages.onWarning = (mistake) => this.#warn(mistake, this.hasFaults || messages.hasIntercepted)
     messages.onMistake = (actor, thrown, isRetry) => {
       if (this.#isClosed) return
