@@ -150,15 +150,16 @@ describe.skipIf(programs === undefined)('a password file', () => {
   it('reaches every other command that opens a store', async () => {
     const flags = ['--store', store, '--store-password-file', NAME]
     const run = async (...args: string[]) =>
-      (await troupe(folder, args, { TROUPE_STORE_PASSWORD_FILE: NAME }).ended).output
+      (await troupe(folder, args, { TROUPE_STORE: store, TROUPE_STORE_PASSWORD_FILE: NAME }).ended)
+        .output
     expect(await run('migrate', ...flags)).toContain('is up to date')
     {
       await using dev = await troupeDev(folder, '--nodes', '1', ...flags)
       expect(await dev.client.counter('a').add(2)).toBe(2)
     }
-    expect(await run('check', '--store', store)).toContain('Checked 1 entity')
+    expect(await run('check')).toContain('Checked 1 entity')
     expect(await run('export', '--out', 'out', '--store', store)).toContain('Exported 1 entity')
-    for (const target of [await newDatabase(), 'folder'])
+    for (const target of [(await newDatabase()).replace(':stale', ''), 'folder'])
       expect(await run('import', 'out', '--store', target)).toContain('Imported 1 entity')
     // The variable may belong to production.
     expect(await run('dev', '--port', '0', '--store', store)).toContain('authentication failed')

@@ -1,4 +1,4 @@
-import { readFileSync, statSync } from 'node:fs'
+import { existsSync, readFileSync, statSync } from 'node:fs'
 import { reasonOf } from '../errors.ts'
 
 /** The part of `pg.Client` that logs in. */
@@ -48,7 +48,9 @@ function parse(url: string): {
     sslrootcert,
     sslmode,
   } = Object.fromEntries(new URLSearchParams(query))
-  if (sslrootcert !== 'system') return { connectionString: url, passwordFile }
+  // Up to release 0.7.0, `system` was a file name like any other.
+  if (sslrootcert !== 'system' || (existsSync(sslrootcert) && statSync(sslrootcert).isFile()))
+    return { connectionString: url, passwordFile }
   // Anyone can get a certificate from a public authority, so only the host name identifies the server.
   if (sslmode !== undefined && sslmode !== 'verify-full')
     throw new Error(

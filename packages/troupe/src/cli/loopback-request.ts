@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http'
-import { text } from 'node:stream/consumers'
+import { buffer, text } from 'node:stream/consumers'
 import type { Send } from '../client/http-client.ts'
 
 /**
@@ -30,6 +30,14 @@ export const loopbackRequest: Send = async (url, init) => {
     status,
     url: url.href,
     headers: { get: (name) => headers[name]?.toString() ?? null, has: (name) => name in headers },
-    text: () => text(reply).finally(() => init.signal.throwIfAborted()),
+    text: () => textOf(reply).finally(() => init.signal.throwIfAborted()),
   }
+}
+
+/** A proxy may compress a reply without being asked. */
+async function textOf(reply: IncomingMessage): Promise<string> {
+  const encoding = reply.headers['content-encoding'] ?? ''
+  if (!['gzip', 'deflate', 'br'].includes(encoding)) return text(reply)
+  const { brotliDecompressSync, unzipSync } = process.getBuiltinModule('node:zlib')
+  return (encoding === 'br' ? brotliDecompressSync : unzipSync)(await buffer(reply)).toString()
 }

@@ -350,6 +350,18 @@ function wholeNumber(min: number, max: number): (text: string) => number {
   }
 }
 
+// The variable names the password of the nodes. A job beside them may pass the URL of another role or database.
+program.hook('preAction', (_, command) => {
+  const { store } = command.opts<{ store?: string }>()
+  if (command.name() === 'start' || command.getOptionValueSource('storePasswordFile') !== 'env')
+    return
+  if (
+    store !== process.env['TROUPE_STORE'] &&
+    /^\w+:\/\/[^/?:]*:[^/?]+@|[?&]password=[^&]/.test(store ?? '')
+  )
+    command.setOptionValue('storePasswordFile', undefined)
+})
+
 const runtime = ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions)
 if (runtime !== undefined)
   process.on('exit', (code) => {

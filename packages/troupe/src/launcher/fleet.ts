@@ -12,6 +12,7 @@ import { listen } from '../server/http-listen.ts'
 import { Child } from './child.ts'
 import { Debugging } from './debugging.ts'
 import { readEnvFile } from './env-file.ts'
+import { CONTESTED } from './env-yield.ts'
 import { mayLoadEnvFile } from './env-loaders.ts'
 import { setSuspended } from './hold.ts'
 import type { LaunchOptions, LocalNode } from './types.ts'
@@ -136,7 +137,7 @@ export class Fleet {
     }
   }
 
-  /** Starts the first processes before the app is compiled. `deploy` replaces them if the app needs other variables. */
+  /** Starts the first processes before the app is compiled, unless their variables depend on its code. */
   prepareStart(): void {
     const { envFile, env } = this.#options
     this.#variables = readEnvFile(
@@ -145,7 +146,7 @@ export class Fleet {
       () => {},
       { ...process.env, ...env },
     )
-    this.prepareReload()
+    if (!(CONTESTED in this.#variables)) this.prepareReload()
   }
 
   /** Starts the processes of the next reload now, because loading the runtime is half of a reload's time. */
