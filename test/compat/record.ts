@@ -39,6 +39,7 @@ import { writeBareTotal, writeBooks } from './ad-books.ts'
 import { enterCampaigns, runAdServer } from './ad-server.ts'
 import { takeDown } from './ad-takedowns.ts'
 import { AGE_MESSAGES, HEADER } from './ages.ts'
+import { packAttempt } from './attempt-terms.ts'
 import { crashAgain } from './crashed-task.ts'
 import { fillDepot } from './depot.ts'
 import { contentAfter, type Format, NEXT_STEP, type Place } from './formats.ts'
@@ -165,6 +166,8 @@ saveExpected('spent-ids', {
   counter: hex(encodeState(counter)),
   digest: formatDigest(counter.digest),
 })
+
+saveExpected('attempt-terms', { message: hex(packAttempt()) })
 
 saveExpected('crashed-task', crashAgain(crashAgain(crashAgain())))
 

@@ -33,6 +33,7 @@ import {
   UPGRADED,
 } from './ad-books.ts'
 import { AGE_MESSAGES, HEADER } from './ages.ts'
+import { packAttempt, TERMS, unpackAttempt } from './attempt-terms.ts'
 import { crashAgain } from './crashed-task.ts'
 import { expectCompatible, unpack } from './fixture.ts'
 import {
@@ -176,6 +177,12 @@ it.each(setsOf('links'))(
     expect(takeSender(decodeContext(Buffer.from(sender, 'hex')))).toMatchObject({ sender: SENDER })
   },
 )
+
+it.each(setsOf('attempt-terms'))('release %s sent attempts that keep their terms', (release) => {
+  const bytes = Buffer.from(unpack(release, 'attempt-terms').expected.message, 'hex')
+  expect(unpackAttempt(bytes)).toEqual(['Bid', '/temp/q1', TERMS])
+  expect(Buffer.from(packAttempt())).toEqual(bytes)
+})
 
 /** Starts a node that has the recorded entries of both journal keys. */
 async function startWithJournal({
