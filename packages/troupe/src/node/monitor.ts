@@ -99,7 +99,7 @@ export class Monitor {
       pid: process.pid,
       ...cluster.self,
       isLeader: leader?.uid === cluster.self.uid,
-      ...(cluster.isFenced && { isFenced: true }),
+      ...(cluster.isFenced && !cluster.isShutDown && { isFenced: true }),
       storeProblem: persistence.health.reason,
       members: members.map(({ node, status }) => ({
         address: node.address,

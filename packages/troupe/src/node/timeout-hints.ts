@@ -7,7 +7,8 @@ export function explainTimeouts(cluster: Cluster, missingRoles: MissingRoles): v
   timeoutHints.set(cluster.system, (path) => {
     const name = TARGET.exec(path)?.[1]
     if (name === undefined) return undefined
-    const hasLapsed = cluster.settings.arbiter !== undefined && cluster.isFenced
+    const hasLapsed =
+      cluster.settings.arbiter !== undefined && cluster.isFenced && !cluster.isShutDown
     return missingRoles.problemOf(name) ?? (hasLapsed ? NO_LEASE : undefined)
   })
 }
