@@ -96,6 +96,17 @@ it('helpers take their types from testApp', async () => {
   expect([await add(t), await handleOf(other, counter).add(2)]).toEqual([1, 2])
 })
 
+it('options that are typed from testApp are TestAppOptions', async () => {
+  const small = (options: Parameters<typeof testApp>[1]): TestAppOptions => ({
+    ...options,
+    nodes: 1,
+  })
+  const strictly: typeof testApp = (of, options) => testApp(of, { strict: true, ...options })
+
+  await using t = await strictly(app, small({ strict: 'all' }))
+  expect(t.nodes).toHaveLength(1)
+})
+
 it('a helper passes on the options and the scenario of a search', async () => {
   const search = <E>(
     of: App<E>,

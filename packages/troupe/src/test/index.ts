@@ -68,9 +68,9 @@ export type {
  * expect(await t.client.counter('a').add(1)).toBe(2)
  * ```
  */
-export async function testApp<E, Deps>(
+export async function testApp<E, Deps, const Strict = never>(
   app: App<E, Deps>,
-  chosen: WithWarnings<TestAppOptions<NoInfer<TestDeps<E, Deps>>>> = {},
+  chosen: WithWarnings<TestAppOptions<NoInfer<TestDeps<E, Deps>>>, Strict> = {},
 ): Promise<Harness<E, Deps>> {
   const given = chosen as TestAppOptions<TestDeps<E, Deps>>
   const definition = checked(app, given, { seed: true, real: true, store: true })
