@@ -70,7 +70,11 @@ export type {
  */
 export async function testApp<E, Deps, const Strict = never>(
   app: App<E, Deps>,
-  chosen: WithWarnings<TestAppOptions<NoInfer<TestDeps<E, Deps>>>, Strict> = {},
+  // `'warnings'` is inferred for each call, so that `Parameters<typeof testApp>[1]` is still a `TestAppOptions`.
+  chosen: Omit<TestAppOptions<NoInfer<TestDeps<E, Deps>>>, 'strict'> & {
+    /** `stop` rejects if `errors` is not empty. For `'all'` and `'warnings'`, see `WithWarnings`. Default false. */
+    readonly strict?: boolean | 'all' | (Strict extends 'warnings' ? Strict : never)
+  } = {},
 ): Promise<Harness<E, Deps>> {
   const given = chosen as TestAppOptions<TestDeps<E, Deps>>
   const definition = checked(app, given, { seed: true, real: true, store: true })

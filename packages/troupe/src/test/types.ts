@@ -328,13 +328,12 @@ export interface AppFaultOptions extends Omit<FaultOptions, 'nodes' | 'healsCore
  * which reads their `strict` stays valid.
  *
  * @typeParam Options - For example, `TestAppOptions`.
- * @typeParam Strict - Inferred by `testApp`, so that the options in `Parameters<typeof testApp>` lack `'warnings'` too.
  */
-export type WithWarnings<Options, Strict = 'warnings'> = Omit<Options, 'strict'> & {
+export type WithWarnings<Options> = Omit<Options, 'strict'> & {
   /**
    * `stop` rejects if `errors` is not empty. With `'all'`, `errors` also lists the unsupervised exceptions of actors, and
    * messages that could not cross a link. `'warnings'` adds the runtime's warnings about mistakes, such as a replicated
    * value that was changed in place. Default false.
    */
-  readonly strict?: boolean | 'all' | (Strict extends 'warnings' ? Strict : never)
+  readonly strict?: boolean | 'all' | 'warnings'
 }
