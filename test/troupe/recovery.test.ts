@@ -8,6 +8,8 @@ import { GCounterKey, readMajority } from 'troupe/replicator'
 import { EntityType } from 'troupe/sharding'
 import { exploreApp, testApp } from 'troupe/test'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import type { RunningNode } from '../../packages/troupe/src/node/running-node.ts'
+import { servedOf } from '../../packages/troupe/src/server/gateway/node-backend.ts'
 
 type Job = { type: string; ms?: number; replyTo?: ActorRef<string> }
 let ran: string[] = []
@@ -242,4 +244,29 @@ it("names an expired node lease in an ask's timeout, and only for actors that wa
   await t.clock.advance('5s')
   expect(await blamesLease()).toEqual([true, true, false])
   t.store.heal()
+})
+
+it('does not blame the lease of a node that was downed and is shutting down', async () => {
+  const started: RunningNode[] = []
+  const observed = defineApp({
+    ...app,
+    setup: (node) => void started.push(node as unknown as RunningNode),
+  })
+  await using t = await testApp(observed, { arbiter: true, logger: pino({ level: 'silent' }) })
+  const node = started[0]!
+  const { cluster, system } = node
+  const { monitor } = servedOf(node)
+  const linger = () => new Promise<void>((end) => setTimeout(end, 3_000))
+  system.coordinatedShutdown.addTask('before-service-unbind', 'linger', linger)
+  const asked = refOf(node, Single)
+    .ask<string>((replyTo) => ({ type: 'Silent', replyTo }), { timeoutMs: 2_500 })
+    .catch(String)
+
+  cluster.down(cluster.self.address)
+  const error = await t.run(asked)
+
+  expect([cluster.isShutDown, cluster.isFenced]).toEqual([true, true])
+  expect.soft(error).toMatch(/2500 ms/)
+  expect.soft(error).not.toContain('lease has expired')
+  expect(monitor.answer({ type: 'Status' })).not.toHaveProperty('isFenced')
 })
