@@ -1,5 +1,6 @@
 import { copyFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { troupeStart } from '../../processes/support/troupe-command.ts'
 import { newStore, patienceOf, sidesOf } from './sides.ts'
@@ -23,10 +24,14 @@ describe('repeats and startWithinMs beside release 0.7.0', () => {
     const host = await start(sides[to])
     const ask = await start(sides[from])
 
+    // A limit that ended before the timeout could reject the ask in the singleton's proxy.
+    const startWithinMs = 2_000
+
     await ask('hold')
-    expect(await ask('late', { startWithinMs: 1, timeoutMs: 100 })).toBe('ASK_TIMED_OUT')
+    expect(await ask('late', { startWithinMs, timeoutMs: 100 })).toBe('ASK_TIMED_OUT')
     expect(await ask('repeated', { attempts: 3, timeoutMs: 100 })).toBe('ASK_TIMED_OUT')
     await ask('ping')
+    await sleep(startWithinMs + 10)
     await host('release')
     expect(await ask('report', { attempts: 2, startWithinMs: 60_000 })).toBe(runs)
   })
