@@ -10,12 +10,14 @@ import {
 } from 'troupe'
 import {
   type ClusterHarness,
+  type expectSteady,
   exploreApp,
   type ExploreOptions,
+  type simulateApp,
   testApp,
   type TestAppOptions,
 } from 'troupe/test'
-import { expect, it } from 'vitest'
+import { expect, expectTypeOf, it } from 'vitest'
 
 const counter = entity('counter', {
   state: 0,
@@ -105,6 +107,9 @@ it('options that are typed from testApp are TestAppOptions', async () => {
 
   await using t = await strictly(app, small({ strict: 'all' }))
   expect(t.nodes).toHaveLength(1)
+
+  type Search = typeof exploreApp | typeof simulateApp | typeof expectSteady
+  expectTypeOf<Parameters<Search>[1]['strict']>().toEqualTypeOf<TestAppOptions['strict']>()
 })
 
 it('a helper passes on the options and the scenario of a search', async () => {

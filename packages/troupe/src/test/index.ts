@@ -23,7 +23,7 @@ import { type Coverage, Invariants, neverHeld } from './invariants.ts'
 import { RealBackend } from './real-time.ts'
 import { SteadyCheck, type SteadyOptions } from './steady.ts'
 import { TestRecord } from './test-record.ts'
-import type { Harness, SimulatedApp, TestAppOptions, TestDeps, WithWarnings } from './types.ts'
+import type { Harness, SimulatedApp, TestAppOptions, TestDeps } from './types.ts'
 import { clusterOptions, virtualBackend } from './virtual-backend.ts'
 
 export type { CollectionSample, DataSamples, StreamSample } from '../entity/data/samples.ts'
@@ -58,6 +58,16 @@ export type {
 } from './types.ts'
 
 /**
+ * `WithWarnings`, with `'warnings'` inferred for each call, so that `Parameters<typeof testApp>[1]` is a `TestAppOptions`.
+ *
+ * @inline
+ */
+type WithStrict<Options, Strict> = Omit<Options, 'strict'> & {
+  /** `stop` rejects if `errors` is not empty. For `'all'` and `'warnings'`, see `WithWarnings`. Default false. */
+  readonly strict?: boolean | 'all' | (Strict extends 'warnings' ? Strict : never)
+}
+
+/**
  * Starts `app` on three nodes, on virtual time unless `real` is set. Resolves when it serves calls.
  *
  * @example
@@ -70,11 +80,7 @@ export type {
  */
 export async function testApp<E, Deps, const Strict = never>(
   app: App<E, Deps>,
-  // `'warnings'` is inferred for each call, so that `Parameters<typeof testApp>[1]` is still a `TestAppOptions`.
-  chosen: Omit<TestAppOptions<NoInfer<TestDeps<E, Deps>>>, 'strict'> & {
-    /** `stop` rejects if `errors` is not empty. For `'all'` and `'warnings'`, see `WithWarnings`. Default false. */
-    readonly strict?: boolean | 'all' | (Strict extends 'warnings' ? Strict : never)
-  } = {},
+  chosen: WithStrict<TestAppOptions<NoInfer<TestDeps<E, Deps>>>, Strict> = {},
 ): Promise<Harness<E, Deps>> {
   const given = chosen as TestAppOptions<TestDeps<E, Deps>>
   const definition = checked(app, given, { seed: true, real: true, store: true })
@@ -138,9 +144,9 @@ export interface SimulateAppOptions<Deps = unknown>
  * Runs `scenario` once for each seed, on a new cluster and store. A failing run is shrunk to the faults
  * and operations that matter. The rejection names its seed and a replay file.
  */
-export async function simulateApp<E, Deps>(
+export async function simulateApp<E, Deps, const Strict = never>(
   app: App<E, Deps>,
-  chosen: WithWarnings<SimulateAppOptions<NoInfer<TestDeps<E, Deps>>>>,
+  chosen: WithStrict<SimulateAppOptions<NoInfer<TestDeps<E, Deps>>>, Strict>,
   scenario: (app: Harness<E, Deps> & SimulatedApp<E, Deps>) => Promise<void>,
 ): Promise<void> {
   const given = chosen as SimulateAppOptions<TestDeps<E, Deps>>
@@ -222,9 +228,9 @@ export async function simulateApp<E, Deps>(
  * })
  * ```
  */
-export async function exploreApp<E, Deps>(
+export async function exploreApp<E, Deps, const Strict = never>(
   app: App<E, Deps>,
-  chosen: WithWarnings<ExploreOptions<NoInfer<TestDeps<E, Deps>>>>,
+  chosen: WithStrict<ExploreOptions<NoInfer<TestDeps<E, Deps>>>, Strict>,
   scenario: (t: Harness<E, Deps>) => Promise<void>,
 ): Promise<{ readonly runs: number; readonly untried?: number }> {
   const given = chosen as ExploreOptions<TestDeps<E, Deps>>
@@ -261,9 +267,9 @@ export async function exploreApp<E, Deps>(
  * })
  * ```
  */
-export async function expectSteady<E, Deps>(
+export async function expectSteady<E, Deps, const Strict = never>(
   app: App<E, Deps>,
-  chosen: WithWarnings<SteadyOptions<NoInfer<TestDeps<E, Deps>>>>,
+  chosen: WithStrict<SteadyOptions<NoInfer<TestDeps<E, Deps>>>, Strict>,
   round: (t: Harness<E, Deps>, round: number) => unknown,
 ): Promise<Readonly<Record<string, number>>> {
   const given = chosen as SteadyOptions<TestDeps<E, Deps>>
