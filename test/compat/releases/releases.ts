@@ -13,6 +13,7 @@ export const COMMITS: Record<string, string> = {
   '0.6.0': '241d7c46f1fe',
   '0.6.1': '8ab378f8b64e',
   '0.7.0': 'db6696541f3f',
+  '0.8.0': '5f9e0498097f',
 }
 
 export const RUNS_ALL_RELEASES = Boolean(process.env['TROUPE_ALL_RELEASES'])
@@ -70,5 +71,6 @@ function build(commit: string, folder: string): void {
 
 /** Vitest's global set-up, so that parallel test files do not each build a release. */
 export function setup(): void {
-  for (const release of COMPARED) checkoutOf(release)
+  // `attempts.test.ts` and `since-07-commands.test.ts` always compare with 0.7.0.
+  for (const release of [...COMPARED, '0.7.0']) checkoutOf(release)
 }
