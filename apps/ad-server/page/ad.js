@@ -1,29 +1,68 @@
 // The tag for a publisher's page, once for each slot:
-//   <script async src="https://ads.example/v1/ad.js" data-site="news" data-slot="top"></script>
+//   <script async src="https://ads.example/v1/ad.js" data-site="news" data-slot="top" data-when-shown></script>
 // It inserts an <ins class="troupe-ad"> after itself. Tags that load together share one request.
+// An ad is charged when it is served, so with data-when-shown a tag waits until its slot is displayed.
 ;(() => {
-  const { src } = document.currentScript
-  const bySite = new Map()
-  for (const tag of document.querySelectorAll(
-    'script[data-site][data-slot]:not([data-requested])',
-  )) {
-    const { site, slot } = tag.dataset
-    const boxes = bySite.get(site) ?? new Map()
-    // A tag that does not fit into this request is left to a later run of the script.
-    if (tag.src !== src || boxes.has(slot) || boxes.size >= 20) continue
-    const box = Object.assign(document.createElement('ins'), { className: 'troupe-ad' })
-    tag.dataset.requested = ''
-    tag.after(box)
-    bySite.set(site, boxes.set(slot, box))
+  const script = document.currentScript
+  const { src } = script
+  const waits = (tag) => 'whenShown' in tag.dataset
+  requestAds((tag) => !waits(tag))
+  // An async script can run before the style sheets have loaded, but a frame waits for them.
+  if (waits(script)) requestAnimationFrame(watch)
+
+  /** Polls, because no observer reports a change of `visibility`. */
+  function watch() {
+    if (document.readyState !== 'loading') requestAds((tag) => waits(tag) && isShown(boxOf(tag)))
+    if (script.isConnected && !('requested' in script.dataset))
+      window.setTimeout(() => requestAnimationFrame(watch), 200)
   }
-  for (const [site, boxes] of bySite)
-    fill(site, boxes).catch((error) => {
-      console.warn(`troupe ads: ${error.message}`)
-      for (const box of boxes.values()) box.dataset.empty = 'error'
-    })
+
+  /** Tests a placeholder for the ad, since a page may hide the box only while it is empty. */
+  function isShown(box) {
+    const probe = box.firstElementChild ?? box.appendChild(document.createElement('a'))
+    const isRendered = probe.checkVisibility?.() ?? probe.getClientRects().length > 0
+    return isRendered && getComputedStyle(probe).visibility === 'visible'
+  }
+
+  /** Keeps the box on the tag, where each run of this script finds it. */
+  function boxOf(tag) {
+    if (!tag.troupeAd) {
+      tag.troupeAd = Object.assign(document.createElement('ins'), { className: 'troupe-ad' })
+      tag.after(tag.troupeAd)
+    }
+    return tag.troupeAd
+  }
+
+  function requestAds(isDue) {
+    const bySite = new Map()
+    for (const tag of document.querySelectorAll(
+      'script[data-site][data-slot]:not([data-requested])',
+    )) {
+      const { site, slot } = tag.dataset
+      const boxes = bySite.get(site) ?? new Map()
+      // A tag that does not fit into this request is left to a later one.
+      if (tag.src !== src || boxes.has(slot) || boxes.size >= 20 || !isDue(tag)) continue
+      tag.dataset.requested = ''
+      boxOf(tag).textContent = ''
+      bySite.set(site, boxes.set(slot, boxOf(tag)))
+    }
+    for (const [site, boxes] of bySite)
+      fill(site, boxes).catch((error) => {
+        console.warn(`troupe ads: ${error.message}`)
+        for (const box of boxes.values()) box.dataset.empty = 'error'
+      })
+  }
+
+  /** Puts the ad server's own routes under the path at which a proxy serves this script. */
+  function urlOf(path) {
+    const isBeside =
+      new URL(src).pathname.endsWith('/v1/ad.js') &&
+      /^\/v1\/(serve$|imp\?|click\?|creatives\/)/.test(path)
+    return new URL(isBeside ? `..${path}` : path, src)
+  }
 
   async function fill(site, boxes) {
-    const url = new URL('/v1/serve', src)
+    const url = urlOf('/v1/serve')
     url.searchParams.set('site', site)
     for (const slot of boxes.keys()) url.searchParams.append('slot', slot)
     const response = await fetch(url, { signal: AbortSignal.timeout(10_000) })
@@ -43,13 +82,13 @@
     const image = new Image(ad.width, ad.height)
     image.addEventListener(
       'load',
-      () => void fetch(new URL(ad.impUrl, src), { keepalive: true }).catch(() => {}),
+      () => void fetch(urlOf(ad.impUrl), { keepalive: true }).catch(() => {}),
     )
-    Object.assign(image, { alt: 'Advertisement', src: new URL(ad.assetUrl, src) })
+    Object.assign(image, { alt: 'Advertisement', src: urlOf(ad.assetUrl) })
     Object.assign(image.style, { maxWidth: '100%', height: 'auto' })
     const link = document.createElement('a')
     Object.assign(link, {
-      href: new URL(ad.clickUrl, src),
+      href: urlOf(ad.clickUrl),
       target: '_blank',
       rel: 'sponsored noopener',
     })
