@@ -56,6 +56,7 @@ class CampaignsUnderTest implements AsyncDisposable {
           isMember: () => this.isMember,
           journal: { spendOf: () => this.journaled },
           report: async () => {},
+          spendInfo: () => Promise.reject(new Error('no former advertiser')),
           countClick() {},
         },
       ),

@@ -28,6 +28,7 @@ const copyOf = (template) => $(template).content.firstElementChild.cloneNode(tru
 function addRow({ campaignId }) {
   const item = copyOf('campaign-row')
   const part = (name) => item.querySelector(`.${name}`)
+  part('head').after(element('p', { className: 'cannot-serve bad' }))
   const row = { item, part, outcome: part('outcome'), creatives: new Map() }
   const path = `/campaigns/${encodeURIComponent(campaignId)}`
   const send = (method, suffix, done) =>
@@ -88,6 +89,11 @@ function showRow(row, spend, nodes) {
   update(item, { className: status.toLowerCase() })
   write('name', name)
   write('status', status)
+  const problem = status === 'Active' && spend?.problem
+  update(part('cannot-serve'), {
+    hidden: !problem,
+    textContent: problem ? `Not serving. ${problem}` : '',
+  })
   write(
     'bid',
     `${advertiserId} · bid ${dollars(campaign.maxCpmMicros, 3)} per 1,000${campaign.cpmMicrosByHour ? ', varies by hour' : ''}`,

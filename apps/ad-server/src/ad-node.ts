@@ -5,6 +5,7 @@ import {
   askAgain,
   type Behavior,
   Behaviors,
+  request,
   SupervisorStrategy,
 } from 'troupe/actor'
 import { type Cluster, ClusterSingleton } from 'troupe/cluster'
@@ -23,10 +24,12 @@ import {
   type CampaignEntityParts,
 } from './actors/campaign/campaign-entity.ts'
 import type { CampaignRecord } from './shared/campaign-record.ts'
+import type { SpendInfo } from './actors/campaign/campaign-protocol.ts'
 import { CampaignReplica } from './actors/campaign/campaign-replica.ts'
 import { CatalogSync } from './catalog/catalog-sync.ts'
 import { Catalog } from './catalog/catalog.ts'
 import { NodeCopies } from './catalog/node-copies.ts'
+import type { Retired } from './catalog/retired.ts'
 import { Takedowns } from './catalog/takedowns.ts'
 import { Pacing } from './serving/pacing.ts'
 import { DAY_MS, ScenarioClock } from './scenario-clock.ts'
@@ -127,9 +130,9 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
     })
   }
 
-  load(data: CatalogData): void {
+  load(data: CatalogData, retired?: readonly Retired[]): void {
     this.pacing.expect(data.trafficByHour)
-    this.catalog.load(data)
+    this.catalog.load(data, retired)
   }
 
   removeFromIndex(): void {
@@ -205,6 +208,10 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
 
   campaign(entityId: string): EntityRef<CampaignCommand> {
     return refOf(this, CampaignEntity, entityId)
+  }
+
+  spendInfo(entityId: string): Promise<SpendInfo> {
+    return request(this.campaign(entityId), { type: 'GetSpendInfo' }, { timeoutMs: 5_000 })
   }
 
   async report(campaignId: string, source: Source, batch: Batch): Promise<void> {

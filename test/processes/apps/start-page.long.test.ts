@@ -134,6 +134,7 @@ it.skipIf(!chromiumPath)(
     await press('Copy tag')
     await page.getByText('Copied.').waitFor()
     tag = await page.evaluate('navigator.clipboard.readText()')
+    expect(tag).toContain('data-when-shown')
     const reader = await browser.newPage()
     const beacon = reader.waitForResponse(/v1\/imp/)
     await reader.goto(origin)
@@ -151,6 +152,9 @@ it.skipIf(!chromiumPath)(
 
     // Polls leave the typed values and the focus alone.
     await row.getByText('Edit bid and budget').click()
+    await row.getByLabel('Bid').fill('0.25')
+    await press('Save')
+    await row.getByText(/Not serving.*Bid at least \$0.5/).waitFor()
     await row.getByLabel('Bid').fill('7.25')
     await row.getByLabel('Daily budget').fill('0.001')
     for (let i = 0; i < 2; i++) await page.waitForResponse('**/admin/spend')
@@ -163,6 +167,7 @@ it.skipIf(!chromiumPath)(
     await press('Save')
     await row.getByText('bid $7.25 per 1,000').waitFor()
     await row.getByText('budget $250.50').waitFor()
+    await row.getByText('Not serving').waitFor({ state: 'hidden' })
     await press('Add creative')
     await row.getByRole('link').nth(1).waitFor()
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360)

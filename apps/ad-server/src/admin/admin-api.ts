@@ -1,12 +1,13 @@
 import type { Hono } from 'hono'
 import { refOf, UserError } from 'troupe'
-import { request } from 'troupe/actor'
+import { request, retry } from 'troupe/actor'
 import * as z from 'zod'
-import { campaignEntityId } from '../shared/campaign-record.ts'
+import { campaignEntityId, campaignIdOf } from '../shared/campaign-record.ts'
 import { type Item, itemOf, itemsOf, type Target } from '../catalog/changes.ts'
 import { type Kind, KINDS, storedCatalog } from '../catalog/schema.ts'
 import { identifierFault } from '../catalog/identifier.ts'
 import { AuctioneerEntity } from '../actors/auctioneer/auctioneer-entity.ts'
+import type { SpendInfo } from '../actors/campaign/campaign-protocol.ts'
 import type { AdNode } from '../ad-node.ts'
 import { nodeStats } from './node-stats.ts'
 import { DAY_MS } from '../scenario-clock.ts'
@@ -23,6 +24,7 @@ import { meanRate } from '../serving/sampling/thompson-sampling.ts'
 import type { CampaignData, PageData } from '../catalog/catalog-data.ts'
 import { readSettings } from '../settings-file.ts'
 import { AdminRouter } from './admin-router.ts'
+import { campaignProblems } from './campaign-problems.ts'
 
 const COLLECTIONS: readonly [Kind, string][] = [
   ['campaign', '/campaigns'],
@@ -174,15 +176,16 @@ export function adminApi(node: AdNode, reports: ReportClient, token: string): Ho
     async (params) => {
       const { id } = targetOf('campaign', params)
       const campaign = node.catalog.current.campaigns.find(({ campaignId }) => campaignId === id)
-      if (campaign === undefined)
-        return await removedSpend(node, reports, id.slice(id.indexOf('|') + 1))
-      const owner = node.campaign(campaignEntityId(campaign.advertiserId, campaign.campaignId))
-      const { day, spentMicros, history } = await request(owner, { type: 'GetSpendInfo' }, ASK)
-      const days = history.map((each) => ({
+      if (campaign === undefined) return await removedSpend(node, reports, campaignIdOf(id))
+      const info = await node.spendInfo(
+        campaignEntityId(campaign.advertiserId, campaign.campaignId),
+      )
+      const spentMicros = info.spentMicros + (info.formerMicros ?? 0)
+      const days = info.history.map((each) => ({
         date: dateOf(each.day),
         spentMicros: each.spentMicros,
       }))
-      return { ...spendOf(node, campaign), date: dateOf(day), spentMicros, history: days }
+      return { ...spendOf(node, campaign), date: dateOf(info.day), spentMicros, history: days }
     },
   )
 
@@ -261,8 +264,9 @@ function spendOf(node: AdNode, campaign: CampaignData): z.output<typeof spend> {
     campaignId,
     date: dateOf(record?.day ?? clockMs / DAY_MS),
     budgetMicros,
-    spentMicros: record?.spentMicros ?? 0,
+    spentMicros: (record?.spentMicros ?? 0) + (record?.formerMicros ?? 0),
     plannedMicros: Math.round(budgetMicros * node.pacing.plannedShare(clockMs)),
+    problem: campaignProblems(node.catalog.current).get(campaignId),
     creatives: campaign.creatives.map(({ creativeId }) => {
       const counts = node.countsOf(creativeId)
       const clickRate = meanRate(counts.impressions, counts.clicks, 0.5)
@@ -272,7 +276,7 @@ function spendOf(node: AdNode, campaign: CampaignData): z.output<typeof spend> {
   }
 }
 
-/** A removed campaign still has to be billed, so its spend comes from its report. */
+/** A removed campaign still has to be billed, so its spend comes from its report, and from its entities while that may lag. */
 async function removedSpend(
   node: AdNode,
   reports: ReportClient,
@@ -280,14 +284,23 @@ async function removedSpend(
 ): Promise<object> {
   const today = todayOf(node)
   const days = new Map<string, number>()
+  const add = (date: string, micros: number): unknown =>
+    days.set(date, (days.get(date) ?? 0) + micros)
+  const retired = node.catalog.retired(campaignId).map(([id]) => id)
+  for (const info of await Promise.all(retired.map((id) => settledSpend(node, id))))
+    for (const { day, spentMicros } of [...info.history, info])
+      if (spentMicros > 0 && day >= today - 90) add(dateOf(day), spentMicros)
   if (identifierFault(campaignId) === undefined)
-    for (const { date, spentMicros } of (await readReport(reports, today - 90, today, campaignId))
-      .rows)
-      days.set(date, (days.get(date) ?? 0) + spentMicros)
+    for (const row of (await readReport(reports, today - 90, today, campaignId)).rows)
+      add(
+        row.date,
+        retired.includes(campaignEntityId(row.advertiserId, campaignId)) ? 0 : row.spentMicros,
+      )
   if (days.size === 0) itemOf(node.catalog.current, { kind: 'campaign', id: campaignId })
   const date = dateOf(today)
   const history = [...days]
     .filter(([each]) => each !== date)
+    .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([each, spentMicros]) => ({ date: each, spentMicros }))
   return {
     campaignId,
@@ -298,6 +311,19 @@ async function removedSpend(
     creatives: [],
     history,
   }
+}
+
+/** Waits up to two seconds for the nodes to return their leases, which have the last ads. */
+function settledSpend(node: AdNode, entityId: string): Promise<SpendInfo> {
+  const deadline = node.monotonicMs() + 2_000
+  const unsettled = new UserError('UNCONFIRMED', 'the campaign still has open leases; retry later')
+  const read = async (): Promise<SpendInfo> => {
+    const info = await node.spendInfo(entityId)
+    if (info.outstandingMicros > 0 && node.monotonicMs() < deadline) throw unsettled
+    return info
+  }
+  const shouldRetry = (error: unknown): boolean => error === unsettled
+  return retry(node.system, read, { attempts: 30, minMs: 100, maxMs: 200, shouldRetry })
 }
 
 function todayOf(node: AdNode): number {
@@ -330,6 +356,7 @@ const spend = daySpend
     campaignId: z.string(),
     budgetMicros: z.int(),
     plannedMicros: z.int(),
+    problem: z.string().optional().describe('why the campaign cannot serve, even if it is active'),
     creatives: z
       .array(
         z.object({

@@ -1,6 +1,7 @@
 import { entity } from 'troupe'
 import { refuseUntilUpgraded } from './mixed-cluster.ts'
 import type { Part } from './parts.ts'
+import type { Retired } from './retired.ts'
 
 /** One version of the catalog. */
 export interface Head {
@@ -16,6 +17,8 @@ export interface Head {
   /** Missing if a release up to 0.3.0 has written this version. */
   readonly fileTakedowns?: readonly FileTakedown[]
   readonly imported?: Imported
+  /** Missing if a release up to 0.8.0 has written this version. */
+  readonly retired?: readonly Retired[]
 }
 
 /**

@@ -16,10 +16,11 @@ export interface Version {
 
 /** The next version of the catalog. */
 export interface Edit {
-  readonly catalog: unknown
+  readonly catalog: CatalogData
   /** The ids of the takedowns that it includes. */
   readonly takedowns?: readonly string[]
   readonly fileTakedowns?: Head['fileTakedowns']
+  readonly retired?: Head['retired']
   readonly imported?: Omit<Imported, 'parts'> & { readonly file: CatalogData }
 }
 
@@ -116,6 +117,7 @@ export class CatalogStore {
         -REMEMBERED,
       ),
       fileTakedowns: (edit.fileTakedowns ?? []).slice(-REMEMBERED),
+      retired: edit.retired ?? [],
       ...(before.imported && { imported: before.imported }),
       ...(edit.imported &&
         fileParts && {

@@ -9,6 +9,7 @@ import { applyChange, type Change, hasItem, itemOf } from './changes.ts'
 import { fileTakedownsOf, importEdit } from './imports.ts'
 import { followOldOwner, importAfterUpgrade } from './mixed-cluster.ts'
 import type { NodeCopies } from './node-copies.ts'
+import { type Retired, retiredAfter } from './retired.ts'
 import type { Takedowns } from './takedowns.ts'
 
 interface SyncedNode {
@@ -16,7 +17,8 @@ interface SyncedNode {
   readonly system: ActorSystem
   readonly takedowns: Takedowns
   readonly copies: NodeCopies
-  load(data: CatalogData): void
+  moment(): { readonly clockMs: number }
+  load(data: CatalogData, retired: readonly Retired[]): void
   /** Starts to remove the ads that the catalog no longer allows. */
   removeFromIndex(): void
 }
@@ -102,7 +104,10 @@ export class CatalogSync {
 
   #load(): void {
     const { latest } = this.#store
-    if (latest !== undefined) this.#node.load(this.#node.takedowns.appliedTo(latest.catalog))
+    if (latest === undefined) return
+    const catalog = this.#node.takedowns.appliedTo(latest.catalog)
+    const { clockMs } = this.#node.moment()
+    this.#node.load(catalog, retiredAfter(latest.head.retired, latest.catalog, catalog, clockMs))
   }
 
   async #storeTakedowns(timeoutMs: number): Promise<void> {
@@ -117,8 +122,10 @@ export class CatalogSync {
       const catalog = this.#node.takedowns.appliedTo(stored)
       const fileTakedowns = fileTakedownsOf(head, stored, this.#node.takedowns.pending.values())
       const edited = await edit({ head: { ...head, fileTakedowns }, catalog }, readImport)
+      const { clockMs } = this.#node.moment()
+      const retired = retiredAfter(head.retired, stored, edited?.catalog ?? catalog, clockMs)
       return edited || takedowns.length > 0
-        ? { catalog, fileTakedowns, ...edited, takedowns }
+        ? { catalog, fileTakedowns, ...edited, takedowns, retired }
         : undefined
     })
   }

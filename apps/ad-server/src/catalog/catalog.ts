@@ -1,9 +1,10 @@
-import { campaignEntityId } from '../shared/campaign-record.ts'
+import { campaignEntityId, campaignIdOf } from '../shared/campaign-record.ts'
 import type { CatalogData, CampaignData, CreativeData, SiteData } from './catalog-data.ts'
 import { fnv1a32 } from '../fnv-1a.ts'
 import type { Candidate } from '../shared/serve-view.ts'
 import { validated } from './changes.ts'
 import { admits, type Place, placesOf } from './place.ts'
+import type { Retired } from './retired.ts'
 
 export interface CatalogCampaign {
   readonly campaign: CampaignData
@@ -34,6 +35,7 @@ export class Catalog {
     { entityId: string; campaign: CampaignData; creative: CreativeData }
   >()
   readonly #sites = new Map<string, SiteEntry>()
+  readonly #retired = new Map<string, Retired[]>()
   #campaignsHash = 0
 
   /** Empty until the first load. */
@@ -53,6 +55,11 @@ export class Catalog {
     return this.#campaigns.get(entityId)
   }
 
+  /** Lists the entities that a campaign had before a recent removal or change of advertiser. */
+  retired(campaignId: string): readonly Retired[] {
+    return this.#retired.get(campaignId) ?? []
+  }
+
   creative(creativeId: string): { campaign: CampaignData; creative: CreativeData } | undefined {
     return this.#creatives.get(creativeId)
   }
@@ -70,9 +77,13 @@ export class Catalog {
   }
 
   /** Replaces everything with a validated catalog, and calls the listeners. */
-  load(data: CatalogData): void {
+  load(data: CatalogData, retired: readonly Retired[] = []): void {
     this.data = data
-    for (const map of [this.#campaigns, this.#creatives, this.#sites]) map.clear()
+    for (const map of [this.#campaigns, this.#creatives, this.#sites, this.#retired]) map.clear()
+    for (const each of retired) {
+      const campaignId = campaignIdOf(each[0])
+      this.#retired.set(campaignId, [...this.retired(campaignId), each])
+    }
     for (const campaign of data.campaigns) {
       const entityId = campaignEntityId(campaign.advertiserId, campaign.campaignId)
       this.#campaigns.set(entityId, { campaign, hash: fnv1a32(JSON.stringify(campaign)) })

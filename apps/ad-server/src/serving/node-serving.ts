@@ -150,8 +150,8 @@ export class NodeServing {
     campaigns[at + Campaign.epoch] = record.epoch
     campaigns[at + Campaign.cpmMicros] = record.maxCpmMicros
     campaigns[at + Campaign.day] = record.day
-    campaigns[at + Campaign.budgetMicros] = record.budgetMicros
-    campaigns[at + Campaign.spentMicros] = record.spentMicros
+    campaigns[at + Campaign.budgetMicros] = record.budgetMicros + (record.formerMicros ?? 0)
+    campaigns[at + Campaign.spentMicros] = record.spentMicros + (record.formerMicros ?? 0)
     campaigns[at + Campaign.unpublishedMicros] = 0
     const status = record.isExhausted ? Status.exhausted : Status.active
     campaigns[at + Campaign.status] = record.status === 'Active' ? status : Status.stopped

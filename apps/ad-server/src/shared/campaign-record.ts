@@ -16,6 +16,8 @@ export interface CampaignRecord {
   readonly siteAllowlist: readonly string[]
   readonly budgetMicros: number
   readonly spentMicros: number
+  /** Spent on this day under former advertisers, if any. Neither of the two amounts above includes it. */
+  readonly formerMicros?: number
   /** Granted to nodes and not yet reported as spent. */
   readonly outstandingMicros: number
   readonly isExhausted: boolean
@@ -29,6 +31,10 @@ export interface CampaignRecord {
 
 export function campaignEntityId(advertiserId: string, campaignId: string): string {
   return `${advertiserId}|${campaignId}`
+}
+
+export function campaignIdOf(entityId: string): string {
+  return entityId.slice(entityId.indexOf('|') + 1)
 }
 
 /** Whether a campaign wants a site, and one of `categories` if they are given. An empty list means any. */

@@ -16,6 +16,7 @@ import {
 } from '../../shared/budget-protocol.ts'
 import type { SpendJournal } from '../../shared/spend-journal.ts'
 import type { Catalog } from '../../catalog/catalog.ts'
+import type { Retired } from '../../catalog/retired.ts'
 import { impressionMicros, isMoney } from '../../money.ts'
 import { DAY_MS, type ScenarioClock } from '../../scenario-clock.ts'
 import type { Batch } from '../../shared/ledger.ts'
@@ -29,7 +30,7 @@ import type {
   LeaseAnswer,
   SpendInfo,
 } from './campaign-protocol.ts'
-import type { CampaignRecord } from '../../shared/campaign-record.ts'
+import { campaignIdOf, type CampaignRecord } from '../../shared/campaign-record.ts'
 import { WriteSchedule } from './write-schedule.ts'
 
 export type CampaignCommand =
@@ -68,6 +69,8 @@ type Message =
   | { readonly type: 'Tick' }
   /** The report has stored the batch of this number. Without a number, the attempt has failed. */
   | { readonly type: 'Reported'; readonly number: number | undefined }
+  /** The reply of the entity of a former advertiser. Without `info`, the attempt has failed. */
+  | { readonly type: 'FormerReplied'; readonly retired: Retired; readonly info?: SpendInfo }
 
 export interface CampaignEntityParts {
   readonly catalog: Catalog
@@ -76,6 +79,7 @@ export interface CampaignEntityParts {
   readonly journal: Pick<SpendJournal, 'spendOf'>
   /** Resolves when the campaign's report has stored the batch. */
   report(campaignId: string, source: Source, batch: Batch): Promise<unknown>
+  spendInfo(entityId: string): Promise<SpendInfo>
   /** Replicates the record to all nodes. */
   publish(record: CampaignRecord): void
   countClick(creativeId: string): void
@@ -152,11 +156,13 @@ class CampaignOwner {
     // Until this node has the campaign's configuration, it cannot reply. Senders repeat their requests.
     const campaign = (this.#campaign ??= this.#begin(stored))
     if (campaign === undefined) return 'replyTo' in message ? Effect.unhandled : Effect.none
+    campaign.former.follow(entry ? this.#parts.catalog.retired(entry.campaign.campaignId) : [])
     if (campaign.configure(entry)) this.#writes.soon()
     switch (message.type) {
       case 'CampaignBidRequest':
         return Effect.reply(message.replyTo, campaign.bid(message, this.#scenarioNow()))
       case 'RequestLease':
+        if (!campaign.former.isKnown) return Effect.none
         return this.#grantLease(campaign, message.request, message.replyTo)
       case 'ReportLease': {
         const { report, replyTo } = message
@@ -185,6 +191,9 @@ class CampaignOwner {
         campaign.ledger.confirmed(message.number)
         if (!campaign.ledger.isEmpty) this.#writes.later()
         return Effect.none
+      case 'FormerReplied':
+        campaign.former.replied(message.retired, message.info)
+        return Effect.none
       case 'Wake':
       case 'Tick':
         return this.#tick(campaign)
@@ -197,7 +206,10 @@ class CampaignOwner {
   /** Continues from the stored state. Undefined while this node does not know the campaign. */
   #begin(stored: Stored): Campaign | undefined {
     const { catalog, clock } = this.#parts
-    if (!(stored === null ? catalog.campaign(this.#id) : catalog.data)) return undefined
+    // An entity that retired before its first write still has to tell its successor that it spent nothing.
+    const isRetired = catalog.retired(campaignIdOf(this.#id)).some(([id]) => id === this.#id)
+    if (!(stored === null && !isRetired ? catalog.campaign(this.#id) : catalog.data))
+      return undefined
     const { platform } = this.#context.system
     const day = Math.floor(this.#scenarioNow() / DAY_MS)
     const state = stored ?? freshCampaign(this.#id, platform.random.id(), day)
@@ -233,6 +245,7 @@ class CampaignOwner {
     const scenarioNow = this.#scenarioNow()
     campaign.clicked.expire(this.#now())
     this.#report(campaign)
+    this.#askFormers(campaign)
     const day = Math.floor(scenarioNow / DAY_MS)
     const isCharged = budget.chargeLeases((leaseId, known, nodeId, isReported) => {
       const isLost = !this.#parts.isMember(nodeId)
@@ -255,7 +268,8 @@ class CampaignOwner {
     // If a campaign is created again just as its old record is removed, the removal can hit the new record.
     const isMissing =
       this.#published?.status !== 'Ended' && this.#parts.directory.recordOf(this.#id) === undefined
-    if (budget.spentMicros !== this.#published?.spentMicros || isMissing)
+    const { spentMicros, formerMicros = 0 } = this.#published ?? {}
+    if (budget.spentMicros !== spentMicros || campaign.formerMicros !== formerMicros || isMissing)
       this.#publish(campaign.record(scenarioNow, this.#entity.epoch, ++this.#revision))
     return Effect.none
   }
@@ -299,6 +313,15 @@ class CampaignOwner {
       () => ({ type: 'Reported', number: batch.number }),
       () => ({ type: 'Reported', number: undefined }),
     )
+  }
+
+  #askFormers(campaign: Campaign): void {
+    for (const retired of campaign.former.unsettled())
+      this.#context.pipeToSelf(
+        this.#parts.spendInfo(retired[0]),
+        (info) => ({ type: 'FormerReplied', retired, info }),
+        () => ({ type: 'FormerReplied', retired }),
+      )
   }
 
   #publish(record: CampaignRecord): void {

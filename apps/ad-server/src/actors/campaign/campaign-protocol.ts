@@ -43,6 +43,7 @@ export interface SpendInfo {
   readonly day: number
   readonly budgetMicros: number
   readonly spentMicros: number
+  readonly formerMicros?: CampaignRecord['formerMicros']
   readonly outstandingMicros: number
   readonly history: readonly DaySpend[]
 }

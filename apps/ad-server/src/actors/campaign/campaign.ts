@@ -1,5 +1,6 @@
 import { Budget, freshBudget } from './budget.ts'
 import type { BudgetSettings, BudgetState } from '../../shared/budget-protocol.ts'
+import { FormerSpend } from './former-spend.ts'
 import { RecentIds } from './recent-ids.ts'
 import type { CatalogCampaign } from '../../catalog/catalog.ts'
 import { impressionMicros } from '../../money.ts'
@@ -7,7 +8,7 @@ import { Ledger, ledgerOf, type LedgerState } from '../../shared/ledger.ts'
 import type { Source } from '../../report/report-entity.ts'
 import type { CampaignData } from '../../catalog/catalog-data.ts'
 import type { BidRequest, CampaignBidResponse, SpendInfo } from './campaign-protocol.ts'
-import { type CampaignRecord, targets } from '../../shared/campaign-record.ts'
+import { campaignIdOf, type CampaignRecord, targets } from '../../shared/campaign-record.ts'
 
 /** The stored part of a campaign. Its configuration is in the catalog. */
 export interface CampaignState {
@@ -30,6 +31,7 @@ export interface CampaignState {
 export class Campaign {
   readonly budget: Budget
   readonly ledger: Ledger
+  readonly former: FormerSpend = new FormerSpend()
   /** Longer than a click token counts. */
   readonly clicked = new RecentIds(360_000, 10_000)
   readonly #id: string
@@ -70,7 +72,12 @@ export class Campaign {
       incarnation: this.#incarnation,
       name: this.#config?.name,
     }
-    return [this.#id.slice(this.#id.indexOf('|') + 1), source]
+    return [campaignIdOf(this.#id), source]
+  }
+
+  /** Spent today under former advertisers. */
+  get formerMicros(): number {
+    return this.former.spentSince(this.budget.day)
   }
 
   /** False for a click that was counted already. */
@@ -93,7 +100,9 @@ export class Campaign {
     const { campaign: config, hash = 0 } = entry ?? {}
     const status = config?.status ?? 'Ended'
     const before = budget.budgetMicros
-    budget.setBudget(config?.dailyBudgetMicros ?? 0)
+    budget.setBudget(
+      (config?.dailyBudgetMicros ?? 0) - this.formerMicros - this.former.outstandingMicros,
+    )
     const isChanged = hash !== this.#configHash || budget.budgetMicros !== before
     if (this.#status === 'Active' && status !== 'Active') this.#epoch++
     this.#status = status
@@ -132,7 +141,7 @@ export class Campaign {
 
   spendInfo(): SpendInfo {
     const { day, budgetMicros, spentMicros, outstandingMicros, history } = this.budget
-    const money = { budgetMicros, spentMicros, outstandingMicros }
+    const money = { budgetMicros, spentMicros, outstandingMicros, ...this.#formerField }
     return { type: 'SpendInfo', status: this.#status, epoch: this.#epoch, day, ...money, history }
   }
 
@@ -149,6 +158,7 @@ export class Campaign {
       siteAllowlist: this.#config?.siteAllowlist ?? [],
       budgetMicros: this.budget.budgetMicros,
       spentMicros: this.budget.spentMicros,
+      ...this.#formerField,
       outstandingMicros: this.budget.outstandingMicros,
       isExhausted: this.#isExhausted(scenarioMs),
       day: this.budget.day,
@@ -157,13 +167,18 @@ export class Campaign {
     }
   }
 
+  get #formerField(): Pick<CampaignRecord, 'formerMicros'> {
+    return this.formerMicros > 0 ? { formerMicros: this.formerMicros } : {}
+  }
+
   get #advertiserId(): string {
     return this.#id.slice(0, this.#id.indexOf('|'))
   }
 
   /** A remainder that cannot pay for one impression at the bid counts as nothing. */
   #isExhausted(scenarioMs: number): boolean {
-    const leftMicros = (this.#config?.dailyBudgetMicros ?? 0) - this.budget.spentMicros
+    const leftMicros =
+      (this.#config?.dailyBudgetMicros ?? 0) - this.budget.spentMicros - this.formerMicros
     return leftMicros < impressionMicros(this.cpmMicrosAt(scenarioMs))
   }
 }

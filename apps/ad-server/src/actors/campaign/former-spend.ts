@@ -1,0 +1,52 @@
+import type { Retired } from '../../catalog/retired.ts'
+import type { SpendInfo } from './campaign-protocol.ts'
+
+/**
+ * What a campaign has used of its budget under former advertisers, each of which has an entity of its own. Pure.
+ *
+ * Only the reply of an entity that has ended counts. It grants no more leases, so its use of the budget cannot grow.
+ */
+export class FormerSpend {
+  #formers: Former[] = []
+
+  /** Until this is true, the campaign must grant no lease. */
+  get isKnown(): boolean {
+    return this.#formers.every(({ info }) => info !== undefined)
+  }
+
+  get outstandingMicros(): number {
+    return this.#formers.reduce((sum, { info }) => sum + (info?.outstandingMicros ?? 0), 0)
+  }
+
+  spentSince(day: number): number {
+    return this.#formers
+      .flatMap(({ info }) => (info ? [...info.history, info] : []))
+      .reduce((sum, each) => sum + (each.day >= day ? each.spentMicros : 0), 0)
+  }
+
+  /** Follows the catalog. An entity that has retired a second time may have spent more. */
+  follow(retired: readonly Retired[]): void {
+    this.#formers = retired.map((each) => this.#find(each) ?? { retired: each })
+  }
+
+  /** Lists the entities to ask: those that have not replied, or still have open leases. */
+  unsettled(): Retired[] {
+    return this.#formers
+      .filter(({ info }) => info?.outstandingMicros !== 0)
+      .map((each) => each.retired)
+  }
+
+  replied(retired: Retired, info: SpendInfo | undefined): void {
+    const former = this.#find(retired)
+    if (former !== undefined && info?.status === 'Ended') former.info = info
+  }
+
+  #find([id, atMs]: Retired): Former | undefined {
+    return this.#formers.find(({ retired }) => retired[0] === id && retired[1] === atMs)
+  }
+}
+
+interface Former {
+  readonly retired: Retired
+  info?: SpendInfo
+}
