@@ -10,6 +10,8 @@ import type { Observer } from './telemetry/observer.ts'
 
 /** What a system is made with; everything has a default. */
 export interface ActorSystemOptions {
+  /** Turns on the defaults of that release. Set it in a new program; see docs/upgrading.md#defaults. */
+  readonly defaults?: '0.9' | undefined
   /** The world the system lives in. Default: this process, with its clock, timers, random numbers and disk. */
   readonly platform?: Platform
   /** Where logs go. Default: pino at level `info` to standard output. */

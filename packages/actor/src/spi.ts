@@ -98,3 +98,4 @@ export {
 export { oldGenerationLimit, oldGenerationUsed } from './node/old-generation.ts'
 export { addShutdownStep, delayShutdown } from './coordinated-shutdown.ts'
 export { topicSubscribers } from './patterns/topic.ts'
+export { switchesOf } from './defaults.ts'

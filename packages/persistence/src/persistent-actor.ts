@@ -58,7 +58,10 @@ export interface PersistentOptions<in out Command, in out State> {
   readonly epoch?: number
   /** Words by which `Persistence.ids` finds the entity, of its newest state. Default: none. */
   readonly tags?: (state: State) => readonly string[]
-  /** Called when the state is there, before the first command: to start timers, for example. */
+  /**
+   * Called after the load and before the first command, for example to start timers. With `defaults: '0.9'`, the
+   * actor awaits its promise as it does that of a handler.
+   */
   readonly onRecovered?: (state: State, context: ActorContext<Command>) => void
   /**
    * As that of any behavior, with the state; return `Behaviors.same`, `unhandled` or `stopped`. An
@@ -261,10 +264,21 @@ class PersistentActor<Command, Persisted, State> {
     this.#isCertain = true
     this.#hasFailedToLoad = false
     watchEffects()
-    if (!isKnown) onRecovered?.(recovered.state, this.#context)
-    this.#checkReturned(undefined)
-    if (turn.command === LOAD_STATE) return Behaviors.same
     const cell = this.#context.self as ActorCell
+    try {
+      const result: unknown = isKnown ? undefined : onRecovered?.(recovered.state, this.#context)
+      this.#checkReturned(undefined)
+      if (result !== undefined && cell.system.switches.awaitsOnRecovered) {
+        renewHandlerLimit(this.#context)
+        await Promise.resolve(result)
+      }
+    } catch (error) {
+      if (this.#turn === turn) this.#putBack(turn.command)
+      throw error
+    } finally {
+      if (this.#turn !== turn) this.#drop(turn)
+    }
+    if (turn.command === LOAD_STATE || this.#turn !== turn) return Behaviors.same
     if (skips(cell, turn.command, 'App', undefined, Number(this.#isLoadQueued)))
       return Behaviors.same
     // The command has its own time, not what is left of that for loading.

@@ -2,6 +2,7 @@ import {
   type ActorRef,
   type ActorSettings,
   ActorSystem,
+  type ActorSystemOptions,
   type Behavior,
   Behaviors,
   type DeadLetter,
@@ -31,6 +32,8 @@ import { TestProbe } from './test-probe.ts'
 
 /** What a kit is made with; everything has a default. */
 export interface ActorTestKitOptions extends ManualPlatformOptions {
+  /** Turns on the defaults of that release, as in `defineApp`. */
+  readonly defaults?: ActorSystemOptions['defaults']
   /** The name of the system. Default `test`. */
   readonly name?: string
   /** The world of the system, for tests of real files and sockets: `nodePlatform()`. Default: manual time. */
@@ -85,6 +88,7 @@ export class ActorTestKit implements AsyncDisposable {
     this.logs = new CapturedLogs()
     this.#check = checkOf(options.serializeMessages ?? false)
     this.system = ActorSystem.create(Behaviors.empty, options.name ?? 'test', {
+      defaults: options.defaults,
       platform,
       logger: this.logs.logger,
       ...(this.#check === undefined ? {} : { messageCheck: this.#check }),

@@ -22,7 +22,7 @@ import type { Dispatcher, Runnable } from '../system/dispatcher.ts'
 import type { SystemCore } from '../system/system-core.ts'
 import type { Tap } from '../system/tap.ts'
 import type { TimerScheduler } from '../timers.ts'
-import { CellTimers, ScheduledMessage } from '../timers/actor-timers.ts'
+import { CellTimers, overdueDelay, ScheduledMessage } from '../timers/actor-timers.ts'
 import { Silence } from '../timers/silence.ts'
 import { surroundAgain } from './around.ts'
 import { type Handler, type Kind, kindOf } from './behavior-kind.ts'
@@ -182,7 +182,14 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
     onReply: (reply: unknown) => unknown,
     onError: (error: unknown) => unknown,
   ): void {
-    this.pipeToSelf(target.ask(create, options), onReply, onError)
+    if (!this.system.switches.ordersReplies)
+      return this.pipeToSelf(target.ask(create, options), onReply, onError)
+    let replyTo: unknown
+    const promise = target.ask<unknown>((ref) => create((replyTo = ref)), options)
+    const enqueue = this.pipe(promise, onReply, onError)
+    // An `Askable` of the app may change or combine replies, so only its promise has the result.
+    if (replyTo instanceof PromiseRef && replyTo.target === internal(target as ActorRef<never>))
+      replyTo.onReply(this.dispatcher.tap?.bound(enqueue) ?? enqueue)
   }
 
   equals(other: ActorRef<never>): boolean {
@@ -408,9 +415,21 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
     onError: (error: unknown) => unknown,
   ): void {
     this.inTurn('pipeToSelf')
+    this.pipe(promise, onValue, onError)
+  }
+
+  /** Enqueues the outcome of `promise`, once. The returned function enqueues its value ahead of the promise. */
+  private pipe<T>(
+    promise: Promise<T>,
+    onValue: (value: T) => unknown,
+    onError: (error: unknown) => unknown,
+  ): (value: T) => void {
+    let isEnqueued = false
     const extras = this.extra()
     const sender = this.dispatcher.tap?.sender
     const tell = <V>(adapt: (value: V) => unknown, value: V): void => {
+      if (isEnqueued) return
+      isEnqueued = true
       if (this.isTerminated) {
         const drop = (): void => this.system.deadLetters.drop(value, this, 'ActorStopped')
         const tracer = this.system.tap?.tracer
@@ -422,12 +441,11 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
         this.tellSpecial(new OwnResult('Adapted', adapt, value, carried))
       }
     }
-    promise.then(
-      (value) => tell(onValue, value),
-      (error: unknown) => tell(onError, error),
-    )
+    const enqueue = (value: T): void => tell(onValue, value)
+    promise.then(enqueue, (error: unknown) => tell(onError, error))
     extras.pendingPipes++
     extras.gatekeeper?.piping?.()
+    return enqueue
   }
 
   scheduleOnce<T>(delayMs: number, target: ActorRef<T>, message: T): void {
@@ -442,7 +460,7 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
       const [{ sender }, fire] = [tracer, timer.fire.bind(timer)]
       timer.fire = () => tracer.sendAs(sender, fire)
     }
-    system.platform.timers.start(timer, delayMs)
+    system.platform.timers.start(timer, delayMs < 0 ? overdueDelay(this, delayMs, '>= 0') : delayMs)
   }
 
   /** Calls from callbacks that run outside of the actor's turn would race with it, so they are refused. */

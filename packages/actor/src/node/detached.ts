@@ -19,3 +19,9 @@ for (const key of Object.getOwnPropertySymbols(root)) {
 export function detached<T>(start: () => T): T {
   return root.runInAsyncScope(start)
 }
+
+/** Returns a function that calls `callback` in the caller's current `AsyncLocalStorage` context. */
+export function attached<T>(callback: (value: T) => void): (value: T) => void {
+  const scope = new AsyncResource('Troupe')
+  return (value) => scope.runInAsyncScope(callback, undefined, value)
+}

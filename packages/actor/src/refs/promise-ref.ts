@@ -43,7 +43,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
   /** What most asks never need. */
   rare: Rare | null = null
   readonly system: SystemCore
-  private readonly target: ActorRef<never>
+  readonly target: ActorRef<never>
   private readonly timeoutMs: number
   private question: unknown = undefined
   private site: Error | undefined = undefined
@@ -111,6 +111,11 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     if (asker?.extras?.held !== 'Awaiting' || asker.extras.wait !== this.askerWait) return false
     const isTarget = asker === this.target || asker.path === this.whereabouts.actorPath
     return isTarget && asker.extras.awaited !== this.question
+  }
+
+  /** Calls `listener` with the reply in its sender's turn, ahead of the promise. A failure goes only to the promise. */
+  onReply(listener: (reply: unknown) => void): void {
+    if (this.isOpen) (this.rare ??= new Rare()).onReply = listener
   }
 
   /** Makes this ask an attempt of `request`. To be called while its message is created. */
@@ -279,7 +284,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     this.isOpen = false
     this.question = this.site = undefined
     this.asker = null
-    if (this.rare !== null) endRare(this.system, this, this.rare)
+    if (this.rare !== null) endRare(this.system, this, this.rare, outcome)
     const { resolve } = this
     if (resolve === null) {
       this.outcome = outcome
@@ -379,6 +384,7 @@ class Rare {
   tempName: string | undefined = undefined
   watchers: Map<unknown, InternalRef> | undefined = undefined
   stopListening: (() => void) | undefined = undefined
+  onReply: ((reply: unknown) => void) | undefined = undefined
   /** Of somebody to whom the question was passed on. */
   undelivered: Undelivered | undefined = undefined
 }
@@ -410,7 +416,11 @@ function abortBy(signal: AbortSignal, ref: PromiseRef): void {
   ;(ref.rare ??= new Rare()).stopListening = () => signal.removeEventListener('abort', abort)
 }
 
-function endRare(system: SystemCore, ref: PromiseRef, rare: Rare): void {
+function endRare(system: SystemCore, ref: PromiseRef, rare: Rare, outcome: unknown): void {
+  // Each failure is a thenable.
+  if (rare.onReply && typeof (outcome as PromiseLike<unknown> | null)?.then !== 'function')
+    rare.onReply(outcome)
+  rare.onReply = undefined
   rare.stopListening?.()
   if (rare.tempName !== undefined) system.unpublish(rare.tempName)
   const { watchers } = rare

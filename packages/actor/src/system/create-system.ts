@@ -2,6 +2,7 @@ import { pino } from 'pino'
 import type { ActorSystem as ActorSystemBase, ActorSystemOptions } from '../actor-system.ts'
 import type { Behavior } from '../behavior.ts'
 import { kindOf } from '../cell/behavior-kind.ts'
+import { switchesOf } from '../defaults.ts'
 import { nodePlatform } from '../node/node-platform.ts'
 import { checkName } from '../refs/actor-path.ts'
 import { actorSettings } from '../settings.ts'
@@ -25,6 +26,7 @@ export const ActorSystem: {
     checkName(name)
     checkNames(options, OPTIONS)
     return new SystemCore(kindOf(guardian), name, {
+      switches: switchesOf(options.defaults),
       platform: options.platform ?? nodePlatform(),
       logger: options.logger ?? pino({ level: 'info', base: { system: name } }),
       settings: actorSettings(options.settings),
@@ -35,6 +37,7 @@ export const ActorSystem: {
 }
 
 const OPTIONS: Readonly<Record<keyof ActorSystemOptions, true>> = {
+  defaults: true,
   platform: true,
   logger: true,
   settings: true,

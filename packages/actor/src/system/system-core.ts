@@ -7,6 +7,7 @@ import { type Kind, kindOf } from '../cell/behavior-kind.ts'
 import { watch } from '../cell/death-watch.ts'
 import { CoordinatedShutdown } from '../coordinated-shutdown.ts'
 import { DeadLetters } from '../dead-letters.ts'
+import type { Switches } from '../defaults.ts'
 import { ActorError, reasonOf } from '../errors.ts'
 import { EventStream } from '../event-stream.ts'
 import { guardedLogger, type Logger } from '../logger.ts'
@@ -25,6 +26,7 @@ import { type MessageCheck, Tap } from './tap.ts'
 import { IgnoreRef, TerminationListener } from '../refs/temp-ref.ts'
 
 interface Parts {
+  readonly switches: Switches
   readonly platform: Platform
   readonly logger: Logger
   readonly settings: ActorSettings
@@ -44,6 +46,7 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly uid: string
   readonly platform: Platform
   readonly settings: ActorSettings
+  readonly switches: Switches
   readonly log: Logger
   readonly deadLetters: DeadLetters
   readonly eventStream: EventStream
@@ -94,6 +97,7 @@ export class SystemCore implements ActorSystem<unknown> {
     this.uid = platform.random.id()
     this.platform = platform
     this.settings = settings
+    this.switches = parts.switches
     this.log = logger
     this.backlogs = new Backlogs(logger, platform.clock)
     this.failingAsks = new FailingAsks(logger, platform.clock)

@@ -9,6 +9,7 @@ import type { Observer } from '../telemetry/observer.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
 import { DEAD } from '../cell/cell-status.ts'
 import { Special } from '../mailbox/special.ts'
+import { attached } from '../node/detached.ts'
 import type { SystemCore } from './system-core.ts'
 import { wrongType, onRejection } from '../errors.ts'
 
@@ -77,6 +78,19 @@ export class Tap {
   stashed(cell: ActorCell, message: unknown): unknown {
     const carried = this.told(cell, message)
     return this.tracer?.stashed(message, carried) ?? carried
+  }
+
+  /** Binds `send` to the current trace, so that it can run in another actor's turn as a promise's callback would. */
+  bound<T>(send: (value: T) => void): (value: T) => void {
+    return attached((value) => {
+      const outer = this.forwarding
+      this.forwarding = undefined
+      try {
+        send(value)
+      } finally {
+        this.forwarding = outer
+      }
+    })
   }
 
   /** The sender of a message that is told or forwarded now. */

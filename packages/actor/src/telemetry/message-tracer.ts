@@ -239,14 +239,16 @@ export class MessageTracer {
     return currentScope()?.actor
   }
 
-  /** True if a test keeps the message from `recipient`. To deliver it later, it is told to `via`. */
+  /**
+   * True if a test keeps the message from `recipient`. To deliver it later, it is told to `via`. `isRouted`: it was
+   * sent to the ref of a sharded actor or singleton, so it must be fit to cross a link.
+   */
   holds(
     recipient: Ref,
     message: unknown,
     via: { tell(message: never): void } = recipient,
+    isRouted: boolean = via !== recipient,
   ): boolean {
-    const running = this.#host.dispatcher.current as Ref | null
-    const isRouted = via !== recipient || (running !== null && isProxy(running))
     const routedTo = isRouted ? this.#behaviorName(recipient) : undefined
     if (routedTo !== undefined && this.listener.routed !== undefined) {
       this.listener.routed(routedTo, message, via !== recipient)

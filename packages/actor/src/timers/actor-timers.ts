@@ -24,8 +24,7 @@ export class CellTimers implements TimerScheduler<unknown> {
 
   startSingleTimer(key: string, message: unknown, delayMs: number): void {
     this.#cell.inTurn('timers.startSingleTimer')
-    checkDelay(delayMs)
-    startTimer(new ActorTimer(this.#cell, key, message), delayMs)
+    startTimer(new ActorTimer(this.#cell, key, message), this.#firstDelay(delayMs))
   }
 
   startTimerWithFixedDelay(
@@ -36,11 +35,8 @@ export class CellTimers implements TimerScheduler<unknown> {
   ): void {
     this.#cell.inTurn('timers.startTimerWithFixedDelay')
     checkInterval(delayMs)
-    checkDelay(initialDelayMs)
-    startTimer(
-      new FixedDelayTimer(this.#cell, key, message, delayMs, initialDelayMs),
-      initialDelayMs,
-    )
+    const firstMs = this.#firstDelay(initialDelayMs)
+    startTimer(new FixedDelayTimer(this.#cell, key, message, delayMs, firstMs), firstMs)
   }
 
   startTimerAtFixedRate(
@@ -51,11 +47,14 @@ export class CellTimers implements TimerScheduler<unknown> {
   ): void {
     this.#cell.inTurn('timers.startTimerAtFixedRate')
     checkInterval(intervalMs)
-    checkDelay(initialDelayMs)
-    startTimer(
-      new FixedRateTimer(this.#cell, key, message, intervalMs, initialDelayMs),
-      initialDelayMs,
-    )
+    const firstMs = this.#firstDelay(initialDelayMs)
+    startTimer(new FixedRateTimer(this.#cell, key, message, intervalMs, firstMs), firstMs)
+  }
+
+  #firstDelay(delayMs: number): number {
+    if (delayMs < 0) return overdueDelay(this.#cell, delayMs, `0 to ${DELAY_MAX_MS}`)
+    checkDelay(delayMs)
+    return delayMs
   }
 
   isTimerActive(key: string): boolean {
@@ -292,6 +291,14 @@ export class ScheduledMessage<T> implements SystemTimer {
     this.system.platform.timers.cancel(this)
     this.system.deadLetters.drop(this.#message, this.#target, 'SystemTerminated')
   }
+}
+
+/** Returns the delay to use in place of a negative one, or refuses it as outside `range`. */
+export function overdueDelay({ system }: ActorCell, delayMs: number, range: string): number {
+  if (system.switches.firesOverdueTimers) return 0
+  throw outOfRange(
+    `a timer's delay must be ${range} ms, got ${delayMs}; to fire at once, use Math.max(0, delay) or defaults: '0.9'`,
+  )
 }
 
 function checkDelay(delayMs: number): void {

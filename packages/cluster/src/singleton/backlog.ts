@@ -98,7 +98,7 @@ export class Backlog implements Gate, InletOwner {
   tell(message: unknown): void {
     const cell = this.#cell as ActorCell
     if (this.#stage === 'Ended' || message === undefined) return cell.tell(message)
-    if (cell.dispatcher.tap?.tracer?.holds(cell, message) === true) return
+    if (cell.dispatcher.tap?.tracer?.holds(cell, message, cell, true) === true) return
     const carried = captureCarried(this.#system, cell, message)
     if (this.#stage === 'Open') cell.enqueueObserved(carried, message, this)
     else if (this.#stage !== 'Sealed') this.#kept.push({ value: message, carried })

@@ -16,7 +16,7 @@ import {
 } from './messages.ts'
 import { SingletonLocation } from './singleton-location.ts'
 import { type ManagerCommand, singletonManagerActor } from './singleton-manager-actor.ts'
-import { ProxyNews, singletonProxyActor, WhenFlushed } from './singleton-proxy-actor.ts'
+import { ProxyNews, startProxy, WhenFlushed } from './singleton-proxy-actor.ts'
 
 /** What runs once in the cluster, and how. */
 export interface SingletonOptions<M> {
@@ -138,10 +138,14 @@ export class ClusterSingleton {
         if (!sameNode(node, cluster.self)) cluster.remoting.post(node, searchProtocol, name)
     }
     const outageBufferSize = options.bufferSize ?? OUTAGE_BUFFER_SIZE
-    const proxy = system.systemActorOf(
-      singletonProxyActor<M>(cluster, { name, role, location, bufferSize, outageBufferSize, say }),
-      `singleton-proxy-${name}`,
-    )
+    const proxy = startProxy<M>(cluster, {
+      name,
+      role,
+      location,
+      bufferSize,
+      outageBufferSize,
+      say,
+    })
     const isRunner = role === undefined || cluster.settings.roles.includes(role)
     const manager =
       isRunner && options.mayHost !== false && !this.#promised.has(name)

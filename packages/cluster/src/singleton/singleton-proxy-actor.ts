@@ -1,5 +1,5 @@
-import { type ActorContext, type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
-import { captureCarried, type SystemCore, withCarried } from '@troupe/actor/spi'
+import { type ActorContext, type ActorRef, Behaviors } from '@troupe/actor'
+import { type ActorCell, captureCarried, type SystemCore, withCarried } from '@troupe/actor/spi'
 import type { Cluster } from '../cluster.ts'
 import type { ClusterEvent } from '../cluster-events.ts'
 import { FEATURES } from '../links/protocol.ts'
@@ -48,15 +48,13 @@ interface Buffered<M> {
   readonly carried: unknown
 }
 
-/** Stands for a singleton on this node: passes on what it gets, and keeps it while nobody takes it. */
-export function singletonProxyActor<M>(
+/** Starts a singleton's proxy on this node. It forwards messages, and buffers them while it knows no instance. */
+export function startProxy<M>(
   cluster: Cluster,
   singleton: ProxiedSingleton,
-): Behavior<M | ProxyNews> {
+): ActorRef<M | ProxyNews> {
   type Message = M | ProxyNews | WhenFlushed | MembersChanged | Tick
-  return Behaviors.setup<Message>((context) => {
-    const proxy = new Proxy<M>(context as ActorContext<never>, cluster, singleton)
-    ;(context.system as SystemCore).dispatcher.attempts.relays.add(context.self)
+  const behavior = Behaviors.setup<Message>((context) => {
     cluster.subscribe(context.messageAdapter<ClusterEvent>(() => new MembersChanged()))
     context.timers.startTimerWithFixedDelay('tick', new Tick(), ASK_MS)
     return Behaviors.receive(
@@ -75,7 +73,23 @@ export function singletonProxyActor<M>(
         return Behaviors.same
       },
     )
-  }) as Behavior<M | ProxyNews>
+  })
+  const cell = cluster.system.systemActorOf(
+    behavior,
+    `singleton-proxy-${singleton.name}`,
+  ) as ActorCell
+  const proxy = new Proxy<M>(cell, cluster, singleton)
+  cell.dispatcher.attempts.relays.add(cell)
+  if (cell.system.switches.ordersReplies) {
+    // The app's messages bypass the proxy's mailbox, where a later reply to the singleton would overtake them.
+    const enqueue = cell.tell.bind(cell)
+    cell.tell = (message) => {
+      const isOwn = message instanceof ProxyNews || message instanceof WhenFlushed
+      if (isOwn || message === undefined || cell.isTerminated) enqueue(message)
+      else proxy.pass(message as M)
+    }
+  }
+  return cell
 }
 
 class Proxy<M> {

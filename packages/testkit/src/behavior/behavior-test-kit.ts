@@ -1,4 +1,11 @@
-import type { ActorRef, ActorSystem, Behavior, PreRestart, Signal } from '@troupe/actor'
+import type {
+  ActorRef,
+  ActorSystem,
+  ActorSystemOptions,
+  Behavior,
+  PreRestart,
+  Signal,
+} from '@troupe/actor'
 import { Failure, FunctionRef, internal, kindOf, SystemMessage } from '@troupe/actor/spi'
 import { type CapturedLogs, checkLogs, type LogExpectation } from '../captured-logs.ts'
 import { type Duration, durationMs } from '../duration.ts'
@@ -11,6 +18,8 @@ import { TestInbox } from './test-inbox.ts'
 
 /** What a kit is made with; everything has a default. */
 export interface BehaviorTestKitOptions {
+  /** Turns on the defaults of that release, as in `defineApp`. */
+  readonly defaults?: ActorSystemOptions['defaults']
   /** The last part of the path of the behavior's actor. Default `test`. */
   readonly name?: string
   /** How long `runAsync` waits for each step of a handler's promise, in milliseconds of real time. Default 3000. */
@@ -52,11 +61,11 @@ export class BehaviorTestKit<in out M> {
   /** Starts `behavior`; throws what its factory throws. */
   static create<M>(
     behavior: Behavior<M>,
-    { name = 'test', waitMs = WAIT_MS }: BehaviorTestKitOptions = {},
+    { name = 'test', waitMs = WAIT_MS, defaults }: BehaviorTestKitOptions = {},
   ): BehaviorTestKit<M> {
     const world = new BehaviorWorld((event) => {
       if (event.ref instanceof RecordingCell) event.ref.onFailed(event)
-    })
+    }, defaults)
     const cell = new RecordingCell(world, world.system.guardianRef, name)
     cell.start(kindOf(behavior))
     return new BehaviorTestKit<M>(world, cell, waitMs)

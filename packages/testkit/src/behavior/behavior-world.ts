@@ -2,6 +2,7 @@ import {
   type ActorFailed,
   ActorFailedEvents,
   ActorSystem,
+  type ActorSystemOptions,
   Behaviors,
   type Clock,
   type DeadLetter,
@@ -38,12 +39,13 @@ export class BehaviorWorld {
   #wake: () => void = () => {}
 
   /** `onFailed` hears of every failure, within the turn in which it happens. */
-  constructor(onFailed: (event: ActorFailed) => void) {
+  constructor(onFailed: (event: ActorFailed) => void, defaults?: ActorSystemOptions['defaults']) {
     const soon = (turn: () => void): void => {
       this.#turns.push(turn)
       this.#wake()
     }
     this.system = ActorSystem.create(Behaviors.empty, 'test', {
+      defaults,
       platform: {
         clock: this.#clock,
         timers: this.#timers,

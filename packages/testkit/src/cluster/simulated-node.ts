@@ -1,4 +1,10 @@
-import { type ActorRef, ActorSystem, Behaviors, type Logger } from '@troupe/actor'
+import {
+  type ActorRef,
+  ActorSystem,
+  type ActorSystemOptions,
+  Behaviors,
+  type Logger,
+} from '@troupe/actor'
 import { internal, type LocalRef, timerTask } from '@troupe/actor/spi'
 import { Cluster, type ClusterSettings } from '@troupe/cluster'
 import { type Duration, durationMs } from '../duration.ts'
@@ -14,6 +20,10 @@ import type { World } from './world.ts'
 
 /** What runs on simulated nodes. */
 export interface SimulatedNodeOptions {
+  /** Turns on the defaults of that release, as in `defineApp`: for all nodes, or for each at its start. */
+  readonly defaults?:
+    | ActorSystemOptions['defaults']
+    | ((node: SimulatedNode) => ActorSystemOptions['defaults'])
   /** Settings of the cluster, for all nodes or for each. Default: those of production. */
   readonly settings?: Partial<ClusterSettings> | ((node: SimulatedNode) => Partial<ClusterSettings>)
   /**
@@ -150,7 +160,9 @@ export class SimulatedNode implements Machine {
     const logger = this.#options.logger?.(this) ?? traceLogger(this.#world.trace, this.name)
     const { trace } = this.#world
     const observer = trace.isKept ? messageTrace(trace, this.name) : {}
+    const { defaults } = this.#options
     const system = ActorSystem.create(Behaviors.empty, SYSTEM_NAME, {
+      defaults: typeof defaults === 'function' ? defaults(this) : defaults,
       platform,
       logger,
       observer,

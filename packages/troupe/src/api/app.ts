@@ -1,4 +1,5 @@
-import { checkNames } from '@troupe/actor/spi'
+import type { ActorSystemOptions } from '@troupe/actor'
+import { checkNames, switchesOf } from '@troupe/actor/spi'
 import type { EntityRef, EntityType, StartOptions } from '@troupe/sharding'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { checkEdgeOptions, type EdgeOptions } from '../edge/options.ts'
@@ -112,6 +113,8 @@ export type HttpListener = (request: IncomingMessage, response: ServerResponse) 
 export interface App<E = Entities, Deps = unknown> {
   /** Only nodes with the same name form a cluster. */
   readonly name: string
+  /** Turns on the defaults of that release. Set it in a new app; see docs/upgrading.md#defaults. */
+  readonly defaults?: ActorSystemOptions['defaults']
   /** Types from `entity`, and behavior-based `EntityType`s. One type may be listed under several keys. */
   readonly entities: E
   /** Actors from `actor`. A node stops them in reverse order, after its shards have left. */
@@ -169,6 +172,7 @@ export type CallerOf<E> = {
  * ```ts
  * export default defineApp({
  *   name: 'ads',
+ *   defaults: '0.9',
  *   entities: { auctioneer: Auctioneer }, // one for each id, from EntityType.create or entity()
  *   actors: [Mailer], // one on each node or one in the cluster, from actor()
  * })
@@ -205,6 +209,7 @@ export function checkApp(value: unknown): asserts value is App {
   }
   checkNames(app, OPTIONS, TroupeError)
   checkName(app.name, 'an app')
+  switchesOf(app.defaults, TroupeError)
   const taken = new Map<string, unknown>()
   const roles = new Map<unknown, string | undefined>()
   for (const { key, entry, role } of listingsOf(app)) {
@@ -307,6 +312,7 @@ function invalid(message: string): TroupeError {
 
 const OPTIONS: Readonly<Record<keyof App, true>> = {
   name: true,
+  defaults: true,
   entities: true,
   actors: true,
   deps: true,

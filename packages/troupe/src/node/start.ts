@@ -95,6 +95,7 @@ export async function startNode(
   clusterSettings(settings)
   signal?.throwIfAborted()
   const system = ActorSystem.create(Behaviors.empty, app.name, {
+    defaults: app.defaults,
     ...(logger && { logger }),
     ...(internals.timeline && { observer: {} }),
     ...(observer && { observer }),

@@ -211,6 +211,7 @@ class RealMachine implements Machine {
     const platform = nodePlatform()
     const clock = { ...platform.clock, wallMs: () => backend.now() }
     const system = ActorSystem.create(Behaviors.empty, app.name, {
+      defaults: app.defaults,
       platform: { ...platform, clock, network: incarnation.network },
       logger: logger.child({ node: name }),
       observer,

@@ -25,6 +25,7 @@ export function clusterOptions(options: TestAppOptions, app?: App): TestClusterO
     nodes,
     arbiter,
     virtualGlobals: true,
+    defaults: (node) => (deployed.get(node)?.app ?? app)?.defaults,
     settings: (node) =>
       clusterSettingsOf(node.name, deployed.get(node) ?? (app && { app }), options),
     ...(logger && { logger: ({ name }) => logger.child({ node: name }) }),

@@ -1,0 +1,35 @@
+/** Turns the option `defaults` into named switches. No other code compares releases. */
+import { ActorError } from './errors.ts'
+
+/** Behaviors that would break a program of an earlier release. Each is local to one node. */
+export interface Switches {
+  /** The reply of `context.ask`, and a message to a singleton's ref, are passed on in their sender's turn. */
+  readonly ordersReplies: boolean
+  /** A timer whose first delay is negative fires at once. */
+  readonly firesOverdueTimers: boolean
+  /** A stored actor awaits an async `onRecovered`. */
+  readonly awaitsOnRecovered: boolean
+}
+
+const SWITCHES = new Map<unknown, Switches>([
+  [undefined, { ordersReplies: false, firesOverdueTimers: false, awaitsOnRecovered: false }],
+  ['0.9', { ordersReplies: true, firesOverdueTimers: true, awaitsOnRecovered: true }],
+])
+
+/** Returns the switches of `defaults`, or refuses an unknown value with the error of the caller's package. */
+export function switchesOf(
+  defaults: unknown,
+  Refusal: new (code: 'INVALID_SETTING', text: string) => Error = ActorError,
+): Switches {
+  const switches = SWITCHES.get(defaults)
+  if (switches !== undefined) return switches
+  const known = [...SWITCHES.keys()].slice(1).map(quoted).join(', ')
+  throw new Refusal(
+    'INVALID_SETTING',
+    `defaults must be ${known} or omitted, got ${quoted(defaults)}`,
+  )
+}
+
+function quoted(value: unknown): string {
+  return typeof value === 'string' ? `'${value}'` : `the ${typeof value} ${String(value)}`
+}
