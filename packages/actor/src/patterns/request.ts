@@ -7,6 +7,11 @@ import { askInAttempts } from './retry.ts'
 export interface RequestOptions extends Partial<AskOptions> {
   /** Most attempts, the first one included: a whole number >= 1. Default 1. Each has its own `timeoutMs`. */
   readonly attempts?: number | undefined
+  /**
+   * With false, a timeout ends the request, so that retries cannot overload a slow target. A known loss, such as a
+   * crashed node, is still retried, with a second between attempts at most. Default true.
+   */
+  readonly retryTimeouts?: boolean | undefined
 }
 
 /** The messages of `M` that have a `replyTo`, without it. Each field also accepts `Other`. */
@@ -35,7 +40,8 @@ type ReplyTo<M> = M extends { readonly replyTo?: ActorRef<infer R> | undefined }
  * Rejects as `ref.ask` does: with ASK_TIMED_OUT after `timeoutMs` (default 10 s), or sooner if the
  * message is known to be lost. With `attempts`, it sends the message again after a timeout or a failed
  * delivery, at most once per `timeoutMs`. The handler may then run more than once, but repeats that
- * wait in the mailbox get the reply to the first attempt, and do not run.
+ * wait in the mailbox get the reply to the first attempt, and do not run. For steady traffic, add
+ * `retryTimeouts: false`.
  *
  * @example
  * type Command = { type: 'GetBalance'; currency: string; replyTo: ActorRef<number> }
@@ -63,7 +69,7 @@ export function request(
   return askInAttempts(
     ref,
     (replyTo) => ({ ...fields, replyTo }),
-    { ...each, attempts },
+    { ...each, attempts, retryTimeouts: options.retryTimeouts },
     () => true,
   )
 }

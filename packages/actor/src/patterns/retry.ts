@@ -89,10 +89,15 @@ const OPTIONS: Readonly<Record<keyof RetryOptions, true>> = {
 
 /** How often a question is asked. */
 export interface AskAgainOptions extends AskOptions {
-  /** How long each attempt waits for the reply, in milliseconds, > 0; the next one begins no sooner. */
+  /** How long each attempt waits for the reply, in milliseconds, > 0. By default, the next one begins no sooner. */
   readonly timeoutMs: number
   /** Most attempts, the first one included: a whole number >= 1. */
   readonly attempts: number
+  /**
+   * With false, a timeout ends the request, so that retries cannot overload a slow target. A known loss, such as a
+   * crashed node, is still retried, with a second between attempts at most. Default true.
+   */
+  readonly retryTimeouts?: boolean | undefined
 }
 
 /**
@@ -109,7 +114,8 @@ export interface AskAgainOptions extends AskOptions {
  * `create` says what comes back: `askAgain(account, (replyTo: ActorRef<Balance>) => …, …)`.
  *
  * Rejects with ASK_TIMED_OUT, OUTCOME_UNKNOWN, NOT_DELIVERED or NO_ROUTEES after the last attempt, and at once with
- * any other failure, such as MAILBOX_FULL: who has too much to do is not asked again.
+ * any other failure, such as MAILBOX_FULL: an overloaded actor is not asked again. If the last attempt was dropped and
+ * an earlier one may have run, the code is OUTCOME_UNKNOWN.
  */
 export function askAgain<const T, Reply = never>(
   target: Askable<T>,
@@ -148,40 +154,53 @@ export function askInAttempts<T, Reply>(
   options: AskAgainOptions,
   isRepeat: (message: T, replyTo: ActorRef<Reply>) => boolean,
 ): Promise<Reply> {
-  const { attempts, timeoutMs, signal, startWithinMs } = options
+  const { attempts, timeoutMs, signal, retryTimeouts = true } = options
+  if (typeof retryTimeouts !== 'boolean') {
+    const text = `retryTimeouts must be true or false, got the ${typeof retryTimeouts} ${String(retryTimeouts)}`
+    return Promise.reject(new ActorError('INVALID_SETTING', text))
+  }
+  const intervalMs = retryTimeouts ? timeoutMs : Math.min(timeoutMs, LOSS_INTERVAL_MS)
+  let attempted = 0
+  let messages = 0
+  let last: ActorRef<never> | undefined
   let request = ''
   let number = 0
   let mayHaveRun = false
   let system: SystemCore | undefined
   let beganMs = 0
-  const ask = (): Promise<Reply> =>
-    target.ask<Reply>((replyTo) => {
+  const ask = (): Promise<Reply> => {
+    attempted++
+    return target.ask<Reply>((replyTo) => {
       system = (replyTo as unknown as PromiseRef).system
       beganMs = system.platform.clock.monotonicMs()
       const message = create(replyTo)
       if (attempts === 1 || !(replyTo instanceof PromiseRef)) return message
-      number = isRepeat(message, replyTo) ? number + 1 : 1
+      // An `Askable` of the app may send several messages in one attempt, or choose another target for each.
+      const isSameAsk = ++messages <= attempted && last?.equals(replyTo.target) === true
+      last = replyTo.target
+      number = isRepeat(message, replyTo) && isSameAsk ? number + 1 : 1
       if (number === 1) request = `${system.uid}${++system.requests}`
       replyTo.belongsTo(request, number)
       return message
     }, options)
+  }
   const goesOn = async (error: unknown): Promise<boolean> => {
-    if (!isPassing(error)) return false
+    if (!isPassing(error) || (!retryTimeouts && error.code === 'ASK_TIMED_OUT')) return false
     mayHaveRun ||= isUncertain(error)
     if (system === undefined) return true
-    const leftMs = timeoutMs - (system.platform.clock.monotonicMs() - beganMs)
+    const leftMs = intervalMs - (system.platform.clock.monotonicMs() - beganMs)
     if (leftMs <= 0) return true
     const paused = pause(system, leftMs, signal)
     await ((target as RunsTime)[RUN_TIME]?.(paused) ?? paused)
     return true
   }
   return repeat(attempts, ask, goesOn).catch((error: unknown) => {
-    if (attempts === 1 || !isPassing(error)) throw error
-    if (startWithinMs !== undefined && mayHaveRun && !isUncertain(error)) {
-      const text = `asked ${attempts} times, and an earlier attempt may have been handled. The last one: ${error.message}`
+    if (mayHaveRun && error instanceof ActorError && DROPPED.has(error.code)) {
+      const text = `asked ${attempted} times, and an earlier attempt may have been handled. The last one: ${error.message}`
       throw new ActorError('OUTCOME_UNKNOWN', text, { cause: error })
     }
-    throw new ActorError(error.code, `asked ${attempts} times: ${error.message}`, { cause: error })
+    if (attempted === 1 || !isPassing(error)) throw error
+    throw new ActorError(error.code, `asked ${attempted} times: ${error.message}`, { cause: error })
   })
 }
 
@@ -201,6 +220,14 @@ function isUncertain({ code }: ActorError): boolean {
   return code === 'ASK_TIMED_OUT' || code === 'OUTCOME_UNKNOWN'
 }
 
+const LOSS_INTERVAL_MS = 1_000
+/** The codes from which a caller may conclude that its request has had no effect. */
+const DROPPED: ReadonlySet<string> = new Set([
+  'MAILBOX_FULL',
+  'NOT_DELIVERED',
+  'NO_ROUTEES',
+  'TARGET_TERMINATED',
+])
 const PASSING: ReadonlySet<string> = new Set([
   'ASK_TIMED_OUT',
   'NOT_DELIVERED',

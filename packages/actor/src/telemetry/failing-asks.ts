@@ -53,7 +53,7 @@ export class FailingAsks {
     this.#warnedAt = now
     this.#log.warn(
       { type: worst[0], ...worst[1] },
-      'most asks to a type of actor time out or expire. Check the store, and that the actor replies. If it is overloaded, spread its work, add nodes, or shed load with startWithinMs or mailboxCapacity',
+      'most asks to a type of actor time out or expire. Check the store, and that the actor replies. If it is overloaded, give requests with attempts retryTimeouts: false, spread its work, add nodes, or shed load with startWithinMs or mailboxCapacity',
     )
   }
 
