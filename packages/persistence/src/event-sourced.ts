@@ -76,7 +76,8 @@ function recipe<Command, Event, State>(
       if (loaded.type === 'Fenced') return loaded
       const { revision, state: snapshot } = loaded
       const known = snapshot && stateCodec.decode(snapshot)
-      if (snapshot !== undefined && known === undefined && eventsKept !== Infinity) {
+      const isDiscarded = snapshot !== undefined && known === undefined
+      if (isDiscarded && eventsKept !== Infinity) {
         throw new Error(
           'its snapshot is outdated, and eventsKept has deleted earlier events; make stateCodec decode the snapshot',
         )
@@ -93,6 +94,9 @@ function recipe<Command, Event, State>(
         ahead?.page.catch(() => {})
         const page = await reading
         for (const event of page) {
+          // After a deletion, the first event need not have revision 1. It still precedes the snapshot.
+          if (isDiscarded && event.revision > (readUpTo === 0 ? snapshot.revision : readUpTo + 1))
+            throw missingEvents()
           state = onEvent(state, eventCodec.decode(event))
           readUpTo = event.revision
         }
@@ -104,6 +108,7 @@ function recipe<Command, Event, State>(
         if (now.type === 'Fenced') return now
         if (now.revision !== revision) return this.recover(persistence)
       }
+      if (isDiscarded && readUpTo < snapshot.revision) throw missingEvents()
       return { type: snapshot || readUpTo > 0 ? 'Recovered' : 'Empty', state, revision }
     },
     next(current, values) {
@@ -118,6 +123,12 @@ function recipe<Command, Event, State>(
       return { state: stateCodec.encode(state), forgetUpTo: Math.max(0, revision - eventsKept) }
     },
   }
+}
+
+function missingEvents(): Error {
+  return new Error(
+    'its snapshot is outdated, and events that it covers are missing, because DurableState wrote none or eventsKept deleted them; make stateCodec decode the snapshot',
+  )
 }
 
 function checkCount(name: string, value: number, least: number): void {

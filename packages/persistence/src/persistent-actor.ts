@@ -21,6 +21,7 @@ import {
   setPersistent,
   signalSelf,
   skips,
+  Special,
   tracerOf,
   withCarried,
 } from '@troupe/actor/spi'
@@ -157,8 +158,8 @@ export function persistentActor<Command, Persisted, State>(
     limitMailbox(context, recipe.commandsMax ?? COMMANDS_MAX)
     const onCommand = strictHandler(recipe, context)
     const actor = new PersistentActor(onCommand ? { ...recipe, onCommand } : recipe, context)
-    // So that it loads its state though nobody has a command for it.
-    signalSelf(context, LOAD_STATE)
+    // The load comes before the mailbox, so that a failed start consumes no command and each signal finds the state.
+    ;(context.self as ActorCell).giveBack(new Special('Signal', undefined, LOAD_STATE))
     setPersistent(context, actor)
     return Behaviors.receive(
       (message) => actor.receive(message),
@@ -176,8 +177,7 @@ class PersistentActor<Command, Persisted, State> {
   /** Whether `#current` is what the store has; after a write that failed nobody knows. */
   #isCertain = false
   #hasFailedToLoad = false
-  /** The `LoadState` signal is still in the mailbox. */
-  #isLoadQueued = true
+  hasStarted = false
   /** A change was not stored, but its handler may have changed the state in place. */
   #isTainted = false
   #turn: Turn<Command> | undefined
@@ -194,7 +194,11 @@ class PersistentActor<Command, Persisted, State> {
     this.#pipeline = recipe.pipelining === true ? new Pipeline() : undefined
   }
 
-  get beforeStop(): typeof DRAIN | undefined {
+  get isWriting(): boolean {
+    return this.#pipeline?.latest !== undefined
+  }
+
+  get drainSignal(): typeof DRAIN | undefined {
     return this.#pipeline && DRAIN
   }
 
@@ -220,10 +224,7 @@ class PersistentActor<Command, Persisted, State> {
   }
 
   signalled(signal: Signal | LoadState | typeof ADVANCE | typeof DRAIN): Next<Command> {
-    if (signal.type === 'LoadState') {
-      this.#isLoadQueued = false
-      return this.receive(signal)
-    }
+    if (signal.type === 'LoadState') return this.receive(signal)
     if (signal.type === 'AdvanceWrites') return this.#advance(this.#ownTurn())
     if (signal.type === 'DrainWrites') return this.#drain(this.#ownTurn())
     if (signal.type === 'PostStop' || signal.type === 'PreRestart') {
@@ -278,9 +279,9 @@ class PersistentActor<Command, Persisted, State> {
     } finally {
       if (this.#turn !== turn) this.#drop(turn)
     }
+    this.hasStarted = true
     if (turn.command === LOAD_STATE || this.#turn !== turn) return Behaviors.same
-    if (skips(cell, turn.command, 'App', undefined, Number(this.#isLoadQueued)))
-      return Behaviors.same
+    if (skips(cell, turn.command, 'App')) return Behaviors.same
     // The command has its own time, not what is left of that for loading.
     renewHandlerLimit(this.#context)
     return this.#run(recovered, turn)
@@ -504,7 +505,10 @@ class PersistentActor<Command, Persisted, State> {
       // Commands that are already in the mailbox join this write.
       if (latest === undefined) signalSelf(this.#context, ADVANCE)
     }
-    if (pipeline.isFull) return this.#drain(turn)
+    // A callback may release the stash, which later commands must not overtake.
+    const hasStash = (this.#context.self as ActorCell).extras?.stash?.isEmpty === false
+    const mayUnstash = hasStash && effect.type === 'Persist' && effect.afterwards !== undefined
+    if (pipeline.isFull || mayUnstash) return this.#drain(turn)
     return pipeline.isSettled ? this.#advance(turn) : Behaviors.same
   }
 

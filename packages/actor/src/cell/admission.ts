@@ -11,21 +11,15 @@ type Place = 'Mailbox' | 'Fence' | 'App'
 
 /**
  * True if the actor must not handle `message`. Otherwise the request begins, unless the runtime may still hold it.
- * `carried`: what an observer sent along. `ownEntries`: how many entries of the mailbox are no backlog.
+ * `carried`: what an observer sent along.
  */
-export function skips(
-  cell: ActorCell,
-  message: unknown,
-  place: Place,
-  carried?: unknown,
-  ownEntries = 0,
-): boolean {
+export function skips(cell: ActorCell, message: unknown, place: Place, carried?: unknown): boolean {
   const { attempts, tap } = cell.dispatcher
   const attempt = attempts.of(message)
   if (attempt === undefined) return false
   const reason = attempts.skip(attempt)
   if (reason !== undefined) tap?.skipped(cell, message, carried, reason)
-  else if (reachesApp(cell, place)) attempts.begin(attempt, mailboxSize(cell) > ownEntries)
+  else if (reachesApp(cell, place)) attempts.begin(attempt, mailboxSize(cell) > 0)
   return reason !== undefined
 }
 

@@ -44,11 +44,12 @@ export interface Bare {
 
 /** What the runtime and its tools know of a `DurableState` or `EventSourced` behavior. */
 export interface Persistent {
-  /**
-   * Delivered when the stop of `stopAfterMailbox` reaches the head of the mailbox. If the signal
-   * handler returns a promise, the actor stops once that has resolved.
-   */
-  readonly beforeStop: { readonly type: string } | undefined
+  /** With `pipelining`: the signal whose handler waits for all writes and runs their callbacks. */
+  readonly drainSignal: { readonly type: string } | undefined
+  /** Whether a pipelined write or its callbacks are pending. */
+  readonly isWriting: boolean
+  /** Whether the first load and its `onRecovered` have succeeded. */
+  readonly hasStarted: boolean
   /** Holds the last state that the store has confirmed. Undefined until it is loaded. */
   readonly confirmed: { readonly state: unknown } | undefined
   /** It loads its state before it handles the next command. */

@@ -2,6 +2,7 @@ import type { Behavior } from '../behavior.ts'
 import { Behaviors } from '../behaviors.ts'
 import { typeOf, UnhandledMessageEvents } from '../dead-letters.ts'
 import { ActorError } from '../errors.ts'
+import { nextEntry } from '../mailbox/mailbox.ts'
 import { type Gate, OwnResult, type Special } from '../mailbox/special.ts'
 import type { Signal } from '../signal.ts'
 import { type ActorTimer, takeTimer } from '../timers/actor-timers.ts'
@@ -174,6 +175,7 @@ export function open(cell: ActorCell, special: Special): unknown {
       if ((special.subject as Watched).ref.gate?.keeps(special, cell) === true) {
         return Behaviors.same
       }
+      if (mustDrain(cell, special)) return drainBefore(cell, special)
       return deliverTermination(cell, special, (message) => deliver(cell, special, message))
     case 'Adapted': {
       if (special instanceof OwnResult) cell.extra().pendingPipes--
@@ -195,23 +197,38 @@ export function open(cell: ActorCell, special: Special): unknown {
     case 'Stop':
       if ((special.subject as Gate | undefined)?.keeps(special, cell) === true)
         return Behaviors.same
-      return stopAfterSignal(cell)
+      return mustDrain(cell, special) ? stopAfterWrites(cell, special) : Behaviors.stopped
     default:
       return special.type satisfies never
   }
 }
 
-/** A failure of the signal handler is logged, not supervised: a restart would lose the stop. */
-function stopAfterSignal(cell: ActorCell): unknown {
-  const signal = cell.extras?.persistent?.beforeStop
-  if (signal === undefined) return Behaviors.stopped
+/** The entries that have waited for writes. An interceptor may swallow the signal, so each waits once for a state. */
+const drainedAt = new WeakMap<Special, unknown>()
+
+function mustDrain({ extras }: ActorCell, special: Special): boolean {
+  const persistent = extras?.persistent
+  return persistent?.isWriting === true && drainedAt.get(special) !== persistent.confirmed
+}
+
+/** Finishes the pipelined writes of earlier commands. `special` is opened again after the commands that they unstash. */
+function drainBefore(cell: ActorCell, special: Special): unknown {
+  const { onSignal, persistent } = cell.extra()
+  drainedAt.set(special, persistent?.confirmed)
+  cell.giveBack(special)
+  return onSignal?.(persistent?.drainSignal as Signal, cell) ?? Behaviors.same
+}
+
+/** Stops the actor, unless the callbacks of its writes leave work. A failure is not supervised: a restart would delay the stop. */
+function stopAfterWrites(cell: ActorCell, stop: Special): unknown {
+  const drained = (next: unknown): unknown => (nextEntry(cell) !== stop ? next : Behaviors.stopped)
   const failed = (err: unknown): unknown => {
-    logQuietly(cell, 'error', { err, signal: signal.type }, 'signal handler failed')
+    logQuietly(cell, 'error', { err, signal: 'DrainWrites' }, 'signal handler failed')
     return Behaviors.stopped
   }
   try {
-    const next: unknown = cell.extras?.onSignal?.(signal as Signal, cell)
-    return next instanceof Promise ? next.then(() => Behaviors.stopped, failed) : Behaviors.stopped
+    const next = drainBefore(cell, stop)
+    return next instanceof Promise ? next.then(drained, failed) : drained(next)
   } catch (error) {
     return failed(error)
   }

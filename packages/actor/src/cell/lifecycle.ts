@@ -202,7 +202,8 @@ export function fail(cell: ActorCell, error: unknown, message: unknown): void {
   const { platform } = system
   // In a backlog, bad messages follow each other without the quiet time that resets a backoff.
   const first = layer?.firstEntry
-  if (first !== undefined && isStarted(cell) && messageIn(first) !== messageIn(message))
+  const hasStarted = isStarted(cell) && extras.persistent?.hasStarted !== false
+  if (first !== undefined && hasStarted && messageIn(first) !== messageIn(message))
     layer?.decision.recovered()
   const decision: Decision =
     layer === undefined

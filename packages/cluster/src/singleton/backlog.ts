@@ -227,7 +227,7 @@ export class Backlog implements Gate, InletOwner {
 }
 
 function isPipelining({ extras }: ActorCell): boolean {
-  return extras?.persistent?.beforeStop !== undefined
+  return extras?.persistent?.drainSignal !== undefined
 }
 
 const EARLIER_MAX = 1_000

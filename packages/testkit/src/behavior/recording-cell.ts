@@ -262,6 +262,12 @@ export class RecordingCell extends ActorCell {
     )
   }
 
+  /** Makes the load of a stored behavior wait for the test, because `create` cannot await it. */
+  override giveBack(kept: Special): void {
+    if (kept.type === 'Signal') this.tellSpecial(kept)
+    else super.giveBack(kept)
+  }
+
   override stash(capacity: number): StashBuffer<unknown> {
     return recordingStash(super.stash(capacity), (effect) => this.#note(effect))
   }
