@@ -1,6 +1,6 @@
 import type { ActorContext } from '../actor-context.ts'
 import type { ActorRef } from '../actor-ref.ts'
-import { boundMailbox, mailboxSize } from '../mailbox/mailbox.ts'
+import { boundMailbox } from '../mailbox/mailbox.ts'
 import { type Gate, Special } from '../mailbox/special.ts'
 import { internal } from '../refs/internal-ref.ts'
 import type { ActorCell } from './actor-cell.ts'
@@ -8,16 +8,6 @@ import type { Persistent } from './cell-extras.ts'
 import { limitWait } from './lifecycle.ts'
 
 // Control over a running actor for sharding, singletons and persistence, through `spi.ts`.
-
-/**
- * True while the actor has accepted work that is not done: queued messages, an async handler, or a
- * `pipeToSelf` or `context.ask` without a result. Stashed messages do not count.
- */
-export function isBusy(cell: ActorCell): boolean {
-  const { extras } = cell
-  if (mailboxSize(cell) > 0) return true
-  return extras !== null && (extras.held === 'Awaiting' || extras.pendingPipes > 0)
-}
 
 /** Most messages that wait, for behaviors that know better than whoever spawns them. A bound given there wins. */
 export function limitMailbox(context: ActorContext<never>, capacity: number): void {

@@ -17,6 +17,7 @@ import { deliverTermination } from './death-watch.ts'
 import { adaptionFailed, addLayer, beginHold, beginStop, logQuietly } from './lifecycle.ts'
 import { orElse } from './or-else.ts'
 import { ResourceLayer } from './resource.ts'
+import { descendantWithBacklog, hasWorkingDescendant } from './work.ts'
 
 /**
  * What a behavior means for its cell. The cell itself knows only the handler of messages; here is
@@ -197,10 +198,21 @@ export function open(cell: ActorCell, special: Special): unknown {
     case 'Stop':
       if ((special.subject as Gate | undefined)?.keeps(special, cell) === true)
         return Behaviors.same
-      return mustDrain(cell, special) ? stopAfterWrites(cell, special) : Behaviors.stopped
+      return mustDrain(cell, special) ? stopAfterWrites(cell, special) : stopNow(cell)
     default:
       return special.type satisfies never
   }
+}
+
+/** Ends a graceful stop. Dead letters are not logged during a shutdown, so a loss gets its own warning. */
+function stopNow(cell: ActorCell): unknown {
+  const child = descendantWithBacklog(cell)
+  if (child !== undefined)
+    cell.system.sparingLog.warn(
+      { actor: child.path },
+      'child actor did not finish its messages before its parent had to stop; they become dead letters. Keep its backlog short, or store work that must not be lost',
+    )
+  return Behaviors.stopped
 }
 
 /** The entries that have waited for writes. An interceptor may swallow the signal, so each waits once for a state. */
@@ -221,7 +233,8 @@ function drainBefore(cell: ActorCell, special: Special): unknown {
 
 /** Stops the actor, unless the callbacks of its writes leave work. A failure is not supervised: a restart would delay the stop. */
 function stopAfterWrites(cell: ActorCell, stop: Special): unknown {
-  const drained = (next: unknown): unknown => (nextEntry(cell) !== stop ? next : Behaviors.stopped)
+  const drained = (next: unknown): unknown =>
+    nextEntry(cell) !== stop || hasWorkingDescendant(cell) ? next : Behaviors.stopped
   const failed = (err: unknown): unknown => {
     logQuietly(cell, 'error', { err, signal: 'DrainWrites' }, 'signal handler failed')
     return Behaviors.stopped

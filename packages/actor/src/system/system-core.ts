@@ -18,6 +18,7 @@ import { type LocalRef, printAsText, SystemMessage } from '../refs/internal-ref.
 import { type NodeName, PromiseRef, type Whereabouts } from '../refs/promise-ref.ts'
 import type { ActorSettings } from '../settings.ts'
 import { FailingAsks } from '../telemetry/failing-asks.ts'
+import { SparingLog } from '../telemetry/log-limit.ts'
 import type { Observer } from '../telemetry/observer.ts'
 import { endSystemTimers } from '../timers/system-timer.ts'
 import { Dispatcher } from './dispatcher.ts'
@@ -48,6 +49,8 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly settings: ActorSettings
   readonly switches: Switches
   readonly log: Logger
+  /** For warnings that each actor or message could repeat. */
+  readonly sparingLog: SparingLog
   readonly deadLetters: DeadLetters
   readonly eventStream: EventStream
   readonly coordinatedShutdown: CoordinatedShutdown
@@ -99,6 +102,7 @@ export class SystemCore implements ActorSystem<unknown> {
     this.settings = settings
     this.switches = parts.switches
     this.log = logger
+    this.sparingLog = new SparingLog(logger, platform.clock)
     this.backlogs = new Backlogs(logger, platform.clock)
     this.failingAsks = new FailingAsks(logger, platform.clock)
     this.eventStream = new EventStream(logger)

@@ -34,7 +34,7 @@ export interface SingletonOptions<M> {
   readonly stopMessage?: M
   /**
    * How long it has for its mailbox and `stopMessage` before it is stopped by force, in milliseconds. Default 10 s.
-   * Without a `stopMessage`, it waits up to half of that for the results of `pipeToSelf` and `context.ask`.
+   * Without a `stopMessage`, it waits up to half of that for its children's work, `pipeToSelf` and `context.ask`.
    */
   readonly stopTimeoutMs?: number
   /**

@@ -5,6 +5,7 @@ import {
   failAsk,
   type Failure,
   gated,
+  hasWorkingDescendant,
   internal,
   isBusy,
   mailboxSize,
@@ -109,7 +110,7 @@ class Driver<M> {
   readonly #incoming = new Map<string, Kept[]>()
   #isRefused = false
   #instance: { readonly ref: ActorRef<M>; readonly epoch: number } | undefined
-  /** The stop waits for piped results, or for messages that are stashed behind one. */
+  /** The stop waits for working descendants, piped results, or messages that are stashed behind one. */
   #isStopPostponed = false
   /** When to stop waiting for results: an instance may pipe in an endless loop. */
   #resultsDeadline = 0
@@ -450,7 +451,8 @@ class Driver<M> {
       // Messages that were in flight are queued behind the stop. Only once: timers can refill a mailbox endlessly.
       const requeues = isFirst && mailboxSize(cell) > 0
       isFirst = false
-      const awaitsResults = cell.extra().pendingPipes > 0 && this.#now() < this.#resultsDeadline
+      const hasWork = cell.extra().pendingPipes > 0 || hasWorkingDescendant(cell)
+      const awaitsResults = hasWork && this.#now() < this.#resultsDeadline
       if (requeues) stopAfterMailbox(cell, { keeps })
       else
         this.#isStopPostponed = awaitsResults || (isBusy(cell) && cell.extras?.stash !== undefined)

@@ -2,7 +2,9 @@ import { type ActorContext, type ActorRef, Behaviors, type SpawnOptions } from '
 import {
   type ActorCell,
   BoundedQueue,
+  descendantWithBacklog,
   gated,
+  hasWorkingDescendant,
   type Gatekeeper,
   internal,
   isBusy,
@@ -330,6 +332,7 @@ export class EntityHost<M> {
       const cell = entity.ref
       if (cell.intake?.hasWork === true) continue
       if (isBusy(cell) || hasStash(cell) || this.#awaitsTimer(entity)) continue
+      if (descendantWithBacklog(cell) !== undefined) continue
       if (!this.#hasWarnedOfTimer) this.#warnOfUnfiredTimer(entity)
       this.#passivate(entity, 'Idle')
     }
@@ -492,7 +495,10 @@ export class EntityHost<M> {
       const { ending } = entity
       if (ending === undefined || ending.isStopped || entity.ref.isTerminated) continue
       if (now >= this.#transferAt || this.#unfinished !== undefined) ending.cutShort(now)
-      const isStuck = ending.poll(now, this.#entities.isAwaited(entity.id)) >= this.#endTimeoutMs
+      const stalledMs = ending.poll(now, this.#entities.isAwaited(entity.id))
+      const leftMs = Math.min(this.#endTimeoutMs - stalledMs, this.#leaveDeadline - now)
+      if (leftMs <= STOP_MARGIN_MS) ending.giveUpChildren()
+      const isStuck = stalledMs >= this.#endTimeoutMs
       if (!isStuck && now < this.#leaveDeadline) continue
       if (!isClosing(entity.ref))
         this.#log.warn(
@@ -664,11 +670,13 @@ function hasStash({ extras }: ActorCell): boolean {
 
 /** Work that outlasts the entity's next turn. */
 function hasPendingWork({ ref: cell }: Entity): boolean {
-  if (cell.intake?.hasWork === true) return true
+  if (cell.intake?.hasWork === true || hasWorkingDescendant(cell)) return true
   const isWaiting = cell.extras?.held === 'Awaiting' || (cell.extras?.pendingPipes ?? 0) > 0
   return isWaiting || hasStash(cell) || singleTimers(cell).length > 0
 }
 
+/** How long before its forced stop an entity stops waiting for its descendants. */
+const STOP_MARGIN_MS = 250
 /** Ends a loop that uses a new key for each timer. */
 const IDLE_TIMER_KEYS_MAX = 16
 const PASSIVATED = {

@@ -2,6 +2,7 @@ import {
   addressIn,
   type Failure,
   type Gate,
+  hasWorkingDescendant,
   type InternalRef,
   isBusy,
   holdsResource,
@@ -19,7 +20,8 @@ export type StopCause = 'Idle' | 'Evicted' | 'Wish' | 'Shard'
 
 /**
  * Stops one entity after the work it has accepted: its mailbox and then, unless it has a stop message, its
- * pending `pipeToSelf` and `context.ask` results. Collects the messages that it does not get to.
+ * pending `pipeToSelf` and `context.ask` results and the work of its descendants. Collects the messages
+ * that it does not get to.
  *
  * The timeout runs only while the entity makes no progress with that work. The backlog is finite, because
  * later messages wait for the next incarnation, and each handler is bounded by `handlerTimeoutMs`.
@@ -44,6 +46,7 @@ export class GracefulStop implements Gate {
   #isBacklogDone = false
   #isDone = false
   #ignoresResults = false
+  #ignoresChildren = false
   #awaitsResults = false
   #wasRequeued = false
   #isCutPending = false
@@ -67,7 +70,8 @@ export class GracefulStop implements Gate {
 
   #postpones(): boolean {
     const cell = this.#cell
-    this.#awaitsResults = (cell.extras?.pendingPipes ?? 0) > 0
+    this.#awaitsResults =
+      (cell.extras?.pendingPipes ?? 0) > 0 || (!this.#ignoresChildren && hasWorkingDescendant(cell))
     // A result may already be queued behind the marker. Only once: timers can refill a mailbox endlessly.
     this.#wasRequeued = !this.#awaitsResults && !this.#wasRequeued && isBusy(cell)
     if (this.#wasRequeued) stopAfterMailbox(cell, this)
@@ -98,6 +102,11 @@ export class GracefulStop implements Gate {
     return now - this.#progressAt
   }
 
+  /** Ends the wait for descendants. They may poll endlessly, which is no reason to stop the entity by force. */
+  giveUpChildren(): void {
+    this.#ignoresChildren = true
+  }
+
   /** Takes the backlog away once the current handler has finished, so that the stop comes next. */
   cutShort(now: number): void {
     // A temporary incarnation must get to the ask that it was started for.
@@ -122,7 +131,7 @@ export class GracefulStop implements Gate {
     if (this.isAbandoned) return true
     if (this.isStopped) this.#takeBacklog()
     // The handler of a stop message may have forwarded or refused the stash, so that one stays.
-    else if (this.#isDone && (this.cause !== 'Wish' || this.#ignoresResults)) this.#takeBacklog([])
+    else if (this.#isDone && (this.cause !== 'Wish' || this.#ignoresResults)) this.#takeBacklog()
     return this.isStopped || this.#isDone || this.#stopMessage?.opened !== undefined
   }
 

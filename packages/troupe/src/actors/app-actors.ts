@@ -3,6 +3,7 @@ import {
   type ActorCell,
   addShutdownStep,
   delayShutdown,
+  hasWorkingDescendant,
   internal,
   isBusy,
   limitMailbox,
@@ -24,6 +25,8 @@ const RESTART = {
 const DRAIN_MS = 5_000
 /** How long an actor then has for the messages that the actors stopped before it have sent. */
 const MAILBOX_MS = 1_000
+/** The part of `MAILBOX_MS` that it waits for its descendants. */
+const CHILDREN_MS = 900
 const POLL_MS = 5
 
 /** Starts the `actors` of an app on one node, and returns their refs by name. That of a singleton is its proxy. */
@@ -83,10 +86,16 @@ async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Prom
   }
   const drainedAt = timers.elapsed() + DRAIN_MS
   for (const actor of actors.toReversed()) {
-    await until(() => !actors.some(isBusy), drainedAt - timers.elapsed())
+    await until(
+      () => !actors.some(isBusy) && !actors.some(hasWorkingDescendant),
+      drainedAt - timers.elapsed(),
+    )
     if (actor.isTerminated) continue
+    const began = timers.elapsed()
+    if (hasWorkingDescendant(actor))
+      await until(() => !isBusy(actor) && !hasWorkingDescendant(actor), CHILDREN_MS)
     stopAfterMailbox(actor)
-    await until(() => actor.isTerminated, MAILBOX_MS)
+    await until(() => actor.isTerminated, MAILBOX_MS - (timers.elapsed() - began))
     if (!actor.isTerminated && actor.extras?.held !== 'Stopping')
       actor.system.log.warn(
         { actor: actor.path, waiting: mailboxSize(actor) - 1 },
