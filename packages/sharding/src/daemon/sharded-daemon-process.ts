@@ -113,7 +113,10 @@ function workerType<M>(
       // A late order to begin, from before the number has changed.
       if (generation !== undefined && !isOf(generation, entity.id)) {
         entity.passivate()
-        return Behaviors.receive(() => Behaviors.same)
+        // If it ignored the stop message, the keeper's next order would arrive first, and start it again.
+        return Behaviors.receive((message) =>
+          message === stopMessage ? Behaviors.stopped : Behaviors.same,
+        )
       }
       const { index, count } = workerOf(entity.id)
       const worker = behavior({ index, count, epoch: entity.epoch })

@@ -80,11 +80,13 @@ export class Remembering {
   readonly #host: Rememberer
   readonly #keys: MemoryKeys
   readonly #open = new Map<ShardId, OpenShard>()
-  /** Sets from when there was another number of shards. */
+  /** Sets with ids that belong in another set, after a change of the shard count, `shardBy` or `spread`. */
   readonly #oldKeys = new Map<string, MemoryKey>()
   readonly #starts: StartQueue
   readonly #unsubscribe: () => void
   #failures = 0
+  /** The fraction of a start that earlier ticks have left, in thousandths. */
+  #startCredit = 0
 
   constructor(context: ActorContext<ToRemembering>, env: Environment, host: Rememberer) {
     const { type, settings, data } = env
@@ -102,9 +104,11 @@ export class Remembering {
     this.#starts = new StartQueue(settings.restartAfterMs)
     this.#unsubscribe = data.subscribePrefix(this.#keys.prefix, ({ name, changed }) => {
       const shard = this.#keys.shardOf(name)
-      if (shard === undefined) this.#oldKeys.set(name, this.#keys.named(name))
+      const ids = [...changed] as string[]
+      if (shard === undefined || ids.some((id) => this.#shardOf(id) !== shard))
+        this.#oldKeys.set(name, this.#keys.named(name))
       else if (!this.#open.has(shard)) return
-      context.self.tell(wrap({ type: 'Changed', name, ids: [...changed] as string[] }))
+      context.self.tell(wrap({ type: 'Changed', name, ids }))
     })
     context.timers.startTimerWithFixedDelay('start remembered', wrap({ type: 'StartDue' }), TICK_MS)
   }
@@ -216,7 +220,9 @@ export class Remembering {
 
   #startDue(): void {
     if (!this.#host.mayWork()) return
-    const max = Math.max(1, Math.round((this.#env.settings.startsPerSecond * TICK_MS) / 1_000))
+    const credit = this.#startCredit + this.#env.settings.startsPerSecond * TICK_MS
+    const max = Math.floor(credit / 1_000)
+    this.#startCredit = credit % 1_000 || 0
     for (const { id, shard } of this.#starts.take(max, this.#now())) {
       const epoch = this.#open.get(shard)?.epoch
       if (epoch !== undefined) this.#host.start(id, shard, epoch)
@@ -225,7 +231,7 @@ export class Remembering {
 
   /** The set named `name` has changed, perhaps by others: late news from the shard's last home, or from a disk. */
   #putRight(name: string, id: string): void {
-    const shard = this.#keys.shardOf(name) ?? this.#shardOf(id)
+    const shard = this.#shardOf(id) ?? this.#keys.shardOf(name)
     if (shard === undefined) return
     const memory = this.#open.get(shard)?.memory
     if (memory?.isLoaded !== true || memory.isChanging(id)) return
@@ -261,17 +267,25 @@ export class Remembering {
     const { data } = this.#env
     const stored = data.read(this.#keys.of(shard))
     for (const id of stored?.values() ?? []) {
-      if (!this.#host.isAlive(id)) this.#due(id, shard)
+      // If `shardBy` throws, the entity stays in the shard that has stored it.
+      if ((this.#shardOf(id) ?? shard) === shard && !this.#host.isAlive(id)) this.#due(id, shard)
     }
     const memory = this.#open.get(shard)?.memory
     for (const id of memory?.loaded((each) => stored?.has(each) === true) ?? []) {
       this.#mayStart(id, { shard, epoch })
     }
-    // Whoever was in another shard before belongs to somebody else now, perhaps to us.
+    // Ids that have moved to this shard are stored in its set, and only then removed from the old one.
     for (const key of this.#oldKeys.values()) {
-      for (const id of data.read(key)?.values() ?? []) {
-        if (this.#shardOf(id) === shard) this.#putRight(key.name, id)
-      }
+      const from = this.#keys.shardOf(key.name)
+      const moved = [...(data.read(key)?.values() ?? [])].filter((id) => this.#shardOf(id) !== from)
+      if (moved.length === 0 && from !== undefined) this.#oldKeys.delete(key.name)
+      const own = moved.filter((id) => this.#shardOf(id) === shard)
+      for (const id of own) this.#putRight(key.name, id)
+      this.#leaveOldKeys(
+        shard,
+        own.filter((id) => stored?.has(id)),
+        [key],
+      )
     }
     this.#write(shard)
   }
@@ -290,6 +304,7 @@ export class Remembering {
   }
 
   async #store(shard: ShardId, { remember, forget }: MemoryChanges): Promise<Reply> {
+    this.#leaveOldKeys(shard, forget)
     return this.#env.data.update(
       this.#keys.of(shard),
       (ids) => {
@@ -308,17 +323,24 @@ export class Remembering {
     }
     this.#failures = 0
     const remembered = this.#open.get(shard)?.memory.written(true) ?? []
-    for (const id of remembered) {
-      if (this.#host.isAlive(id)) continue
+    // A running entity keeps its other entries, or nodes that disagree on `shardBy` would remove each other's endlessly.
+    const added = remembered.filter((id) => !this.#host.isAlive(id))
+    for (const id of added) {
       this.#due(id, shard)
       this.#mayStart(id, { shard, epoch })
     }
-    this.#leaveOldKeys(remembered)
+    this.#leaveOldKeys(shard, added)
     this.#write(shard)
   }
 
-  #leaveOldKeys(ids: readonly string[]): void {
-    for (const key of this.#oldKeys.values()) {
+  /** Removes ids of `shard` from the sets of other shards. */
+  #leaveOldKeys(
+    shard: ShardId,
+    ids: readonly string[],
+    keys: Iterable<MemoryKey> = this.#oldKeys.values(),
+  ): void {
+    for (const key of keys) {
+      if (this.#keys.shardOf(key.name) === shard) continue
       const old = ids.filter((id) => this.#env.data.read(key)?.has(id) === true)
       if (old.length === 0) continue
       void this.#env.data.update(key, (set) => {
