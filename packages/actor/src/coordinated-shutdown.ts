@@ -216,8 +216,12 @@ export class CoordinatedShutdown {
    */
   run(reason: ShutdownReason, from: ShutdownPhase = SHUTDOWN_PHASES[0]): Promise<void> {
     if (this.#run === undefined) {
-      this.#reason = reason
-      this.#run = this.#phases(reason, SHUTDOWN_PHASES.indexOf(from))
+      const isNested = this.#reason !== undefined
+      this.#reason ??= reason
+      // The first tasks run before `#phases` returns its promise, and may call this method again.
+      this.#run = isNested
+        ? Promise.resolve().then(() => this.#run)
+        : this.#phases(reason, SHUTDOWN_PHASES.indexOf(from))
       // Who stops the guardian waits for nothing; the abort has been logged.
       this.#run.catch(() => {})
     }
@@ -226,7 +230,7 @@ export class CoordinatedShutdown {
 
   /** As `run`, for an end that nobody wanted: with `terminateOnSignals` the process has exit code 1. */
   fail(reason: ShutdownReason): Promise<void> {
-    this.#isFailure ||= this.#run === undefined
+    this.#isFailure ||= this.#reason === undefined
     return this.run(reason)
   }
 

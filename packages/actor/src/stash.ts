@@ -27,7 +27,7 @@ export interface StashBuffer<in M> {
   unstashAll<N>(next: Behavior<N>): Behavior<N>
   /**
    * The same for the `count` oldest, or all if there are fewer, each as `wrap` returns it. When
-   * `wrap` throws, all of them stay stashed.
+   * `wrap` throws, all of them stay stashed. Several calls in one handler keep the order of the stash.
    */
   unstash<N, T = M>(
     count: number,
@@ -129,6 +129,9 @@ export class CellStash implements StashBuffer<unknown> {
     const oldest = this.#entries.slice(0, count)
     const entries = wrap === undefined ? oldest : oldest.map((entry) => wrapped(entry, wrap))
     this.#entries.splice(0, count)
+    // A wrapper gives the first entry an identity, by which a further call finds these at the front of the mailbox.
+    if (entries.length > 0 && !this.isEmpty && !(entries[0] instanceof Special))
+      entries[0] = new Special('Observed', undefined, entries[0])
     this.#putBack(entries)
     return next
   }

@@ -3,7 +3,7 @@ import type { ActorRef, AskOptions } from '../actor-ref.ts'
 import type { Behavior, Next, SpawnOptions } from '../behavior.ts'
 import { ActorError, outOfRange, wrongType } from '../errors.ts'
 import type { Logger } from '../logger.ts'
-import { putBack } from '../mailbox/mailbox.ts'
+import { putBack, unstash } from '../mailbox/mailbox.ts'
 import { type MailboxQueue, Ring } from '../mailbox/ring.ts'
 import { type Gate, isTold, OwnResult, Special } from '../mailbox/special.ts'
 import { checkName } from '../refs/actor-path.ts'
@@ -381,7 +381,7 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
     extras.stash?.resize(capacity)
     return (extras.stash ??= new CellStash(
       capacity,
-      (messages) => this.putBack(messages),
+      (messages) => unstash(this, messages),
       (call) => this.inTurn(call),
       (message) => this.system.deadLetters.drop(message, this, 'StashCleared'),
       (message) => this.stashEntry(message),

@@ -64,6 +64,23 @@ export function putBack(cell: ActorCell, messages: readonly unknown[]): void {
   cell.specials += observedAmong(messages)
 }
 
+/** By the first entry that a handler has unstashed: how many it has unstashed so far. */
+const unstashed = new WeakMap<object, number>()
+
+/** Puts stashed entries at the front of the mailbox, behind those that the same handler has unstashed. */
+export function unstash(cell: ActorCell, entries: readonly unknown[]): void {
+  const next = cell.specials === 0 ? undefined : nextEntry(cell)
+  const count = Math.min(unstashed.get(next as object) ?? 0, mailboxSize(cell))
+  const earlier: unknown[] = []
+  while (earlier.length < count) earlier.push(cell.queue?.take())
+  cell.putBack(entries)
+  while (earlier.length > 0) cell.queue?.pushFront(earlier.pop())
+  const first = count > 0 ? next : entries[0]
+  if (first instanceof Special && cell.extras?.stash?.isEmpty === false)
+    unstashed.set(first, count + entries.length)
+  else unstashed.delete(first as object)
+}
+
 /** For a cell that is about to stop: removes the messages that have `gate` from its stash and mailbox, oldest first. */
 export function takeGated(cell: ActorCell, gate: Gate, withStash: boolean): Special[] {
   const entries = withStash ? [...(cell.extras?.stash?.drainUnvisited() ?? [])] : []
