@@ -287,7 +287,7 @@ export class ReplicatorActor {
         (signal) => {
           if (signal.type === 'Terminated') this.#subscriberStopped(signal.ref)
           if (signal.type === 'PostStop') this.replicator.stop()
-          return Behaviors.same
+          return signal.type === 'Terminated' ? Behaviors.same : Behaviors.unhandled
         },
       )
       if (loaded === undefined) {

@@ -33,7 +33,7 @@ export function keeperActor(node: KeptNode): Behavior<never> {
       },
       (signal) => {
         if (signal.type === 'PostStop' || signal.type === 'PreRestart') release()
-        return Behaviors.same
+        return Behaviors.unhandled
       },
     )
   })

@@ -9,6 +9,7 @@ import { timerTask } from '../platform.ts'
 import { Failure, SystemMessage } from '../refs/internal-ref.ts'
 import { tellAsker } from '../refs/undelivered.ts'
 import { ActorFailedEvents } from '../telemetry/actor-failed.ts'
+import { mistakeLog } from '../telemetry/mistakes.ts'
 import { endTimers } from '../timers/actor-timers.ts'
 import type { ActorCell } from './actor-cell.ts'
 import { type Kind, kindOf, type SupervisedKind } from './behavior-kind.ts'
@@ -281,6 +282,10 @@ export function adaptionFailed(cell: ActorCell, adapted: Special, error: unknown
   adapted.opened = signal
   const next = cell.extras?.onSignal?.(signal, cell)
   if (next === undefined || next === Behaviors.unhandled) throw error
+  mistakeLog(cell.system, { log: cell.system.sparingLog, isAdvice: true }).warn(
+    { actor: cell.path, err: error },
+    'message conversion failed in an adapter, pipeToSelf or context.ask, and the signal handler ignored or handled that. Return Behaviors.unhandled for signals that you do not expect',
+  )
   return next
 }
 

@@ -40,7 +40,8 @@ export function receptionistActor(claim: Claimer): Behavior<ReceptionistCommand 
         return Behaviors.same
       },
       (signal) => {
-        if (signal.type === 'Terminated') driver.terminated(signal.ref)
+        if (signal.type !== 'Terminated') return Behaviors.unhandled
+        driver.terminated(signal.ref)
         return Behaviors.same
       },
     )

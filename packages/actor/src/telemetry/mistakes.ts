@@ -13,6 +13,8 @@ interface MistakeOptions {
   readonly mayFollowFault?: boolean
   /** A program may do this on purpose, so a test reports it only under `strict: 'warnings'`. */
   readonly isSuspicion?: boolean
+  /** A correct program can cause the line, so a test prints it and does not fail. */
+  readonly isAdvice?: boolean
 }
 
 export interface Mistake extends Omit<MistakeOptions, 'log'> {

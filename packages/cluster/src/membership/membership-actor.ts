@@ -86,7 +86,7 @@ export function membershipActor(
         if (signal.type === 'Terminated') driver.subscriberStopped(signal.ref)
         // Without it this node would answer heartbeats and take part in nothing.
         if (signal.type === 'PostStop') node.shutDown('membership stopped')
-        return Behaviors.same
+        return signal.type === 'Terminated' ? Behaviors.same : Behaviors.unhandled
       },
     )
   })

@@ -77,7 +77,7 @@ export function coordinatorActor(
       },
       (signal) => {
         if (signal.type === 'PostStop') driver.stopped()
-        return Behaviors.same
+        return Behaviors.unhandled
       },
     )
   })

@@ -124,6 +124,7 @@ export function regionActor<M>(
         return Behaviors.same
       },
       (signal) => {
+        if (signal.type === 'MessageAdaptionFailure') return Behaviors.unhandled
         driver.signal(signal)
         driver.pollWhileStopping()
         return Behaviors.same

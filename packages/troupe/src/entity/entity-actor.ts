@@ -65,7 +65,7 @@ export function entityType(
         (command) => actor.receive(command),
         (signal) => {
           if (signal.type === 'PostStop') actor.stopped()
-          return Behaviors.same
+          return Behaviors.unhandled
         },
       )
     })

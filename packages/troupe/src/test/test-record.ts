@@ -95,14 +95,14 @@ export class TestRecord implements TimelineSink {
     return this.#strict === 'warnings' && !this.#isClosed
   }
 
-  /** Prints a warning once. Under `strict: 'warnings'` it also lists it once, unless a fault may have caused it. */
+  /** Prints a warning once. Under `strict: 'warnings'` it also lists it once, unless it is advice or a fault may have caused it. */
   #warn(
-    { fields, phrase, subject, mayFollowFault, isSuspicion }: Mistake,
+    { fields, phrase, subject, mayFollowFault, isSuspicion, isAdvice }: Mistake,
     hasFaults: boolean,
   ): void {
     if (isSuspicion === true && !this.listsWarnings) return
     const { err, ...others } = fields
-    const isExcused = hasFaults && mayFollowFault === true
+    const isExcused = isAdvice === true || (hasFaults && mayFollowFault === true)
     const isDisturbed = mayFollowFault === true && (hasFaults || this.#hasDeployed)
     const code = isError(err) && 'code' in err ? String(err.code) : ''
     if (this.#isClosed || (isDisturbed && FAULT_CODE.test(code))) return

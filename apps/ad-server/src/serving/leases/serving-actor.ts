@@ -56,7 +56,7 @@ export function servingActor(parts: ServingParts): Behavior<ServingCommand> {
       },
       (signal) => {
         if (signal.type === 'PostStop' || signal.type === 'PreRestart') release()
-        return Behaviors.same
+        return Behaviors.unhandled
       },
     )
   })
