@@ -18,6 +18,8 @@ export interface Environment {
   readonly callbackLog?: MistakeLog
   /** Only a test with `strict: 'warnings'` gets these lines. */
   readonly suspicionLog?: MistakeLog
+  /** Like `suspicionLog`, but the test does not fail. */
+  readonly adviceLog?: MistakeLog
   readonly audit?: ValueAudit
   /** Set in tests and under `troupe dev`. */
   readonly tracer?: MessageTracer | undefined
@@ -65,6 +67,7 @@ export const REFUSED_REASONS = [
 /** What one replicator has counted since it started. */
 export class Counters {
   updates = 0
+  derivedReads = 0
   deltasSent = 0
   bytesSent = 0
   deltasReceived = 0

@@ -35,6 +35,7 @@ import {
   type ReadonlyResettableCounter,
   ResettableCounter,
 } from '@troupe/crdt'
+import { registerKeyType } from '@troupe/cluster/spi'
 import { ReplicatorError } from './errors.ts'
 
 declare const view: unique symbol
@@ -246,8 +247,12 @@ export const ORMapKey: {
     keyOf<ORMap<K, V>, ReadonlyORMap<K, V>>(name, ORMap.of<K, V>(type)),
 }
 
-/** A key for a value of any type; types beyond those built in also go into the settings of every node. */
+/**
+ * Creates a key of any type, and registers the type in this process. Also list a custom type in the replicator's
+ * setting `types`: a node can receive its values before it has created a key.
+ */
 export function keyOf<T extends Crdt, View>(name: string, type: CrdtType<T>): Key<T, View> {
+  registerKeyType(type)
   if (name.length >= 1 && name.length <= KEY_LENGTH_MAX) return { name, type }
   throw new ReplicatorError(
     'INVALID_KEY',

@@ -2,7 +2,6 @@ import type { ValueAudit } from '@troupe/actor/spi'
 import {
   type Crdt,
   type CrdtType,
-  crdtTypeNamed,
   type Digest,
   DigestTree,
   type Hashed,
@@ -10,6 +9,7 @@ import {
   type Replica,
 } from '@troupe/crdt'
 import { ByteReader, LayoutReader, LayoutWriter } from '@troupe/crdt/wire'
+import { findCrdtType } from '@troupe/cluster/spi'
 import { AuditBudget } from './audit-budget.ts'
 import { CounterLife } from './durable/counter-life.ts'
 import { ReplicatorError } from './errors.ts'
@@ -343,7 +343,7 @@ export class ReplicaTable {
     if (entry?.isDeleted === true) return 'Deleted'
     const isNew = entry === undefined
     if (entry === undefined) {
-      const type = this.#types.get(typeName) ?? crdtTypeNamed(typeName)
+      const type = this.#types.get(typeName) ?? findCrdtType(typeName)
       if (type === undefined) return 'UnknownType'
       entry = this.#newEntry(name, type)
     } else if (entry.type?.typeName !== typeName) return 'OtherType'

@@ -20,7 +20,7 @@ import {
   ValueAudit,
 } from '@troupe/actor/spi'
 import { Cluster, type ClusterEvent } from '@troupe/cluster'
-import { FEATURES, sameNode } from '@troupe/cluster/spi'
+import { FEATURES, listedTypes, sameNode } from '@troupe/cluster/spi'
 import { type Crdt, HybridClock } from '@troupe/crdt'
 import type { ReplicatorCommand } from './commands.ts'
 import { Counters } from './environment.ts'
@@ -128,6 +128,7 @@ export class ReplicatorActor {
       log,
       limitedLog,
       suspicionLog: mistakeLog(system, { log: null, isSuspicion: true }),
+      adviceLog: mistakeLog(system, { log: null, isSuspicion: true, isAdvice: true }),
       callbackLog: mistakeLog(system, { log: limitedLog, mayFollowFault: true }),
       audit: ValueAudit.get(system),
       tracer: tracerOf(system),
@@ -148,6 +149,7 @@ export class ReplicatorActor {
       'replicator',
     )
     this.actor = actor
+    listedTypes.set(system, settings.types)
     load()
     const listener = tracerOf(system)?.listener
     cluster.remoting.register(replicatorProtocol, (from, message) => {

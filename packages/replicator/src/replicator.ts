@@ -2,7 +2,7 @@ import { timerTask } from '@troupe/actor/spi'
 import type { Member, UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
 import { BoundedCounter, type Crdt, type LWWRegister } from '@troupe/crdt'
-import { grantCallsOf, createdValues, ignoredResults, noteResult } from '@troupe/crdt/spi'
+import { grantCallsOf } from '@troupe/crdt/spi'
 import { Derivations } from './dataflow/derivations.ts'
 import { type AnySource, isDerived } from './dataflow/derived.ts'
 import { DurableKeys } from './durable/durable-keys.ts'
@@ -32,6 +32,7 @@ import { type Entry, isRefusal, type MergeOutcome, ReplicaTable } from './replic
 import { type ReadResult, refuseReads, resultOf, type WriteResult } from './replies.ts'
 import { isRuntimeKey, MESSAGE_BYTES_LIMIT } from './settings.ts'
 import { type Hear, heardOf, Subscriptions } from './subscriptions/subscriptions.ts'
+import { adviseOnType, UpdateCallback } from './update-callback.ts'
 
 /**
  * One node's replica of all replicated data, and its part in keeping all replicas the same.
@@ -55,7 +56,6 @@ export class Replicator {
   }
   readonly #env: Environment
   readonly #derivations: Derivations
-  #derivedReads = 0
   readonly #dissemination: Dissemination
   readonly #writes: PendingWrites
   #watched: WatchedWrites | undefined
@@ -139,7 +139,7 @@ export class Replicator {
   /** What `source` is now: a key's entry, or what follows from several. */
   look(source: AnySource): Entry | undefined {
     if (isDerived(source)) {
-      this.#derivedReads++
+      this.counters.derivedReads++
       return this.#derivations.find(source)
     }
     return (this.subscriptions.isPreviewing && this.#previewOf(source)) || this.find(source)
@@ -236,22 +236,14 @@ export class Replicator {
       done({ type: 'Threw', cause: tooManyKeys(key.name, this.table.size) })
       return
     }
+    if (known === undefined) adviseOnType(this.#env, key)
     const from = known?.changes ?? 0
     const counter = known?.value instanceof BoundedCounter ? known.value : undefined
     const grantCalls = counter && grantCallsOf(counter)
-    const ignored = ignoredResults
-    let argument: object | undefined
-    let returned: unknown
-    let created = createdValues
-    // A nested update, or a read of a derived value, can create a CRDT too.
-    const calls = this.counters.updates + this.#derivedReads
+    const callback = new UpdateCallback(this.#env)
     let thrown: { readonly cause: unknown } | undefined
     try {
-      const change = (value: never): void => {
-        created = createdValues
-        returned = modify((argument = value))
-      }
-      if (!this.table.update(key, change, this.#env.now())) {
+      if (!this.table.update(key, (value) => callback.run(modify, value), this.#env.now())) {
         done({ type: 'Deleted' })
         return
       }
@@ -263,26 +255,10 @@ export class Replicator {
     const entry = known ?? this.table.find(key.name)
     const hasChanged = entry !== undefined && entry.changes > from
     if (hasChanged) this.#written(entry, from)
-    else if (argument !== undefined) noteResult(returned, argument)
-    if (ignoredResults !== ignored)
-      this.#env.callbackLog?.warn(
-        { key: key.name },
-        "update's callback returned another CRDT, which is ignored. In data.update and in a map's update, copy its items into the callback's argument, as with add or put",
-      )
-    else if (
-      !hasChanged &&
-      createdValues !== created &&
-      calls === this.counters.updates + this.#derivedReads &&
-      !isRuntimeKey(key.name)
-    )
-      this.#env.suspicionLog?.warn(
-        { key: key.name },
-        "update's callback created a CRDT and did not change its argument. Assigning to the parameter stores nothing: call its methods",
-      )
     const hasGranted = counter !== undefined && grantCallsOf(counter) !== grantCalls
     if (hasGranted && this.#housekeeping.granters.calledGrant(key.name))
       this.#housekeeping.grantsChanged()
-    if (returned instanceof Promise) throw asyncUpdate(key.name)
+    callback.diagnose(key, hasChanged)
     if (thrown !== undefined) done({ type: 'Threw', cause: thrown.cause })
     else if (entry === undefined) done({ type: 'Success' })
     else {
@@ -867,14 +843,6 @@ export class Replicator {
   lags(): Iterable<PeerMetrics> {
     return this.#dissemination.lags(this.#env.now())
   }
-}
-
-/** What it changes after its first `await` would be on this node alone, and nobody would notice. */
-function asyncUpdate(name: string): ReplicatorError {
-  return new ReplicatorError(
-    'ASYNC_UPDATE',
-    `the update callback for ${name} must be synchronous: it returned a promise, and later changes are not replicated. Await before calling update()`,
-  )
 }
 
 function tooManyKeys(name: string, size: number): ReplicatorError {

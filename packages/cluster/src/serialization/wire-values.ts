@@ -1,7 +1,8 @@
 import type { ActorSystem } from '@troupe/actor'
-import { type Crdt, crdtTypeNamed, crdtTypes, ORMap } from '@troupe/crdt'
+import { type Crdt, crdtTypes, ORMap } from '@troupe/crdt'
 import { LayoutReader, LayoutWriter } from '@troupe/crdt/wire'
 import { Undelivered } from '@troupe/actor/spi'
+import { findCrdtType } from './custom-crdts.ts'
 
 /** A class of the framework whose instances travel inside messages of users. */
 export interface WireValue<T extends object> {
@@ -54,7 +55,7 @@ for (const type of crdtTypes) {
   })
 }
 
-// Maps of replicated values are of one class, and of a type for each type of values.
+// Maps of replicated values are of one class, and of a type for each type of values. Custom types travel this way too.
 registerWireValue<Crdt>({
   name: 'ORMap',
   Class: ORMap as unknown as WireValue<Crdt>['Class'],
@@ -97,8 +98,12 @@ function stateOf(value: Crdt, attach: (layout: Uint8Array) => void): Uint8Array 
  * and takes nothing from anybody; stamps it cannot give, for it has no clock.
  */
 function copyOf(typeName: string, state: unknown, system: ActorSystem, layout?: Uint8Array): Crdt {
-  const type = crdtTypeNamed(typeName)
-  if (type === undefined || !(state instanceof Uint8Array)) throw new TypeError('malformed state')
+  const type = findCrdtType(typeName, system)
+  if (type === undefined)
+    throw new TypeError(
+      `unknown CRDT type ${typeName.slice(0, 100)}; list it in the replicator's setting types`,
+    )
+  if (!(state instanceof Uint8Array)) throw new TypeError('malformed state')
   const id = Buffer.from(system.platform.random.bytes(REPLICA_ID_BYTES)).toString('hex')
   const copy = type.create({ id, stamp: noStamp, observe: () => true })
   copy.merge(new LayoutReader(state, layout))

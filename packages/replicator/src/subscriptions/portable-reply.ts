@@ -1,5 +1,5 @@
-import { registerWireValue } from '@troupe/cluster/spi'
-import { type Crdt, type CrdtType, crdtTypeNamed } from '@troupe/crdt'
+import { findCrdtType, registerWireValue } from '@troupe/cluster/spi'
+import type { Crdt, CrdtType } from '@troupe/crdt'
 import { type SubscribeReply, UNKNOWN_TYPE } from '../replies.ts'
 import type { ChangedNames } from './changed-names.ts'
 
@@ -40,9 +40,9 @@ registerWireValue<PortableKey>({
   name: 'ReplicatedKey',
   Class: PortableKey,
   write: ({ name, type }) => [name, type.typeName],
-  read: (data) => {
+  read: (data, system) => {
     const [name, typeName] = data as readonly unknown[]
-    return new PortableKey(String(name), crdtTypeNamed(String(typeName)) ?? UNKNOWN_TYPE)
+    return new PortableKey(String(name), findCrdtType(String(typeName), system) ?? UNKNOWN_TYPE)
   },
 })
 

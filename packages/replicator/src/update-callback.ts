@@ -1,0 +1,63 @@
+import { crdtTypeNamed } from '@troupe/crdt'
+import { createdValues, ignoredResults, noteResult } from '@troupe/crdt/spi'
+import type { Environment } from './environment.ts'
+import { ReplicatorError } from './errors.ts'
+import type { AnyKey } from './key.ts'
+import { isRuntimeKey } from './settings.ts'
+
+/** Runs the app's callback of one update, and diagnoses its mistakes. */
+export class UpdateCallback {
+  readonly #env: Environment
+  readonly #ignoredBefore = ignoredResults
+  #argument: object | undefined
+  #returned: unknown
+  #hasCreatedValue = false
+
+  constructor(env: Environment) {
+    this.#env = env
+  }
+
+  run(modify: (value: never) => unknown, value: never): void {
+    const { counters } = this.#env
+    const created = createdValues
+    // A nested update, or a read of a derived value, can create a CRDT too.
+    const calls = counters.updates + counters.derivedReads
+    this.#returned = modify((this.#argument = value))
+    this.#hasCreatedValue =
+      createdValues !== created && calls === counters.updates + counters.derivedReads
+  }
+
+  /** Warns of a callback that tried to replace its argument. Throws ASYNC_UPDATE if it returned a promise. */
+  diagnose({ name }: AnyKey, hasChanged: boolean): void {
+    if (!hasChanged && this.#argument !== undefined) noteResult(this.#returned, this.#argument)
+    if (ignoredResults !== this.#ignoredBefore)
+      this.#env.callbackLog?.warn(
+        { key: name },
+        "update's callback returned another CRDT, which is ignored. In data.update and in a map's update, copy its items into the callback's argument, as with add or put",
+      )
+    else if (!hasChanged && this.#hasCreatedValue && !isRuntimeKey(name))
+      this.#env.suspicionLog?.warn(
+        { key: name },
+        "update's callback created a CRDT and did not change its argument. Assigning to the parameter stores nothing: call its methods",
+      )
+    if (this.#returned instanceof Promise) throw asyncUpdate(name)
+  }
+}
+
+/** In a test, advises listing the custom type of a new key. */
+export function adviseOnType(env: Environment, { name, type: { typeName } }: AnyKey): void {
+  if (env.tracer === undefined || crdtTypeNamed(typeName) !== undefined) return
+  if (env.settings.types.some((type) => type.typeName === typeName)) return
+  env.adviceLog?.warn(
+    { key: name, type: typeName },
+    'custom CRDT type is not listed, so a new process refuses its values until it creates such a key. Add it to settings.replicator.types',
+  )
+}
+
+/** What it changes after its first `await` would be on this node alone, and nobody would notice. */
+function asyncUpdate(name: string): ReplicatorError {
+  return new ReplicatorError(
+    'ASYNC_UPDATE',
+    `the update callback for ${name} must be synchronous: it returned a promise, and later changes are not replicated. Await before calling update()`,
+  )
+}
