@@ -188,7 +188,7 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
     const promise = target.ask<unknown>((ref) => create((replyTo = ref)), options)
     const enqueue = this.pipe(promise, onReply, onError)
     // An `Askable` of the app may change or combine replies, so only its promise has the result.
-    if (replyTo instanceof PromiseRef && replyTo.target === internal(target as ActorRef<never>))
+    if (replyTo instanceof PromiseRef && replyTo.target === internal(target as ActorRef<unknown>))
       replyTo.onReply(this.dispatcher.tap?.bound(enqueue) ?? enqueue)
   }
 

@@ -77,6 +77,10 @@ export class BoundedQueue implements MailboxQueue {
     return this.#queue.take()
   }
 
+  peek(): unknown {
+    return this.#queue.peek()
+  }
+
   shrink(): void {
     this.#queue.shrink()
   }

@@ -16,10 +16,7 @@ export function mailboxSize({ first, queue }: ActorCell): number {
 
 /** The entry that the cell handles next, if there is one. */
 export function nextEntry({ first, queue }: ActorCell): unknown {
-  if (first !== undefined) return first
-  const next = queue?.take()
-  if (next !== undefined) queue?.pushFront(next)
-  return next
+  return first !== undefined ? first : queue?.peek()
 }
 
 /**
@@ -69,7 +66,7 @@ const unstashed = new WeakMap<object, number>()
 
 /** Puts stashed entries at the front of the mailbox, behind those that the same handler has unstashed. */
 export function unstash(cell: ActorCell, entries: readonly unknown[]): void {
-  const next = cell.specials === 0 ? undefined : nextEntry(cell)
+  const next = nextEntry(cell)
   const count = Math.min(unstashed.get(next as object) ?? 0, mailboxSize(cell))
   const earlier: unknown[] = []
   while (earlier.length < count) earlier.push(cell.queue?.take())

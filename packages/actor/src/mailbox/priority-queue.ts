@@ -40,6 +40,10 @@ export class PriorityQueue implements MailboxQueue {
     return this.#heap.removeAt(0)
   }
 
+  peek(): unknown {
+    return this.#front.length > 0 ? this.#front.at(-1) : this.#heap.first
+  }
+
   /** An array gives back by itself what it does not need. */
   shrink(): void {}
 }

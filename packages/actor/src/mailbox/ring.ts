@@ -8,6 +8,8 @@ export interface MailboxQueue {
   pushFront(entry: unknown): void
   /** The next entry; undefined when there is none. */
   take(): unknown
+  /** Returns the next entry without removing it. */
+  peek(): unknown
   /** Gives back the memory of a burst. Called while it is empty. */
   shrink(): void
 }
@@ -59,6 +61,10 @@ export class Ring implements MailboxQueue {
     this.#places[head] = undefined
     this.#head = (head + 1) & this.#mask
     return entry
+  }
+
+  peek(): unknown {
+    return this.#places[this.#head]
   }
 
   shrink(): void {

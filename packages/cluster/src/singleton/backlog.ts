@@ -95,10 +95,10 @@ export class Backlog implements Gate, InletOwner {
       cell.enqueueObserved(carried, value, this)
   }
 
-  tell(message: unknown): void {
+  tell(message: unknown, isLocal: boolean): void {
     const cell = this.#cell as ActorCell
     if (this.#stage === 'Ended' || message === undefined) return cell.tell(message)
-    if (cell.dispatcher.tap?.tracer?.holds(cell, message, cell, true) === true) return
+    if (cell.dispatcher.tap?.tracer?.holds(cell, message, cell, isLocal) === true) return
     const carried = captureCarried(this.#system, cell, message)
     if (this.#stage === 'Open') cell.enqueueObserved(carried, message, this)
     else if (this.#stage !== 'Sealed') this.#kept.push({ value: message, carried })

@@ -10,7 +10,8 @@ import {
 
 /** Receives what proxies send to an inlet. */
 export interface InletOwner {
-  tell(message: unknown): void
+  /** `isLocal`: the message comes from this node's proxy, so no link has serialized it. */
+  tell(message: unknown, isLocal: boolean): void
   watchChanged(proxy: InternalRef, isWatching: boolean): void
 }
 
@@ -33,8 +34,8 @@ export class Inlet extends TempRef implements LocalRef {
     this.#owner = owner
   }
 
-  tell(message: unknown): void {
-    this.#owner.tell(message)
+  tell(message: unknown, isLocal = false): void {
+    this.#owner.tell(message, isLocal)
   }
 
   tellSystem({ type, ref }: SystemMessage): void {

@@ -4,6 +4,7 @@ import type { Cluster } from '../cluster.ts'
 import type { ClusterEvent } from '../cluster-events.ts'
 import { FEATURES } from '../links/protocol.ts'
 import { sameNode, type UniqueAddress } from '../node-address.ts'
+import { Inlet } from './inlet.ts'
 import { backlogProtocol, type LocationMessage, type SingletonMessage } from './messages.ts'
 import { PacedSender } from './paced-sender.ts'
 import type { SingletonLocation } from './singleton-location.ts'
@@ -122,7 +123,7 @@ class Proxy<M> {
   pass(message: M): void {
     const flush = this.#flush
     if (flush?.size === 0) {
-      if (this.#heir === undefined) this.#instance?.tell(message)
+      if (this.#heir === undefined) this.#forward(message)
       else flush.send({ message, carried: undefined })
       return
     }
@@ -133,6 +134,11 @@ class Proxy<M> {
       this.#dropOldest()
     } else if (flush.size < this.#singleton.bufferSize) flush.send(buffered)
     else this.#drop(message, 'SingletonBufferFull')
+  }
+
+  #forward(message: M): void {
+    if (this.#instance instanceof Inlet) this.#instance.tell(message, true)
+    else this.#instance?.tell(message)
   }
 
   #dropOldest(): void {
@@ -160,7 +166,7 @@ class Proxy<M> {
       ;(system as SystemCore).standIns.set(self, whereabouts)
       this.#context.watch(ref)
       this.#context.log.debug({ node: from.address, epoch: message.epoch }, 'singleton found')
-      this.#flushTo(from, (each) => ref.tell(each))
+      this.#flushTo(from, (each) => this.#forward(each))
     }
   }
 

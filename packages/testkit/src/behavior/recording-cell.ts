@@ -16,7 +16,9 @@ import {
   asBehavior,
   isUnknownMessage,
   type Kind,
+  type Special,
   SystemMessage,
+  untold,
   typeOf,
 } from '@troupe/actor/spi'
 import { TestKitError } from '../errors.ts'
@@ -172,7 +174,7 @@ export class RecordingCell extends ActorCell {
   }
 
   override putBack(messages: readonly unknown[]): void {
-    if (messages.length > 0) this.#note({ type: 'Unstashed', messages: [...messages] })
+    if (messages.length > 0) this.#note({ type: 'Unstashed', messages: messages.map(untold) })
     super.putBack(messages)
   }
 
