@@ -99,7 +99,9 @@ describe('a waiting repeat', () => {
   it('is forgotten when a full mailbox drops it', async () => {
     const { kit, behavior, busy, outcome } = setUp()
     const worker = busy(900, kit.spawn(behavior, 'worker', { mailboxCapacity: 2 }))
-    expect(await outcome(request(worker, { name: 'job' }, thrice))).toMatch(/^MAILBOX_FULL/)
+    expect(await outcome(request(worker, { name: 'job' }, thrice))).toMatch(
+      /^OUTCOME_UNKNOWN.*is full/,
+    )
   })
 
   let count = 0

@@ -383,3 +383,16 @@ describe('a shutdown that begins later', () => {
     await kit.shutdown()
   })
 })
+
+it('a first task that calls terminate() joins the running shutdown', async () => {
+  const { system } = ActorTestKit.create()
+  const calls: Promise<void>[] = []
+  system.coordinatedShutdown.addTask(
+    'before-service-unbind',
+    'again',
+    () => void calls.push(system.terminate('second')),
+  )
+  await system.terminate('first')
+  await Promise.all(calls)
+  expect([calls.length, system.coordinatedShutdown.reason]).toEqual([1, 'first'])
+})

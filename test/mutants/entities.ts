@@ -68,9 +68,8 @@ export const entityMutants: readonly Mutant[] = [
   {
     name: 'entities of another number of shards are left behind',
     file: at('remembering/remembering'),
-    search:
-      '      if (shard === undefined) this.#oldKeys.set(name, this.#keys.named(name))\n      else if',
-    replacement: '      if (shard === undefined || name === undefined) return\n      if',
+    search: 'this.#oldKeys.set(name, this.#keys.named(name))',
+    replacement: 'return',
     tests: remembering,
   },
   {

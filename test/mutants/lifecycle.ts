@@ -68,8 +68,8 @@ export const lifecycleMutants: readonly Mutant[] = [
   {
     name: 'lifecycle: a singleton waits for its results until it is stopped by force',
     file: 'packages/cluster/src/singleton/singleton-manager-actor.ts',
-    search: 'pendingPipes > 0 && this.#now() < this.#resultsDeadline',
-    replacement: 'pendingPipes > 0',
+    search: 'hasWork && this.#now() < this.#resultsDeadline',
+    replacement: 'hasWork',
     tests: ['test/sharding/resources'],
   },
   {

@@ -77,8 +77,8 @@ export const persistenceMutants: readonly Mutant[] = [
   {
     name: 'the first command has as long as the loading of the state',
     file: actor,
-    search: '    renewHandlerLimit(this.#context)\n',
-    replacement: '',
+    search: '    renewHandlerLimit(this.#context)\n    return',
+    replacement: 'return',
     tests: states,
   },
   {

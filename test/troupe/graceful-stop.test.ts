@@ -152,7 +152,7 @@ async function run(kind: string, stop: string, place: Place) {
     rebalance: (hosts) => (mustMove ? (onA(hosts)?.shards ?? []) : []),
   }
   const settings = {
-    rebalanceIntervalMs: 200,
+    rebalanceMs: 200,
     ...(stop === 'eviction' && { entitiesMax: 1 }),
     ...(stop === 'idle passivation' && { passivateAfterMs: 1_000 }),
   }
@@ -180,7 +180,7 @@ async function run(kind: string, stop: string, place: Place) {
   await t.clock.until(() => stoppedAt < Infinity, '2m')
   const warnings = logs.records
     .filter(({ level }) => level === 'warn' || level === 'error')
-    .map(({ message }) => message)
+    .map(({ phrase }) => phrase)
   return { done: done.toSorted((x, y) => x - y), warnings, stopMs: stoppedAt - began }
 }
 

@@ -12,6 +12,7 @@ import {
 export { grantCallsOf } from './bounded-counter.ts'
 export { entryName, examine, type HeldValue, heldValues } from './held-values.ts'
 export { createdValues, ignoredResults, noteResult } from './ignored-results.ts'
+export { keyTypes, registerKeyType } from './key-types.ts'
 
 /**
  * Removes a counter's totals from before its key was created again. True if anything was removed.

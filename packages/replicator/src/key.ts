@@ -35,7 +35,7 @@ import {
   type ReadonlyResettableCounter,
   ResettableCounter,
 } from '@troupe/crdt'
-import { registerKeyType } from '@troupe/cluster/spi'
+import { registerKeyType } from '@troupe/crdt/spi'
 import { ReplicatorError } from './errors.ts'
 
 declare const view: unique symbol

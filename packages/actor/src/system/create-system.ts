@@ -37,10 +37,10 @@ export const ActorSystem: {
 }
 
 const OPTIONS: Readonly<Record<keyof ActorSystemOptions, true>> = {
-  defaults: true,
   platform: true,
   logger: true,
   settings: true,
   observer: true,
   messageCheck: true,
+  defaults: true,
 }

@@ -1,18 +1,10 @@
 /** Finds the type of a CRDT that arrives from another node or from a store. */
 import type { ActorSystem } from '@troupe/actor'
 import { type Crdt, type CrdtType, crdtTypeNamed } from '@troupe/crdt'
+import { keyTypes } from '@troupe/crdt/spi'
 
 /** By system: the types in its replicator's setting `types`. */
 export const listedTypes: WeakMap<ActorSystem, readonly CrdtType<Crdt>[]> = new WeakMap()
-
-/** The types of the keys that this process has created, by name. Undefined if several share the name. */
-const keyTypes = new Map<string, CrdtType<Crdt> | undefined>()
-
-export function registerKeyType(type: CrdtType<Crdt>): void {
-  const { typeName } = type
-  if (keyTypes.get(typeName) !== type)
-    keyTypes.set(typeName, keyTypes.has(typeName) ? undefined : type)
-}
 
 /** Returns the built-in type of that name, or else the one that `system` lists, or else that of a key. */
 export function findCrdtType(typeName: string, system?: ActorSystem): CrdtType<Crdt> | undefined {

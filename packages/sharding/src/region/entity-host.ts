@@ -92,7 +92,7 @@ export class EntityHost<M> {
   #transferAt = Infinity
   /** Set by `finishRunning`: the entities of that moment that have not stopped yet. */
   #unfinished: Set<Entity> | undefined
-  /** When `hasBacklog` last saw a routed message. */
+  /** When `hasBacklog` last saw a routed message, or a descendant's backlog. */
   #routedAt: number | undefined
   #hasWarnedOfTimer = false
   readonly #env: Environment<M>
@@ -299,12 +299,14 @@ export class EntityHost<M> {
     return this.#parked.has(shard)
   }
 
-  /** Whether any entity has messages to handle. Self-sent ones count only briefly: they may be an endless loop. */
+  /** Whether any entity or descendant has messages to handle. Self-sent ones count only briefly: they may be an endless loop. */
   get hasBacklog(): boolean {
     if (this.#type.isDaemon === true) return false
     const now = this.#now()
     let isWorking = false
     for (const { ref: cell } of this.#entities.all()) {
+      isWorking ||= hasWorkingDescendant(cell)
+      if (descendantWithBacklog(cell) !== undefined) this.#routedAt = now
       if (cell.extras?.held === 'Restarting' || !isBusy(cell)) continue
       if (mailboxSize(cell) === 0 && cell.extras?.held !== 'Awaiting' && !hasStash(cell)) continue
       isWorking = true

@@ -1,0 +1,127 @@
+/** The ways that a CRDT type must work: as a replica, in a message, and for offline clients. */
+import fc from 'fast-check'
+import { defineApp, refOf } from 'troupe'
+import { type ActorRef, Behaviors, request } from 'troupe/actor'
+import * as crdt from 'troupe/crdt'
+import type { ByteReader, ByteWriter } from 'troupe/crdt/wire'
+import * as edge from 'troupe/edge'
+import * as replicator from 'troupe/replicator'
+import { EntityType } from 'troupe/sharding'
+import { testApp } from 'troupe/test'
+import { expect, it, vi } from 'vitest'
+import type { Subject } from '../crdt/laws.ts'
+import * as subjects from '../crdt/subjects.ts'
+
+const Echo = EntityType.create<{ value: crdt.Crdt; replyTo: ActorRef<crdt.Crdt> }>('echo', () =>
+  Behaviors.receive(({ value, replyTo }) => {
+    replyTo.tell(value)
+    return Behaviors.same
+  }),
+)
+
+/** Writes on one node, replaces all nodes, and sends each replica through a sharded actor. */
+async function expectToSpread<T extends crdt.Crdt>(
+  key: replicator.Key<T, unknown>,
+  write: (value: T) => void,
+  types: crdt.CrdtType<T>[] = [],
+) {
+  const app = defineApp({
+    name: 'types',
+    entities: { echo: Echo },
+    settings: { replicator: { types } },
+  })
+  await using t = await testApp(app, { nodes: 2, arbiter: true, strict: 'warnings' })
+  await t.run(
+    t.nodes[0].data.update(key, write, { consistency: replicator.writeAll({ timeoutMs: 1_000 }) }),
+  )
+  const written = JSON.stringify(t.nodes[0].data.read(key))
+  expect(written).not.toBe(
+    JSON.stringify(
+      key.type.create(new crdt.HybridClock('empty', { wallMs: () => 0, soon: queueMicrotask })),
+    ),
+  )
+  await t.deploy(app)
+  for (const node of t.nodes) {
+    const value = node.data.read(key) as T
+    const copy = await request(refOf(node, Echo, '1'), { value })
+    expect([copy.constructor, JSON.stringify(copy)]).toEqual([value.constructor, written])
+  }
+}
+
+// The package's exports, and not `crdtTypes`, so that a type which that list lacks fails here.
+const builtIn = Object.entries(crdt)
+  .filter(
+    ([name, value]) => name === 'ORMap' || (typeof value === 'function' && 'typeName' in value),
+  )
+  .map(([name]) => name)
+
+it('finds the built-in types', () => {
+  expect(builtIn).toHaveLength(crdt.crdtTypes.length + 1)
+})
+
+it.each(builtIn)(
+  '%s replicates, travels in a message, and has a key for offline clients',
+  async (name) => {
+    const { type, operation } = Object.values(subjects).find(
+      (each) => each.type.typeName.split('<')[0] === name,
+    ) as unknown as Subject<crdt.Crdt>
+    expect(crdt.crdtTypeNamed(type.typeName)?.typeName).toBe(type.typeName)
+    expect(replicator).toHaveProperty(`${name}Key.create`)
+    expect(edge).toHaveProperty(`${name}Key.create`)
+    await expectToSpread({ name: 'value', type }, (value) => {
+      const empty = JSON.stringify(value)
+      for (const { apply } of fc.sample(operation, { seed: 1, numRuns: 50 }))
+        if (JSON.stringify(value) === empty) apply(value)
+    })
+  },
+)
+
+const highScore = (typeName: string) =>
+  class HighScore implements crdt.Crdt {
+    static readonly typeName = typeName
+    static create = () => new HighScore()
+    readonly typeName = typeName
+    value = 0
+    changes = 0
+    get digest() {
+      return { high: 0, low: this.value }
+    }
+    raise(score: number) {
+      if (score <= this.value) return false
+      this.value = score
+      return ++this.changes > 0
+    }
+    writeState(writer: ByteWriter) {
+      writer.float(this.value)
+    }
+    writeChanges(writer: ByteWriter) {
+      this.writeState(writer)
+      return this.changes
+    }
+    merge(reader: ByteReader) {
+      return this.raise(reader.float())
+    }
+    changedSince(since: number) {
+      return since < this.changes ? ['value'] : []
+    }
+    includes(other: this) {
+      return this.value >= other.value
+    }
+    toJSON() {
+      return this.value
+    }
+  }
+
+it('an unlisted custom type survives a deploy and travels, and the test advises listing it', async () => {
+  using printed = vi.spyOn(console, 'error').mockImplementation(() => {})
+  await expectToSpread(replicator.keyOf('top', highScore('Unlisted')), (top) => top.raise(7))
+  expect(printed.mock.calls).toEqual([[expect.stringMatching(/replicator\.types[^]*Unlisted/)]])
+})
+
+it("a listed custom type wins over another key's type of the same name", async () => {
+  using printed = vi.spyOn(console, 'error')
+  const type = highScore('Listed')
+  replicator.keyOf('other', highScore('Listed'))
+  await expectToSpread(replicator.keyOf('top', type), (top) => top.raise(7), [type])
+  expect(printed).not.toHaveBeenCalled()
+})

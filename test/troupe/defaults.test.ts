@@ -1,0 +1,77 @@
+import { ActorTestKit, BehaviorTestKit } from '@troupe/testkit'
+import { TestCluster } from '@troupe/testkit/cluster'
+import { checkSimulation } from '@troupe/testkit/simulator'
+import { actor, defineApp } from 'troupe'
+import { type ActorContext, ActorSystem, type Behavior, Behaviors } from 'troupe/actor'
+import { testApp } from 'troupe/test'
+import { describe, expect, it } from 'vitest'
+
+type Start = (context: ActorContext<string>, delayMs: number) => void
+const TIMERS = {
+  startSingleTimer: ({ timers }, ms) => timers.startSingleTimer('k', 'fired', ms),
+  startTimerWithFixedDelay: ({ timers }, ms) =>
+    timers.startTimerWithFixedDelay('k', 'fired', 100, ms),
+  startTimerAtFixedRate: ({ timers }, ms) => timers.startTimerAtFixedRate('k', 'fired', 100, ms),
+  scheduleOnce: (context, ms) => context.scheduleOnce(ms, context.self, 'fired'),
+} satisfies Record<string, Start>
+
+const overdue = (
+  report: (outcome: string) => void,
+  start: Start = TIMERS.startSingleTimer,
+  delayMs = -5_000,
+): Behavior<string> =>
+  Behaviors.setup((context) => {
+    try {
+      start(context, delayMs)
+    } catch (error) {
+      report(String(error))
+    }
+    return Behaviors.receive((message) => {
+      report(message)
+      return Behaviors.same
+    })
+  })
+
+describe.each(Object.entries(TIMERS))('%s', (_, start) => {
+  it.each([
+    ['0.9', -5_000, /^fired$/],
+    ['0.9', NaN, /got NaN$/],
+    [undefined, -5_000, /got -5000.*Math\.max.*defaults: '0\.9'$/],
+  ] as const)('with defaults %s and a first delay of %d', async (defaults, delayMs, expected) => {
+    await using kit = ActorTestKit.create({ defaults })
+    const outcomes: string[] = []
+    kit.spawn(overdue((each) => outcomes.push(each), start, delayMs))
+    await kit.clock.advance(1)
+    expect(outcomes.join()).toMatch(expected)
+  })
+})
+
+it.each<[string, (options: object) => unknown]>([
+  ['defineApp', (options) => defineApp({ name: 'app', ...options })],
+  ['ActorSystem', (options) => ActorSystem.create(Behaviors.empty, 'app', options)],
+  ['ActorTestKit', (options) => ActorTestKit.create(options)],
+  ['BehaviorTestKit', (options) => BehaviorTestKit.create(Behaviors.empty, options)],
+  ['TestCluster', (options) => TestCluster.start(options)],
+  [
+    'a simulation',
+    (options) => checkSimulation('app', { ...options, shrinkRunsMax: 0 }, async () => {}),
+  ],
+])('%s refuses other defaults, and names the known ones', async (_, create) => {
+  await expect(async () => create({ defaults: '1.0' })).rejects.toThrow(
+    "defaults must be '0.9' or omitted, got '1.0'",
+  )
+  await expect(async () => create({ defaults: 0.9 })).rejects.toThrow('got the number 0.9')
+})
+
+it('each node of a test takes the defaults of its own release', async () => {
+  const fired: Record<string, boolean> = {}
+  const Timer = actor('timer', ({ name }) =>
+    overdue((outcome) => (fired[name] = outcome === 'fired')),
+  )
+  const old = defineApp({ name: 'app', actors: [Timer] })
+  await using t = await testApp(old, { arbiter: true })
+  await t.deploy(defineApp({ ...old, defaults: '0.9' }), { nodes: ['b', 'c'] })
+  expect(fired).toEqual({ a: false, b: true, c: true })
+  await t.deploy(old, { nodes: ['c'] })
+  expect(fired).toEqual({ a: false, b: true, c: false })
+})

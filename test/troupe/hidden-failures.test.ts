@@ -1,0 +1,45 @@
+import { ActorTestKit } from '@troupe/testkit'
+import { actor, defineApp } from 'troupe'
+import { type ActorContext, type Behavior, Behaviors } from 'troupe/actor'
+import { testApp } from 'troupe/test'
+import { describe, expect, it, vi } from 'vitest'
+
+const broken = (): never => {
+  throw new Error('no such row')
+}
+
+describe.each<[string, (context: ActorContext<unknown>) => void]>([
+  ['pipeToSelf', (context) => context.pipeToSelf(Promise.resolve(), broken, broken)],
+  [
+    'context.ask',
+    (context) =>
+      context.ask(context.self, (replyTo) => ({ replyTo }), { timeoutMs: 1 }, broken, broken),
+  ],
+  ['an adapter', (context) => context.messageAdapter(broken).tell(1)],
+])('a throw in %s, which a signal handler ignores,', (_, convert) => {
+  const ignoring: Behavior<unknown> = Behaviors.setup((context) => {
+    for (let i = 0; i < 50; i++) convert(context)
+    return Behaviors.receive(
+      () => Behaviors.same,
+      () => Behaviors.same,
+    )
+  })
+
+  it('is logged ten times a minute', async () => {
+    await using kit = ActorTestKit.create()
+    kit.spawn(ignoring)
+    await kit.clock.advance(10)
+    expect(kit.logs.records.filter(({ level }) => level === 'warn')).toHaveLength(10)
+  })
+
+  it('is printed once in a strict test, which passes', async () => {
+    using printed = vi.spyOn(console, 'error').mockImplementation(() => {})
+    await using t = await testApp(
+      defineApp({ name: 'app', actors: [actor('price', () => ignoring)] }),
+      { nodes: 1, strict: 'warnings' },
+    )
+    await t.clock.advance(10)
+    expect(printed.mock.calls).toEqual([[expect.stringContaining('no such row')]])
+    expect(t.errors).toEqual([])
+  })
+})
