@@ -31,6 +31,20 @@ export const suite: Suite = ({ quick }) => {
           .recoverySeconds,
     },
     {
+      name: 'actors-locked-table',
+      unit: 's to recover',
+      goals: [valueAtMost(25)],
+      rounds: { rounds: 3, warmUps: 0 },
+      ours: async () =>
+        (
+          await recovery({
+            kind: 'lock',
+            seconds: quick ? 1 : 10,
+            ask: { attempts: 3, retryTimeouts: false },
+          })
+        ).recoverySeconds,
+    },
+    {
       name: 'actors-burst',
       unit: 'of capacity',
       goals: [

@@ -1,3 +1,4 @@
+import pg from 'pg'
 import { defineApp, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { EntityType } from 'troupe/sharding'
@@ -15,6 +16,17 @@ const quote = EntityType.create('quote', () =>
   }),
 )
 
+/** One connection on each node, which all users share: 100 reads a second on three nodes. */
+let database: pg.Pool | undefined
+const user = EntityType.create('user', () =>
+  Behaviors.receive<{ n: number; replyTo: ActorRef<number> }>(async ({ n, replyTo }) => {
+    database ??= new pg.Pool({ connectionString: process.env['TROUPE_STORE'], max: 1 })
+    const { rows } = await database.query('select $1::int as n, pg_sleep(0.029) from orders', [n])
+    replyTo.tell(rows[0].n)
+    return Behaviors.same
+  }),
+)
+
 const counter = entity('counter', {
   state: 0,
   methods: { work: (self) => (work(), ++self.state), get: (self) => self.state },
@@ -24,13 +36,17 @@ const options = JSON.parse(process.env['ASK'] ?? '{}')
 
 export default defineApp({
   name: 'overload',
-  entities: { quote, counter },
-  // GET /N asks one of 200 actors, which replies with N.
+  entities: { quote, user, counter },
+  // GET /N asks one of 200 actors, or an actor of its own, which replies with N.
   http:
     (node) =>
     ({ url = '' }, response) => {
       const n = Number(url.slice(1))
-      request(refOf(node, quote, `${n % 200}`), { n }, options).then(
+      const target =
+        process.env['KIND'] === 'lock'
+          ? refOf(node, user, `${n}`)
+          : refOf(node, quote, `${n % 200}`)
+      request(target, { n }, options).then(
         (reply) => response.end(`${reply}`),
         ({ code }) => response.writeHead(503).end(code),
       )

@@ -11,8 +11,11 @@ const TIMEOUT_MS = 2_000
 const ENTITIES = 100
 
 export interface Trigger {
-  /** `stall`: PostgreSQL completes no statement. `burst`: four times the asks, beside ten `entity()` calls a second. */
-  readonly kind: 'stall' | 'burst'
+  /**
+   * `stall`: PostgreSQL completes no statement. `lock`: the table that the actors read is locked. `burst`: four times
+   * the asks, beside ten `entity()` calls a second.
+   */
+  readonly kind: 'stall' | 'lock' | 'burst'
   readonly seconds: number
   readonly ask: RequestOptions
 }
@@ -21,6 +24,7 @@ export interface Trigger {
 export async function recovery(trigger: Trigger) {
   const nodes = await startNodes(NODES, undefined, 'actors-app.ts', {
     WORK_MS: `${WORK_MS}`,
+    KIND: trigger.kind,
     ASK: JSON.stringify({ timeoutMs: TIMEOUT_MS, ...trigger.ask }),
   })
   try {
@@ -55,12 +59,14 @@ async function measure(nodes: Nodes, { kind, seconds, ask: { attempts = 1 } }: T
       openLoop(callsPerSecond, forSeconds, call),
     ])
 
+  if (kind === 'lock') await execute(nodes.store, 'create table orders as select 1 as id')
   await offer(1, Math.min(seconds, 10))
   const [during] = await Promise.all([
     offer(kind === 'burst' ? 4 : 1, seconds),
     kind === 'stall' && stall(nodes.store, seconds),
+    kind === 'lock' && execute(nodes.store, `lock table orders; select pg_sleep(${seconds})`),
   ])
-  const after = await offer(1, Math.min(2 * seconds, 30))
+  const after = await offer(1, kind === 'lock' ? 4 * seconds : Math.min(2 * seconds, 30))
   const lastFailed = (await Promise.all(after[0])).lastIndexOf(false)
   await Promise.all(after[1])
 
@@ -79,6 +85,13 @@ async function measure(nodes: Nodes, { kind, seconds, ask: { attempts = 1 } }: T
     answered: (await inTime(during[0])) / (((NODES * 1_000) / WORK_MS - callsPerSecond) * seconds),
     callsInTime: (await inTime(during[1])) / during[1].length,
   }
+}
+
+/** Runs the statements in one transaction. */
+async function execute(store: string, statements: string) {
+  const database = new pg.Client(store)
+  await database.connect()
+  await database.query(statements).finally(() => database.end())
 }
 
 async function stall(store: string, seconds: number) {
