@@ -36,6 +36,7 @@ const room = entity('room', {
 
 export default defineApp({
   name: 'chat',
+  defaults: '0.9',
   entities: { room, session },
   authenticate: ({ token }, { client }) => findUser(client, token),
   http: ({ client }) => routes((name) => signIn(client, name)),
