@@ -68,8 +68,8 @@ describe.each(
           : EventSourced.behavior<Command, State, State>({ ...options, onEvent: (_, next) => next })
       })
     const backoff = SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 })
-    const Sharded = EntityType.create<Command>('sharded', ({ passivate }) =>
-      Behaviors.supervise(behavior(passivate)).onFailure(backoff),
+    const Sharded = EntityType.create<Command>('sharded', (entity) =>
+      Behaviors.supervise(behavior(() => entity.passivate())).onFailure(backoff),
     )
     const Single = actor<Command>('single', () => behavior(), { singleton: true })
     const app = defineApp({

@@ -17,7 +17,8 @@ describe('the repository', () => {
       ({ path, text }) => path.startsWith('test/') && /new (pg\.)?Pool\(/.test(text),
     )
     expect(creators.map(({ path }) => path).toSorted()).toEqual([
-      // The pool of a user's app, in a string.
+      // The pools of users' apps, which run outside the checkout.
+      'test/bench/overload/actors-app.ts',
       'test/processes/command/platforms.long.test.ts',
       'test/processes/support/postgres-pool.ts',
     ])

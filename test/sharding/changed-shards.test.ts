@@ -20,13 +20,13 @@ async function feeds(seed = 1, nodes = 3) {
   const release = (options = {}, settings = {}) => {
     const type = EntityType.create<{ type: 'Cancel' }>(
       'feed',
-      ({ id, passivate }) =>
+      (entity) =>
         Behaviors.setup(({ system }) => {
-          const instance = { id, at: Date.now(), isRunning: () => !crashed.has(system) }
+          const instance = { id: entity.id, at: Date.now(), isRunning: () => !crashed.has(system) }
           instances.add(instance)
           return Behaviors.receive(
             () => {
-              passivate()
+              entity.passivate()
               return Behaviors.same
             },
             () => {

@@ -140,7 +140,7 @@ async function run(kind: string, stop: string, place: Place) {
     { singleton: kind === 'singleton' },
   )
   const Sharded = EntityType.create<Job>('sharded', (entity) => {
-    passivate = entity.passivate
+    passivate = () => entity.passivate()
     return entity.id === '1' ? behavior() : Behaviors.ignore
   })
   let mustMove = false

@@ -43,3 +43,13 @@ describe.each<[string, (context: ActorContext<unknown>) => void]>([
     expect(t.errors).toEqual([])
   })
 })
+
+it("a test prints the cause of an actor's failure", async () => {
+  using printed = vi.spyOn(console, 'error').mockImplementation(() => {})
+  const Failing = actor('failing', () => {
+    throw new Error('not loaded', { cause: new Error('events are missing') })
+  })
+  await using t = await testApp(defineApp({ name: 'app', actors: [Failing] }), { nodes: 1 })
+  await t.clock.advance(10)
+  expect(printed.mock.calls).toEqual([[expect.stringContaining('caused by: events are missing')]])
+})

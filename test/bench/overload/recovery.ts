@@ -91,7 +91,8 @@ async function measure(nodes: Nodes, { kind, seconds, ask: { attempts = 1 } }: T
 async function execute(store: string, statements: string) {
   const database = new pg.Client(store)
   await database.connect()
-  await database.query(statements).finally(() => database.end())
+  await database.query(statements)
+  await database.end()
 }
 
 async function stall(store: string, seconds: number) {

@@ -75,7 +75,9 @@ export class TestRecord implements TimelineSink {
       if (this.#isClosed) return
       const error = isError(thrown) ? thrown : new Error(textOf(thrown), { cause: thrown })
       const stack = stackOf(error)
-      const report = printableLines(`actor ${actor}: ${stack}`)
+      const reason = isError(error.cause) ? error.cause.message.slice(0, 1_000) : ''
+      const cause = stack.includes(reason) ? '' : `\n  caused by: ${reason}`
+      const report = printableLines(`actor ${actor}: ${stack}${cause}`)
       this.#print([familyOf(actor), error.message].join('\0'), report)
       const isListed = (each: Error): boolean =>
         each.message === error.message &&
