@@ -71,6 +71,6 @@ function build(commit: string, folder: string): void {
 
 /** Vitest's global set-up, so that parallel test files do not each build a release. */
 export function setup(): void {
-  // `attempts.test.ts` and `since-07-commands.test.ts` always compare with 0.7.0.
-  for (const release of [...COMPARED, '0.7.0']) checkoutOf(release)
+  // `attempts.test.ts` and `since-07-commands.test.ts` always compare with 0.7.0, and `defaults.test.ts` with 0.8.0.
+  for (const release of [...COMPARED, '0.7.0', '0.8.0']) checkoutOf(release)
 }
