@@ -1,8 +1,10 @@
 // Assembles lib/, the code of the `troupe` tarball: all workspaces as one package, with relative
-// imports between them. npm runs this for `npm pack` and for an install from git.
+// imports between them. npm runs this for `npm pack` and for an install from git, unless `ignore-scripts` is set.
+// `npm run prepare` always runs it.
 // The sources are packed at their paths in the checkout, which the manual links to.
 //   --manifest   instead, copies the workspaces' entries and dependencies into the root package.json
 //   --check      instead, fails if that would change anything
+import './lib/node-version.mjs'
 import * as fs from 'node:fs'
 import { basename, dirname, join, posix, relative, sep } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
@@ -27,7 +29,8 @@ if (process.argv.includes('--manifest')) {
     process.exitCode = 1
   }
 } else if (process.env.npm_command !== 'ci') {
-  if (!fs.existsSync(tools.tsc)) await setUp()
+  // During an install, the packages that the package manager chose stay, if they include the compiler.
+  if (process.env.npm_command?.startsWith('run') || !fs.existsSync(tools.tsc)) await setUp()
   await build()
   assemble()
 }

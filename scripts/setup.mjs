@@ -3,13 +3,13 @@
 // the check of the version it is what a too old Node still has to understand.
 import './lib/node-version.mjs'
 import { spawn } from 'node:child_process'
-import { createHash } from 'node:crypto'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
-const stampFile = join(root, 'node_modules', '.setup-stamp')
+/** Lists what `npm ci` itself left out, such as a binary for another Node.js. A second install would not add it. */
+const skippedFile = join(root, 'node_modules', '.setup-skipped')
 const lockFolder = join(root, '.setup-lock')
 const WAIT_MAX_MS = 10 * 60000
 
@@ -19,8 +19,8 @@ export async function setUp() {
     if (isCurrent()) return
     await withLock(async () => {
       if (isCurrent()) return
-      if (!treeEqualsLock()) await install()
-      fs.writeFileSync(stampFile, wantedStamp())
+      await install()
+      fs.writeFileSync(skippedFile, describe(missingPackages()))
     })
   } catch (error) {
     console.error(`set-up: ${explain(error)}`)
@@ -34,49 +34,30 @@ if (process.argv[1] && fs.realpathSync(process.argv[1]) === fileURLToPath(import
 // ---- is there anything to do? ----
 
 function isCurrent() {
-  return readOr(stampFile, '') === wantedStamp()
+  const missing = missingPackages()
+  return missing.length === 0 || readOr(skippedFile, '') === describe(missing)
 }
 
-/** Changes with anything that decides which packages belong into node_modules. */
-function wantedStamp() {
-  const hash = createHash('sha256')
-  hash.update(`${process.platform} ${process.arch} ${process.versions.modules}`)
-  for (const file of manifests())
-    hash.update(`\0${file}\0`).update(fs.readFileSync(join(root, file)))
-  return hash.digest('hex')
+/** @param {string[]} packages */
+function describe(packages) {
+  return [process.version, ...packages].join('\n')
 }
 
-function manifests() {
-  const inFolder = (folder) =>
-    readFolder(join(root, folder))
-      .sort()
-      .map((name) => join(folder, name, 'package.json'))
-      .filter((file) => fs.existsSync(join(root, file)))
-  return [
-    'package.json',
-    'package-lock.json',
-    ...inFolder('packages'),
-    ...inFolder('apps'),
-    join('test', 'package.json'),
-  ]
-}
-
-/** True when a hand-run `npm install` or `npm ci` has left just what the lock file asks for. */
-function treeEqualsLock() {
+/** Lists the packages of the lock file that are absent from node_modules, or have another version there. */
+function missingPackages() {
   const record = readOr(join(root, 'node_modules', '.package-lock.json'), '')
-  if (record === '') return false
-  const installed = JSON.parse(record).packages
+  const installed = record === '' ? {} : JSON.parse(record).packages
   const wanted = JSON.parse(fs.readFileSync(join(root, 'package-lock.json'), 'utf8')).packages
   return Object.keys(wanted)
-    .filter((at) => at.includes('node_modules/'))
-    .every((at) => isInstalled(at, wanted[at], installed[at]))
+    .filter((at) => at.includes('node_modules/') && !isInstalled(at, wanted[at], installed[at]))
+    .map((at) => `${at}@${wanted[at].version}`)
 }
 
 function isInstalled(at, wanted, installed) {
   if (installed === undefined) return isForOthers(wanted)
   if (wanted.version !== installed.version || wanted.link !== installed.link) return false
   if (wanted.integrity && wanted.integrity !== installed.integrity) return false
-  return fs.existsSync(join(root, at))
+  return fs.existsSync(join(root, at, 'package.json'))
 }
 
 /** Binaries of other platforms, and what only these need, are in the lock file and nowhere else. */
@@ -98,10 +79,11 @@ function usesMusl() {
 // ---- installing ----
 
 async function install() {
-  console.error('set-up: installing packages (npm ci), this happens once ...')
+  console.error('set-up: installing packages (npm ci) ...')
   // The packages of the lock file that are in npm's cache are taken from there: works offline.
   const args = ['ci', '--include=dev', '--prefer-offline', '--no-audit', '--no-fund']
-  args.push('--loglevel=error')
+  // The compiler's and the bundler's binaries are optional packages.
+  args.push('--include=optional', '--loglevel=error')
   const env = { ...process.env }
   for (const name of ['workspace', 'workspaces', 'omit', 'production', 'dry_run', 'global']) {
     delete env[`npm_config_${name}`]

@@ -9,8 +9,11 @@ import { root } from './run.mjs'
  */
 export function copyTree() {
   const copy = mkdtempSync(join(tmpdir(), 'troupe-copy-'))
-  const isSource = (path) =>
-    !['node_modules', 'dist', '.tsbuild', '.turbo', '.examples'].includes(basename(path))
+  const isSource = (path, target) => {
+    // Without a workspace's own packages, set-up would install everything again in the copy.
+    if (basename(path) === 'node_modules') symlinkSync(path, target)
+    return !['node_modules', 'dist', '.tsbuild', '.turbo', '.examples'].includes(basename(path))
+  }
   for (const each of ['packages', 'apps', 'examples', 'test', 'scripts', 'docs']) {
     cpSync(join(root, each), join(copy, each), { recursive: true, filter: isSource })
   }

@@ -1,8 +1,10 @@
 import { join } from 'node:path'
+import { resetIncompleteBuilds } from './build.mjs'
 import { root, runNode, tools } from './run.mjs'
 
 /** `turbo run` with `args`, without telemetry, update checks, and files outside of the repository. */
 export function runTurbo(args, options = {}) {
+  resetIncompleteBuilds()
   const env = {
     ...process.env,
     DO_NOT_TRACK: '1',
