@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -108,6 +108,19 @@ it.each([
   expect(
     await succeed(folder, ['sh', '-c', script], { PATH: folder + delimiter + process.env['PATH'] }),
   ).toContain(command)
+})
+
+it("leaves npm's cache out of the image, and fails the image if the install fails", async () => {
+  const npm = '#!/bin/sh\nmkdir "$npm_config_cache" && echo "$npm_config_cache" && exit $CODE'
+  const folder = project({ npm })
+  const script = /^RUN (.*)/m.exec(template('Dockerfile').replaceAll('\\\n', ''))![1]!
+  const PATH = folder + delimiter + process.env['PATH']
+  const build = (CODE: string) =>
+    succeed(folder, ['sh', '-c', script], { PATH, CODE, TMPDIR: folder })
+  const cache = await build('0')
+  expect(cache).toContain(folder)
+  expect(existsSync(cache)).toBe(false)
+  await expect(build('7')).rejects.toThrow('exited with 7')
 })
 
 it('gives Temporal.Now the virtual time in methods, and the real time afterwards', async ({

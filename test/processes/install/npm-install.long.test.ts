@@ -58,6 +58,13 @@ it('creates a project whose test and type check pass, and overwrites nothing', a
   await expectToWork(shop)
 })
 
+it('leaves the development tools out of a production install', () => {
+  const { packages } = JSON.parse(readFileSync(join(shop, 'package-lock.json'), 'utf8'))
+  // `npm ci --omit=dev` keeps a tool that is also an optional peer, which is marked `devOptional`.
+  for (const name of ['vitest', 'typescript'])
+    expect(packages[`node_modules/${name}`], name).toMatchObject({ dev: true })
+})
+
 it('installs the changelog and the security page, also from the copy that init makes', () => {
   for (const name of ['CHANGELOG.md', 'SECURITY.md']) {
     expect(readFileSync(join(shop, 'node_modules/troupe', name), 'utf8')).toBe(

@@ -76,3 +76,27 @@ it('gives a new project the version of bufferutil that the benchmarks use', () =
   const { bufferutil } = optionalIn(new URL('../../../cluster/package.json', import.meta.url))
   expect(optionalIn(join(initAmong({}).root, 'package.json'))).toEqual({ bufferutil })
 })
+
+it.each([
+  ['My Billing', 'my-billing'],
+  ['2048', 'app-2048'],
+  ['null', 'null'],
+  [`${'a'.repeat(62)}-b`, 'a'.repeat(62)],
+])('names the deployment of the folder %s %s', (project, name) => {
+  const { root } = initAmong({}, { project })
+  const read = (file: string) => readFileSync(join(root, project, `deploy/${file}.yaml`), 'utf8')
+  expect(read('compose')).toContain(`\nname: '${name}'\n`)
+  expect(read('kubernetes')).toContain(`image: '${name}:1'`)
+  for (const text of [read('kubernetes'), read('kubernetes-secret')]) {
+    expect(text).toContain(`name: '${name}'`)
+    expect(text).toContain(`: '${name}-database'`)
+    expect(text).not.toContain('shop')
+  }
+})
+
+it.each([
+  ['.gitignore', '*.key'],
+  ['.dockerignore', '**/*.key'],
+])('lists the private keys of every folder in %s', (file, pattern) => {
+  expect(readFileSync(join(initAmong({}).root, file), 'utf8').split(/\r?\n/)).toContain(pattern)
+})

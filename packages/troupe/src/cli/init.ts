@@ -72,19 +72,24 @@ export function init(folder: string, { example }: { readonly example?: string } 
     console.log(`${isNew ? 'created' : 'kept   '} ${path}`)
     return isNew
   }
-  for (const [name, path] of files) create(name, () => readFileSync(path))
+  const project =
+    basename(resolve(folder))
+      .toLowerCase()
+      .replaceAll(/[^a-z0-9]+/g, '-')
+      .replaceAll(/^-|-$/g, '') || 'app'
+  for (const [name, path] of files)
+    create(name, () =>
+      dirname(name) === 'deploy'
+        ? namedAfter(project, readFileSync(path, 'utf8'))
+        : readFileSync(path),
+    )
   // Troupe is not on the npm registry. With its own copy the project installs on any machine.
   const tarball = `vendor/troupe-${installation().version}.tgz`
   const isInstalled =
     existsSync(join(folder, 'package.json')) && existsSync(join(folder, 'node_modules/troupe'))
   if (!isInstalled) create(tarball, packInstallation)
-  const name =
-    basename(resolve(folder))
-      .toLowerCase()
-      .replaceAll(/[^a-z0-9]+/g, '-')
-      .replaceAll(/^-|-$/g, '') || 'app'
   const manifest = {
-    name,
+    name: project,
     private: true,
     type: 'module',
     scripts: SCRIPTS,
@@ -110,6 +115,14 @@ export function init(folder: string, { example }: { readonly example?: string } 
   if (!readFileSync(join(folder, '.gitignore'), 'utf8').includes('.troupe'))
     console.log('\nAdd .troupe/ to .gitignore: troupe dev keeps its data there.')
   console.log(`\nNext${folder === '.' ? '' : `, in ${folder}`}:\n  ${steps.join('\n  ')}`)
+}
+
+/** Renames the template's `shop` in a deployment file, so that two projects share no volume and no Kubernetes object. */
+function namedAfter(project: string, yaml: string): string {
+  // The name of a Kubernetes Service starts with a letter, and has at most 63 characters.
+  const name = project.replace(/^\d/, 'app-$&').slice(0, 63).replace(/-$/, '')
+  // Without quotes, YAML would not read `no` or `null` as a string.
+  return yaml.replaceAll(/: shop\b([\w:-]*)/g, `: '${name}$1'`)
 }
 
 /** Creates the package manager's settings, or says what to add to those that the project has. */
@@ -190,8 +203,15 @@ function packInstallation(): Buffer {
         join(cwd, 'package.json'),
         JSON.stringify({ ...manifest, scripts: {}, workspaces: undefined }, null, 2),
       )
+    } else {
+      // `npm pack` would skip this build if the user has set `ignore-scripts`.
+      execSync('npm run prepare --silent', {
+        cwd,
+        stdio: ['ignore', 'ignore', 'inherit'],
+        timeout: 600_000,
+      })
     }
-    execSync('npm pack --silent', {
+    execSync('npm pack --ignore-scripts --loglevel error', {
       cwd,
       // Yarn preloads its hooks through NODE_OPTIONS, which slows npm.
       env: {

@@ -1,5 +1,7 @@
 # Three nodes and PostgreSQL. Put POSTGRES_PASSWORD, TROUPE_SECRET and TROUPE_TOKEN into deploy/.env
 # (openssl rand -hex 32 for each), then run: docker compose -f deploy/compose.yaml up --build
+# The name also selects the database's volume, so keep it unique on this machine.
+name: shop
 services:
   app:
     build: ..
