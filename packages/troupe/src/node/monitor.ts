@@ -20,7 +20,7 @@ import {
 } from '../client/node-reports.ts'
 import { actorGroups } from './actor-tools.ts'
 import { releaseOf } from './release.ts'
-import { shownJson } from './shown-json.ts'
+import { shownCrdt } from './shown-json.ts'
 
 interface Ask {
   readonly query: Query
@@ -165,7 +165,7 @@ function replicaOf(value: Crdt | undefined): Replica {
   // A value without updates has the digest zero, and is not replicated.
   const { high = 0, low = 0 } = value?.digest ?? {}
   return {
-    json: value && shownJson(value.toJSON()),
+    json: value && shownCrdt(value),
     digest: `${high}:${low}`,
     ...(value && contentOf(value)),
   }

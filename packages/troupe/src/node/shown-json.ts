@@ -1,3 +1,4 @@
+import { type Crdt, GSet, LWWMap, ORMap, ORMultiMap, ORSet, PNCounterMap } from '@troupe/crdt'
 import { inspect } from 'node:util'
 import { shortened } from '../terminal.ts'
 import { encode } from '../values.ts'
@@ -9,6 +10,35 @@ export function shownJson(value: unknown): string {
     encoded(() => JSON.parse(JSON.stringify(value, plain))) ??
     JSON.stringify(inspect(value))
   return text.length > LENGTH_MAX ? JSON.stringify(shortened(text, LENGTH_MAX)) : text
+}
+
+/** Like `shownJson(crdt.toJSON())`, but reads a large collection only until the text is certain to be truncated. */
+export function shownCrdt(crdt: Crdt): string {
+  // A lower bound of the length of the text so far.
+  let length = 0
+  const counted = <T>(value: T): T => {
+    length += shownJson(value).length
+    return value
+  }
+  const first = <T, R>(items: Iterable<T>, show: (item: T) => R): R[] => {
+    const shown: R[] = []
+    for (const item of items) {
+      shown.push(show(item))
+      if (length > LENGTH_MAX) break
+    }
+    return shown
+  }
+  const record = <V>(entries: Iterable<[string, V]>, show: (value: V) => unknown): object =>
+    Object.fromEntries(first(entries, ([key, value]) => [counted(key), show(value)]))
+  const startOf = (value: Pick<Crdt, 'toJSON'>): unknown => {
+    if (value instanceof GSet || value instanceof ORSet) return first(value.values(), counted)
+    if (value instanceof LWWMap || value instanceof PNCounterMap)
+      return record(value.entries(), counted)
+    if (value instanceof ORMap || value instanceof ORMultiMap)
+      return record(value.entries(), startOf)
+    return value === crdt ? value.toJSON() : counted(value.toJSON())
+  }
+  return shownJson(startOf(crdt))
 }
 
 function encoded(value: () => unknown): string | undefined {
