@@ -4,6 +4,7 @@ import type { MessageReport } from '../src/client/node-reports.ts'
 import type { ShownEntry, TimelinePage } from '../src/entity/timeline/text.ts'
 import { timeText, usePolled } from './api.ts'
 import { FlowDiagram } from './flow.tsx'
+import { FlowSearch, type FoundFlow } from './flow-search.tsx'
 import { Card, Problem, withFields } from './parts.tsx'
 
 type Filter = Readonly<Record<string, string>>
@@ -31,7 +32,13 @@ export function Timeline({
     failures,
     effects,
     flow,
+    open,
   } = Object.fromEntries(new URLSearchParams(search))
+  const [found, setFound] = useState<FoundFlow>()
+  const showFound = (result: FoundFlow): void => {
+    setFound(result)
+    location.replace(linkTo({ flow: String(result.seq) }))
+  }
   const show = withFields(({ entity, ...fields }) => {
     const chosen = { ...fields, id: entity, effects: fields['name'] ? '' : 'true' }
     location.hash = linkTo(
@@ -70,11 +77,16 @@ export function Timeline({
       <h3>
         {title} {(flow ?? subject) && <a href="#timeline">Show all</a>}
       </h3>
-      <Entries
-        key={`entries ${search}`}
-        search={`${search}&actors=true${flow ? '&last=1000' : ''}`}
-        chosen={flow ? Number(flow) : undefined}
-      />
+      {open ? (
+        <FlowSearch search={search} names={open.split(',')} onFound={showFound} />
+      ) : (
+        <Entries
+          key={`entries ${search}`}
+          search={`${search}&actors=true${flow ? '&last=1000' : ''}`}
+          chosen={flow ? Number(flow) : undefined}
+          initial={found?.seq === Number(flow) ? found.page : undefined}
+        />
+      )}
     </Card>
   )
 }
@@ -109,15 +121,17 @@ function Select({
 export function Entries({
   search,
   chosen,
+  initial,
   version,
 }: {
   search: string
   chosen?: number | undefined
+  initial?: TimelinePage | undefined
   version?: unknown
 }): JSX.Element {
   const { value: latest, error } = usePolled<TimelinePage>(`timeline?${search}`, 1_000, version)
   const [isFrozen, setFrozen] = useState(false)
-  const shown = useRef(latest)
+  const shown = useRef(initial)
   // A flow stays on the page after the timeline has dropped its entries.
   const hasShrunk = chosen !== undefined && (latest?.count ?? 0) < (shown.current?.count ?? 0)
   if (!isFrozen && !hasShrunk) shown.current = latest
