@@ -1,5 +1,5 @@
-// Calls of the admin API, and the forms and polls that make them.
-import { say } from './dom.js'
+// Calls of the admin API and the dashboard, and the forms and polls that make them.
+import { say, update } from './dom.js'
 
 export async function request(method, path, body) {
   const { token } = sessionStorage
@@ -102,4 +102,27 @@ export function onSubmit(form, work) {
     event.preventDefault()
     void act(form.querySelector('output'), () => work(Object.fromEntries(new FormData(form))))
   })
+}
+
+/** Calls a route of the dashboard. In the demo it needs no token, and accepts only requests from this machine's pages. */
+async function dashboard(method, path) {
+  const response = await fetch(`/_troupe/${path}`, { method, signal: AbortSignal.timeout(20_000) })
+  const { result, error } = await response.json()
+  if (!response.ok) throw new Error(error.message ?? error)
+  return result
+}
+
+export async function injectFault(fault, node, output) {
+  say(output, '')
+  await dashboard('POST', `nodes/${fault.toLowerCase()}?node=${node}`).catch((error) =>
+    say(output, `${fault} ${node} failed: ${error.message}`, 'bad'),
+  )
+}
+
+/** Points `link` to the diagram of the takedown that was just confirmed. Only the demo records one. */
+export async function linkTakedown(link) {
+  if (!document.body.classList.contains('simulating')) return
+  const path = 'timeline?id=takedowns&name=WriteMajority&actors=true&last=1'
+  const write = (await dashboard('GET', path).catch(() => {}))?.entries[0]
+  if (write) update(link, { href: `/_troupe/#timeline?flow=${write.seq}`, hidden: false })
 }

@@ -1,7 +1,8 @@
 // The live page: listens to the figures that the launcher sends, and asks for an ad now and then.
 // Text from outside enters as text, never as markup.
 
-import { $, count, dollars, element, update } from './dom.js'
+import { injectFault } from './api.js'
+import { $, count, dollars, element, say, update } from './dom.js'
 
 const setText = (id, text) => {
   update($(id), { textContent: text })
@@ -78,15 +79,15 @@ function setFigure(id, figure, unit) {
 // ---- the parts of the page ----
 
 let earlier
-/** Who starts or leaves is neither well nor ill. */
-const PHASE_TONES = { up: 'good', down: 'bad' }
+/** Every other phase is a fault. */
+const PHASE_TONES = { up: 'good', starting: '' }
 
 function showTraffic(summary, timesOf) {
   const answered = summary.served + sum(summary.noContent)
   const reasons = Object.entries(summary.noContent).map(
     ([reason, n]) => `${reason} ${percent(n, answered)}`,
   )
-  const errors = sum(summary.httpErrors)
+  const errors = sum(summary.httpErrors) + summary.nodeErrors
   const retries = sum(summary.retries)
   setFigure('rate', count(summary.requestsPerSecond), '')
   setText(
@@ -120,8 +121,17 @@ function showTraffic(summary, timesOf) {
   earlier = summary
 }
 
+/** Rows are updated in place, so that a button keeps the focus. */
+function addNodeRow(name, columns) {
+  const row = $('nodes').insertRow()
+  for (let i = 0; i < columns; i++) row.insertCell()
+  const onclick = ({ target }) => void injectFault(target.textContent, name, $('fault-outcome'))
+  row.insertCell().append(element('button', { onclick }), ' ', element('button', { onclick }))
+  return row
+}
+
 function showNodes(summary) {
-  const rows = summary.nodes.map((node) => {
+  for (const [index, node] of summary.nodes.entries()) {
     const cells = [
       node.name,
       node.phase,
@@ -134,16 +144,21 @@ function showNodes(summary) {
       bytes(node.heapBytes),
       String(node.restarts),
     ]
-    const row = document.createElement('tr')
-    for (const [i, text] of cells.entries()) {
-      const cell = document.createElement('td')
-      cell.textContent = text
-      if (i === 1) cell.className = PHASE_TONES[node.phase] ?? ''
-      row.append(cell)
-    }
-    return row
-  })
-  $('nodes').replaceChildren(...rows)
+    const row = $('nodes').rows[index] ?? addNodeRow(node.name, cells.length)
+    for (const [i, text] of cells.entries())
+      say(row.cells[i], text, i === 1 ? (PHASE_TONES[node.phase] ?? 'bad') : '')
+    const faults = [
+      node.phase === 'down' ? 'Restart' : 'Kill',
+      node.phase === 'isolated' ? 'Heal' : 'Isolate',
+    ]
+    for (const [i, fault] of faults.entries())
+      update(row.lastChild.children[i], { textContent: fault, ariaLabel: `${fault} ${node.name}` })
+  }
+  while ($('nodes').rows.length > summary.nodes.length) $('nodes').deleteRow(-1)
+  const logged = summary.nodes.flatMap(({ name, errors }) =>
+    errors ? `Errors on ${name}: ${count(errors.count)}. Latest: ${errors.latest}` : [],
+  )
+  setText('node-errors', logged.join('\n'))
   const behind = `replicas ${summary.replicationLagMs < 1 ? 'less than 1' : Math.round(summary.replicationLagMs)} ms behind`
   setText('agree', summary.replicasAgree ? 'replicas agree' : behind)
   $('agree').classList.toggle('good', summary.replicasAgree)
@@ -253,7 +268,7 @@ events.addEventListener('error', () => {
   else setState('not connected', 'bad')
 })
 events.addEventListener('summary', ({ data }) => {
-  const { summary, title, elapsedMs, speed, notices, source, phase } = JSON.parse(data)
+  const { summary, title, elapsedMs, speed, notices, source, phase, timesOf } = JSON.parse(data)
   document.body.classList.add('simulating')
   const running = elapsedMs === undefined ? 'starting' : `running ${duration(elapsedMs)}`
   setText(
@@ -261,13 +276,15 @@ events.addEventListener('summary', ({ data }) => {
     `${title} · ${running} · scenario time ${moment(summary.scenarioNowMs)}, ${speed} x real time`,
   )
   setText('source', `Data: ${source}.`)
-  showTraffic(summary, phase === 'over' ? 'whole run' : 'last 10 s')
+  showTraffic(summary, timesOf)
   showNodes(summary)
   showCampaigns(summary)
   showEvents(notices)
   if (phase === 'running' && summary.requests > 0 && seen++ % AD_EVERY === 0) void askForAds()
   if (phase === 'over') events.close()
-  setState(...STATES[phase])
+  const faulty = summary.nodes.find((node) => node.phase !== 'up')
+  if (phase === 'running' && faulty) setState(`${faulty.name} ${faulty.phase}`, 'bad')
+  else setState(...STATES[phase])
 })
 
 function setState(text, tone) {

@@ -15,6 +15,19 @@ beforeAll(async () => {
 }, 120_000)
 afterAll(() => void command.process.kill())
 
+it.skipIf(!chromiumPath)('opens the diagram of an auction that has bids and writes', async () => {
+  await using browser = await launchChromium()
+  const page = await browser.newPage()
+  await page.goto(url)
+  await page.getByRole('link', { name: 'Watch an auction' }).click()
+  const diagram = await page.getByRole('figure').textContent()
+
+  expect(diagram).toContain('CampaignBidResponse')
+  expect(diagram).toContain('WriteLocal')
+  await page.goBack()
+  expect(page.url()).toBe(url)
+})
+
 it('hears the figures as they change', async () => {
   const response = await fetch(`${url}events`)
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader()
@@ -57,6 +70,13 @@ it.each([
   ['an unknown creative', 'creatives/x.svg', 404],
 ])('refuses %s', async (_, path, status) => {
   expect((await fetch(`${url}${path}`)).status).toBe(status)
+})
+
+it('refuses a fault from the page of another site', async () => {
+  const headers = { origin: 'https://other.example' }
+  const response = await fetch(`${url}_troupe/nodes/kill?node=node-1`, { method: 'POST', headers })
+
+  expect(response.status).toBe(403)
 })
 
 it('refuses a foreign Host header', async () => {
@@ -193,6 +213,33 @@ it.skipIf(!chromiumPath)(
     await page.locator('#range [name=from]').fill('1999-01-01')
     await page.getByText('enter two days from 2000 to 2099').waitFor()
     expect(errors).toEqual([])
+  },
+)
+
+it.skipIf(!chromiumPath)(
+  'kills, restarts, isolates and heals a node, and shows each state',
+  async () => {
+    await using browser = await launchChromium()
+    const page = await browser.newPage()
+    await page.goto(url)
+    const state = page.locator('#nodes tr:nth-child(3) td:nth-child(2)')
+    // The node is healed while it cannot join, so that the test does not race with downing.
+    for (const [faults, shown] of [
+      [['Kill'], 'down bad'],
+      [['Isolate', 'Restart'], 'isolated bad'],
+      [['Heal'], 'up good'],
+    ] as const) {
+      for (const fault of faults)
+        await Promise.all([
+          page.waitForResponse(/_troupe\/nodes/),
+          page.getByRole('button', { name: `${fault} node-3` }).click(),
+        ])
+      await expect
+        .poll(async () => `${await state.textContent()} ${await state.getAttribute('class')}`, {
+          timeout: 90_000,
+        })
+        .toBe(shown)
+    }
   },
 )
 

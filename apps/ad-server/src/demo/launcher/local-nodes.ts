@@ -8,9 +8,10 @@ import { AdServerError } from '../../errors.ts'
 import type { NodeStats } from '../../admin/node-stats.ts'
 import type { ScenarioOrigin } from '../../scenario-clock.ts'
 import type { CatalogData } from '../../catalog/catalog-data.ts'
-import type { ObservedNode } from '../report/summary.ts'
+import type { NodeErrors, ObservedNode } from '../report/summary.ts'
 import { type EarlierCounts, withEnded } from './earlier-counts.ts'
 import type { NodePorts } from './http-ports.ts'
+import { errorIn, type NodeStatus, phaseOf } from './node-health.ts'
 
 interface Settings {
   readonly ports: readonly NodePorts[]
@@ -22,7 +23,8 @@ interface Settings {
 interface Seen {
   pid?: number | undefined
   starts: number
-  shards: number
+  status?: NodeStatus
+  errors?: NodeErrors
   stats?: NodeStats | undefined
   earlier?: EarlierCounts
 }
@@ -40,14 +42,17 @@ export class LocalNodes {
   }
 
   get observed(): ObservedNode[] {
-    return (this.cluster?.nodes ?? []).map(({ name, state, pid }, i) => ({
-      starts: 1,
-      ...this.#seen.get(name),
-      name,
-      pid,
-      phase: state,
-      httpPort: this.#settings.ports[i]?.httpPort ?? 0,
-    }))
+    return (this.cluster?.nodes ?? []).map(({ name, state, pid }, i) => {
+      const { status, ...seen } = this.#seenOf(name)
+      return {
+        ...seen,
+        name,
+        pid,
+        phase: phaseOf(state, status),
+        shards: status?.answer?.types.flatMap(({ shards }) => shards).length ?? 0,
+        httpPort: this.#settings.ports[i]?.httpPort ?? 0,
+      }
+    })
   }
 
   /** Where the nodes that are up serve ads. Until a poll has found a node's serving thread, that is its main port. */
@@ -108,20 +113,19 @@ export class LocalNodes {
   /** A node that does not reply keeps its last figures. */
   async poll(): Promise<void> {
     const polls = (this.cluster?.nodes ?? []).map(async ({ name, pid, state, url }) => {
-      const seen = this.#seen.get(name) ?? { starts: 0, shards: 0 }
-      this.#seen.set(name, seen)
+      const seen = this.#seenOf(name)
       if (pid !== seen.pid) {
         if (seen.stats) seen.earlier = withEnded(seen.earlier, seen.stats)
         Object.assign(seen, {
           pid,
           stats: undefined,
-          shards: 0,
           starts: seen.starts + (pid ? 1 : 0),
         })
       }
       if (state === 'up') seen.stats = (await this.#request(`${url}/v1/admin/stats`)) as NodeStats
     })
-    if (this.#polls++ % 6 === 0) polls.push(this.#pollShards())
+    const hasFault = this.observed.some(({ phase }) => phase !== 'up')
+    if (this.#polls++ % 6 === 0 || hasFault) polls.push(this.#pollStatus())
     await Promise.allSettled(polls)
   }
 
@@ -129,14 +133,17 @@ export class LocalNodes {
     await Promise.all([this.#agent.destroy(), this.cluster?.stop()])
   }
 
-  async #pollShards(): Promise<void> {
+  #seenOf(name: string): Seen {
+    const seen = this.#seen.get(name) ?? { starts: 0 }
+    this.#seen.set(name, seen)
+    return seen
+  }
+
+  async #pollStatus(): Promise<void> {
     const { result } = (await this.#request(`${this.cluster?.url}/_troupe/status`)) as {
-      result: { nodes: { name: string; answer?: { types: { shards: number[] }[] } }[] }
+      result: { nodes: NodeStatus[] }
     }
-    for (const { name, answer } of result.nodes)
-      Object.assign(this.#seen.get(name) ?? {}, {
-        shards: answer?.types.flatMap(({ shards }) => shards).length ?? 0,
-      })
+    for (const status of result.nodes) this.#seenOf(status.name).status = status
   }
 
   async #request(url: string, method = 'GET'): Promise<unknown> {
@@ -158,13 +165,25 @@ export class LocalNodes {
   }
 
   #report(event: LaunchEvent): void {
-    if (event.event === 'log')
+    if (event.event === 'log') {
       appendFile(join(this.#settings.folder, `${event.node}.log`), `${event.line}\n`, () => {})
-    if (event.event === 'node' && event.message !== 'restart')
-      this.#settings.onNotice(
-        `${event.node} ${{ kill: 'was killed (SIGKILL)', 'is up': 'is back' }[event.message] ?? event.message}`,
-      )
+      const [seen, latest] = [this.#seenOf(event.node), errorIn(event.line)]
+      if (latest !== undefined)
+        seen.errors = { count: (seen.errors?.count ?? 0) + 1, latest, atMs: performance.now() }
+    }
+    if (event.event !== 'node') return
+    // Makes the next poll read the status.
+    this.#polls = 0
+    if (event.message !== 'restart')
+      this.#settings.onNotice(`${event.node} ${NOTICES[event.message] ?? event.message}`)
   }
+}
+
+const NOTICES: Readonly<Record<string, string>> = {
+  kill: 'was killed (SIGKILL)',
+  isolate: 'was isolated',
+  heal: 'healed',
+  'is up': 'is back',
 }
 
 export const IMPORTED_FILE = 'last-import.json'

@@ -26,8 +26,8 @@ import { ScenarioTime } from './scenario-time-file.ts'
 
 /** How a run is shown. */
 export interface Display {
-  /** Before the nodes start. `access` tells how to reach the admin API. */
-  prepared(drive: Drive, pageUrl: string, access: string): void
+  /** Before the nodes start. `access` tells how to reach the admin API; `links` is its form for 80 columns. */
+  prepared(drive: Drive, pageUrl: string, access: string, links: readonly string[]): void
   /** About twice a second. */
   summary(event: PageEvent): void
   /** `at` is the time since the load began. */
@@ -132,12 +132,14 @@ class Run {
     const page = this.#page
     await page.listen(pagePort, pagePort + (config.isPagePortAsked ? 0 : 100))
     try {
-      const access =
-        config.adminToken || process.env['AD_ADMIN_TOKEN']
-          ? `Admin API: ${page.url}v1/admin/openapi.json`
-          : `Admin token: ${this.#adminToken} (sign in at ${page.url}#token=${this.#adminToken})`
-      const auctions = `Watch an auction: ${page.url}_troupe/#timeline?type=auctioneer&name=BidsCollected`
-      display.prepared(drive, page.url, `${auctions}\n${access}`)
+      const isTokenGiven = Boolean(config.adminToken || process.env['AD_ADMIN_TOKEN'])
+      const signIn = `${page.url}#token=${this.#adminToken}`
+      const access = isTokenGiven
+        ? `Admin API: ${page.url}v1/admin/openapi.json`
+        : `Admin token: ${this.#adminToken} (sign in at ${signIn})`
+      const auction = `Watch an auction: ${page.url}auction`
+      const links = [isTokenGiven ? access : `Sign in: ${signIn}`, auction]
+      display.prepared(drive, page.url, `${auction}\n${access}`, links)
       if (pagePort !== 0 && page.port !== pagePort)
         this.#notice(`port ${pagePort} is in use, so the page is at ${page.url}`)
       this.#show('starting')
@@ -273,6 +275,7 @@ class Run {
       phase === 'over'
         ? this.#overall.observe(this.#observation(this.#loadEndedAt))
         : this.#recent.observe(this.#observation())
+    const recent = this.#elapsedMs() < COLD_TIMES_MS ? 'warming up' : 'last 10 s'
     const event: PageEvent = {
       title: `${drive.scenario.name}, ${config.nodes} nodes`,
       source: drive.scenario.source,
@@ -281,6 +284,7 @@ class Run {
       speed: config.speed,
       notices: this.#notices,
       phase,
+      timesOf: phase === 'over' ? 'whole run' : recent,
     }
     this.#page.show(event)
     display.summary(event)
@@ -301,3 +305,5 @@ class Run {
 
 const COLD_RATE_MAX = 300
 const WARM_UP_MS = 6_000
+/** Compiling takes about 10 s of load, and the latencies cover the last 10 s. */
+const COLD_TIMES_MS = 20_000

@@ -44,6 +44,7 @@ export class HttpPage {
         this.#viewers.add(outgoing.on('close', () => this.#viewers.delete(outgoing)))
         return RESPONSE_ALREADY_SENT
       })
+      .get('/auction', (c) => c.redirect(RECENT_AUCTION))
       .get('/landing/:campaignId', (c) =>
         c.html(landingPage(c.req.param('campaignId')), 200, PAGE_HEADERS),
       )
@@ -120,6 +121,9 @@ export class HttpPage {
     this.#server.close().closeAllConnections()
   }
 }
+
+const RECENT_AUCTION =
+  '/_troupe/#timeline?type=auctioneer&name=BidsCollected&open=CampaignBidResponse,WriteLocal'
 
 /** The link to the dashboard is shown before the nodes are up. A `Refresh` header would not reload a URL with a `#`. */
 const STARTING_PAGE =

@@ -13,6 +13,8 @@ export interface PageEvent {
   readonly speed: number
   readonly notices: readonly string[]
   readonly phase: RunPhase
+  /** The period that the latencies cover. */
+  readonly timesOf: 'warming up' | 'last 10 s' | 'whole run'
 }
 
 /** An event in the format of server-sent events. JSON has no line ends of its own. */

@@ -2,7 +2,7 @@ import type { Display } from '../launcher/run-process.ts'
 import type { Drive } from '../scenario/traffic.ts'
 import type { PageEvent } from '../page/page-event.ts'
 import { rowLines } from './final-report.ts'
-import { summaryLine, summaryLines } from './summary-lines.ts'
+import { type Frame, summaryLine, summaryLines } from './summary-lines.ts'
 import { colours, InPlace, noColours, type Screen } from './terminal.ts'
 
 /** Where a run is shown: a terminal, a pipe or a file. */
@@ -30,14 +30,18 @@ function inPlaceDisplay(output: Output): Display {
   const paint = output.hasColours ? colours : noColours
   const screen = new InPlace(output)
   let pageUrl = ''
+  let links: readonly string[] = []
   return {
-    prepared: (drive, url, access) => {
+    prepared: (drive, url, _, shortLinks) => {
       pageUrl = url
+      links = shortLinks
       for (const line of linesAbout(drive)) output.write(`${paint('quiet', line)}\n`)
-      output.write(`${access}\n`)
     },
     summary: (event) => {
-      screen.show(linesOf(event, pageUrl, paint))
+      const room = output.rows - 1
+      screen.show(
+        linesOf(event, pageUrl, paint, event.phase === 'over' ? { room } : { room, links }),
+      )
       if (event.phase !== 'over') return
       screen.end()
       output.write('Stopping the nodes...\n')
@@ -59,13 +63,13 @@ function plainDisplay(output: Output): Display {
       print(access)
     },
     summary: (event) => {
-      const { summary, elapsedMs, phase } = event
+      const { summary, elapsedMs, phase, timesOf } = event
       if (phase === 'over') {
         print('')
         linesOf(event, pageUrl, noColours).forEach(print)
       } else if (phase === 'running' && elapsedMs !== undefined && elapsedMs >= nextAt) {
         nextAt = (Math.floor(elapsedMs / LINE_EVERY_MS) + 1) * LINE_EVERY_MS
-        print(summaryLine(summary, elapsedMs))
+        print(summaryLine(summary, elapsedMs) + (timesOf === 'warming up' ? `  (${timesOf})` : ''))
       }
     },
     notice: (text, at) => print(`${at.padStart(5)}  ${text}`),
@@ -78,13 +82,25 @@ function linesAbout({ scenario, rows, remarks }: Drive): string[] {
   return [`Data: ${scenario.source}.`, ...rowLines(rows), ...remarks]
 }
 
-function linesOf(event: PageEvent, pageUrl: string, paint: typeof colours): string[] {
-  const { summary, title, elapsedMs, speed, notices, phase } = event
+function linesOf(
+  event: PageEvent,
+  pageUrl: string,
+  paint: typeof colours,
+  layout?: Pick<Frame, 'links' | 'room'>,
+): string[] {
+  const { summary, title, elapsedMs, speed, notices, phase, timesOf } = event
   const hint = HINTS[phase]
-  const timesOf = phase === 'over' ? 'whole run' : 'last 10 s'
   return summaryLines(
     summary,
-    { title: `Troupe ad server   ${title}   ${pageUrl}`, elapsedMs, speed, notices, timesOf, hint },
+    {
+      title: `Troupe ad server   ${title}   ${pageUrl}`,
+      elapsedMs,
+      speed,
+      notices,
+      timesOf,
+      hint,
+      ...layout,
+    },
     paint,
   )
 }

@@ -37,6 +37,7 @@ export function finalReport(summary: Summary, facts: RunFacts): Readonly<Record<
     clicks: summary.clicks,
     httpErrors: totalOf(summary.httpErrors),
     httpErrorsByReason: summary.httpErrors,
+    nodeErrors: summary.nodeErrors,
     retries: totalOf(summary.retries),
     retriesByReason: summary.retries,
     skipped: summary.skipped,

@@ -21,12 +21,16 @@ export interface Frame {
   /** What the times are those of: `last 10 s`. */
   readonly timesOf: string
   readonly hint: string
+  readonly links?: readonly string[]
+  /** The height to fit, in lines that are not empty. Campaigns are left out first, and then older notices. */
+  readonly room?: number
 }
 
 /** The whole summary for a reader with a terminal of any width. */
 export function summaryLines(summary: Summary, frame: Frame, paint: Paint): string[] {
-  return [
+  const figures = [
     paint('strong', frame.title),
+    ...(frame.links ?? []),
     paint('quiet', clockText(summary, frame)),
     '',
     ...nodeLines(summary, paint),
@@ -34,9 +38,15 @@ export function summaryLines(summary: Summary, frame: Frame, paint: Paint): stri
     '',
     ...trafficLines(summary, frame, paint),
     '',
-    ...campaignLines(summary, paint),
+  ]
+  // The campaigns' heading and total, and the hint, take three lines.
+  const room = (frame.room ?? Infinity) - figures.filter(Boolean).length - 3
+  const notices = frame.notices.slice(-Math.max(1, room))
+  return [
+    ...figures,
+    ...campaignLines(summary, Math.max(0, room - notices.length), paint),
     '',
-    ...frame.notices.map((text) => paint('quiet', text)),
+    ...notices.map((text) => paint('quiet', text)),
     ...(frame.hint === '' ? [] : [paint('quiet', frame.hint)]),
   ]
 }
@@ -56,9 +66,13 @@ export function summaryLine(summary: Summary, elapsedMs: number): string {
     `no ad${reasons || ' 0 %'}`,
     `decision p50 ${msText(decisionMs.p50)} p99 ${msText(decisionMs.p99)} ms`,
     `http p50 ${msText(httpMs.p50)} p99 ${msText(httpMs.p99)} ms`,
-    `errors ${countText(totalOf(summary.httpErrors))}`,
+    `errors ${countText(totalOf(summary.httpErrors) + summary.nodeErrors)}`,
     `spent ${dollarText(summary.spendMicros)} of ${dollarText(summary.budgetMicros)}`,
     replicasText(summary),
+    ...nodes
+      .filter(({ phase }) => toneOf(phase) === 'bad')
+      .map(({ name, phase }) => `${name} ${phase}`),
+    ...nodeErrorTexts(summary).slice(0, 1),
   ].join('  ')
 }
 
@@ -96,10 +110,9 @@ function nodeCells(node: NodeSummary): Cell[] {
   ]
 }
 
-/** Who starts or leaves is neither well nor ill. */
 function toneOf(phase: string): Tone {
   if (phase === 'up') return 'good'
-  return phase === 'down' ? 'bad' : 'plain'
+  return phase === 'starting' ? 'plain' : 'bad'
 }
 
 function replicaText(summary: Summary): string {
@@ -117,7 +130,7 @@ function replicasText({ replicasAgree, replicationLagMs }: Summary): string {
 function trafficLines(summary: Summary, { timesOf }: Frame, paint: Paint): string[] {
   const { requests, served, noContent, httpErrors, retries } = summary
   const answered = served + totalOf(noContent)
-  const errors = totalOf(httpErrors)
+  const errors = [reasonsText(httpErrors), ...nodeErrorTexts(summary)].filter(Boolean)
   const line = (label: string, text: string) => `${paint('quiet', label.padEnd(12))}${text}`
   const times = (quantiles: Quantiles) =>
     `${quantilesText(quantiles)}   ${paint('quiet', `(${timesOf})`)}`
@@ -131,8 +144,9 @@ function trafficLines(summary: Summary, { timesOf }: Frame, paint: Paint): strin
     line('no ad', sharesText(noContent, answered)),
     line('decision', times(summary.decisionMs)),
     line('http', times(summary.httpMs)),
-    line('errors', errors === 0 ? paint('good', 'none') : paint('bad', reasonsText(httpErrors))),
+    ...errors.map((text, i) => line(i === 0 ? 'errors' : '', paint('bad', text))),
   ]
+  if (errors.length === 0) lines.push(line('errors', paint('good', 'none')))
   if (totalOf(retries) > 0)
     lines.push(line('retries', `${reasonsText(retries)}; retried on another node`))
   if (summary.unanswered > 0)
@@ -144,7 +158,17 @@ function trafficLines(summary: Summary, { timesOf }: Frame, paint: Paint): strin
   return lines
 }
 
-function campaignLines({ campaigns, spendMicros, budgetMicros }: Summary, paint: Paint): string[] {
+function nodeErrorTexts({ nodes }: Summary): string[] {
+  return nodes.flatMap(({ name, errors }) =>
+    errors ? `${countText(errors.count)} on ${name}: ${errors.latest}` : [],
+  )
+}
+
+function campaignLines(
+  { campaigns, spendMicros, budgetMicros }: Summary,
+  room: number,
+  paint: Paint,
+): string[] {
   const columns = [
     { title: 'campaign', align: 'left' },
     { title: 'advertiser', align: 'left' },
@@ -161,7 +185,7 @@ function campaignLines({ campaigns, spendMicros, budgetMicros }: Summary, paint:
     { text: percentText(spent, budget) },
     { text: barText(spent, budget, BAR_WIDTH), tone: 'quiet' },
   ]
-  const shown = campaigns.slice(0, CAMPAIGNS_SHOWN)
+  const shown = campaigns.slice(0, Math.min(room, CAMPAIGNS_SHOWN))
   const rows = shown.map((campaign) =>
     row(campaign.campaignId, campaign.advertiserId, campaign.spentMicros, campaign.budgetMicros),
   )

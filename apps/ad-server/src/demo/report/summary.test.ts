@@ -2,6 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { LatencyHistogram } from '../../latency-histogram.ts'
 import { LoadTally } from '../load/load-tally.ts'
 import type { NodeStats } from '../../admin/node-stats.ts'
+import { builtInDrive } from '../scenario/built-in.ts'
+import { consoleDisplay } from './console-display.ts'
 import { finalReport, rowLines } from './final-report.ts'
 import { type ObservedNode, Summaries } from './summary.ts'
 import { summaryLine, summaryLines } from './summary-lines.ts'
@@ -236,6 +238,64 @@ Ctrl-C ends the run in order`,
       ' 1:05  1/2 nodes up  0 req/s  served 66.7 %  no ad paced 33.3 %  decision p50 - p99 - ms  ' +
         'http p50 0.987 p99 0.987 ms  errors 1  spent $2.50 of $10.00  replicas 4.00 ms behind',
     )
+  })
+})
+
+describe('faults of nodes', () => {
+  const errors = { count: 4, latest: 'actor failed: No space left on device', atMs: 0 }
+  const campaigns = Array.from({ length: 12 }, (_, i) => ({
+    ...campaign(0, 1),
+    campaignId: `c${i}`,
+  }))
+  const nodes = [
+    node('node-1', { stats: stats({ campaigns }) }),
+    node('node-2', { errors }),
+    node('node-3', { phase: 'isolated' }),
+  ]
+
+  it('are in the line of a log', () => {
+    expect(summaryLine(summaryOf(...nodes), 0)).toMatch(
+      /errors 4 .*node-2 failing {2}node-3 isolated {2}4 on node-2: actor failed: No space/,
+    )
+  })
+
+  it('keep their count when the node has recovered', () => {
+    const later = new Summaries().observe({ nowMs: 30_000, scenarioNowMs: 0, nodes })
+
+    expect([later.nodes[1]?.phase, later.nodeErrors]).toEqual(['up', 4])
+  })
+
+  it('fit into 80x24 with the sign-in link, the latest notice and the hint', () => {
+    let screen = ''
+    const link = `Sign in: http://127.0.0.1:65535/#token=${'a'.repeat(32)}`
+    const display = consoleDisplay({
+      isTerminal: true,
+      hasColours: false,
+      columns: 80,
+      rows: 24,
+      write: (text) => (screen = text),
+    })
+    display.prepared(builtInDrive({ slotsPerDay: 1_000 }), '', '', [link, 'Watch an auction'])
+    display.summary({
+      title: '',
+      source: '',
+      summary: summaryOf(...nodes),
+      speed: 1,
+      notices: ['a', 'b', 'c', 'd', 'node-3 was isolated'],
+      phase: 'running',
+      timesOf: 'warming up',
+    })
+
+    expect(screen.split('\n')).toHaveLength(24)
+    for (const text of [
+      link,
+      'node-3  isolated',
+      errors.latest,
+      '(warming up)',
+      'was isolated',
+      'Ctrl-C',
+    ])
+      expect(screen).toContain(text)
   })
 })
 

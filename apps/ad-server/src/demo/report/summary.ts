@@ -22,6 +22,15 @@ export interface ObservedNode {
   readonly stats?: NodeStats | undefined
   /** What the node's earlier processes had counted. */
   readonly earlier?: Counted
+  readonly errors?: NodeErrors
+}
+
+/** The errors that all processes of a node have logged. */
+export interface NodeErrors {
+  readonly count: number
+  readonly latest: string
+  /** When the latest was logged, in monotonic milliseconds. */
+  readonly atMs: number
 }
 
 /** Figures that are added up over all processes there have been. */
@@ -44,6 +53,7 @@ export interface Summary {
   readonly unanswered: number
   readonly noContent: Counts
   readonly httpErrors: Counts
+  readonly nodeErrors: number
   readonly retries: Counts
   readonly decisionMs: Quantiles
   readonly httpMs: Quantiles
@@ -72,6 +82,7 @@ export interface NodeSummary {
   readonly indexEntries: number
   readonly shards: number
   readonly heapBytes: number
+  readonly errors: NodeErrors | undefined
 }
 
 interface CampaignSummary {
@@ -130,7 +141,7 @@ function summaryOf(
   const gossipBefore = sumOf(countedBy(before), (stats) => stats.gossipBytes)
   return {
     scenarioNowMs: now.scenarioNowMs,
-    nodes: now.nodes.map((node) => nodeSummaryOf(node, before, beforeThat, seconds)),
+    nodes: now.nodes.map((node) => nodeSummaryOf(node, now, before, beforeThat, seconds)),
     nodesUp: now.nodes.filter(({ phase }) => phase === 'up').length,
     restarts: sumOf(now.nodes, ({ starts }) => Math.max(0, starts - 1)),
     requestsPerSecond: ((load?.requests ?? 0) - (before.load?.requests ?? 0)) / seconds,
@@ -143,6 +154,7 @@ function summaryOf(
     unanswered: load?.unanswered ?? 0,
     noContent: load?.noContent ?? {},
     httpErrors: load?.httpErrors ?? {},
+    nodeErrors: sumOf(now.nodes, ({ errors }) => errors?.count ?? 0),
     retries: load?.retries ?? {},
     decisionMs: quantilesOf(
       all.map((counted) => counted.decisionMs),
@@ -162,16 +174,18 @@ function summaryOf(
 
 function nodeSummaryOf(
   node: ObservedNode,
+  { nowMs }: Observation,
   before: Observation,
   beforeThat: Observation | undefined,
   seconds: number,
 ): NodeSummary {
-  const { stats } = node
+  const { stats, phase, errors } = node
+  const isFailing = phase === 'up' && errors !== undefined && nowMs - errors.atMs < FAILING_MS
   const requestsBefore = sameProcess(node, before)?.requests ?? 0
   const timesBefore = sameProcess(node, beforeThat)?.decisionMs ?? []
   return {
     name: node.name,
-    phase: node.phase,
+    phase: isFailing ? 'failing' : phase,
     pid: node.pid,
     httpPort: node.httpPort,
     restarts: Math.max(0, node.starts - 1),
@@ -180,6 +194,7 @@ function nodeSummaryOf(
     indexEntries: stats?.indexEntries ?? 0,
     shards: node.shards ?? 0,
     heapBytes: stats?.heapBytes ?? 0,
+    errors,
   }
 }
 
@@ -257,5 +272,7 @@ function sumOf<T>(items: readonly T[], figure: (item: T) => number): number {
   return items.reduce((sum, item) => sum + figure(item), 0)
 }
 
+/** How long an error marks its node. An actor that keeps failing logs only once in each backoff. */
+const FAILING_MS = 30_000
 const RATES_MS = 2_000
 const TIMES_MS = 10_000

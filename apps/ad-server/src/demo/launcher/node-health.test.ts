@@ -1,0 +1,33 @@
+import { expect, it } from 'vitest'
+import { errorIn, phaseOf } from './node-health.ts'
+
+it.each([
+  ['up', false, {}, 'up'],
+  ['up', true, {}, 'isolated'],
+  ['starting', true, {}, 'isolated'],
+  ['down', true, {}, 'down'],
+  ['up', false, { isFenced: true }, 'fenced'],
+  ['up', false, { isFenced: true, storeProblem: 'full' }, 'no store'],
+  ['starting', false, { isFenced: true }, 'starting'],
+])(
+  'a node that is %s, with isolation %s and the report %j, shows as %s',
+  (state, isIsolated, report, phase) => {
+    expect(phaseOf(state, { name: 'node-1', isIsolated, answer: { types: [], ...report } })).toBe(
+      phase,
+    )
+  },
+)
+
+it.each([
+  [
+    '{"level":50,"msg":"actor failed","err":{"message":"a write failed: Error: No space"}}',
+    'actor failed: No space',
+  ],
+  ['{"level":50,"msg":"store unavailable","reason":"full"}', 'store unavailable: full'],
+  [JSON.stringify({ level: 60, msg: 'a\n\u001b[2Jb' }), 'a [2Jb'],
+  ['{"level":40,"msg":"slow"}', undefined],
+  ['{"level":50,', undefined],
+  ['null', undefined],
+])('the log line %s has the error %s', (line, text) => {
+  expect(errorIn(line)).toBe(text)
+})

@@ -1,0 +1,35 @@
+/** The fields of a node in `/_troupe/status` that the demo shows. */
+export interface NodeStatus {
+  readonly name: string
+  readonly isIsolated: boolean
+  readonly answer?: {
+    readonly types: readonly { readonly shards: readonly number[] }[]
+    readonly isFenced?: boolean
+    readonly storeProblem?: string
+  }
+}
+
+/** Returns the fault that keeps a running node from working, or else the state of its process. */
+export function phaseOf(state: string, status: NodeStatus | undefined): string {
+  if (status?.isIsolated && state !== 'down') return 'isolated'
+  if (state !== 'up') return state
+  if (status?.answer?.storeProblem) return 'no store'
+  return status?.answer?.isFenced ? 'fenced' : state
+}
+
+type LogLine = { level: number; msg?: string; err?: Error; reason?: string }
+
+/** Returns the text of a log line at level error or fatal, as one short line without control characters. */
+export function errorIn(line: string): string | undefined {
+  try {
+    const { level, msg, err, reason } = JSON.parse(line) as LogLine
+    // A message ends with its innermost cause, which a narrow terminal would cut off.
+    const cause = String(err?.message ?? reason ?? '')
+      .split(': Error: ')
+      .at(-1)
+    const text = [msg, cause].filter(Boolean).join(': ')
+    return level >= 50 ? text.replaceAll(/\p{Cc}+/gu, ' ').slice(0, 300) : undefined
+  } catch {
+    return undefined
+  }
+}
