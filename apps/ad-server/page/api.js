@@ -119,10 +119,14 @@ export async function injectFault(fault, node, output) {
   )
 }
 
-/** Points `link` to the diagram of the takedown that was just confirmed. Only the demo records one. */
-export async function linkTakedown(link) {
+/** Points `link` to the diagram of the takedown that was requested at `sentAt`. Only the demo records one. */
+export async function linkTakedown(link, sentAt) {
   if (!document.body.classList.contains('simulating')) return
-  const path = 'timeline?id=takedowns&name=WriteMajority&actors=true&last=1'
-  const write = (await dashboard('GET', path).catch(() => {}))?.entries[0]
-  if (write) update(link, { href: `/_troupe/#timeline?flow=${write.seq}`, hidden: false })
+  const path = 'timeline?id=takedowns&name=WriteMajority&actors=true'
+  // The timeline does not wait long for the records of a busy node.
+  for (let attempt = 0; attempt < 3; attempt++) {
+    const page = await dashboard('GET', path).catch(() => {})
+    const write = page?.entries.find(({ at, status }) => at >= sentAt && status === 'done')
+    if (write) return update(link, { href: `/_troupe/#timeline?flow=${write.seq}`, hidden: false })
+  }
 }

@@ -8,8 +8,10 @@ export function landingPage(campaignId: string): ReturnType<typeof html> {
       <title>${campaignId}</title>
       <link rel="icon" href="/icon.svg" />
       <link rel="stylesheet" href="/page.css" />
-      <h1>${campaignId}</h1>
-      <p>The simulator made up this campaign. A real ad would lead to its advertiser's site.</p>
-      <p><a href="/">Back to the ad server</a></p>
+      <main class="column">
+        <h1>${campaignId}</h1>
+        <p>The simulator made up this campaign. A real ad would lead to its advertiser's site.</p>
+        <p><a href="/">Back to the ad server</a></p>
+      </main>
     </html>`
 }

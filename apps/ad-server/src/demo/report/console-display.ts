@@ -32,10 +32,12 @@ function inPlaceDisplay(output: Output): Display {
   let pageUrl = ''
   let links: readonly string[] = []
   return {
-    prepared: (drive, url, _, shortLinks) => {
+    prepared: (drive, url, access, shortLinks) => {
       pageUrl = url
       links = shortLinks
       for (const line of linesAbout(drive)) output.write(`${paint('quiet', line)}\n`)
+      // Unlike the summary, these lines wrap on a narrow terminal.
+      output.write(`${paint('quiet', access)}\n`)
     },
     summary: (event) => {
       const room = output.rows - 1
