@@ -1,5 +1,5 @@
 // The list of campaigns, and the forms that create and change them.
-import { act, api, onSubmit } from './api.js'
+import { act, api, linkTakedown, onSubmit } from './api.js'
 import { $, count, dollars, element, micros, say, setOptions, update } from './dom.js'
 import { onToday, todayOf } from './report.js'
 import { sizeOf, sizes } from './sites.js'
@@ -33,8 +33,10 @@ function addRow({ campaignId }) {
   const path = `/campaigns/${encodeURIComponent(campaignId)}`
   const send = (method, suffix, done) =>
     act(row.outcome, async () => {
-      const startedAt = performance.now()
+      const [startedAt, sentAt] = [performance.now(), Date.now()]
+      part('takedown').hidden = true
       await api(method, `${path}${suffix}`)
+      if (suffix !== '/resume') void linkTakedown(part('takedown'), sentAt)
       return `${done} in ${count(performance.now() - startedAt)} ms.`
     })
   part('toggle').addEventListener('click', () => {

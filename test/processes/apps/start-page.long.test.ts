@@ -194,6 +194,15 @@ it.skipIf(!chromiumPath)(
 
     await press('Pause')
     await row.getByText('Paused on a majority').waitFor()
+    const takedown = await row
+      .getByRole('link', { name: 'Watch this takedown' })
+      .getAttribute('href')
+    const diagram = await browser.newPage()
+    await diagram.goto(new URL(takedown ?? '', url).href)
+    expect(await diagram.getByRole('figure').textContent()).toMatch(
+      /WriteMajority takedowns.*acknowledged/,
+    )
+    await diagram.close()
     await row.getByText('Paused', { exact: true }).waitFor()
     await copies().toEqual(['node-1: none', 'node-2: none', 'node-3: none'])
     await reader.reload()

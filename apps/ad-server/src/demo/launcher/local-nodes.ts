@@ -124,7 +124,8 @@ export class LocalNodes {
       }
       if (state === 'up') seen.stats = (await this.#request(`${url}/v1/admin/stats`)) as NodeStats
     })
-    const hasFault = this.observed.some(({ phase }) => phase !== 'up')
+    // No event reports the end of these faults.
+    const hasFault = this.observed.some(({ phase }) => phase === 'fenced' || phase === 'no store')
     if (this.#polls++ % 6 === 0 || hasFault) polls.push(this.#pollStatus())
     await Promise.allSettled(polls)
   }
