@@ -5,6 +5,8 @@
 ;(() => {
   const script = document.currentScript
   const { src } = script
+  /** The path at which a proxy serves this script, if any. */
+  const proxyPath = /^(\/[^/].*)\/v1\/ad\.js$/.exec(new URL(src).pathname)?.[1] ?? ''
   const waits = (tag) => 'whenShown' in tag.dataset
   requestAds((tag) => !waits(tag))
   // An async script can run before the style sheets have loaded, but a frame waits for them.
@@ -26,7 +28,7 @@
 
   /** Keeps the box on the tag, where each run of this script finds it. */
   function boxOf(tag) {
-    if (!tag.troupeAd) {
+    if (!tag.troupeAd?.isConnected) {
       tag.troupeAd = Object.assign(document.createElement('ins'), { className: 'troupe-ad' })
       tag.after(tag.troupeAd)
     }
@@ -53,32 +55,38 @@
       })
   }
 
-  /** Puts the ad server's own routes under the path at which a proxy serves this script. */
-  function urlOf(path) {
-    const isBeside =
-      new URL(src).pathname.endsWith('/v1/ad.js') &&
-      /^\/v1\/(serve$|imp\?|click\?|creatives\/)/.test(path)
-    return new URL(isBeside ? `..${path}` : path, src)
+  async function serve(prefix, site, boxes, signal) {
+    const url = new URL(`${prefix}/v1/serve`, src)
+    url.searchParams.set('site', site)
+    for (const slot of boxes.keys()) url.searchParams.append('slot', slot)
+    const response = await fetch(url, { signal })
+    const { ads = [], error } = response.status === 204 ? {} : await response.json()
+    if (!response.ok) throw new Error(error?.message ?? error)
+    return { prefix, response, ads }
   }
 
   async function fill(site, boxes) {
-    const url = urlOf('/v1/serve')
-    url.searchParams.set('site', site)
-    for (const slot of boxes.keys()) url.searchParams.append('slot', slot)
-    const response = await fetch(url, { signal: AbortSignal.timeout(10_000) })
-    const { ads = [], error } = response.status === 204 ? {} : await response.json()
-    if (!response.ok) throw new Error(error?.message ?? error)
+    const signal = AbortSignal.timeout(10_000)
+    const serveAt = (prefix) => serve(prefix, site, boxes, signal)
+    const { prefix, response, ads } = await serveAt(proxyPath).catch((error) => {
+      if (proxyPath === '') throw error
+      // The path may hold only a copy of this script, while the routes are at the root.
+      return serveAt('').catch(() => Promise.reject(error))
+    })
     for (const [kind, id] of new URLSearchParams(response.headers.get('x-ad-unknown') ?? ''))
       console.warn(
         `troupe ads: the ad server has no ${kind} ${JSON.stringify(id)}; check data-${kind} in the tag`,
       )
     for (const [i, box] of [...boxes.values()].entries()) {
-      if (ads[i]) box.append(linkTo(ads[i]))
+      if (ads[i]) box.append(linkTo(ads[i], prefix))
       else box.dataset.empty = response.headers.get('x-ad-reason') ?? 'unfilled'
     }
   }
 
-  function linkTo(ad) {
+  function linkTo(ad, prefix) {
+    // Only the ad server's own routes are under the proxy's path.
+    const urlOf = (path) =>
+      new URL(/^\/v1\/(imp\?|click\?|creatives\/)/.test(path) ? prefix + path : path, src)
     const image = new Image(ad.width, ad.height)
     image.addEventListener(
       'load',

@@ -28,6 +28,9 @@ describe.skipIf(!chromiumPath)('the tag', () => {
         await expect.poll(() => served, { timeout: 30_000 }).toContain('plain')
         return send('text/css', '.narrow { display: none }')
       }
+      if (pathname.startsWith('/files/')) return route.fulfill({ status: 404, json: {} })
+      if (pathname.startsWith('/spa/')) return send('text/html', '<!doctype html>')
+      if (pathname.startsWith('/no-cors/')) return route.abort()
       if (!pathname.endsWith('/serve'))
         return send('image/svg+xml', '<svg xmlns="http://www.w3.org/2000/svg"/>')
       served.push(searchParams.getAll('slot').join())
@@ -79,5 +82,25 @@ describe.skipIf(!chromiumPath)('the tag', () => {
     expect(await page.getAttribute('.troupe-ad a', 'href')).toBe(
       `http://127.0.0.1${base}/click?t=1`,
     )
+  })
+
+  it.each(['/files', '/spa', '/no-cors'])(
+    'uses the root if only the script is under %s',
+    async (path) => {
+      const { paths } = await open(`<p>${tag('side', '', `${path}/v1/ad.js`)}`)
+
+      await expect
+        .poll(() => paths.slice(2), { timeout: 30_000 })
+        .toEqual([`${path}/v1/serve`, '/v1/serve', '/v1/creatives/tea.svg', '/v1/imp'])
+    },
+  )
+
+  it('replaces a box that the page has removed', async () => {
+    const { page, served, filled } = await open(`<p id="side" hidden>${tag('side')}`)
+    await page.locator('.troupe-ad').evaluate((box) => box.remove())
+    await page.evaluate('side.hidden = false')
+
+    await filled(1)
+    expect(served).toEqual(['side'])
   })
 })
