@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest'
-import { retiredAfter } from '../../apps/ad-server/src/catalog/retired.ts'
+import { type Retired, retiredAfter } from '../../apps/ad-server/src/catalog/retired.ts'
 import { DAY_MS } from '../../apps/ad-server/src/scenario-clock.ts'
 import { startAds } from './ad-server-app.ts'
 import { campaignOf, scenarioOf } from './ad-server-cluster.ts'
@@ -115,6 +115,21 @@ it('a retired entity is forgotten after two days, or when it is listed again', (
   expect(retiredAfter(retired, empty, empty, DAY_MS)).toEqual([['old|shoes', 0]])
   expect(retiredAfter(retired, empty, empty, 2 * DAY_MS)).toEqual([])
   expect(retiredAfter(retired, empty, listed, 1)).toEqual([])
+})
+
+it('several changes of all 1,000 campaigns are remembered, within a bounded size', () => {
+  const all = (advertiserId: string) =>
+    scenarioOf(
+      ...Array.from({ length: 1_000 }, (_, i) => campaignOf(`shoes-${i}`, { advertiserId })),
+    )
+  let retired: Retired[] = []
+  for (let i = 0; i < 10; i++) {
+    retired = retiredAfter(retired, all(`shop-${i}`), all(`shop-${i + 1}`), Date.UTC(2026, 0))
+    if (i < 5) expect(retired).toHaveLength(1_000 * (i + 1))
+  }
+
+  expect(JSON.stringify(retired).length).toBeLessThanOrEqual(250_001)
+  expect(retired.at(-1)?.[0]).toBe('shop-9|shoes-999')
 })
 
 it('the spend names a problem for exactly the campaigns that do not serve', async () => {

@@ -16,11 +16,15 @@ export function retiredAfter(
   const idsOf = ({ campaigns }: CatalogData): string[] =>
     campaigns.map((each) => campaignEntityId(each.advertiserId, each.campaignId))
   const listed = new Set(idsOf(after))
+  let bytes = 0
   return [...known, ...idsOf(before).map((id): Retired => [id, nowMs])]
     .filter(([id, atMs]) => !listed.has(id) && nowMs - atMs < KEPT_MS)
-    .slice(-RETIRED_MAX)
+    .reverse()
+    .filter((each) => (bytes += Buffer.byteLength(JSON.stringify(each)) + 1) <= BYTES_MAX)
+    .reverse()
 }
 
 /** A lease that is open at midnight is charged to the next day. */
 const KEPT_MS = 2 * DAY_MS
-const RETIRED_MAX = 1_000
+/** The catalog's head is the argument of one call. The oldest entries are dropped first. */
+const BYTES_MAX = 250_000
