@@ -1,5 +1,5 @@
 import { type ActorRef, type Askable, askAgain, Behaviors, request } from '@troupe/actor'
-import { failAsk } from '@troupe/actor/spi'
+import { failAsk, type SystemCore, Undelivered } from '@troupe/actor/spi'
 import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
 
@@ -70,4 +70,19 @@ describe.each<[string, (target: Askable<Get>, options: Options) => Promise<strin
       expect(await ask(all, { attempts: 3, timeoutMs: 1_000 })).toEqual(['1', '2', '3'])
     },
   )
+})
+
+it('retries a request that sharding has routed to a removed node, after a short pause', async () => {
+  await using kit = ActorTestKit.create()
+  const probe = kit.createProbe<Get>()
+  const { path } = probe.ref
+  ;(kit.system as SystemCore).standIns.set(probe.ref, { actorPath: path })
+  const result = request(probe.ref, { type: 'Get' }, { attempts: 2, retryTimeouts: false })
+  const first = await probe.receiveMessage()
+  await kit.clock.advance('5s')
+  first.replyTo.tell(new Undelivered(path, 'NodeRemoved') as never)
+  await probe.expectNoMessage(50)
+  await kit.clock.advance(100)
+  ;(await probe.receiveMessage()).replyTo.tell('reply')
+  expect(await result).toBe('reply')
 })

@@ -180,7 +180,7 @@ export function askInAttempts<T, Reply>(
       last = replyTo.target
       number = isRepeat(message, replyTo) && isSameAsk ? number + 1 : 1
       if (number === 1) request = `${system.uid}${++system.requests}`
-      replyTo.belongsTo(request, number)
+      replyTo.belongsTo(request, number, retryTimeouts)
       return message
     }, options)
   }
@@ -188,7 +188,8 @@ export function askInAttempts<T, Reply>(
     if (!isPassing(error) || (!retryTimeouts && error.code === 'ASK_TIMED_OUT')) return false
     mayHaveRun ||= isUncertain(error)
     if (system === undefined) return true
-    const leftMs = intervalMs - (system.platform.clock.monotonicMs() - beganMs)
+    const ageMs = system.platform.clock.monotonicMs() - beganMs
+    const leftMs = Math.max(intervalMs - ageMs, retryTimeouts ? 0 : REROUTE_MS)
     if (leftMs <= 0) return true
     const paused = pause(system, leftMs, signal)
     await ((target as RunsTime)[RUN_TIME]?.(paused) ?? paused)
@@ -221,6 +222,8 @@ function isUncertain({ code }: ActorError): boolean {
 }
 
 const LOSS_INTERVAL_MS = 1_000
+/** The least pause after a loss. Asks to a removed node fail just before sharding stops routing to it. */
+const REROUTE_MS = 100
 /** The codes from which a caller may conclude that its request has had no effect. */
 const DROPPED: ReadonlySet<string> = new Set([
   'MAILBOX_FULL',

@@ -119,10 +119,11 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
   }
 
   /** Makes this ask an attempt of `request`. To be called while its message is created. */
-  belongsTo(request: string, number: number): void {
+  belongsTo(request: string, number: number, retriesTimeouts: boolean): void {
     const rare = (this.rare ??= new Rare())
     rare.request = request
     rare.number = number
+    rare.retriesTimeouts = retriesTimeouts
   }
 
   private sendAttempt(message: unknown, options: OwnAskOptions): void {
@@ -216,7 +217,8 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     const isAboutTarget = path === target.path || path === localPath || path === actorPath
     // It gets another node soon. Until then, who asks again at once would hear the same at once, for ever.
     const isNodeGone = reason === 'NodeRemoved' || reason === 'NodeRestarted'
-    if (isNodeGone && actorPath !== undefined) return
+    // A request that a timeout would end must learn of the loss, and pauses by itself.
+    if (isNodeGone && actorPath !== undefined && this.rare?.retriesTimeouts !== false) return
     // A node that refuses what is in it does not say for whom it was, and others would say the same.
     const isUnread = reason === 'InvalidMessage' || reason === 'UnknownMessageType'
     if (!isAboutTarget && !isUnread) {
@@ -380,6 +382,7 @@ const LOST_REPLIES = new Map<string, { readonly code: ActorErrorCode; readonly t
 class Rare {
   request = ''
   number = 1
+  retriesTimeouts = true
   attempt: Attempt | undefined = undefined
   tempName: string | undefined = undefined
   watchers: Map<unknown, InternalRef> | undefined = undefined
