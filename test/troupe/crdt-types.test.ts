@@ -125,3 +125,8 @@ it("a listed custom type wins over another key's type of the same name", async (
   await expectToSpread(replicator.keyOf('top', type), (top) => top.raise(7), [type])
   expect(printed).not.toHaveBeenCalled()
 })
+
+it('two keys of the same map share one type, so that a custom one stays registered', () => {
+  const [a, b] = ['a', 'b'].map((name) => replicator.ORMapKey.create(name, crdt.ORSet).type)
+  expect(a).toBe(b)
+})

@@ -48,7 +48,12 @@ export class ORMap<K extends string, V extends Dotted>
   /** The type of maps whose values are of `type`. */
   static of<K extends string, V extends Dotted>(type: DottedType<V>): DottedType<ORMap<K, V>> {
     const typeName = `ORMap<${type.typeName}>`
-    return { typeName, create: (replica) => new ORMap<K, V>(replica, type, typeName) }
+    if (!mapTypes.has(type))
+      mapTypes.set(type, {
+        typeName,
+        create: (replica) => new ORMap<K, V>(replica, type, typeName),
+      })
+    return mapTypes.get(type) as DottedType<ORMap<K, V>>
   }
 
   get(key: K): V | undefined {
@@ -73,3 +78,6 @@ export class ORMap<K extends string, V extends Dotted>
     return Object.fromEntries(entries) as Record<K, unknown>
   }
 }
+
+/** By the type of their values. Two objects with one name would count as different custom types. */
+const mapTypes = new WeakMap<object, DottedType<Dotted>>()
