@@ -7,7 +7,7 @@ import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
 
-type Command = number | 'Lock' | 'Unlock' | 'Watch' | 'Passivate' | 'Stop'
+type Command = { type: 'Write' } | number | 'Lock' | 'Unlock' | 'Watch' | 'Passivate' | 'Stop'
 interface State {
   isLocked: boolean
   items: number[]
@@ -47,6 +47,7 @@ describe.each(
             if (command === 'Lock') return Effect.persist({ ...state, isLocked: true })
             if (command === 'Unlock')
               return Effect.persist({ ...state, isLocked: false }, () => Effect.unstashAll)
+            if (typeof command === 'object') return Effect.persist({ ...state }, () => {})
             if (command === 'Stop') return Effect.stop
             if (command === 'Watch') watch(context)
             if (command === 'Passivate') passivate?.()
@@ -89,7 +90,7 @@ describe.each(
     for (const command of commands)
       (host === 'sharded' ? refOf(a, Sharded, '1') : refOf(a, Single)).tell(command)
     if (leaves) await t.clock.advance(300).then(() => a.leave())
-    await t.clock.advance('20s')
+    await t.clock.advance('25s')
     return seen
   }
 
@@ -102,6 +103,13 @@ describe.each(
     ['failed starts', { commands: [1, 2, 3], onRecovered: failThrice }],
   ])('stores its commands in order with %s', async (_, scenario) => {
     expect((await run(scenario)).stored).toEqual([1, 2, 3])
+  })
+
+  it('shares writes beside a long-lived stash only with pipelining and without defaults', async () => {
+    const writes = Array.from({ length: 500 }, () => ({ type: 'Write' }) as const)
+    const commands: Command[] = ['Lock', 1, ...writes, 'Unlock', 2]
+    expect((await run({ commands })).stored).toEqual(pipelining ? [1, 2] : [])
+    expect((await run({ commands, defaults: '0.9' })).stored).toEqual([])
   })
 
   it('gives a signal the state of all earlier commands', async () => {

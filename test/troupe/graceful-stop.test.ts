@@ -75,6 +75,31 @@ const belowStored =
       return stored(pipelining, (job) => child.tell(job))
     })
 
+const onlyPiping: Place = (done) =>
+  Behaviors.receive((job, context) => {
+    if (job.type === 'Done') done(job.id)
+    else
+      context.pipeToSelf(
+        sleep(3_000),
+        () => ({ ...job, type: 'Done' }),
+        () => job,
+      )
+    return Behaviors.same
+  })
+/** The child fetches the next page while its parent saves the last one. */
+const exchanging: Place = (done) =>
+  Behaviors.setup((context) => {
+    const child = context.spawn(awaiting(10)((id) => context.self.tell({ type: 'Done', id })))
+    return Behaviors.receive(async ({ type, id }) => {
+      if (type === 'Job' && id === 0) child.tell({ type, id })
+      if (type === 'Job') return Behaviors.same
+      if (id + 1 < IDS.length) child.tell({ type, id: id + 1 })
+      await sleep(400)
+      done(id)
+      return Behaviors.same
+    })
+  })
+
 const PLACES: Record<string, Place> = {
   'its mailbox': awaiting(400),
   'its stash': piping(400, 1),
@@ -82,6 +107,7 @@ const PLACES: Record<string, Place> = {
   "a child's mailbox": below(awaiting(400)),
   "a child's stash": below(piping(400, 1)),
   "a grandchild's pipes": below(below(piping(3_000, 100))),
+  "routees' pipes": (done) => Routers.pool(2, onlyPiping(done)),
   "a child's pipelined writes": below((done) => stored(true, ({ id }) => done(id))),
   'the child of a stored actor': belowStored(false),
   'the child of a pipelined actor': belowStored(true),
@@ -122,7 +148,7 @@ const STOPS = [
   ['sharded', 'idle passivation'],
 ]
 
-async function run(kind: string, stop: string, place: Place) {
+async function run(kind: string, stop: string, place: Place, defaults?: '0.9') {
   const done: number[] = []
   const logs = new CapturedLogs()
   let passivate = (): void => {}
@@ -154,10 +180,11 @@ async function run(kind: string, stop: string, place: Place) {
   const settings = {
     rebalanceMs: 200,
     ...(stop === 'eviction' && { entitiesMax: 1 }),
-    ...(stop === 'idle passivation' && { passivateAfterMs: 1_000 }),
+    ...(stop.includes('idle') && { passivateAfterMs: stop === 'long idle' ? 14_000 : 1_000 }),
   }
   const app = defineApp({
     name: 'stops',
+    defaults,
     entities: { sharded: { type: Sharded, settings, allocation: () => allocation }, mail: Mail },
     actors: kind === 'sharded' ? [] : [Listed],
   })
@@ -174,7 +201,9 @@ async function run(kind: string, stop: string, place: Place) {
   for (const id of IDS)
     (kind === 'sharded' ? refOf(a, Sharded, '1') : refOf(a, Listed)).tell({ type: 'Job', id })
   mustMove = stop === 'handoff'
-  if (stop === 'passivate()') passivate()
+  if (stop.startsWith('passivate()')) passivate()
+  if (stop === 'passivate() and a message')
+    await t.clock.advance(100).then(() => t.run(refOf(a, Sharded, '1').start({ timeoutMs: 9_000 })))
   if (stop === 'eviction') refOf(a, Sharded, '2').tell({ type: 'Job', id: 0 })
   if (stop.endsWith('leave')) await a.leave()
   await t.clock.until(() => stoppedAt < Infinity, '2m')
@@ -193,6 +222,13 @@ describe.each(STOPS)('a %s actor in a %s', (kind, stop) => {
     expect(await run(kind, stop, place)).toMatchObject({ done: IDS, warnings: [] })
   })
 
+  it.each([
+    ["any child's pipes", below(onlyPiping)],
+    ['an exchange with a child', exchanging],
+  ])('finishes %s with defaults', async (_, place) => {
+    expect(await run(kind, stop, place, '0.9')).toMatchObject({ done: IDS, warnings: [] })
+  })
+
   it('stops in time, and without a warning, if a child polls endlessly', async () => {
     const polling: Place = () =>
       Behaviors.receive((job, context) => {
@@ -204,16 +240,43 @@ describe.each(STOPS)('a %s actor in a %s', (kind, stop) => {
           )
         return Behaviors.same
       })
-    const { warnings, stopMs } = await run(kind, stop, below(polling))
+    const { warnings, stopMs } = await run(kind, stop, below(polling), '0.9')
     expect(warnings).toEqual([])
     expect(stopMs).toBeLessThan(9_000)
+    expect((await run(kind, stop, below(polling))).stopMs).toBeLessThan(2_000)
   })
 
   it("does not lose a child's long backlog silently", async () => {
-    const expected =
-      stop === 'idle passivation'
-        ? { done: IDS, warnings: [] }
-        : { warnings: [expect.stringContaining('child actor did not finish')] }
+    const expected = { warnings: [expect.stringContaining('child actor did not finish')] }
     expect(await run(kind, stop, below(awaiting(3_000)))).toMatchObject(expected)
   })
+})
+
+it("an idle entity stays while its child's backlog shrinks", async () => {
+  expect(await run('sharded', 'long idle', below(awaiting(3_000)))).toMatchObject({
+    done: IDS,
+    warnings: [],
+  })
+})
+
+it('a message for the next incarnation does not cut the work of routees short', async () => {
+  expect(await run('sharded', 'passivate() and a message', PLACES['routees']!)).toMatchObject({
+    done: IDS,
+    warnings: [],
+  })
+})
+
+it("a child that never finishes does not take the time of another actor's flush", async () => {
+  const done: number[] = []
+  const Writer = actor('writer', () => awaiting(300)((id) => done.push(id)))
+  const Batcher = actor<Job>('batcher', (node) => {
+    const close = (): void => IDS.forEach((id) => refOf(node, Writer).tell({ type: 'Job', id }))
+    return Behaviors.withResource({ open() {}, close }, () => below(awaiting(25_000))(() => {}))
+  })
+  await using t = await testApp(defineApp({ name: 'flush', actors: [Writer, Batcher] }), {
+    nodes: 1,
+  })
+  refOf(t.nodes[0], Batcher).tell({ type: 'Job', id: 0 })
+  await t.nodes[0].leave()
+  expect(done).toEqual(IDS)
 })

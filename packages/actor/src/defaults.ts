@@ -9,11 +9,33 @@ export interface Switches {
   readonly firesOverdueTimers: boolean
   /** A stored actor awaits an async `onRecovered`. */
   readonly awaitsOnRecovered: boolean
+  /** A graceful stop waits for each child's pipes, and for its exchange with its parent. Either may be an endless poll. */
+  readonly awaitsChildResults: boolean
+  /** With `pipelining`, commands wait for each write that may release the stash, however long that stays filled. */
+  readonly ordersLongStashes: boolean
 }
 
 const SWITCHES = new Map<unknown, Switches>([
-  [undefined, { ordersReplies: false, firesOverdueTimers: false, awaitsOnRecovered: false }],
-  ['0.9', { ordersReplies: true, firesOverdueTimers: true, awaitsOnRecovered: true }],
+  [
+    undefined,
+    {
+      ordersReplies: false,
+      firesOverdueTimers: false,
+      awaitsOnRecovered: false,
+      awaitsChildResults: false,
+      ordersLongStashes: false,
+    },
+  ],
+  [
+    '0.9',
+    {
+      ordersReplies: true,
+      firesOverdueTimers: true,
+      awaitsOnRecovered: true,
+      awaitsChildResults: true,
+      ordersLongStashes: true,
+    },
+  ],
 ])
 
 /** Returns the switches of `defaults`, or refuses an unknown value with the error of the caller's package. */

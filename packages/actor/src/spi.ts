@@ -40,7 +40,7 @@ export { type Figure, MetricSources } from './metrics.ts'
 export { type LinkCommand, type LocalServices } from './receptionist/receptionist-actor.ts'
 export { ReceptionistCore } from './receptionist.ts'
 export { type RemoteInstance } from './receptionist/service-registry.ts'
-export { descendantWithBacklog, hasWorkingDescendant, isBusy } from './cell/work.ts'
+export { descendantBacklog, hasWorkingDescendant, isBusy } from './cell/work.ts'
 export { detached } from './node/detached.ts'
 export { outOfRange, wrongType } from './errors.ts'
 export {

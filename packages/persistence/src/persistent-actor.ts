@@ -23,6 +23,7 @@ import {
   skips,
   Special,
   tracerOf,
+  typeOf,
   withCarried,
 } from '@troupe/actor/spi'
 import type { Codec } from './codec.ts'
@@ -184,6 +185,8 @@ class PersistentActor<Command, Persisted, State> {
   readonly #pipeline: Pipeline<State, Held<Command, Persisted, State>> | undefined
   /** The pipelined write in flight. Never rejects. */
   #writing: Promise<void> | undefined
+  /** By type of command: its writes since the stash was last empty. After many, it is assumed to release nothing. */
+  #stashWaits: Map<string, number> | undefined
   /** A stop or failure that takes effect once the pipeline has drained. */
   #ending: (() => Behavior<Command>) | undefined
 
@@ -447,6 +450,8 @@ class PersistentActor<Command, Persisted, State> {
     pipeline: Pipeline<State, Held<Command, Persisted, State>>,
     turn: Turn<Command>,
   ): Next<Command> {
+    if (this.#stashWaits && (this.#context.self as ActorCell).extras?.stash?.isEmpty)
+      this.#stashWaits = undefined
     const state = pipeline.latest === undefined ? this.#durable.state : pipeline.latest.next
     const failed = (error: unknown): Next<Command> => {
       this.#isTainted = true
@@ -505,11 +510,20 @@ class PersistentActor<Command, Persisted, State> {
       // Commands that are already in the mailbox join this write.
       if (latest === undefined) signalSelf(this.#context, ADVANCE)
     }
-    // A callback may release the stash, which later commands must not overtake.
-    const hasStash = (this.#context.self as ActorCell).extras?.stash?.isEmpty === false
-    const mayUnstash = hasStash && effect.type === 'Persist' && effect.afterwards !== undefined
-    if (pipeline.isFull || mayUnstash) return this.#drain(turn)
+    if (pipeline.isFull || this.#mayUnstash(command, effect)) return this.#drain(turn)
     return pipeline.isSettled ? this.#advance(turn) : Behaviors.same
+  }
+
+  /** Whether the callback of `effect` may release the stash, which later commands must not overtake. */
+  #mayUnstash(command: Command, effect: Effect<Persisted, State>): boolean {
+    const { extras, system } = this.#context.self as ActorCell
+    if (extras?.stash?.isEmpty !== false) return false
+    if (effect.type !== 'Persist' || effect.afterwards === undefined) return false
+    if (system.switches.ordersLongStashes) return true
+    const waits = (this.#stashWaits ??= new Map<string, number>())
+    const count = (waits.get(typeOf(command)) ?? 0) + 1
+    if (waits.size < STASH_WAITS_MAX) waits.set(typeOf(command), count)
+    return count <= STASH_WAITS_MAX
   }
 
   #advance(turn: Turn<Command>): Next<Command> {
@@ -732,5 +746,6 @@ const LOAD_STATE: LoadState = { type: 'LoadState' }
 const ADVANCE = { type: 'AdvanceWrites' } as const
 const DRAIN = { type: 'DrainWrites' } as const
 const COMMANDS_MAX = 4_096
+const STASH_WAITS_MAX = 100
 const STASH_MAX = 4_096
 const ID_LENGTH_MAX = 500

@@ -17,7 +17,7 @@ import { deliverTermination } from './death-watch.ts'
 import { adaptionFailed, addLayer, beginHold, beginStop, logQuietly } from './lifecycle.ts'
 import { orElse } from './or-else.ts'
 import { ResourceLayer } from './resource.ts'
-import { descendantWithBacklog, hasWorkingDescendant } from './work.ts'
+import { descendantBacklog, hasWorkingDescendant } from './work.ts'
 
 /**
  * What a behavior means for its cell. The cell itself knows only the handler of messages; here is
@@ -206,10 +206,10 @@ export function open(cell: ActorCell, special: Special): unknown {
 
 /** Ends a graceful stop. Dead letters are not logged during a shutdown, so a loss gets its own warning. */
 function stopNow(cell: ActorCell): unknown {
-  const child = descendantWithBacklog(cell)
-  if (child !== undefined)
+  const waiting = descendantBacklog(cell)
+  if (waiting > 0)
     cell.system.sparingLog.warn(
-      { actor: child.path },
+      { actor: cell.path, waiting },
       'child actor did not finish its messages before its parent had to stop; they become dead letters. Keep its backlog short, or store work that must not be lost',
     )
   return Behaviors.stopped

@@ -13,36 +13,43 @@ export function isBusy(cell: ActorCell): boolean {
   return extras !== null && (extras.held === 'Awaiting' || extras.pendingPipes > 0)
 }
 
-/** True while a descendant, such as a pool's routee, is busy, is writing, or has a signal such as its start to handle. */
+/** True while a descendant, such as a pool's routee, has work, or its result may be next in the actor's mailbox. */
 export function hasWorkingDescendant(cell: ActorCell): boolean {
-  return findDescendant(cell, isWorking) !== undefined
+  if (cell.extras?.children === undefined) return false
+  if (cell.system.switches.awaitsChildResults && queuedMessages(cell) > 0) return true
+  return descendantsOf(cell).some(isWorking)
 }
 
-/** Returns a descendant whose messages wait behind its current work. A child that only polls has none. */
-export function descendantWithBacklog(cell: ActorCell): ActorCell | undefined {
-  return findDescendant(cell, hasBacklog)
+/** Counts the messages that wait behind the current work of the actor's descendants. A child that only polls has none. */
+export function descendantBacklog(cell: ActorCell): number {
+  if (cell.extras?.children === undefined) return 0
+  let count = 0
+  for (const each of descendantsOf(cell))
+    count += queuedMessages(each) + (isBusy(each) ? (each.extras?.stash?.size ?? 0) : 0)
+  return count
 }
 
 function isWorking(cell: ActorCell): boolean {
-  return isBusy(cell) || cell.signals !== null || cell.extras?.persistent?.isWriting === true
+  const { extras, parent, system, dispatcher } = cell
+  // The signal may be its start.
+  if (mailboxSize(cell) > 0 || cell.signals !== null) return true
+  if (extras === null) return false
+  if (extras.held === 'Awaiting' || extras.persistent?.isWriting === true) return true
+  // The pipe of a routee, or of an actor with a stash, is a job. Another one may be a long poll.
+  const isJob = extras.stash !== undefined || dispatcher.attempts.relays.has(parent as ActorCell)
+  return extras.pendingPipes > 0 && (isJob || system.switches.awaitsChildResults)
 }
 
-function hasBacklog(cell: ActorCell): boolean {
-  const size = mailboxSize(cell)
-  if (size > 1 || (size === 1 && isTold(nextEntry(cell)))) return true
-  return isBusy(cell) && cell.extras?.stash?.isEmpty === false
+/** Estimates the size of the mailbox without the ticks of timers. */
+function queuedMessages(cell: ActorCell): number {
+  const timers = cell.extras?.timers
+  const ticks = isTold(nextEntry(cell)) ? 0 : timers instanceof Map ? timers.size : 1
+  return Math.max(0, mailboxSize(cell) - ticks)
 }
 
-function findDescendant(
-  cell: ActorCell,
-  matches: (each: ActorCell) => boolean,
-): ActorCell | undefined {
-  if (cell.extras?.children === undefined) return undefined
-  const parents = [cell]
-  for (const parent of parents)
-    for (const child of parent.extras?.children?.values() ?? []) {
-      if (matches(child)) return child
-      if (child.extras?.children !== undefined) parents.push(child)
-    }
-  return undefined
+function descendantsOf(cell: ActorCell): ActorCell[] {
+  const all = [...(cell.extras?.children?.values() ?? [])]
+  for (const parent of all)
+    for (const child of parent.extras?.children?.values() ?? []) all.push(child)
+  return all
 }

@@ -2,7 +2,7 @@ import { type ActorContext, type ActorRef, Behaviors, type SpawnOptions } from '
 import {
   type ActorCell,
   BoundedQueue,
-  descendantWithBacklog,
+  descendantBacklog,
   gated,
   hasWorkingDescendant,
   type Gatekeeper,
@@ -99,6 +99,8 @@ export class EntityHost<M> {
   readonly #parked: ParkedWork
   /** The first timer of each key that has kept an entity from passivating since its last message. */
   readonly #idleTimers = new WeakMap<Entity, { usedAt: number; first: Map<string, ActorTimer> }>()
+  /** The backlog of an idle entity's descendants at its last check. */
+  readonly #idleBacklogs = new WeakMap<Entity, { usedAt: number; size: number }>()
   /** For incarnations that were started with the backlog of one that failed. */
   readonly #restarts = new WeakMap<Entity, Restarts>()
   /** For types whose entities come back by themselves. */
@@ -306,7 +308,7 @@ export class EntityHost<M> {
     let isWorking = false
     for (const { ref: cell } of this.#entities.all()) {
       isWorking ||= hasWorkingDescendant(cell)
-      if (descendantWithBacklog(cell) !== undefined) this.#routedAt = now
+      if (descendantBacklog(cell) > 0) this.#routedAt = now
       if (cell.extras?.held === 'Restarting' || !isBusy(cell)) continue
       if (mailboxSize(cell) === 0 && cell.extras?.held !== 'Awaiting' && !hasStash(cell)) continue
       isWorking = true
@@ -334,7 +336,7 @@ export class EntityHost<M> {
       const cell = entity.ref
       if (cell.intake?.hasWork === true) continue
       if (isBusy(cell) || hasStash(cell) || this.#awaitsTimer(entity)) continue
-      if (descendantWithBacklog(cell) !== undefined) continue
+      if (this.#awaitsChildren(entity)) continue
       if (!this.#hasWarnedOfTimer) this.#warnOfUnfiredTimer(entity)
       this.#passivate(entity, 'Idle')
     }
@@ -357,6 +359,15 @@ export class EntityHost<M> {
   needsIdleChecks(checks: number): boolean {
     const isVisible = this.#remembering === undefined && this.#env.type.intake === undefined
     return isVisible && this.#entities.hasRecent(checks)
+  }
+
+  /** The backlog of its descendants keeps an entity active only while it shrinks. */
+  #awaitsChildren(entity: Entity): boolean {
+    const size = descendantBacklog(entity.ref)
+    if (size === 0) return false
+    const last = this.#idleBacklogs.get(entity)
+    this.#idleBacklogs.set(entity, { usedAt: entity.usedAt, size })
+    return last?.usedAt !== entity.usedAt || size < last.size
   }
 
   /** A timer that an idle entity starts again is periodic in effect, and does not keep it active. */

@@ -1,5 +1,6 @@
 import {
   addressIn,
+  descendantBacklog,
   type Failure,
   type Gate,
   hasWorkingDescendant,
@@ -47,6 +48,8 @@ export class GracefulStop implements Gate {
   #isDone = false
   #ignoresResults = false
   #ignoresChildren = false
+  /** Its descendants have had a backlog during the stop, so they have jobs and do not only poll. */
+  #hasDelegated = false
   #awaitsResults = false
   #wasRequeued = false
   #isCutPending = false
@@ -94,7 +97,10 @@ export class GracefulStop implements Gate {
     this.#stashedMin = Math.min(stashed, this.#stashedMin)
     // These may pipe in an endless loop, which must not hold up their successor.
     const isUrgent = this.#type.isDaemon === true || (this.cause === 'Wish' && isAwaited)
-    this.#ignoresResults = isUrgent && now - this.#progressAt >= BRIEF_MS
+    this.#hasDelegated ||= descendantBacklog(this.#cell) > 0
+    const awaitsJobs =
+      this.#hasDelegated && !this.#ignoresChildren && hasWorkingDescendant(this.#cell)
+    this.#ignoresResults = isUrgent && !awaitsJobs && now - this.#progressAt >= BRIEF_MS
     if (this.#awaitsResults) {
       this.#awaitsResults = false
       stopAfterMailbox(this.#cell, this)

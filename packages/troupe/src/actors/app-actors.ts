@@ -3,6 +3,7 @@ import {
   type ActorCell,
   addShutdownStep,
   delayShutdown,
+  descendantBacklog,
   hasWorkingDescendant,
   internal,
   isBusy,
@@ -84,15 +85,20 @@ async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Prom
     while (!isDone() && !timers.isStopped && timers.elapsed() < deadline)
       await timers.sleep(POLL_MS)
   }
-  const drainedAt = timers.elapsed() + DRAIN_MS
+  const childrenDeadline = timers.elapsed() + DRAIN_MS
+  let drainedAt = childrenDeadline
+  const isDrained = (): boolean => {
+    if (actors.some(isBusy)) return timers.elapsed() >= drainedAt
+    if (timers.elapsed() >= childrenDeadline || !actors.some(hasWorkingDescendant)) return true
+    // A child that polls must not use up the time for what the actors send each other as they stop.
+    drainedAt += POLL_MS
+    return false
+  }
   for (const actor of actors.toReversed()) {
-    await until(
-      () => !actors.some(isBusy) && !actors.some(hasWorkingDescendant),
-      drainedAt - timers.elapsed(),
-    )
+    await until(isDrained, Infinity)
     if (actor.isTerminated) continue
     const began = timers.elapsed()
-    if (hasWorkingDescendant(actor))
+    if (descendantBacklog(actor) > 0)
       await until(() => !isBusy(actor) && !hasWorkingDescendant(actor), CHILDREN_MS)
     stopAfterMailbox(actor)
     await until(() => actor.isTerminated, MAILBOX_MS - (timers.elapsed() - began))
