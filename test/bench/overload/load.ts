@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
-import { copyFileSync, rmSync } from 'node:fs'
+import { copyFileSync, mkdirSync, rmSync, symlinkSync } from 'node:fs'
 import { Agent, request } from 'node:http'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -25,6 +25,8 @@ export async function startNodes(
   const place = await newStore('postgres')
   const folder = sampleFolder()
   copyFileSync(join(root, 'test/bench/overload', appFile), join(folder, 'app.ts'))
+  mkdirSync(join(folder, 'node_modules'), { recursive: true })
+  symlinkSync(join(root, 'node_modules/pg'), join(folder, 'node_modules/pg'))
   const token = randomUUID()
   const env = {
     TROUPE_STORE: place.store,
