@@ -205,7 +205,8 @@ export const askingMutants: readonly Mutant[] = [
   {
     name: 'who asks again at once for an entity of a node that has started anew hangs the process',
     file: question,
-    search: '    if (isNodeGone && actorPath !== undefined) return\n',
+    search:
+      '    if (isNodeGone && actorPath !== undefined && this.rare?.retriesTimeouts !== false) return\n',
     replacement: '',
     tests: ['test/sharding/recovery'],
   },
