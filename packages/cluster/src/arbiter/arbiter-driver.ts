@@ -10,7 +10,7 @@ import { type ArbiterEffect, Arbitration, ROUND_MS } from './arbitration.ts'
 import { type Arbiter, decodeRoster, encodeRoster, type Roster, withoutNodes } from './roster.ts'
 import { SharedStore } from './shared-store.ts'
 
-/** Gives `Arbitration` time, the store and the network. One round runs at a time. */
+/** Connects `Arbitration` to timers, the store and the network. One round runs at a time. */
 export class ArbiterDriver {
   readonly machine: Arbitration
   readonly #system: ActorSystem
@@ -84,7 +84,9 @@ export class ArbiterDriver {
     await this.#running
   }
 
-  /** Removes this node's entry, so that no other waits for its lease. The node must be fenced permanently. */
+  /**
+   * Removes this node's roster entry, so that no peer waits for its lease. The node must already be fenced permanently.
+   */
   async release(): Promise<void> {
     this.#phase = 'Stopped'
     this.#system.platform.timers.cancel(this.#timer)
@@ -136,7 +138,10 @@ export class ArbiterDriver {
     this.#run()
   }
 
-  /** The first tick after a process pause finds the node cut off, so only a second one is logged. */
+  /**
+   * Logs when the node becomes cut off or recovers. It waits for a second tick, because the first after a process pause
+   * always looks cut off.
+   */
   #reportCutOff(): void {
     const { log } = this.#system
     if (!this.#node.isCutOff) {
@@ -158,7 +163,7 @@ export class ArbiterDriver {
     }
   }
 
-  /** How late the latest ticks have been, together. */
+  /** The total delay of the latest ticks. */
   get #lateMs(): number {
     const [first = 0, ...later] = this.#tickedAt
     return Math.round((later.at(-1) ?? first) - first - later.length * ROUND_MS)
@@ -246,7 +251,7 @@ export class ArbiterDriver {
   }
 }
 
-/** `wantsReply`: the sender is not in the roster yet, so it gets no regular beats. */
+/** Heartbeats between the roster's nodes. An unregistered node receives no regular ones, so it sets `wantsReply`. */
 const beatProtocol: Protocol<{ readonly hasStore: boolean; readonly wantsReply: boolean }> = {
   name: 'arbiter',
   stream: 'control',
@@ -259,7 +264,7 @@ const beatProtocol: Protocol<{ readonly hasStore: boolean; readonly wantsReply: 
 /** Link failures that a retry cannot fix. */
 const REFUSAL = /authenticat|certificate/
 const CALL_TIMEOUT_MS = 3_000
-/** Of one round, when other nodes write in between. */
+/** The most compare-and-swap attempts for one roster update. */
 const ATTEMPTS_MAX = 20
 const WARN_EVERY_TICKS = 20
 const LATE_MS = 1_000

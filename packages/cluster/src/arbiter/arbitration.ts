@@ -25,14 +25,14 @@ export interface Round {
 
 type Store = Pick<Arbiter, 'newSlot' | 'cannotFailOver'>
 
-/** What this node has observed of another, in its own monotonic time. */
+/** This node's observations of a peer, with times on this node's monotonic clock. */
 interface Peer {
   entry: Entry
-  /** It has written to this store since this node started. An entry alone may come from a backup. */
+  /** Whether the peer has written to this store since this node started. Its entry alone may come from a backup. */
   isProven: boolean
   isHeard: boolean
   heardAt: number
-  /** The first beat after its last silence. */
+  /** When the peer's heartbeats resumed after its last silence. */
   resumedAt: number
   hadStoreAt: number
   suspectedAt: number
@@ -40,20 +40,20 @@ interface Peer {
 }
 
 /**
- * One node's part in membership through an arbiter. Pure.
+ * One node's pure state machine for membership through an arbiter.
  *
- * A member holds a lease for `leaseMs` from the start of each round that leaves it unsuspected in the
- * roster. Any node may suspect a silent one, which refutes that in its next round. A suspicion that a node
- * has seen unchanged for longer than `leaseMs` proves that the lease has ended, and the entry is removed.
+ * A member holds a lease for `leaseMs` from the start of each round that leaves it unsuspected in the roster. Any node
+ * may mark a silent peer as suspected, and a live peer refutes that in its next round. A suspicion seen unchanged for
+ * longer than `leaseMs` proves that the lease has ended, and the entry is removed.
  *
- * A deposed primary still serves reads. So a lease counts from the latest time after which the store is known
+ * A deposed database primary still serves reads. So a lease counts from the latest time after which the store is known
  * to have committed a write, and a member that sees no other writes rewrites the roster unchanged.
  *
- * A copy of the store lists the nodes of the original. So a new node suspects every node that it finds, and
- * registers when each has refuted that in this store or has expired.
+ * A copy of the store lists the original's nodes. So a new node suspects every listed node, and registers when each has
+ * refuted that in this store or has expired.
  *
- * Invariant: a node that is not in the roster holds no lease. It rests on compare-and-swap and on clock
- * rates within `DRIFT`. Beats, wall clocks and the other timings only affect which node goes, and when.
+ * Invariant: a node outside the roster holds no lease. This relies on compare-and-swap and on clock rates within
+ * `DRIFT`. Heartbeats, wall clocks and other timings only affect which node is evicted, and when.
  */
 export class Arbitration {
   readonly #self: UniqueAddress
@@ -64,16 +64,16 @@ export class Arbitration {
   #own: Entry | undefined
   #leaseUntil = -Infinity
   #confirmedAt = -Infinity
-  /** The version of the last confirmed round. */
+  /** The roster version of the last completed round. */
   #confirmedVersion = 0
-  /** The last version seen, also in a round that lost its race, and the start of that round. */
+  /** The last roster version seen, even in a round whose write lost a race, and that round's start time. */
   #last = { version: 0, startedAt: -Infinity }
   /** The store has committed a write after this time. */
   #committedAt = -Infinity
-  /** A write has been proposed since the last confirmed round. */
+  /** Whether a write has been proposed since the last completed round. */
   #hasProposed = false
   #readAt = -Infinity
-  /** Since when rounds have succeeded without a gap. An outage of the store counts against no peer. */
+  /** Since when rounds have succeeded without a gap, so that a store outage is not counted against peers. */
   #contactSince = 0
   #losers = { uids: '', since: 0 }
   #seeds = ''
@@ -100,12 +100,12 @@ export class Arbitration {
     return Array.from(this.#peers.values(), ({ entry }) => entry)
   }
 
-  /** Whether the roster had this other node when it was last read. */
+  /** Whether the last roster read lists this peer. */
   lists(uid: string): boolean {
     return this.#peers.has(uid)
   }
 
-  /** The evidence, if `read` is older than a roster that this node has seen. */
+  /** Describes the rollback if the given roster is older than one already seen. */
   wentBack({ version }: Roster): string | undefined {
     if (version >= this.#last.version) return undefined
     return `the roster was at version ${this.#last.version}, and is now at ${version}`
@@ -125,7 +125,7 @@ export class Arbitration {
     return members.some((member) => {
       if (!isVoting(member) || member.node.uid === this.#self.uid) return false
       const peer = this.#peers.get(member.node.uid)
-      // A healed link first delivers the beats that were sent before an eviction. Only a later beat is current.
+      // A healed link first delivers heartbeats that may predate an eviction. Only a later one proves contact.
       return (
         peer === undefined ||
         now - peer.heardAt > SILENT_MS ||
@@ -134,7 +134,7 @@ export class Arbitration {
     })
   }
 
-  /** Running peers whose links may be dead: they are silent, or report that this node is. */
+  /** Lists running peers whose links may be dead: they are silent, or report this node as silent. */
   toRedial(now: number): readonly Entry[] {
     const silent = this.unheard(now, this.#leaseMs)
     return this.peers.filter(
@@ -142,14 +142,14 @@ export class Arbitration {
     )
   }
 
-  /** Peers that keep refuting suspicions, but have not been heard for `silentMs`. */
+  /** Lists peers that keep refuting suspicions, but whose heartbeats have been missing for `silentMs`. */
   unheard(now: number, silentMs: number = SILENT_MS): readonly Entry[] {
     return [...this.#peers.values()]
       .filter(({ heardAt, refutedAt }) => now - heardAt > silentMs && now - refutedAt < ALIVE_MS)
       .map(({ entry }) => entry)
   }
 
-  /** Records a beat. True for the first one of a peer. */
+  /** Records a heartbeat. Returns true for the peer's first. */
   heard({ uid }: UniqueAddress, hasStore: boolean, now: number): boolean {
     const peer = this.#peers.get(uid)
     if (peer === undefined) return false
@@ -166,7 +166,7 @@ export class Arbitration {
     this.#toExpel.add(uid)
   }
 
-  /** The roster to write in place of `read`, or `read` itself if nothing is to change. */
+  /** Returns the roster to write, or `read` itself if no write is needed. */
   propose(read: Roster, round: Round, now: number): Roster {
     if (round.startedAt - this.#confirmedAt > GAP_MS) this.#contactSince = now
     this.#committedAt = this.#committedAfter(read, round)
@@ -190,7 +190,7 @@ export class Arbitration {
     return next
   }
 
-  /** The store held `roster`, the result of `propose`, at some time during the round. */
+  /** Completes a round during which the store held `roster`, the result of `propose`. */
   confirmed(
     roster: Roster,
     isWritten: boolean,
@@ -227,7 +227,10 @@ export class Arbitration {
     return effects
   }
 
-  /** What a read proves. Another node's write came after the start of the previous round. */
+  /**
+   * Returns a time after which the store has provably committed. A newer version was written after the previous round
+   * started.
+   */
   #committedAfter({ version }: Roster, { startedAt }: Round): number {
     if (this.#store.cannotFailOver === true) return startedAt
     return version > this.#last.version ? this.#last.startedAt : this.#committedAt
@@ -235,7 +238,7 @@ export class Arbitration {
 
   #needsCommit(read: Roster, round: Round): boolean {
     if (this.#own?.isMember !== true) return false
-    // A slow node loses every race against the others. Their writes serve it as well.
+    // A slow node may lose every write race, but the winners' commits renew its lease too.
     if (this.#hasProposed && read.version > this.#confirmedVersion) return false
     // Fewer writes give a slow node the time to refute a suspicion.
     const isRefuting = read.nodes.some(({ suspectedIn }) => suspectedIn !== 0)
@@ -244,13 +247,16 @@ export class Arbitration {
     return ageMs > (isRefuting ? patientMs : COMMIT_AGE_MS)
   }
 
-  /** A peer without contact to its store cannot refute anything, and gets the usual time to reconnect. */
+  /**
+   * Whether to suspect a peer, to make it prove that it shares this store. A peer without a store connection gets the
+   * usual time to reconnect.
+   */
   #mustProve({ uid }: Entry): boolean {
     const { isProven, isHeard, heardAt, hadStoreAt } = this.#peers.get(uid) as Peer
     return !isProven && isHeard && hadStoreAt === heardAt
   }
 
-  /** A member registers before it joins, so one that was known before the read is not merely new. */
+  /** Lists members missing from the roster. They were evicted, because a node registers before it joins. */
   #evicted({ members }: Round, { nodes }: Roster, now: number): readonly Member[] {
     const absent = members.filter(
       ({ node, isReplaced }) => !isReplaced && !nodes.some(({ uid }) => uid === node.uid),
@@ -323,14 +329,17 @@ export class Arbitration {
     }
   }
 
-  /** Waits until all nodes have had time to report their broken links, or to replace them and withdraw the report. */
+  /** Lists the uids to expel, once all nodes have had time to report their broken links or to repair them. */
   #settledLosers(roster: Roster, now: number): readonly string[] {
     const losers = partitionLosers(roster)
     if (losers.join() !== this.#losers.uids) this.#losers = { uids: losers.join(), since: now }
     return now - Math.max(this.#losers.since, this.#contactSince) >= EXPEL_MS ? losers : []
   }
 
-  /** Registers this node once all others are heard and proven, and makes it a member once it is Up or none is left. */
+  /**
+   * Registers this node once all peers are reachable and proven to share the store. Marks it as a member once it is Up
+   * or no member remains.
+   */
   #admitted(before: Roster, { members }: Round, now: number): Roster {
     const self = this.#self
     const isLinked = (entry: Entry): boolean => {
@@ -355,20 +364,20 @@ export class Arbitration {
   }
 }
 
-/** The interval of rounds, and of beats to all peers. */
+/** The interval of roster rounds and heartbeats. */
 export const ROUND_MS = 500
 /** The highest ratio between the rates of two nodes' monotonic clocks. */
 const DRIFT = 1.1
 const SILENT_MS = 2 * ROUND_MS
-/** Lets one round pass without a commit. */
+/** A member rewrites the roster when the last commit is older than this, so it can skip one round. */
 const COMMIT_AGE_MS = 1.5 * ROUND_MS
-/** What a lease must have left for the next round and its write. */
+/** The lease time needed for one more round and its write. */
 const RENEWAL_MS = 2.5 * ROUND_MS
 const GAP_MS = 3 * ROUND_MS
-/** How long a refutation counts as a sign of life. */
+/** How long a peer counts as running after it has refuted a suspicion. */
 const ALIVE_MS = 4 * ROUND_MS
 const SETTLE_MS = 5 * ROUND_MS
 /** How long a reported silence must last before a node is expelled. Both ends dial again meanwhile. */
 const EXPEL_MS = 8 * ROUND_MS
-/** How much longer than this node a peer that is still heard may take to reach the store again. */
+/** How much longer than this node a reachable peer may take to reconnect to the store. */
 const RECONNECT_MS = 10_000

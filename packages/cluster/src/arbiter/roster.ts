@@ -5,7 +5,7 @@ import type { UniqueAddress } from '../node-address.ts'
  * which of them stay. Both operations must be linearizable: no cache, and no read replica.
  */
 export interface Arbiter {
-  /** The record; undefined before the first write. */
+  /** Reads the record, which is undefined before the first write. */
   read(): Promise<{ readonly version: number; readonly value: string } | undefined>
   /** Stores `value` as `version + 1` if the record is still at `version` (0: absent). False if it is not. */
   swap(version: number, value: string): Promise<boolean>
@@ -24,7 +24,7 @@ export interface Roster {
   readonly version: number
   /** The uid of the node that formed the current cluster. */
   readonly founder: string
-  /** In order of registration. */
+  /** The nodes, in registration order. */
   readonly nodes: readonly Entry[]
   /** Slots of former nodes, the one with the most recent data first. */
   readonly vacant: readonly string[]
@@ -34,15 +34,15 @@ export interface Entry extends UniqueAddress {
   /** Names per-node storage. No two entries share one, and a later node inherits it. */
   readonly slot: string
   readonly leaseMs: number
-  /** The founder, or a node that has become Up. Only members hold a lease. */
+  /** Whether the node is the founder or has become Up. Only members hold a lease. */
   readonly isMember: boolean
   /** The roster version that raised the pending suspicion; 0 without one. */
   readonly suspectedIn: number
   /** How many suspicions the node has refuted. A change proves that it is running. */
   readonly refutations: number
-  /** The suspicion cannot be refuted. */
+  /** Whether the node is barred from refuting its suspicion. */
   readonly isExpelled: boolean
-  /** Uids of running nodes that this one does not hear. */
+  /** Uids of running nodes whose heartbeats this node misses. */
   readonly cutFrom: readonly string[]
 }
 
@@ -94,8 +94,8 @@ export function withoutNodes(roster: Roster, isGone: (entry: Entry) => boolean):
 }
 
 /**
- * The uids to expel so that all remaining nodes hear each other: joining nodes first, then the node with
- * the most broken links, then the youngest. So the larger side of a partition stays.
+ * Chooses the uids to expel so that all remaining nodes reach each other: joining nodes first, then the node with the
+ * most broken links, then the youngest. So the larger side of a partition survives.
  */
 export function partitionLosers({ nodes }: Roster): readonly string[] {
   const left = new Set(nodes.filter(({ isExpelled }) => !isExpelled))

@@ -5,17 +5,17 @@ import type { LocalNode } from '../local-node.ts'
 import { sameNode } from '../node-address.ts'
 import type { Remoting } from '../remote/remoting.ts'
 
-/** Tells a store from its copies in a cluster with seeds. */
+/** Distinguishes a store from its copies in a cluster with seeds. */
 export interface StoreProof {
   /** Equal on nodes that must share one store, also if one of them uses a copy. */
   readonly identity: string
-  /** Whether the node with this uid, which writes it to its store before it joins, has written it to this one. */
+  /** Checks whether this store contains `uid`. Each node writes its uid to its store before joining. */
   hasSeen(uid: string): Promise<boolean>
 }
 
-/** What the cluster and the code that owns its store tell each other. One per system. */
+/** State shared between the cluster and the store's owner. One per system. */
 export class SharedStore {
-  /** Set before the cluster starts. */
+  /** Verifies that joining nodes use the same store. The store's owner sets it before the cluster starts. */
   proof: StoreProof | undefined
   #stopReason: string | undefined
   #stop: ((evidence: string) => void) | undefined
@@ -36,7 +36,7 @@ export class SharedStore {
     this.#stop?.(evidence)
   }
 
-  /** `shutDown` stops this node without a handoff. */
+  /** Connects to the cluster, to send and receive rollback reports. `shutDown` stops this node without a handoff. */
   attach(remoting: Remoting, node: LocalNode, shutDown: (reason: string) => void): void {
     const { self, system } = remoting
     remoting.register(wentBackProtocol, (from, { evidence }) => {
@@ -57,7 +57,7 @@ export class SharedStore {
 
 const extension: Extension<SharedStore> = { name: 'shared-store', create: () => new SharedStore() }
 
-/** In UTF-16 code units. */
+/** The longest rollback description sent to peers, in UTF-16 code units. */
 const EVIDENCE_MAX = 2_000
 
 const wentBackProtocol: Protocol<{ readonly evidence: string }> = {
