@@ -13,15 +13,14 @@ interface WatchedByOther {
 }
 
 /**
- * Who of us watches whom elsewhere, and who elsewhere watches whom of us. Each watch ends with exactly
- * one notice: because the actor has stopped, or because its node was removed from the cluster or
- * replaced by another incarnation. Being unreachable is not an end.
+ * Tracks death watches between local and remote actors. Each watch ends with exactly one notice: when the actor stops,
+ * or its node is removed or replaced by another incarnation. Unreachability does not end a watch.
  */
 export class RemoteWatch {
   readonly #byNode = new Map<string, Map<string, Watched>>()
   readonly #byOthers = new Map<string, Map<string, WatchedByOther>>()
 
-  // ---- our watchers ----
+  // ---- local watchers ----
 
   add(watcher: InternalRef, ref: RemoteRef): void {
     const ofNode = entryOf(this.#byNode, nodeKey(ref.node))
@@ -37,7 +36,7 @@ export class RemoteWatch {
     if (watched?.watchers.size === 0) ofNode?.delete(ref.identity)
   }
 
-  /** The actor has stopped; all who watch it hear of it. */
+  /** Notifies the watchers of a stopped remote actor. */
   terminated(ref: RemoteRef): void {
     const ofNode = this.#byNode.get(nodeKey(ref.node))
     const watched = ofNode?.get(ref.identity)
@@ -46,7 +45,7 @@ export class RemoteWatch {
     notify(watched)
   }
 
-  // ---- watchers of other nodes ----
+  // ---- remote watchers ----
 
   watchedBy(watcher: RemoteRef, target: InternalRef): void {
     entryOf(this.#byOthers, nodeKey(watcher.node)).set(pairOf(watcher, target), { watcher, target })
@@ -58,14 +57,14 @@ export class RemoteWatch {
     target.tellSystem(new SystemMessage('Unwatch', watcher))
   }
 
-  /** `target` of ours has stopped and `watcher` is being told. */
+  /** Forgets a watch whose local `target` has stopped. */
   ended(watcher: RemoteRef, target: InternalRef): void {
     this.#byOthers.get(nodeKey(watcher.node))?.delete(pairOf(watcher, target))
   }
 
   // ---- nodes ----
 
-  /** Our watchers of its actors hear of their end, and its watchers of ours are forgotten. */
+  /** Notifies the local watchers of the node's actors, and cancels the node's own watches. */
   nodeRemoved(node: UniqueAddress): void {
     const key = nodeKey(node)
     const ofNode = this.#byNode.get(key)
@@ -78,7 +77,7 @@ export class RemoteWatch {
     }
   }
 
-  /** `node` runs at its address now: every other incarnation there has ended. */
+  /** Treats every other incarnation at the address of `node` as removed. */
   nodeStarted(node: UniqueAddress): void {
     for (const key of new Set([...this.#byNode.keys(), ...this.#byOthers.keys()])) {
       if (!key.startsWith(`${node.address}#`) || key === nodeKey(node)) continue

@@ -2,13 +2,12 @@ import { type Codec, oneOf, record, string, uint } from '@troupe/crdt/wire'
 import type { Protocol } from '../links/protocol.ts'
 
 /**
- * Watching across nodes. These messages must not be lost while both incarnations live, so each has a
- * number, is kept until the other node has acknowledged it, and is handed over once and in order.
- * They travel on the stream on which the watcher is told everything else: the end of an actor must
- * not overtake what it said.
+ * A death watch message between nodes. It must not be lost while both incarnations run, so it is numbered, kept until
+ * acknowledged, and delivered once and in order. It uses the same stream as the watcher's other messages, so that a
+ * death notice cannot overtake the actor's last message.
  */
 export interface WatchMessage {
-  /** From 1, per incarnation of the two nodes. */
+  /** The sequence number, from 1 for each pair of incarnations. */
   readonly number: number
   readonly kind: 'Watch' | 'Unwatch' | 'DeathNotice'
   /** The actor this is for, on the receiving node. */
@@ -20,11 +19,11 @@ export interface WatchMessage {
 }
 
 /**
- * What the sender keeps until it is acknowledged. At most `WINDOW` messages are in flight, so that a burst
- * leaves room for other messages in the link's queue, and its acknowledgements in that of the peer.
+ * Keeps watch messages until they are acknowledged. At most `WINDOW` are in flight, so that a burst and its
+ * acknowledgements leave room for other messages in both nodes' link queues.
  */
 export class SystemOutbox {
-  /** By number. */
+  /** Unacknowledged messages, by sequence number. */
   readonly #kept = new Map<number, Kept>()
   #acknowledged = 0
   #sent = 0
@@ -47,20 +46,20 @@ export class SystemOutbox {
     return numbered
   }
 
-  /** The messages that have not been sent, as far as the window has room. They count as sent from now on. */
+  /** Returns the unsent messages that fit the window, and marks them as sent. */
   takeSendable(): readonly WatchMessage[] {
     const before = this.#sent
     this.#sent = this.#acknowledged + Math.min(this.size, WINDOW)
     return this.#between(before, this.#sent)
   }
 
-  /** An acknowledgement of more than was sent is not believed. */
+  /** Discards acknowledged messages. Ignores a number that was never sent. */
   acknowledged(upTo: number): void {
     if (upTo > this.#sent) return
     while (this.#acknowledged < upTo) this.#kept.delete(++this.#acknowledged)
   }
 
-  /** Everything before number `before` that has to be sent again, in order. */
+  /** Lists the sent but unacknowledged messages numbered below `before`, in order. */
   unacknowledged(before: number = Infinity): readonly WatchMessage[] {
     return this.#between(this.#acknowledged, Math.min(this.#sent, before - 1))
   }
@@ -77,7 +76,7 @@ interface Kept {
   readonly at: number
 }
 
-/** What the receiver has seen: each message once, in order, without gaps. */
+/** Accepts each watch message once, in order, without gaps. */
 export class SystemInbox {
   #expected = 1
 
@@ -86,7 +85,7 @@ export class SystemInbox {
     return this.#expected - 1
   }
 
-  /** True for the one message that is next; a duplicate or one after a gap is not handed over. */
+  /** Accepts only the next expected message. Returns false for a duplicate or after a gap. */
   accept(message: WatchMessage): boolean {
     if (message.number !== this.#expected) return false
     this.#expected++
@@ -113,8 +112,7 @@ export const watchProtocol: Protocol<WatchMessage> = {
 }
 
 /**
- * For ends of actors whose watcher gets large messages: numbered apart, on the stream on which the
- * watcher was told everything else.
+ * Carries death notices to watchers that receive their messages on the large stream. It has its own sequence numbers.
  */
 export const watchLargeProtocol: Protocol<WatchMessage> = {
   ...watchProtocol,
@@ -130,7 +128,7 @@ export const acknowledgeProtocol: Protocol<{ readonly upTo: number }> = {
   isRepeated: true,
 }
 
-/** The same for those on the stream of large messages. */
+/** Acknowledges watch messages of the large stream. */
 export const acknowledgeLargeProtocol: Protocol<{ readonly upTo: number }> = {
   ...acknowledgeProtocol,
   name: 'watch-large-ack',
@@ -140,6 +138,6 @@ export const acknowledgeLargeProtocol: Protocol<{ readonly upTo: number }> = {
 export const WINDOW = 4_000
 /** Watch messages that a node may leave unacknowledged before it is quarantined. */
 export const UNACKNOWLEDGED_MAX = 20_000
-/** The bound instead while the oldest of them has waited for at most `BURST_MS`. */
+/** Replaces `UNACKNOWLEDGED_MAX` while the oldest unacknowledged message is at most `BURST_MS` old. */
 export const BURST_MAX = 1_000_000
 export const BURST_MS = 60_000

@@ -11,14 +11,14 @@ import {
 } from './system-messages.ts'
 
 /**
- * One sequence of watch messages to and from the current incarnation at an address. There is one for
- * each stream on which actors talk, because the end of an actor must not overtake what it said there.
+ * One sequence of watch messages to and from the current incarnation at an address. Each stream of actor messages has
+ * its own, so that a death notice cannot overtake the actor's last message.
  */
 export class WatchChannel {
   readonly stream: StreamName
   readonly protocol: Protocol<WatchMessage>
   readonly acknowledgeProtocol: Protocol<{ readonly upTo: number }>
-  /** By incarnation; more than one only until we have met. */
+  /** Outboxes by peer uid. Several can exist only before the handshake. */
   #outboxes = new Map<string, SystemOutbox>()
   #inbox = new SystemInbox()
 
@@ -28,33 +28,32 @@ export class WatchChannel {
     this.acknowledgeProtocol = stream === 'large' ? acknowledgeLargeProtocol : acknowledgeProtocol
   }
 
-  /** Messages that were not acknowledged yet. */
   get unacknowledged(): number {
     let sum = 0
     for (const outbox of this.#outboxes.values()) sum += outbox.size
     return sum
   }
 
-  /** The incarnations that have left a message of before `since` unacknowledged, by uid. */
+  /** Lists the uids of peers with an unacknowledged message older than `since`. */
   overdue(since: number): readonly string[] {
     return [...this.#outboxes].flatMap(([uid, { oldestAt = Infinity }]) =>
       oldestAt < since ? [uid] : [],
     )
   }
 
-  /** Nothing was numbered yet, in either direction. */
+  /** Whether no watch message was sent or received. */
   get isUnused(): boolean {
     return this.#outboxes.size === 0 && this.#inbox.received === 0
   }
 
-  /** Another incarnation answers: what is numbered begins again. */
+  /** Resets the inbox for a new peer incarnation, and discards other incarnations' outboxes. */
   met({ uid }: UniqueAddress): void {
     this.#inbox = new SystemInbox()
     const outbox = this.#outboxes.get(uid)
     this.#outboxes = new Map(outbox === undefined ? [] : [[uid, outbox]])
   }
 
-  /** The message with its number; undefined when too many are unacknowledged. */
+  /** Numbers and keeps a message. Returns undefined if too many are unacknowledged. */
   add(message: Omit<WatchMessage, 'number'>, uid: string, now: number): WatchMessage | undefined {
     let outbox = this.#outboxes.get(uid)
     if (outbox === undefined) this.#outboxes.set(uid, (outbox = new SystemOutbox()))
@@ -73,7 +72,7 @@ export class WatchChannel {
     this.#outboxes.get(uid)?.acknowledged(upTo)
   }
 
-  /** Whether the message is the next one, and up to which number to acknowledge in any case. */
+  /** Returns whether the message is next in sequence, and the number to acknowledge. */
   accept(message: WatchMessage): { readonly isNext: boolean; readonly upTo: number } {
     const isNext = this.#inbox.accept(message)
     return { isNext, upTo: this.#inbox.received }

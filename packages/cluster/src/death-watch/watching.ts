@@ -14,7 +14,7 @@ import {
   watchProtocol,
 } from './system-messages.ts'
 
-/** Carries watches and ends of actors between nodes, and sees to it that every watch ends. */
+/** Carries watches and death notices between nodes, and ensures that every watch ends. */
 export class Watching {
   readonly #transport: RefTransport
   readonly #associations: Associations
@@ -46,7 +46,9 @@ export class Watching {
     )
   }
 
-  /** `isRemoved`: nothing may be sent to the node. Returns false if it owes too many acknowledgements. */
+  /**
+   * Records a watch message, and sends it unless the peer `isRemoved`. Returns false if too many are unacknowledged.
+   */
   tellSystem(ref: RemoteRef, message: SystemMessage, isRemoved: boolean): boolean {
     const subject = message.ref as LocalRef | undefined
     const { type } = message
