@@ -6,24 +6,23 @@ import { ContactPoints } from './contact-points.ts'
 import type { Discovery } from './discovery.ts'
 import { ipv6Lookups } from './dual-stack.ts'
 
-/** When enough is known to begin; times in milliseconds. */
+/** Options of {@link bootstrapSeeds}. Times are in milliseconds. */
 export interface BootstrapOptions {
-  /** How many addresses there have to be. Default 2: nobody starts a cluster of its own because it was first. */
+  /** The minimum number of addresses. Default 2: the first node must not form a cluster alone. */
   readonly requiredContactPoints?: number
-  /** How long they must have stayed the same. Default 5 s. */
+  /** How long the addresses must stay unchanged. Default 5 s. */
   readonly stableMs?: number
-  /** How often they are looked up. Default 1 s. */
+  /** The interval between lookups. Default 1 s. */
   readonly intervalMs?: number
-  /** When a lookup that does not answer is given up. Default 3 s. */
+  /** The timeout of one lookup. Default 3 s. */
   readonly lookupTimeoutMs?: number
-  /** When to give up (JOIN_TIMED_OUT). Default 2 min. */
+  /** The overall timeout (JOIN_TIMED_OUT). Default 2 min. */
   readonly timeoutMs?: number
 }
 
 /**
- * Looks nodes up until they are enough and have stayed the same for a while, and returns them as seeds
- * for `Cluster.start`, lowest address first. What follows is the usual way of joining: a cluster that
- * one of them is in already is joined; if there is none, the one with the lowest address starts it.
+ * Repeats the lookup until it finds enough addresses and they are stable. Returns them as seeds for `Cluster.start`,
+ * lowest first. The node then joins any seed's existing cluster; if there is none, the lowest address forms one.
  */
 export async function bootstrapSeeds(
   system: ActorSystem,
@@ -65,7 +64,7 @@ export async function bootstrapSeeds(
   )
 }
 
-/** `seeds`, followed by what `discovery` finds. The first seed stays the one that may form a cluster. */
+/** Appends the discovered addresses to `seeds`, so the first seed, which may form a cluster, is unchanged. */
 export async function withMoreSeeds(
   system: ActorSystem,
   seeds: readonly string[],
@@ -78,7 +77,7 @@ export async function withMoreSeeds(
   return seeds
 }
 
-/** What a lookup found, or why it has failed. */
+/** Resolves with a lookup's addresses, or its failure message. */
 function inTime(
   system: ActorSystem,
   discovery: Discovery,
@@ -92,7 +91,7 @@ function inTime(
       timers.cancel(timer)
       resolve(result)
     }
-    // A lookup that throws at once has failed like any other.
+    // Turns a synchronous throw into a rejection.
     const lookup = async (): Promise<readonly string[]> => discovery.lookup()
     lookup().then(settle, (error: unknown) => settle(String(error)))
   })

@@ -1,9 +1,8 @@
 import { compareText, isAddress } from '../node-address.ts'
 
 /**
- * Decides when enough is known of where the nodes are to begin. A pure machine: it is fed with what
- * lookups say, and tells the seeds once they have stayed the same for long enough. Nodes that start
- * together come to the same seeds in the same order, so exactly one of them is the first.
+ * A pure state machine that turns lookup results into seeds once they are stable. Nodes that start together get the
+ * same seeds in the same order, so they agree on the first seed.
  */
 export class ContactPoints {
   readonly #requiredContactPoints: number
@@ -16,12 +15,12 @@ export class ContactPoints {
     this.#stableMs = rules.stableMs
   }
 
-  /** Those that the last lookup has found and that can be dialled. */
+  /** The valid addresses from the last lookup. */
   get known(): readonly string[] {
     return this.#known === '' ? [] : this.#known.split(' ')
   }
 
-  /** What a lookup has found at `now`. Returns the seeds when it is time. */
+  /** Records a lookup's result. Returns the seeds once enough addresses are stable. */
   found(addresses: readonly string[], now: number): readonly string[] | undefined {
     const seeds = [...new Set(addresses)].filter(isAddress).sort(compareText)
     const known = seeds.join(' ')

@@ -1,19 +1,19 @@
-/** Finds where the nodes of a cluster may be. */
+/** Finds the addresses of a cluster's nodes. */
 export interface Discovery {
   /**
-   * Addresses (`host:port`) under which nodes may listen, in no particular order; none when nothing is
-   * known of them yet. Rejects when it could not find out. Is given up after a few seconds.
+   * Resolves with possible node addresses (`host:port`) in any order, or an empty list if none is known yet. Rejects if
+   * the lookup fails. Callers time out after a few seconds.
    */
   lookup(): Promise<readonly string[]>
-  /** What is looked up, for logs and errors, such as `the DNS name shop-nodes`. Default: nothing is said of it. */
+  /** Describes the lookup in logs and errors, such as `the DNS name shop-nodes`. Default: none. */
   readonly subject?: string
 }
 
-/** Makes discoveries that need nothing but what they are told; see also `dnsDiscovery`. */
+/** Creates static and combined discoveries. See also {@link dnsDiscovery}. */
 export const Discovery: {
-  /** These addresses, always. */
+  /** Always finds the given addresses. */
   config(addresses: readonly string[]): Discovery
-  /** Asks one after the other, and takes the first answer that is not empty. Rejects when none has answered. */
+  /** Tries each discovery in order, and returns the first non-empty result. Rejects if all fail. */
   firstOf(...discoveries: readonly Discovery[]): Discovery
 } = {
   config: (addresses) => ({

@@ -6,7 +6,7 @@ import type { Discovery } from './discovery.ts'
 import { ipv6Lookups } from './dual-stack.ts'
 import { searchList } from './search-list.ts'
 
-/** What is asked of name servers; by default those of this machine. */
+/** The DNS queries that {@link dnsDiscovery} makes. */
 export interface NameServers {
   /** IPv4 addresses (A records). */
   resolve4(name: string): Promise<readonly string[]>
@@ -16,11 +16,11 @@ export interface NameServers {
   resolveSrv(name: string): Promise<readonly { readonly name: string; readonly port: number }[]>
 }
 
-/** What to look up. */
+/** Options of {@link dnsDiscovery}. */
 export interface DnsDiscoveryOptions {
-  /** A name with an address for each node, as of a headless service; with `port` absent, the name of SRV records. */
+  /** A DNS name with one address per node, such as a headless service. Without `port`, an SRV name. */
   readonly name: string
-  /** Where all nodes listen. Absent: SRV records of `name` say it, with a name for each node. */
+  /** The port of all nodes. If absent, SRV records provide each node's host and port. */
   readonly port?: number
   /**
    * The IP version of the addresses that nodes advertise. Default: 4, or 6 if the name has no A records. Only
@@ -28,14 +28,14 @@ export interface DnsDiscoveryOptions {
    * advertises IPv6 also joins through the AAAA records, but it needs `family: 6` to form a new cluster.
    */
   readonly family?: 4 | 6
-  /** Default: those of this machine, 3 s each. */
+  /** The resolver. Default: this machine's name servers, with 3 s for each. */
   readonly servers?: NameServers
 }
 
 /**
- * Finds nodes by DNS. They have to advertise what is found here: with `port` their IP addresses
- * (`advertisedHost`), without it the names in the SRV records. A name that does not exist means
- * that no node is running yet. The machine's search domains apply unless the name ends with a dot.
+ * Finds nodes by DNS. Each node's `advertisedHost` must match the result: its IP address with `port`, otherwise its
+ * name in the SRV records. A nonexistent name means that no node is running yet. The machine's search domains apply
+ * unless the name ends with a dot.
  */
 export function dnsDiscovery(options: DnsDiscoveryOptions): Discovery {
   const { name, port, family, servers = new Resolver({ timeout: 3_000, tries: 1 }) } = options
@@ -60,7 +60,7 @@ export function dnsDiscovery(options: DnsDiscoveryOptions): Discovery {
   return {
     subject: `the DNS name ${name}${port === undefined ? ' (SRV)' : ''}`,
     lookup: async () => {
-      // The machine's file says nothing about other name servers, and Windows has none.
+      // resolv.conf does not apply to custom servers, and Windows has none.
       const file =
         options.servers === undefined
           ? await readFile('/etc/resolv.conf', 'utf8').catch(() => '')
@@ -92,5 +92,5 @@ async function orNone<T>(answer: Promise<readonly T[]>): Promise<readonly T[]> {
   }
 }
 
-/** There are no such records. */
+/** DNS error codes for missing records. */
 const NOBODY: readonly string[] = ['ENOTFOUND', 'ENODATA']
