@@ -9,15 +9,15 @@ export const node = (name: string): { address: string; uid: string } => ({
 })
 export const keyOf = (name: string): string => nodeKey(node(name))
 
-/** A member; unless said otherwise members are the older, the earlier their name. */
+/** Creates a member. Earlier names are older. */
 export function member(name: string, status: MemberStatus = 'Up', roles: string[] = []): Member {
   const upNumber = status === 'Joining' ? UP_NUMBER_NONE : name.charCodeAt(0)
   return { node: node(name), status, roles, upNumber, isReplaced: false }
 }
 
 /**
- * The view of members that have all seen it, one letter each; `complaints` are pairs of letters, of
- * which the first says that it cannot reach the second.
+ * Builds a view, naming each member by one letter. In each pair of `complaints`, the first member reports the
+ * second as unreachable.
  */
 export function view(
   seen: string,
@@ -38,7 +38,7 @@ export function view(
   }
 }
 
-/** The view of a side after a split: all of `here` say that all of `there` are unreachable. */
+/** Builds one side's view of a partition: all of `here` report all of `there` as unreachable. */
 export function split(
   here: string,
   there: string,

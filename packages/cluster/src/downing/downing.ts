@@ -7,14 +7,14 @@ import { ruleOn, type Ruling } from './strategies.ts'
 import type { Gossip } from '../membership/gossip.ts'
 
 /**
- * Who goes when members cannot reach each other.
+ * The split brain resolver: decides which members to down when some are unreachable.
  *
- * Every side of a split sees the others as unreachable and decides alone, by the same rule on the
- * same membership, so at most one side stays. Nobody decides before the picture has been stable for a
- * while, and of each side only one member; when it does not become stable, every node downs all.
+ * Each side of a partition decides independently, by the same rule on the same membership, so at most one survives. One
+ * member per side decides, after the view has been stable for a while. If it never stabilizes, every node downs all
+ * members.
  *
- * Pure. Invariants: no decision while everybody is reachable; the same view, seen by the same members,
- * gives the same decision whoever looks.
+ * Pure. Invariants: nothing is decided while all members are reachable; the same view, seen by the same members, gives
+ * the same decision on every node.
  */
 export class Downing {
   readonly #self: UniqueAddress
@@ -26,20 +26,20 @@ export class Downing {
     this.#rules = rules
   }
 
-  /** Every view should be shown, or looked at by `tick`, when it becomes the present one. */
+  /** Records a membership view. Call this or `tick` for every new view. */
   viewed(gossip: Gossip, now: number): void {
     this.#stability.viewed(gossip, now)
   }
 
-  /** In place of `tick`: decides nothing, and counts the view as new. */
+  /** Restarts the stability period without deciding. Called instead of `tick`. */
   postpone(gossip: Gossip, now: number): void {
     this.#stability = new Stability()
     this.viewed(gossip, now)
   }
 
   /**
-   * Looks at the present view; a decision when it is time for one and it is ours to make. `confirmed`:
-   * members that have said that they have finished leaving.
+   * Returns a decision if one is due and this node must make it. `confirmed` holds the members that have confirmed
+   * their exit.
    */
   tick(
     gossip: Gossip,
@@ -57,7 +57,7 @@ export class Downing {
     return report.isDecider && isStable ? report : undefined
   }
 
-  /** What would be decided about this view if it stayed as it is, why, and when. Changes nothing. */
+  /** Reports the decision that this view would lead to, without side effects. */
   explain(gossip: Gossip, now: number, confirmed: ReadonlySet<string> = NOBODY): DowningReport {
     return this.#reportOn(pictureOf(gossip, this.#stability.heard, confirmed), now)
   }
@@ -75,7 +75,7 @@ export class Downing {
     })
   }
 
-  /** Reachability has gone on changing for too long. */
+  /** Whether reachability has kept changing for too long. */
   get #isUnstable(): boolean {
     const { downAllWhenUnstableMs } = this.#rules
     return downAllWhenUnstableMs > 0 && this.#stability.unstableForMs > this.#unstableAfterMs
@@ -92,7 +92,7 @@ export class Downing {
     return { verdict: 'DownAll', rule: 'Unstable', reason }
   }
 
-  /** Members that are still Joining, or on their way out, decide nothing. */
+  /** Whether this node may decide: it is not Joining, Exiting or Down. */
   #mayAct(gossip: Gossip): boolean {
     const self = gossip.members.get(nodeKey(this.#self))
     return self !== undefined && mayDecide(self)

@@ -8,7 +8,7 @@ import { downingSuspended } from './suspension.ts'
 import { Downing } from './downing.ts'
 import type { Gossip } from '../membership/gossip.ts'
 
-/** Gives the resolver time, the present view and its lease, and does what it decides. */
+/** Runs the split brain resolver, manages its lease, and executes its decisions. */
 export class DowningDriver {
   readonly #env: MembershipEnvironment
   readonly #heartbeats: HeartbeatsDriver
@@ -25,12 +25,11 @@ export class DowningDriver {
     this.#keeper = new LeaseKeeper(rules.leaseTimeoutMs, rules.leaseReleaseAfterMs)
   }
 
-  /** The view has changed. */
   viewed(gossip: Gossip): void {
     this.#downing.viewed(gossip, this.#env.now())
   }
 
-  /** What would be decided now, and when it would be due. */
+  /** Reports the pending decision and when it is due. */
   explain(): DowningReport {
     const { gossip, confirmedExits } = this.#env.membership
     return this.#downing.explain(gossip, this.#env.now(), confirmedExits)
@@ -74,11 +73,10 @@ export class DowningDriver {
   }
 
   /**
-   * Whether the net may have changed since: who has fallen silent on this side may be on the other one by now.
-   * It answers soon, or becomes unreachable, and the picture is another one. In that one we may need whom we
-   * would down now for a broken link: without them all could go. Who goes is right whatever has changed.
-   * Nobody waits for ever for one that is always late: after a while it is enough that each has answered since
-   * the decision was due.
+   * Whether a `Stay` verdict must wait because a member of this side has fallen silent, and may now be on the other
+   * side. It will soon reply or become unreachable. In the latter case, this side's survival may depend on members that
+   * it would now down for a broken link. Other verdicts are safe regardless. So that a slow member cannot block the
+   * decision, after a while any reply since it fell due suffices.
    */
   #isOutdated({ verdict, stableForMs, stableAfterMs }: DowningReport): boolean {
     const lateMs = stableForMs - stableAfterMs
@@ -135,5 +133,5 @@ export class DowningDriver {
   }
 }
 
-/** As a part of `stableAfterMs`. */
+/** How long an overdue decision insists on fresh heartbeats, as a fraction of `stableAfterMs`. */
 const PATIENCE = 0.5

@@ -1,21 +1,21 @@
-/** What to do about the lease now. */
+/** The driver's next action for the downing lease. */
 export type LeaseStep =
-  /** Wait; ask again at the next tick. */
+  /** Wait for the next tick. */
   | 'Wait'
-  /** Ask for it, and say `answered`. */
+  /** Request the lease, then call `answered`. */
   | 'Acquire'
-  /** We have it: our side stays. */
+  /** This side holds the lease and survives. */
   | 'Held'
-  /** Somebody else has it, or nobody could be asked: our side goes. */
+  /** The lease is taken or unavailable, so this side is downed. */
   | 'Refused'
 
 /**
- * When to ask for the lease, and when to give it back.
+ * Decides when to acquire and release the downing lease.
  *
- * The side with fewer members waits before it asks, so that the larger one wins if both can ask. The
- * lease is kept for a while after those who lost are gone: who comes late must find it taken.
+ * The smaller side delays its request, so that the larger side wins if both can reach the lease. The winner keeps it
+ * for a while after the losers are removed, so that late requests fail.
  *
- * Invariant: one question at a time; an answer counts only for the question that is open.
+ * Invariant: only one request is pending, and only its reply counts.
  */
 export class LeaseKeeper {
   readonly #timeoutMs: number
@@ -23,18 +23,18 @@ export class LeaseKeeper {
   #state: LeaseState = { at: 'Idle' }
   #questions = 0
 
-  /** `timeoutMs`: no answer within it is a refusal. */
+  /** A request without a reply within `timeoutMs` counts as refused. */
   constructor(timeoutMs: number, releaseAfterMs: number) {
     this.#timeoutMs = timeoutMs
     this.#releaseAfterMs = releaseAfterMs
   }
 
-  /** Counts the questions: the one that is open, or the last one. */
+  /** The sequence number of the latest request. */
   get question(): number {
     return this.#questions
   }
 
-  /** A decision depends on it. `isStillHeld`: what `Lease.check` says. */
+  /** Returns the next step while a decision needs the lease. `isStillHeld` calls `Lease.check`. */
   wanted(now: number, delayMs: number, isStillHeld: () => boolean): LeaseStep {
     const state = this.#state
     switch (state.at) {
@@ -65,8 +65,8 @@ export class LeaseKeeper {
   }
 
   /**
-   * The answer to a question; a failure is a refusal. True when the lease is to be given back: it came
-   * too late, and we have acted as if it had been refused.
+   * Records a request's result; a failure counts as refusal. Returns true if the lease was granted too late and must be
+   * released.
    */
   answered(question: number, isHeld: boolean): boolean {
     if (this.#state.at !== 'Asked' || question !== this.#questions) return isHeld
@@ -75,8 +75,8 @@ export class LeaseKeeper {
   }
 
   /**
-   * No decision depends on it at present. True once, when it is to be given back: nobody has been
-   * unreachable (`isQuiet`) for long enough.
+   * Records that no decision needs the lease. Returns true once, to release it, when all members have been reachable
+   * (`isQuiet`) for long enough.
    */
   unused(now: number, isQuiet: boolean): boolean {
     const state = this.#state
@@ -96,5 +96,5 @@ type LeaseState =
   | { readonly at: 'Delayed'; readonly until: number }
   | { readonly at: 'Asked'; readonly until: number }
   | { readonly at: 'Refused' }
-  /** `unusedSince`: since when nobody has been unreachable. */
+  /** `unusedSince` is when all members became reachable. */
   | { readonly at: 'Held'; readonly unusedSince: number | undefined }

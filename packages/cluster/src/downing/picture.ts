@@ -3,33 +3,32 @@ import type { Gossip } from '../membership/gossip.ts'
 import { isLeavingForGood, isNotUpYet, type Member } from '../membership/member.ts'
 
 /**
- * A split as one node sees it: who is on its side and who is not. Members that are Down, Exiting or
- * known to have finished leaving are on neither. Each list is in the order of addresses.
+ * The two sides of a partition, as one node sees them. Members that are Down, Exiting or have confirmed their exit are
+ * on neither. Lists are in address order.
  */
 export interface Picture {
-  /** On this side, whatever their status. */
+  /** Members on this side, including non-voting ones. */
   readonly here: readonly Member[]
-  /** Somebody cannot reach them, and they have not heard of it. */
+  /** Members that are reported unreachable and have not seen that report. */
   readonly there: readonly Member[]
-  /** Those of `here` that cannot reach each other but through others. They go, whoever stays. */
+  /** Members of `here` with a broken link between them. They are downed whichever side survives. */
   readonly indirect: readonly Member[]
   /**
-   * On neither side: downed before, but not removed, so that not everybody here need have heard of it.
-   * Those that have certainly ended are left out.
+   * Downed members that are not yet removed, so some nodes may still count them. Excludes those that have certainly
+   * stopped.
    */
   readonly downed: readonly Member[]
 }
 
 /**
- * What is where.
+ * Assigns the members to the sides of a partition.
  *
- * `heard` are the members that have seen a view with the present reachability: they are certainly
- * connected to this side, for whoever is cut off cannot have seen it. So who is complained about and
- * has not heard is on the other side; when both have heard, only the link between the two is broken;
- * and a complaint about one who has heard, by one who has not, is stale and counts for nothing. All on
- * one side have the same complaints and the same `heard`, so they see the same picture, whoever looks.
+ * `heard` holds the members that have seen the current reachability, which proves that they are connected to this side.
+ * A member that is reported unreachable and is not in `heard` is on the other side. If both it and the observer are in
+ * `heard`, only their link is broken. If only the observer is missing, the report is stale and ignored. All nodes of
+ * one side share these inputs, so they get the same result.
  *
- * `confirmed`: members that have said that they have finished leaving.
+ * `confirmed` holds the members that have confirmed their exit.
  */
 export function pictureOf(
   gossip: Gossip,
@@ -47,7 +46,7 @@ export function pictureOf(
       if (!heard.has(subject)) unheard.add(subject)
       else if (!heard.has(observer)) continue
       else if (isUndecided(by, confirmed) && isUndecided(about, confirmed)) {
-        // A newcomer that cannot reach a member does not cost that one its place.
+        // A broken link between a joining node and an Up member downs only the joining node.
         if (!isNotUpYet(by) || isNotUpYet(about)) broken.add(subject)
         if (!isNotUpYet(about) || isNotUpYet(by)) broken.add(observer)
       }
@@ -67,14 +66,14 @@ export function pictureOf(
   return { here, there, indirect, downed }
 }
 
-/** Whether anybody has to decide anything. */
+/** Whether there is no partition or broken link. */
 export function isWhole({ there, indirect }: Picture): boolean {
   return there.length === 0 && indirect.length === 0
 }
 
 /**
- * Who decides for this side: the first that is Up and has heard; rather one that stays if the side
- * does, and one that is WeaklyUp only if there is no other. Undefined when all who are here are Joining.
+ * Chooses the member that decides for this side: the first in `heard`, preferring Up to WeaklyUp, then members without
+ * broken links, then those not Leaving. Returns undefined if all are Joining.
  */
 export function deciderOf(
   { here, indirect }: Picture,
@@ -98,12 +97,12 @@ export function deciderOf(
   return best?.node
 }
 
-/** It has been let in: WeaklyUp, Up, or later. */
+/** Whether the member is past Joining, and not yet Exiting or Down. */
 export function mayDecide(member: Member): boolean {
   return member.status !== 'Joining' && !isLeavingForGood(member)
 }
 
-/** Neither out nor on the way out for good: it goes or stays with its side. */
+/** Whether downing still concerns the member: it is not Exiting or Down, and has confirmed no exit. */
 export function isUndecided(member: Member, confirmed: ReadonlySet<string>): boolean {
   if (isLeavingForGood(member)) return false
   return confirmed.size === 0 || !confirmed.has(nodeKey(member.node))

@@ -5,54 +5,53 @@ import type { DowningRule, DowningVerdict, Ruling } from './strategies.ts'
 import { isNotUpYet, type Member } from '../membership/member.ts'
 
 /**
- * What the split brain resolver makes of the present view: a decision, or, from `explainDowning`, what
- * would be decided if nothing changed any more. Plain data; `text` says the same for people.
+ * A decision of the split brain resolver, as plain data. From `explainDowning`, it is the decision that would follow if
+ * nothing changed.
  */
 export interface DowningReport {
-  /** Which strategy decides. */
+  /** The configured strategy. */
   readonly strategy: DowningStrategy
-  /** `Nothing`: there is nothing to decide. Else what becomes of this side. */
+  /** The outcome for this side, or `Nothing` if no decision is needed. */
   readonly verdict: DowningVerdict | 'Nothing'
-  /** What the verdict rests on. */
+  /** The rule behind the verdict. */
   readonly rule: DowningRule | 'NothingUnreachable' | 'Manual'
   /** The verdict with its counts, in one line. */
   readonly reason: string
-  /** Addresses of the members on this side, those that only others can reach included. */
+  /** Addresses of the members on this side, including indirectly connected ones. */
   readonly here: readonly string[]
   /** Addresses of the members that this side cannot reach. */
   readonly there: readonly string[]
   /** Addresses of members of this side whose link to another one of this side is broken. */
   readonly indirect: readonly string[]
-  /** How many members on either side have a vote, by the usual count. */
+  /** The number of voting members on each side. */
   readonly votes: { readonly here: number; readonly there: number }
-  /** Whom the verdict downs; ourselves, if at all, last. */
+  /** The nodes to down. This node, if included, is last. */
   readonly nodes: readonly UniqueAddress[]
-  /** Whether this node is among them. With a lease: whether it could be. */
+  /** Whether this node is downed. With a lease, assumes that a delayed request is refused. */
   readonly isSelfDowned: boolean
-  /** With `LeaseMajority`: how long this side waits before it asks, and whom it downs if it is refused. */
+  /** With `LeaseMajority`: this side's delay before requesting the lease, and the nodes to down if it is refused. */
   readonly lease?: { readonly delayMs: number; readonly nodesIfRefused: readonly UniqueAddress[] }
-  /** Whose decision it is on this side; undefined when there is nobody who may. */
+  /** The address of this side's deciding member; undefined if none is eligible. */
   readonly decider: string | undefined
-  /** Whether that is this node. */
+  /** Whether this node is the `decider`. */
   readonly isDecider: boolean
   /** How long nothing has changed, in milliseconds. */
   readonly stableForMs: number
   /** How long nothing must have changed before the verdict is carried out, in milliseconds. */
   readonly stableAfterMs: number
-  /** In how many milliseconds it is decided, if nothing changes; undefined when nobody will. */
+  /** Milliseconds until the decision if nothing changes; undefined if no node will decide. */
   readonly dueInMs: number | undefined
-  /** How long members have been unreachable and changing, in milliseconds. See `downAllWhenUnstableMs`. */
+  /** How long reachability has kept changing, in milliseconds. See `downAllWhenUnstableMs`. */
   readonly unstableForMs: number
-  /** All of it, for people: several lines. */
+  /** The report as readable, multi-line text. */
   readonly text: string
 }
 
-/** What a report is made from. */
 export interface ReportInput {
   readonly self: UniqueAddress
   readonly rules: DowningRules
   readonly picture: Picture
-  /** Who is connected to this side for certain. */
+  /** Keys of the members certainly connected to this side. */
   readonly heard: ReadonlySet<string>
   /** Undefined when there is nothing to decide. */
   readonly ruling: Ruling | undefined
@@ -70,7 +69,7 @@ export function reportOf(input: ReportInput): DowningReport {
   const nodes = ruling === undefined ? [] : downedBy(ruling.verdict, picture, self)
   const delayMs = ruling?.leaseDelayMs
   const nodesIfRefused = delayMs === undefined ? [] : downedBy('Go', picture, self)
-  // Who asks for the lease later is likely to be refused.
+  // The side that delays its lease request will probably be refused.
   const expected = delayMs === undefined || delayMs === 0 ? nodes : nodesIfRefused
   const report = {
     strategy,
@@ -94,14 +93,14 @@ export function reportOf(input: ReportInput): DowningReport {
   return { ...report, text: textOf(report, picture, self) }
 }
 
-/** The report of a node that is no member yet. */
+/** Creates an empty report, for a node that has not joined. */
 export function noReport(self: UniqueAddress, rules: DowningRules): DowningReport {
   const picture = { here: [], there: [], indirect: [], downed: [] }
   const times = { stableForMs: 0, unstableForMs: 0 }
   return reportOf({ self, rules, picture, heard: new Set(), ruling: undefined, ...times })
 }
 
-/** Whom a verdict downs, besides those whose links are broken. */
+/** Lists the nodes that a verdict downs. */
 function downedBy(
   verdict: DowningVerdict,
   { here, there, indirect }: Picture,
@@ -119,7 +118,7 @@ function downedBy(
     .map(({ node }) => node)
   return [
     ...nodes.filter((node) => !sameNode(node, self)),
-    // The others have to hear of it first.
+    // This node goes last, so that it can still notify the others.
     ...nodes.filter((node) => sameNode(node, self)),
   ]
 }

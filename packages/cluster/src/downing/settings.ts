@@ -3,48 +3,48 @@ import { clusterError, ClusterError } from '../errors.ts'
 import type { Lease } from '../lease.ts'
 import type { UniqueAddress } from '../node-address.ts'
 
-/** Who stays when the net splits; see docs/seeds-and-downing.md for which one when. */
+/** The strategies for choosing which side of a partition survives. See docs/seeds-and-downing.md. */
 export const DOWNING_STRATEGIES = [
-  /** The side with more voting members; of equal halves the one with the lowest address. */
+  /** Keeps the side with more voting members, or in a tie the lowest address. */
   'KeepMajority',
-  /** The side that has at least `quorumSize` voting members. */
+  /** Keeps the side with at least `quorumSize` voting members. */
   'StaticQuorum',
-  /** The side with the oldest member, unless that one is alone (`downIfAlone`). */
+  /** Keeps the oldest member's side, unless that member is alone (`downIfAlone`). */
   'KeepOldest',
-  /** Nobody: every node ends, and whoever looks after processes starts them again. */
+  /** Stops every node, for a process supervisor to restart. */
   'DownAll',
-  /** The side that gets a lease; the one with fewer members asks later. */
+  /** Keeps the side that acquires a lease. The smaller side tries later. */
   'LeaseMajority',
-  /** Whoever people say: nothing is decided by itself. */
+  /** Leaves downing to an operator. */
   'Manual',
 ] as const
-/** One of `DOWNING_STRATEGIES`. */
+/** The rule that chooses which side of a partition survives. See docs/seeds-and-downing.md. */
 export type DowningStrategy = (typeof DOWNING_STRATEGIES)[number]
 
-/** How the cluster decides who goes when members cannot reach each other. The same on all nodes. */
+/** How the cluster chooses which members to down in a partition. Must match on all nodes. */
 export interface DowningSettings {
-  /** Default `KeepMajority`. */
+  /** The rule that chooses the surviving side. Default `KeepMajority`. */
   readonly strategy?: DowningStrategy | undefined
-  /** Only members with this role vote, or are the oldest. Default: all. Without one of them all go. */
+  /** Only members with this role vote or count as oldest. Default: all. If none has it, all are downed. */
   readonly role?: string | undefined
-  /** For `StaticQuorum`, where it is required: votes that a side needs. More than half of the largest cluster. */
+  /** The votes that a side needs; required with `StaticQuorum`. Use more than half of the largest cluster size. */
   readonly quorumSize?: number | undefined
-  /** For `KeepOldest`: the oldest goes when it is alone on its side against two or more. Default true. */
+  /** With `KeepOldest`, downs the oldest member if it is alone against two or more. Default true. */
   readonly downIfAlone?: boolean | undefined
   /** How long nothing must have changed before a decision, in milliseconds. Default: `stableAfterMs` of the cluster. */
   readonly stableAfterMs?: number | undefined
   /**
-   * When reachability goes on changing for `stableAfterMs` and this, in milliseconds, every node downs
-   * all. Default three quarters of `stableAfterMs`, at least 4 s; 0 for never.
+   * If reachability keeps changing for this many milliseconds beyond `stableAfterMs`, all members are downed. Default
+   * three quarters of `stableAfterMs`, at least 4 s; 0 disables it.
    */
   readonly downAllWhenUnstableMs?: number | undefined
-  /** For `LeaseMajority`, where it is required: the lease of this cluster, as `owner` asks for it. */
+  /** Returns the cluster's lease for the node `owner`. Required with `LeaseMajority`. */
   readonly lease?: ((owner: UniqueAddress) => Lease) | undefined
-  /** How long to wait for an answer about the lease, in milliseconds. Default 5,000. */
+  /** The timeout of a lease request, in milliseconds. Default 5,000. */
   readonly leaseTimeoutMs?: number | undefined
-  /** How long the side with fewer members waits before it asks for the lease, in milliseconds. Default 2,000. */
+  /** How long the smaller side delays its lease request, in milliseconds. Default 2,000. */
   readonly leaseMinorityDelayMs?: number | undefined
-  /** How long the lease is kept after those who went are removed, in milliseconds. Default 40,000. */
+  /** How long the lease is kept after the downed members are removed, in milliseconds. Default 40,000. */
   readonly leaseReleaseAfterMs?: number | undefined
 }
 
@@ -55,7 +55,7 @@ export interface DowningRules {
   readonly quorumSize: number
   readonly downIfAlone: boolean
   readonly stableAfterMs: number
-  /** 0: never. */
+  /** 0 disables this rule. */
   readonly downAllWhenUnstableMs: number
   readonly lease: ((owner: UniqueAddress) => Lease) | undefined
   readonly leaseTimeoutMs: number
@@ -63,7 +63,7 @@ export interface DowningRules {
   readonly leaseReleaseAfterMs: number
 }
 
-/** Fills in defaults. INVALID_SETTING for what cannot work. */
+/** Fills in defaults and validates. Throws INVALID_SETTING. */
 export function downingRules(settings: DowningSettings, stableAfterMs: number): DowningRules {
   const stable = settings.stableAfterMs ?? stableAfterMs
   const rules: DowningRules = {
@@ -79,7 +79,7 @@ export function downingRules(settings: DowningSettings, stableAfterMs: number): 
     leaseMinorityDelayMs: settings.leaseMinorityDelayMs ?? LEASE_MINORITY_DELAY_MS,
     leaseReleaseAfterMs: settings.leaseReleaseAfterMs ?? LEASE_RELEASE_AFTER_MS,
   }
-  // Every rule has a setting of its name.
+  // The keys of `rules` are the valid setting names.
   checkNames(settings, rules, ClusterError)
   check(rules)
   return rules
@@ -118,7 +118,7 @@ function refuse(message: string): never {
   throw clusterError('INVALID_SETTING', message)
 }
 
-/** Equal on nodes that come to the same decisions: to compare when a node joins. */
+/** Summarizes the downing rules that a joining node must share with the cluster. */
 export function downingFingerprint(rules: DowningRules): string {
   const { strategy, role = '', quorumSize, downIfAlone, stableAfterMs } = rules
   const details = [
@@ -130,8 +130,8 @@ export function downingFingerprint(rules: DowningRules): string {
 }
 
 /**
- * How long whoever takes over from a downed member waits after its removal, so that it has stopped
- * even if nobody could tell it: `stableAfterMs`. 0 where people decide, who have to know.
+ * Returns the delay between a downed member's removal and failover, in which an unreachable member stops itself. It is
+ * 0 with `Manual`, where the operator must ensure the stop.
  */
 export function removalMarginMs({ strategy, stableAfterMs }: DowningRules): number {
   return strategy === 'Manual' ? 0 : stableAfterMs

@@ -2,21 +2,20 @@ import { type Gossip, withSeen } from '../membership/gossip.ts'
 import { isLeavingForGood, isNotUpYet, isVoting, type Member } from '../membership/member.ts'
 
 /**
- * Since when the picture has been the same, and who has seen it.
+ * Tracks how long a partition has been stable, and which members have seen its current state.
  *
- * It is another one when somebody becomes unreachable for somebody or reachable again, and when a
- * member becomes Up, Exiting or Down. It is the same when members join, leave, or are removed: those
- * neither have a vote nor gain or lose one by it.
+ * The period restarts when reachability changes, or a member becomes Up, Exiting or Down. Joining, Leaving and removal
+ * do not restart it, because they change no vote.
  */
 export class Stability {
-  /** The last view; undefined when everybody was reachable in it. */
+  /** The last view; undefined if all its members were reachable. */
   #gossip: Gossip | undefined
   #heard: ReadonlySet<string> = NOBODY
   #since = 0
   #firstChange: number | undefined
   #lastChange = 0
 
-  /** Who has seen a view with the present picture. */
+  /** Keys of the members that have seen the partition's current state. */
   get heard(): ReadonlySet<string> {
     return this.#heard
   }
@@ -25,12 +24,12 @@ export class Stability {
     return now - this.#since
   }
 
-  /** From the first to the last change of reachability since somebody has been unreachable. */
+  /** The time between the first and last reachability change of the current partition. */
   get unstableForMs(): number {
     return this.#firstChange === undefined ? 0 : this.#lastChange - this.#firstChange
   }
 
-  /** Every view should pass through here; as long as everybody is reachable it costs nothing. */
+  /** Records a view; call it for each. It is cheap while all members are reachable. */
   viewed(gossip: Gossip, now: number): void {
     const before = this.#gossip
     if (before === gossip) return
@@ -47,7 +46,7 @@ export class Stability {
       this.#firstChange ??= now
       this.#lastChange = now
     }
-    // All healed, downed or removed: what comes next is another story.
+    // Every unreachable member has recovered, or was downed or removed, so the instability has ended.
     if (!hasComplaints(gossip)) this.#firstChange = undefined
     if (isReachabilityChanged || hasMoved(before, gossip)) {
       this.#since = now
@@ -57,7 +56,7 @@ export class Stability {
   }
 }
 
-/** Whether a member has become Up, Exiting or Down. Others come, leave and are removed without notice. */
+/** Whether a member has become Up, Exiting or Down. */
 function hasMoved({ members: before }: Gossip, { members }: Gossip): boolean {
   if (before === members) return false
   for (const [key, member] of members) {
@@ -73,7 +72,7 @@ function phaseOf(member: Member): string {
   return isVoting(member) ? 'Voting' : member.status
 }
 
-/** Whether somebody has become unreachable for somebody, or reachable again, and both are still of interest. */
+/** Whether reachability has changed between members that are neither Exiting nor Down. */
 function isOtherReachability(before: Gossip, after: Gossip): boolean {
   if (before.reachability === after.reachability) return false
   const [old, rows] = [before.reachability.rows, after.reachability.rows]
@@ -110,7 +109,7 @@ function hasComplaints(gossip: Gossip): boolean {
   return false
 }
 
-/** What it says of others, and what others say of it, counts. */
+/** Whether reachability reports by and about this member count. */
 function isOfInterest({ members }: Gossip, key: string): boolean {
   const member = members.get(key)
   return member !== undefined && !isLeavingForGood(member)

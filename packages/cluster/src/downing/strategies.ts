@@ -3,16 +3,16 @@ import type { Picture } from './picture.ts'
 import type { DowningRules } from './settings.ts'
 import { compareAge, isNotUpYet, type Member } from '../membership/member.ts'
 
-/** What becomes of our side. */
+/** The outcome for this node's side of a partition. */
 export type DowningVerdict =
-  /** It stays, and the other side is downed. */
+  /** This side survives, and the other is downed. */
   | 'Stay'
-  /** It goes. */
+  /** This side is downed. */
   | 'Go'
-  /** Everybody goes: it cannot be told who would stay on the other side. */
+  /** All members are downed, because no side can safely survive. */
   | 'DownAll'
 
-/** Why. */
+/** The rule behind a verdict. */
 export type DowningRule =
   | 'Majority'
   | 'LowestAddress'
@@ -32,22 +32,21 @@ export interface Ruling {
   readonly verdict: DowningVerdict
   readonly rule: DowningRule
   readonly reason: string
-  /** The verdict holds if this side gets the lease, asked for after so long; without it, it goes. */
+  /** If set, this side requests the lease after this delay, and survives only if it acquires it. */
   readonly leaseDelayMs?: number
 }
 
-/** One way to count a split: who votes, on either side, in the order of addresses. */
+/** The voters on each side of a partition, in address order. */
 export interface Count {
   readonly here: readonly Member[]
   readonly there: readonly Member[]
 }
 
 /**
- * Which side stays. Both sides ask this about the same cut, each from its own view, and at most one is
- * told to stay. Their views may be one step of a leader apart (a member came Up or is let go on one
- * side only): so a side that would stay counts again, itself as small and the other as large as could
- * be, and if that changes the outcome all go. Source: the strategies of Akka's split brain resolver,
- * in the words of our specification; stricter where both sides could have stayed (see `cautious`).
+ * Decides whether this side survives. Each side decides from its own view, and at most one gets `Stay`. The views may
+ * differ by one leader action, such as a member becoming Up or Exiting. So a winning side recounts under the least
+ * favorable assumptions, and downs all members if the outcome changes. The strategies follow Akka's split brain
+ * resolver, but are stricter where both sides could survive (see `cautiously`).
  */
 export function ruleOn(picture: Picture, rules: DowningRules): Ruling {
   const { strategy, role } = rules
@@ -99,7 +98,7 @@ function majority({ here, there }: Count): Ruling {
   if (here.length !== there.length) {
     return ruling(here.length > there.length ? 'Stay' : 'Go', 'Majority', why)
   }
-  // Lists are in the order of addresses, so the lowest is the first of one of them.
+  // Both lists are sorted, so one starts with the lowest address.
   const [mine] = here
   const [theirs] = there
   const isHere = mine !== undefined && theirs !== undefined && compareAddress(mine, theirs) < 0
@@ -127,7 +126,7 @@ function oldest({ here, there }: Count, downIfAlone: boolean): Ruling {
   const isHere = here.some(({ node }) => sameNode(node, eldest.node))
   const [its, others] = isHere ? [here, there] : [there, here]
   const who = `the oldest member ${eldest.node.address} is ${isHere ? '' : 'not '}on this side`
-  // Of two members the oldest stays although it is alone: the other one is as well.
+  // With only two members, both are alone, so the oldest survives.
   if (downIfAlone && its.length === 1 && others.length > 1) {
     return ruling(isHere ? 'Go' : 'Stay', 'OldestAlone', `${who}, alone against ${others.length}`)
   }
@@ -156,7 +155,7 @@ interface Recount {
   readonly when: string
 }
 
-/** How else the other side could count. */
+/** Lists other counts that the other side might use. */
 function recounts(picture: Picture, { strategy, role }: DowningRules): readonly Recount[] {
   const cautious = { count: cautiously(picture, role), when: CAUTIOUSLY }
   const unheard = { count: withDowned(picture, role), when: WITH_DOWNED }
@@ -164,15 +163,14 @@ function recounts(picture: Picture, { strategy, role }: DowningRules): readonly 
     return [cautious, unheard, { count: withoutLeaving(picture, role), when: WITHOUT_LEAVING }]
   }
   if (strategy !== 'StaticQuorum') return [cautious, unheard]
-  // Who leaves here is not counted, but it is one of those of whom there can be too many.
+  // This side's Leaving members must still count toward the `TooManyMembers` limit.
   const count = { here: usual(picture, role).here, there: cautious.count.there }
   return [cautious, { count, when: 'with those that join there' }]
 }
 
 /**
- * As few here and as many there as could be: who is Leaving here may be gone for the other side, who is
- * Joining there may be Up for it. The lowest address and the oldest are sought among these, too: a
- * newcomer that came Up there alone could otherwise break a tie for both sides.
+ * Counts the worst case: the other side may see this side's Leaving members as gone, and its own Joining members as Up.
+ * The lowest address and the oldest member are also chosen from this count, or both sides could win a tie.
  */
 function cautiously({ here, there }: Picture, role: string | undefined): Count {
   return {
@@ -183,17 +181,14 @@ function cautiously({ here, there }: Picture, role: string | undefined): Count {
   }
 }
 
-/**
- * Who was cut off from us before all here had heard whom we have downed may be with those now, and they
- * have never heard of it: for them they are as many as they ever were.
- */
+/** Adds the downed members to the other side, which may not know of their downing and may still count their votes. */
 function withDowned(picture: Picture, role: string | undefined): Count {
   const { here, there } = cautiously(picture, role)
   const all = [...there, ...picture.downed.filter((each) => hasRole(each, role))]
   return { here, there: all.sort(compareAddress) }
 }
 
-/** Who is Leaving may be gone for the other side, which then takes another one for the oldest. */
+/** Counts without Leaving members. The other side may see them as gone, and so pick another oldest member. */
 function withoutLeaving(picture: Picture, role: string | undefined): Count {
   const { here, there } = usual(picture, role)
   const stays = ({ status }: Member): boolean => status !== 'Leaving'
