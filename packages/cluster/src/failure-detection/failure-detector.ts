@@ -5,23 +5,21 @@ export interface FailureDetectorSettings {
 }
 
 /**
- * Guesses from the rhythm of a peer's heartbeats whether it is alive.
+ * Estimates whether a peer is alive from the timing of its heartbeats.
  *
- * Intuition: learn how long the pauses between heartbeats usually are and how much they vary; the
- * longer the present silence is in comparison, the less likely it is that another heartbeat will
- * come. `phi` is that likelihood on a logarithmic scale: 8 means one false alarm in 10^8.
- * Source: Hayashibara et al. 2004, "The phi accrual failure detector", with the logistic
- * approximation of the normal distribution that Akka uses.
+ * It learns the mean and variance of the heartbeat intervals, and compares the current silence with them. `phi` is the
+ * suspicion level on a logarithmic scale: 8 means one false alarm in 10^8. Source: Hayashibara et al. 2004, "The phi
+ * accrual failure detector", with Akka's logistic approximation of the normal distribution.
  */
 export class FailureDetector {
   readonly #settings: FailureDetectorSettings
-  /** Of the pauses so far; after a thousand old ones slowly lose weight. */
+  /** The mean heartbeat interval in milliseconds. Beyond `MEMORY` samples, old ones lose weight. */
   #mean = 0
   #variance = 0
   #count = 0
   #lastAt: number
 
-  /** Begins as if a first heartbeat had just come: a peer that never sends one is noticed too. */
+  /** Assumes a first heartbeat at `now`, so that a peer that never sends one is detected. */
   constructor(settings: FailureDetectorSettings, now: number) {
     this.#settings = settings
     this.#lastAt = now
@@ -31,25 +29,25 @@ export class FailureDetector {
   }
 
   heartbeat(now: number): void {
-    // The pause that ended a suspicion is not the peer's rhythm.
+    // An outage would distort the interval statistics.
     if (this.isAvailable(now)) this.#learn(now - this.#lastAt)
     this.#lastAt = now
   }
 
-  /** Our own loop stood still for `lostMs`: the silence of that time was ours, not the peer's. */
+  /** Deducts this node's own pause of `lostMs` from the peer's silence. */
   excuse(lostMs: number, now: number): void {
     this.#lastAt = Math.min(now, this.#lastAt + lostMs)
   }
 
-  /** How long nothing has come, in milliseconds. */
+  /** Returns the time since the last heartbeat. */
   silenceMs(now: number): number {
     return now - this.#lastAt
   }
 
   isAvailable(now: number): boolean {
     const { acceptablePauseMs, phiThreshold, heartbeatIntervalMs } = this.#settings
-    // However uneven the rhythm was: if some were noticed much later than others, one side of a split
-    // would decide about the first of them alone, and take itself for the larger one.
+    // Cap the detection time regardless of variance. Otherwise one side of a partition could decide before detecting
+    // all lost members, and wrongly count itself as the majority.
     const silenceMaxMs = acceptablePauseMs + MISSED_MAX * heartbeatIntervalMs
     if (now - this.#lastAt > silenceMaxMs) return false
     return this.phi(now) < phiThreshold
@@ -64,7 +62,7 @@ export class FailureDetector {
     return silence > expected ? -Math.log10(e / (1 + e)) : -Math.log10(1 - 1 / (1 + e))
   }
 
-  /** Mean and variance step by step, as Welford does. */
+  /** Updates the mean and variance with Welford's algorithm. */
   #learn(interval: number): void {
     this.#count = Math.min(this.#count + 1, MEMORY)
     const weight = 1 / this.#count
@@ -74,8 +72,8 @@ export class FailureDetector {
   }
 }
 
-/** Heartbeats after which what was learnt first has lost two thirds of its weight. */
+/** The number of heartbeats after which a sample has lost two thirds of its weight. */
 const MEMORY = 1_000
-/** Heartbeats that may be missing at most, on top of the tolerated pause. */
+/** The most missed heartbeats tolerated beyond `acceptablePauseMs`. */
 const MISSED_MAX = 3
 const DEVIATION_MIN_MS = 100

@@ -5,11 +5,11 @@ import { Heartbeats } from './heartbeats.ts'
 import { isVoting } from '../membership/member.ts'
 import { heartbeatProtocol } from '../membership/messages.ts'
 
-/** Sends heartbeats to those whom this node watches, and answers those of others. */
+/** Sends heartbeats to the monitored nodes, and replies to incoming ones. */
 export class HeartbeatsDriver {
   readonly #env: MembershipEnvironment
   readonly #heartbeats: Heartbeats
-  /** Whom to watch is found out when the next heartbeats are due: many may join at once. */
+  /** Whether to recompute the monitored nodes at the next tick, which batches simultaneous joins. */
   #isRingStale = false
 
   constructor(env: MembershipEnvironment) {
@@ -19,7 +19,7 @@ export class HeartbeatsDriver {
 
   start(): void {
     const { context, remoting, self } = this.#env
-    // Answered here and now, ahead of all mailboxes: a busy node is not a dead one.
+    // Reply without going through a mailbox, so that a busy node does not appear dead.
     remoting.register(heartbeatProtocol, (from, { isResponse, sequence, node }) => {
       if (isResponse)
         context.self.tell({ type: 'HeartbeatAnswered', by: from, at: this.#env.now() })
@@ -29,7 +29,7 @@ export class HeartbeatsDriver {
     })
   }
 
-  /** Opens a link to `to`. The heartbeat names another node, so no release answers it. */
+  /** Opens a link to `to` with a deliberately misaddressed heartbeat, which every release ignores. */
   dial(to: UniqueAddress): void {
     const { remoting, self } = this.#env
     remoting.post(to, heartbeatProtocol, { isResponse: false, sequence: 0, node: self })
@@ -39,7 +39,7 @@ export class HeartbeatsDriver {
     this.#heartbeats.answered(by, at)
   }
 
-  /** Nobody whom this node watches, and who counts as reachable, is silent at present, or has been for longer. */
+  /** Whether all monitored, reachable nodes have replied recently; see `Heartbeats.hasHeardAll`. */
   hasHeardAll(silenceMaxMs: number): boolean {
     return this.#heartbeats.hasHeardAll(this.#env.now(), silenceMaxMs)
   }
@@ -50,7 +50,7 @@ export class HeartbeatsDriver {
     return this.#heartbeats.heardAt(voters.map(({ node }) => node))
   }
 
-  /** There are other members than before, or others are unreachable. */
+  /** Records that the members or their reachability have changed. */
   membersChanged(): void {
     this.#isRingStale = true
   }

@@ -7,14 +7,13 @@ export interface HeartbeatSettings extends FailureDetectorSettings {
 }
 
 /**
- * Whom this node sends heartbeats to, and what it makes of their answers.
+ * Chooses the nodes to send heartbeats to, and derives their reachability from the replies.
  *
- * Nodes stand in a ring in the order of a hash, and each watches the next few: everybody is watched
- * by as many, however large the cluster. Unreachable ones on the way are watched in addition, so that
- * they are noticed when they return and their neighbours are not left alone.
+ * Nodes form a hash ring, and each monitors its next `monitoredBy` successors, whatever the cluster's size. Unreachable
+ * nodes in between are monitored in addition, so that their recovery is detected and their neighbors stay monitored.
  *
- * One loop runs everything here, so a pause of our own looks like silence of all others. The monitor
- * knows when its tick should have come, and takes that much off everybody's silence.
+ * A pause of this node's event loop looks like silence from all peers, so a late tick's delay is deducted from each
+ * peer's silence.
  */
 export class Heartbeats {
   readonly #self: UniqueAddress
@@ -33,7 +32,7 @@ export class Heartbeats {
     return [...this.#watched.values()].map(({ node }) => node)
   }
 
-  /** The cluster's nodes, and which of them anybody cannot reach. */
+  /** Recomputes which of the cluster's `nodes` to monitor. */
   membersChanged(
     nodes: readonly UniqueAddress[],
     unreachable: ReadonlySet<string>,
@@ -42,13 +41,13 @@ export class Heartbeats {
     const members = new Set(nodes.map(nodeKey))
     const chosen = nextInRing(this.#self, nodes, this.#settings.monitoredBy, unreachable)
     for (const key of this.#watched.keys()) {
-      // One that we suspect goes on being asked, so that the suspicion can end.
+      // Keep monitoring a suspected member, so that the suspicion can end.
       if (chosen.has(key) || (this.#suspected.has(key) && members.has(key))) continue
       this.#watched.delete(key)
       this.#suspected.delete(key)
     }
     for (const key of chosen) {
-      // A history is that of one incarnation, and begins when the node is met.
+      // An incarnation that is already monitored keeps its heartbeat history.
       if (this.#watched.has(key)) continue
       const detector = new FailureDetector(this.#settings, now)
       const watched = { node: nodeOfKey(key), detector, heardAt: now }
@@ -56,11 +55,11 @@ export class Heartbeats {
     }
   }
 
-  /** Whom to send a heartbeat now, under which number. */
+  /** Returns the next heartbeat's sequence number and recipients. */
   tick(now: number): {
     readonly sequence: number
     readonly to: readonly UniqueAddress[]
-    /** How much later the tick came than it should have, in milliseconds. */
+    /** How late this tick was. */
     readonly lateMs: number
   } {
     const lateMs =
@@ -95,8 +94,8 @@ export class Heartbeats {
   }
 
   /**
-   * Whether all who count as reachable have answered one of the last heartbeats, or any within `silenceMaxMs`
-   * if that is longer: nobody of them is silent yet.
+   * Whether every monitored, unsuspected node has replied within `RECENT` heartbeat intervals, or within `silenceMaxMs`
+   * if that is longer.
    */
   hasHeardAll(now: number, silenceMaxMs = 0): boolean {
     const longest = Math.max(this.#settings.heartbeatIntervalMs * RECENT, silenceMaxMs)
@@ -106,7 +105,7 @@ export class Heartbeats {
     return true
   }
 
-  /** Whose reachability looks different from before. */
+  /** Returns the reachability changes since the last check. */
   check(now: number): readonly { readonly node: UniqueAddress; readonly isReachable: boolean }[] {
     const changes: { readonly node: UniqueAddress; readonly isReachable: boolean }[] = []
     for (const [key, { node, detector }] of this.#watched) {
@@ -139,7 +138,7 @@ function nextInRing(
     .map((node) => {
       const key = nodeKey(node)
       const steps = (textHash(node.uid) - selfPlace) >>> 0
-      // At the same place the keys decide who comes first.
+      // Keys break ties between equal hashes.
       return { key, distance: steps === 0 && key < selfKey ? RING : steps }
     })
   const nearest = others
@@ -151,7 +150,7 @@ function nextInRing(
   return new Set([...nearest, ...met].map(({ key }) => key))
 }
 
-/** Heartbeats ago. They come once an interval, and now and then a little late. */
+/** The heartbeat intervals for which a reply counts as recent, allowing for jitter. */
 const RECENT = 1.5
-/** Places in the ring. */
+/** The hash ring's size. */
 const RING = 2 ** 32
