@@ -1,16 +1,15 @@
 import { type ActorCell, type Gate, isTold, type Special } from '@troupe/actor/spi'
 
-/** Tells whether this node may do something for others at the moment. */
+/** Decides whether this node is fenced. */
 export interface FenceGuard {
-  /** To be asked at every turn for others. `now`: monotonic, in milliseconds. */
+  /** Called before remote messages are handled. `now` is in monotonic milliseconds. */
   isFenced(now: number): boolean
 }
 
 /**
- * Holds back what other nodes have sent while this node may not work for others, because it stood still
- * for long and does not know yet whether it is still a member: what links bring, and what lay in
- * mailboxes already, when its turn comes. It is handed over in the order in which it came; what does not
- * fit is dropped.
+ * Holds back messages from other nodes after a long process pause, until this node knows that it is still a member.
+ * This covers both arriving messages and those already in mailboxes. They are later delivered in order; any overflow is
+ * dropped.
  */
 export class Fence implements Gate {
   readonly #max: number
@@ -21,25 +20,24 @@ export class Fence implements Gate {
   #isOver = false
   #held: { readonly handOver: () => void; readonly drop: () => void }[] = []
   #kept: { readonly message: Special; readonly cell: ActorCell }[] = []
-  /** When the clock is looked at again: with the next round of the dispatcher, or after so many messages. */
+  /** The clock is read again when the dispatcher leaves this round, or after `#looksIn` messages. */
   #round = -1
   #looksIn = 0
   #stride = 1
   #lookedAt = 0
 
-  /** `max`: how many messages of links wait. `drop`: what becomes of one from a mailbox when the node ends. */
+  /** `max` limits the messages held from links. `drop` receives the held mailbox messages at shutdown. */
   constructor(max: number, now: () => number, drop: (message: unknown, cell: ActorCell) => void) {
     this.#max = max
     this.#now = now
     this.#drop = drop
   }
 
-  /** Who decides, from now on. */
   guard(guard: FenceGuard): void {
     this.#guard = guard
   }
 
-  /** A frame has come: looked up once for all messages in it. */
+  /** Consults the guard once for all messages of an arriving frame. */
   turn(): void {
     this.#look(this.#now())
   }
@@ -49,11 +47,11 @@ export class Fence implements Gate {
   }
 
   /**
-   * Whether a message that has lain in a mailbox has to wait, to be asked before each of them.
+   * Whether a mailbox's next message must wait. Call it before each message.
    *
-   * A look at the clock costs more than a short message. So there is one at the start of each round of the
-   * dispatcher, before which the process may have slept, and within a round one every few messages as
-   * long as those are short. Of a round that a standstill interrupts, up to 15 messages may still pass.
+   * Reading the clock costs more than handling a short message. So it is read at the start of each dispatcher round,
+   * before which the process may have slept, and then every few messages while those are fast. After a process pause
+   * within a round, up to 15 messages may still pass.
    */
   isClosedIn({ rounds }: ActorCell['dispatcher']): boolean {
     if (rounds !== this.#round || --this.#looksIn <= 0) {
@@ -90,28 +88,28 @@ export class Fence implements Gate {
     return true
   }
 
-  /** The guard has no doubt any more. */
+  /** Lifts the fence and delivers the held messages. */
   open(): void {
     this.#isClosed = false
-    // What lay in mailboxes came before all that links have brought since.
+    // Messages from mailboxes arrived before those held from links.
     for (const { message, cell } of this.#kept.splice(0).reverse()) cell.giveBack(message)
     for (const { handOver } of this.#held.splice(0)) handOver()
   }
 
-  /** The node ends. */
+  /** Drops all held messages at shutdown. */
   discard(): void {
     this.#isOver = true
     for (const { message, cell } of this.#kept.splice(0)) this.#lose(message, cell)
     for (const { drop } of this.#held.splice(0)) drop()
   }
 
-  /** The end of a watched actor is no message: nobody misses it on a node that ends. */
+  /** Reports a lost message. Death notices are skipped, because they do not matter at shutdown. */
   #lose(message: Special, cell: ActorCell): void {
     if (isTold(message)) this.#drop(message.value, cell)
   }
 }
 
-/** How many messages there are between two looks at most. */
+/** The most messages between two clock reads. */
 const STRIDE_MAX = 16
-/** All of them together: what takes longer can afford a look each time. */
+/** If two clock reads are further apart than this, a read per message is affordable. */
 const SHORT_MS = 0.01

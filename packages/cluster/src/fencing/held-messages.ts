@@ -2,7 +2,7 @@ import { AsyncResource } from 'node:async_hooks'
 import type { ActorContext, ActorRef, DeadLetters } from '@troupe/actor'
 import { type Gatekeeper, internal, limitHandlers, renewHandlerLimit } from '@troupe/actor/spi'
 
-/** Tells when this node may work for others: the part of `Cluster` that is needed here. */
+/** The part of `Cluster` that reports fencing. */
 export interface Permission {
   readonly isFenced: boolean
   isFencedFor(actor: ActorContext<never>): boolean
@@ -10,18 +10,16 @@ export interface Permission {
 }
 
 /**
- * The messages that actors of which there is one in the cluster, entities and singletons, were about to
- * handle when their node turned out to have stood still.
+ * Holds the message that each entity or singleton was about to handle when its node was fenced.
  *
- * Such an actor waits with its message, and so with all behind it, until the node is known to be a member
- * still: others may have started it meanwhile. One that is stopped before that loses its message with the
- * rest of its mailbox, to dead letters.
+ * The actor's whole mailbox waits until the node's membership is confirmed, because another node may have started the
+ * same actor. If the actor stops first, the message becomes a dead letter.
  */
 export class HeldMessages<M> {
-  /** To stand around each of them. */
+  /** Wraps each entity's or singleton's behavior. */
   readonly gatekeeper: Gatekeeper<M>
   readonly #deadLetters: Pick<DeadLetters, 'drop'>
-  /** One for each actor that waits, by its identity. */
+  /** Each waiting actor's message, by actor identity. */
   readonly #held = new Map<
     unknown,
     { readonly message: unknown; readonly actor: ActorRef<never> }
@@ -35,7 +33,7 @@ export class HeldMessages<M> {
         const { self } = context
         const { identity } = internal(self)
         this.#held.set(identity, { message, actor: self })
-        // The wait is not the handler's: a timeout would fail the actor and lose its state.
+        // Raise the handler timeout while waiting, since it would fail the actor and lose its state.
         const limitMs = limitHandlers(context, HELD_MS_MAX)
         return new Promise((resolve, reject) => {
           const resume = (): void => {
@@ -64,7 +62,6 @@ export class HeldMessages<M> {
     this.#deadLetters.drop(held.message, actor, 'ActorStopped')
   }
 
-  /** All have ended. */
   allEnded(): void {
     for (const { actor } of this.#held.values()) this.ended(actor)
   }

@@ -2,18 +2,17 @@ import type { ActorContext } from '@troupe/actor'
 import type { Cluster } from '../cluster.ts'
 import { downingSuspended } from '../downing/suspension.ts'
 
-/** To be handed to `Isolation.timeIsUp` by the actor that has it. */
+/** A timer message, on which the owning actor must call `Isolation.timeIsUp`. */
 export interface Isolated {
   readonly type: 'Isolated'
 }
 
 /**
- * Finds out when this node has to end what may run only once in the cluster, because the net is split.
+ * Decides when this node must stop its entities and singletons during a partition.
  *
- * Isolated is a node that goes, by the rule by which the cluster decides splits, if all stays as it is.
- * The others take over from it when they have seen it unreachable for `stableAfterMs` and waited as long
- * again. Its own side may decide later than that: whenever one of them dies, the time until the decision
- * begins anew. So half way between the two it has to stop by itself.
+ * A node is isolated if the downing strategy would down it in the current view. The other side takes over after twice
+ * `stableAfterMs`: once to decide, and once as the removal margin. This side may decide later, because each further
+ * crash restarts its wait. So the node stops them by itself after 1.5 times `stableAfterMs`.
  */
 export class Isolation {
   readonly #context: ActorContext<Isolated>
@@ -26,12 +25,12 @@ export class Isolation {
     this.#cluster = cluster
   }
 
-  /** True from the moment when others may be about to take over, until the node is back among them. */
+  /** True from shortly before other nodes may take over, until the isolation ends. */
   get mustPause(): boolean {
     return this.#mustPause
   }
 
-  /** To be called with every event of the cluster. */
+  /** Starts or cancels the timer. Call it on every cluster event. */
   membersChanged(): void {
     const wasIsolated = this.#isIsolated
     this.#isIsolated = this.#isGoing
@@ -46,7 +45,9 @@ export class Isolation {
     }
   }
 
-  /** `Isolated` has come. It may have turned out meanwhile that only a link between others is broken. */
+  /**
+   * Handles `Isolated`. Checks again, because the partition may have proved to be a broken link between other nodes.
+   */
   timeIsUp(): void {
     if (downingSuspended.has(this.#cluster.remoting)) {
       // Starts the timer again, because the partition may outlast the suspension.

@@ -2,26 +2,23 @@ import { nodeKey, type UniqueAddress } from '../node-address.ts'
 import type { Member } from '../membership/member.ts'
 
 /**
- * When the process of a removed member has certainly stopped working for others, if nobody has seen it end.
+ * Computes when a removed member has certainly stopped working, if its stop was not observed. Pure.
  *
- * It may live on, on its side of a split, and stops by the same rule as we: once it has found out that it is
- * cut off, which it does when we find out too, and has waited for the picture to stay the same. It gets that
- * time twice. Mostly we have waited as long before the removal. But one that was downed for another reason,
- * and was cut off before it could hear of it, is removed as soon as it is silent.
- *
- * Pure.
+ * The member may still run across a partition. It detects the partition when this node does, and downs itself after the
+ * stability period. It is allowed twice that period from becoming unreachable. Usually one period has passed by its
+ * removal, but a member that was downed just before the partition is removed as soon as it is unreachable.
  */
 export class RemovalMargin {
   readonly #marginMs: number
-  /** Since when members have been unreachable, by node key; also of some that are none any more. */
+  /** When each member became unreachable, by node key. Includes recently removed members. */
   readonly #silentSince = new Map<string, number>()
 
-  /** `marginMs`: how long a picture has to stay the same before anybody goes. */
+  /** `marginMs` is the stability period before a downing decision. */
   constructor(marginMs: number) {
     this.#marginMs = marginMs
   }
 
-  /** To be told of every view before `stoppedAt` is asked. */
+  /** Records unreachable members. Call it for every view, before `stoppedAt`. */
   viewed(members: readonly Member[], unreachable: readonly Member[], now: number): void {
     if (unreachable.length === 0 && this.#silentSince.size === 0) return
     const silent = new Set(unreachable.map(({ node }) => nodeKey(node)))
@@ -35,12 +32,12 @@ export class RemovalMargin {
     }
   }
 
-  /** `node` is removed `now`. */
+  /** Returns the time by which `node`, removed at `now`, has stopped. */
   stoppedAt(node: UniqueAddress, now: number): number {
     const silentSince = this.#silentSince.get(nodeKey(node)) ?? now - this.#marginMs
     return Math.max(now + this.#marginMs, silentSince + 2 * this.#marginMs)
   }
 }
 
-/** How long it is remembered that somebody who is no member any more was silent. */
+/** How long `#silentSince` keeps a removed member. */
 const KEPT_MS = 600_000

@@ -8,11 +8,11 @@ import { membershipProtocol } from '../membership/messages.ts'
 import { ShortPauses } from './short-pauses.ts'
 import { StallGuard } from './stall-guard.ts'
 
-/** Asks the others, after this node stood still, whether it is still a member; and answers them. */
+/** Requests confirmation of this node's membership after a process pause, and replies to such requests. */
 export class StallDriver {
   readonly #guard: StallGuard
   readonly #env: MembershipEnvironment
-  /** The downing strategy never lets a minority of the voters down the majority. */
+  /** Whether the downing strategy prevents a minority of voters from downing the majority. */
   readonly #majorityDecides: boolean
 
   constructor(env: MembershipEnvironment, heartbeats: HeartbeatsDriver) {
@@ -26,10 +26,10 @@ export class StallDriver {
     env.node.guard(this.#guard)
   }
 
-  /** `from` stood still, and wants to know whether we still count it. */
+  /** Handles a paused peer's request to confirm its membership. */
   asked(from: UniqueAddress, round: number): void {
     const { membership } = this.#env
-    // Whoever has left or was removed counts nobody, which says nothing about `from`.
+    // A node outside the cluster cannot judge the peer's membership.
     if (!membership.isMember) return
     const isMember = membership.counts(from)
     const { gossip } = membership
@@ -41,13 +41,13 @@ export class StallDriver {
     this.#env.remoting.post(from, membershipProtocol, { type: 'StillMemberAck', round, isMember })
   }
 
-  /** `from` still counts us. */
+  /** Records a peer's confirmation of this node's membership. */
   confirmed(from: UniqueAddress, round: number): void {
     this.#guard.confirmed(from, round)
     this.#settle()
   }
 
-  /** To be called every second. */
+  /** Requests the missing confirmations. Call it every heartbeat interval. */
   tick(): void {
     const ticks = this.#guard.tick(this.#env.now())
     if (ticks === 0) return
@@ -64,7 +64,7 @@ export class StallDriver {
     }
   }
 
-  /** Fewer confirmations may be enough now. */
+  /** Rechecks the fence, because fewer confirmations may now suffice. */
   membersChanged(gossip: Gossip): void {
     this.#guard.membersChanged(gossip, this.#env.now())
     this.#settle()

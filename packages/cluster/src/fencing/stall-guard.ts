@@ -14,7 +14,7 @@ import type { ShortPauses } from './short-pauses.ts'
  * Pure. Membership messages pass the fence, since they are what lifts it.
  */
 export class StallGuard {
-  /** While no member can be downed, a pause does not fence the node. */
+  /** Whether downing is suspended, in which case a pause does not fence the node. */
   isSuspended: () => boolean = () => false
   readonly #self: UniqueAddress
   readonly #limitMs: number
@@ -28,7 +28,7 @@ export class StallGuard {
   #isAlone = false
   #stalls = 0
 
-  /** `limitMs`: more than the time between two ticks, less than it takes to be removed. */
+  /** `limitMs` must exceed the tick interval, and be less than the time needed to remove a node. */
   constructor(self: UniqueAddress, limitMs: number, now: number, shortPauses?: ShortPauses) {
     this.#self = self
     this.#shortPauses = shortPauses
@@ -36,24 +36,27 @@ export class StallGuard {
     this.#lastTurnAt = now
   }
 
-  /** How many times the node has stood still for too long. */
+  /** How many times a pause has fenced the node. */
   get stalls(): number {
     return this.#stalls
   }
 
-  /** To be called when members have changed. `now`: monotonic, in milliseconds. */
+  /** Updates whether this node is the only voter. `now` is in monotonic milliseconds. */
   membersChanged(gossip: Gossip, now: number): void {
     const own = gossip.members.get(nodeKey(this.#self))
     const isAlone =
       own !== undefined &&
       isVoting(own) &&
       !membersOf(gossip).some((each) => isVoting(each) && !sameNode(each.node, this.#self))
-    // The others have been let in by this node, in this turn.
+    // This node has just admitted the other voters, so earlier pauses are harmless.
     if (this.#isAlone && !isAlone) this.#lastTurnAt = now
     this.#isAlone = isAlone
   }
 
-  /** To be asked at every turn for others, and at every tick. `now`: monotonic, in milliseconds. */
+  /**
+   * Detects a pause since the last call, and returns whether the node is fenced. Call it before guarded work and on
+   * every tick, with monotonic milliseconds.
+   */
   isFenced(now: number): boolean {
     const stoodStillMs = now - this.#lastTurnAt
     this.#lastTurnAt = now
@@ -64,7 +67,7 @@ export class StallGuard {
       this.#askedBy.clear()
       this.#ticksFenced = 0
       this.#stalls++
-      // Answers to earlier questions were given before this standstill.
+      // Replies to earlier requests may predate this pause.
       this.#round++
       this.#confirmedBy = new Set()
     }
@@ -94,7 +97,7 @@ export class StallGuard {
     return majorityDecides && this.#ticksFenced > OBJECTION_TICKS && 2 * silent.length < voters
   }
 
-  /** Whom to ask, under which number; nobody while there is no doubt. */
+  /** Returns the round number and, while fenced, the voters that have not confirmed. */
   questions({ gossip }: { readonly gossip: Gossip }): {
     readonly round: number
     readonly to: readonly UniqueAddress[]
@@ -108,12 +111,12 @@ export class StallGuard {
     return { round: this.#round, to }
   }
 
-  /** `by` counts us among its members. */
+  /** Records a peer's confirmation, unless its round is stale. */
   confirmed(by: UniqueAddress, round: number): void {
     if (round === this.#round) this.#confirmedBy?.add(nodeKey(by))
   }
 
-  /** True when there was doubt and it has just ended. */
+  /** Lifts the fence if a majority has confirmed. Returns whether it did. */
   settle(gossip: Gossip): boolean {
     const confirmedBy = this.#confirmedBy
     if (confirmedBy === undefined) return false
