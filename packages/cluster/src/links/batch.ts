@@ -1,33 +1,31 @@
 import { Traced } from '@troupe/actor/spi'
 import { ByteReader, ByteWriter } from '@troupe/crdt/wire'
 
-/** What travels with a message: bytes in its frame or, in a simulation, its sender beside the frame. */
+/** A message's metadata: bytes in its frame or, in a simulation, its traced sender (see `sendersBeside`). */
 export type MessageContext = Uint8Array | Traced
 
 /** The senders of the messages in a frame, by position. A simulated link delivers the very object that was sent. */
 export const sendersBeside: WeakMap<Uint8Array, readonly Traced[]> = new WeakMap()
 
 /**
- * Many messages in one frame.
+ * Packs many messages into one frame.
  *
- * A frame is a list of envelopes: a number for the target, then the bytes of the message. Targets
- * (an actor of the receiver, a protocol) are named in full once per link; afterwards their number is
- * enough. A target that is used only once, the address of an ask, is named in place instead: numbering
- * it would make the table grow for ever.
+ * Each message is preceded by the number of its target, an actor or protocol. A target's name is sent only once per
+ * link. A single-use target, such as an ask's reply address, is named inline instead, to keep the table small.
  */
 export class BatchWriter {
   #writer = new ByteWriter()
   #targets = new Map<string, number>()
   /** Messages in the batch so far. */
   count = 0
-  /** For `sendersBeside`. */
+  /** Each message's traced sender, for `sendersBeside`. */
   senders: Traced[] | undefined = undefined
 
   get bytes(): number {
     return this.#writer.length
   }
 
-  /** `context` is what travels beside the message; only for links whose ends both know of it. */
+  /** Appends a message. Pass `context` only if both ends of the link support it. */
   add(target: string, message: Uint8Array, context?: MessageContext): void {
     if (context !== undefined) this.#addContext(context)
     this.#writer.uint(this.#numberOf(target))
@@ -64,13 +62,13 @@ export class BatchWriter {
     this.#writer.bytes(context)
   }
 
-  /** What the other end has to know before it reads the messages that follow: see PayloadCodec. */
+  /** Appends record definitions that the peer needs to decode later messages. See `PayloadCodec`. */
   addRecords(news: Uint8Array): void {
     this.#writer.uint(RECORDS)
     this.#writer.bytes(news)
   }
 
-  /** The frame; the batch is empty afterwards. */
+  /** Returns the frame and empties the batch. */
   take(): Uint8Array {
     const frame = this.#writer.finish()
     this.#writer.reset()
@@ -79,15 +77,15 @@ export class BatchWriter {
     return frame
   }
 
-  /** Gives back what a large frame has taken, unless the next one is begun: for links that rarely have any. */
+  /** Frees an oversized buffer if the batch is empty, for links that rarely send large frames. */
   rest(): void {
     if (this.bytes === 0 && this.#writer.capacity > BYTES_AT_REST) this.#writer = new ByteWriter()
   }
 }
 
 /**
- * What is done with each message for one target. The message is what stands in `frame` from `start`
- * to `end`: a view of each message would cost more than decoding it. `context`: what travelled beside it.
+ * Handles one message for a target. The message is passed as offsets into `frame`, because creating a view would cost
+ * more than decoding it.
  */
 export type Deliver = (
   frame: Uint8Array,
@@ -100,19 +98,16 @@ export class BatchReader {
   readonly #resolve: (target: string) => Deliver
   readonly #learn: (news: Uint8Array) => void
   #targets: Deliver[] = []
-  /** Messages that have come so far. */
+  /** The number of messages received. */
   count = 0
 
-  /** `resolve` is asked once per target and link; `learn` gets the records that messages share. */
+  /** `resolve` is called once per target and link. `learn` receives shared record definitions. */
   constructor(resolve: (target: string) => Deliver, learn: (news: Uint8Array) => void) {
     this.#resolve = resolve
     this.#learn = learn
   }
 
-  /**
-   * Delivers every message of a frame. Throws when the frame itself makes no sense; what is in a
-   * message is the business of its target.
-   */
+  /** Delivers every message of a frame. Throws if the framing is malformed; each target validates its own payloads. */
   read(received: Uint8Array, senders?: readonly Traced[]): void {
     // Frames come as Buffers, whose views are four times as expensive.
     const frame = new Uint8Array(received.buffer, received.byteOffset, received.length)
@@ -164,15 +159,15 @@ function deliverNext(
   deliver(frame, end - length, end, context)
 }
 
-/** Of a thousand links that have carried the whole view of the cluster once, each would keep room for another. */
+/** The largest buffer that `rest` keeps. Otherwise every link would retain room for a full membership view. */
 const BYTES_AT_REST = 4_096
 const TARGET = 0
 const FORGET_TARGETS = 1
 const RECORDS = 2
 const IN_PLACE = 3
-/** For the message that follows; sent only when both ends have the feature `MessageContext`. */
+/** Tags the next message's context. Sent only if both ends have the feature `MessageContext`. */
 const CONTEXT = 4
-/** Numbers below belong to what is not a message to a target; most of them are free for later versions. */
+/** The first target number. Lower numbers are control tags, mostly reserved for later versions. */
 const FIRST_NUMBER = 16
 export const CONTEXT_BYTES_MAX = 2_048
 const TARGET_BYTES_MAX = 8_192

@@ -8,29 +8,29 @@ import type { LinkEvent } from './link-events.ts'
 import type { LinkSettings } from './link-settings.ts'
 import type { Quarantine } from './quarantine.ts'
 
-/** What all links of a node share. `Remoting` creates it. */
+/** The dependencies shared by all links of a node. `Remoting` creates them. */
 export interface LinkEnvironment {
   readonly platform: Platform
   readonly network: Network
   readonly identity: Identity
   readonly settings: LinkSettings
   readonly log: Logger
-  /** For lines that each message or connection could repeat. */
+  /** A rate-limited log, for lines that each message or connection could repeat. */
   readonly sparingLog: SparingLog
   readonly counters: LinkCounters
   readonly quarantine: Quarantine
   translator(peer: UniqueAddress): RefTranslator
-  /** For messages that wait: encoded before the peer is known, and decoded on this node. */
+  /** Translates refs in queued messages, which are encoded before the peer is known and decoded locally. */
   readonly homeTranslator: RefTranslator
-  /** A message that is lost becomes a dead letter, and counts under its reason. */
+  /** Reports a lost message as a dead letter, and counts it under `reason`. */
   drop(message: unknown, recipient: ActorRef<never>, reason: string): void
-  /** Lost messages of which nothing but the number is worth keeping. */
+  /** Counts lost messages without creating dead letters. */
   count(reason: string, messages: number): void
   /** Reports an event to the event stream and to `Remoting`. */
   publish(event: LinkEvent): void
 }
 
-/** Counts and logs a connection that was turned away. */
+/** Counts and logs a refused connection. */
 export function linkRefused(env: LinkEnvironment, remote: string, reason: string): void {
   env.counters.linksRefused++
   env.sparingLog.warn({ remote, reason }, 'link refused')

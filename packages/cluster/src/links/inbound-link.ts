@@ -28,8 +28,8 @@ import { writeReceipt } from './link-pulse.ts'
 import { ValidationQueue } from './validation-queue.ts'
 
 /**
- * A link that somebody else opened to us. Until the other end has proven that it belongs to the
- * cluster, nothing but the handshake is decoded, and only a little of it, and not for long.
+ * A link that a peer opened to this node. Until the peer is authenticated, only the handshake is decoded, within size
+ * and time limits.
  */
 export class InboundLink {
   readonly #env: LinkEnvironment
@@ -44,7 +44,7 @@ export class InboundLink {
   #reader: BatchReader | undefined
   #validation: ValidationQueue | undefined
   #opener: FrameOpener | undefined
-  /** Messages that the other end knows to have arrived; undefined when it does not want to know. */
+  /** The message count in the last receipt; undefined if the link has no receipts. */
   #confirmed: number | undefined
   #isClosed = false
 
@@ -69,45 +69,45 @@ export class InboundLink {
       onDrain: () => {},
       onFrame: (frame) => this.#onFrame(frame),
       onClose: (reason) => {
-        // Also a stranger that the transport has turned away, or that hung up, was one too many.
+        // A connection that closes before authentication also counts as refused.
         if (!this.#isClosed && this.#peer === undefined) linkRefused(env, link.remote, reason)
         this.#end()
       },
     })
   }
 
-  /** Who is at the other end; undefined while that is not proven. */
+  /** The peer, once authenticated. */
   get peer(): UniqueAddress | undefined {
     return this.#peer
   }
 
-  /** What the link brings; undefined until its peer has proven itself. */
+  /** The link's stream, once the peer is authenticated. */
   get stream(): StreamName | undefined {
     return this.#stream
   }
 
-  /** Tells the other end how many messages have come, when there are more than the last time. */
+  /** Sends the peer the number of received messages, if it has grown. */
   confirm(): void {
     const messages = this.#reader?.count
     if (messages === undefined || this.#confirmed === undefined) return
-    // Who does not listen is not told without end.
+    // Skip the receipt while the peer is not reading, so that the send buffer stays bounded.
     if (messages === this.#confirmed || this.#link.bufferedBytes > RECEIPTS_BYTES_MAX) return
     this.#confirmed = messages
     const receipt = writeReceipt(messages)
     this.#link.send(this.#opener === undefined ? receipt : this.#opener.sealReceipt(receipt))
   }
 
-  /** The other end learns what has come until now, and so what has not. */
+  /** Closes the link after a final receipt, from which the peer learns its losses. */
   close(code: number, reason: string): void {
     if (this.#isClosed) return
     this.confirm()
     this.#end()
-    // What makes the other end stop has to be from us.
+    // `REMOVED` shuts the peer down, so it must be authenticated.
     const opener = reason === REMOVED ? this.#opener : undefined
     this.#link.close(code, opener === undefined ? reason : opener.sealReason(reason))
   }
 
-  /** Closes the link and counts it as turned away. */
+  /** Closes the link and counts it as refused. */
   refuse(code: number, reason: string): void {
     if (this.#isClosed) return
     linkRefused(this.#env, this.#link.remote, reason)
@@ -197,7 +197,7 @@ export class InboundLink {
     }
   }
 
-  /** The numbering of targets may be out of step from here on, so the link is of no further use. */
+  /** Closes the link, because its target numbers may now be out of sync. */
   #malformed(error: unknown): void {
     this.refuse(MALFORMED, error instanceof Error ? error.message : 'malformed frame')
   }

@@ -6,7 +6,7 @@ import type { LinkEnvironment } from './environment.ts'
 import { InboundLink } from './inbound-link.ts'
 import { WaitingRoom } from '../security/waiting-room.ts'
 
-/** All links that others have opened to this node; few of them may be in their handshake. */
+/** Tracks the links that peers have opened to this node, and limits concurrent handshakes. */
 export class InboundLinks {
   readonly #env: LinkEnvironment
   readonly #delivery: Delivery
@@ -43,8 +43,8 @@ export class InboundLinks {
   }
 
   /**
-   * A peer has one link for each stream. When it opens another one, it has given up the older, which
-   * may still bring what it said before: taken in late, that would be out of order.
+   * Accepts an authenticated link, and closes the peer's older link for the same stream, whose late messages would
+   * arrive out of order.
    */
   #greeted(link: InboundLink, peer: UniqueAddress, features: number): void {
     this.#env.counters.linksAccepted++
@@ -66,7 +66,7 @@ export class InboundLinks {
     return [...this.#links].filter(({ peer }) => peer !== undefined && sameNode(peer, node))
   }
 
-  /** Confirms to everybody what has come. */
+  /** Sends pending receipts on all links. */
   confirm(): void {
     for (const link of this.#links) link.confirm()
   }
@@ -75,7 +75,7 @@ export class InboundLinks {
     return node !== undefined && this.#linksOf(node).length > 0
   }
 
-  /** Whether something of `node` may still come: any link in its handshake may be one of its links. */
+  /** Whether messages from `node` may still arrive. Any link still in its handshake could belong to it. */
   mayBring(node: UniqueAddress): boolean {
     return this.#strangers.count > 0 || this.hasLinkOf(node)
   }
@@ -84,7 +84,7 @@ export class InboundLinks {
     for (const link of this.#linksOf(node)) link.close(NOT_AUTHENTIC, reason)
   }
 
-  /** Closes links of all incarnations at the address of `node` but this one. */
+  /** Closes the links of all other incarnations at this address. */
   closeOthersAt({ address, uid }: UniqueAddress, reason: string): void {
     for (const link of this.#links) {
       if (link.peer?.address === address && link.peer.uid !== uid) link.close(NOT_AUTHENTIC, reason)
@@ -96,11 +96,11 @@ export class InboundLinks {
   }
 }
 
-/** All ports of one machine count as one. */
+/** Strips the port, so that limits apply per host. */
 function hostOf(remote: string): string {
   return remote.slice(0, remote.lastIndexOf(':'))
 }
 
 const REPLACED = 1000
-/** Links that may be in their handshake at the same time. */
+/** The limits on concurrent handshakes. */
 const STRANGERS = { total: 256, perAddress: 64 }

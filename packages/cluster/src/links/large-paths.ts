@@ -1,8 +1,8 @@
 import { clusterError } from '../errors.ts'
 
 /**
- * Which actors get their messages over the stream of large ones: patterns of paths, in which `*`
- * stands for one name and `**` at the end for everything below.
+ * Matches the paths of actors whose messages use the large stream. In a pattern, `*` matches one name, and a final `**`
+ * all descendants.
  */
 export class LargePaths {
   readonly #patterns: readonly (readonly string[])[]
@@ -16,7 +16,7 @@ export class LargePaths {
     return this.#patterns.length === 0
   }
 
-  /** `path` without the address of its node: `/user/bank`. */
+  /** Tests a local path, such as `/user/bank`. */
   has(path: string): boolean {
     const names = path.split('/').slice(1)
     return this.#patterns.some((pattern) => matches(pattern, names))

@@ -1,20 +1,20 @@
-/** What all links of a node have counted since it started, and what waits. */
+/** A node's link counters since it started, and current queue sizes. */
 export interface LinkMetrics {
   /** Messages handed to a socket. */
   readonly messagesSent: number
-  /** Messages that came out of frames, whether they were delivered or not. */
+  /** Messages received, whether delivered or not. */
   readonly messagesReceived: number
-  /** Bytes of the frames that were sent. */
+  /** Bytes of sent frames. */
   readonly bytesSent: number
-  /** Bytes of the frames that came. */
+  /** Bytes of received frames. */
   readonly bytesReceived: number
-  /** Links that were turned away: strangers, peers without the secret, peers that broke the protocol. */
+  /** Links refused for a failed handshake, a wrong secret or a protocol violation. */
   readonly linksRefused: number
-  /** Links of other nodes that were taken. */
+  /** Inbound links accepted. */
   readonly linksAccepted: number
-  /** Messages that links could not deliver, by reason. Those of users are dead letters as well. */
+  /** Messages that links could not deliver, by reason. User messages also become dead letters. */
   readonly dropped: ReadonlyMap<string, number>
-  /** Messages that wait at the moment for a link to open or to take more. */
+  /** Messages waiting for a link to open or drain. */
   readonly queued: number
   /** Watch messages that other nodes have not acknowledged yet. */
   readonly unacknowledged: number

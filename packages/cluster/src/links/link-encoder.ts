@@ -9,8 +9,8 @@ import { FEATURES, FRAME_BYTES_MAX, type Protocol, ROOM_FOR_NAMES } from './prot
 import type { RemoteRef } from '../remote/remote-ref.ts'
 
 /**
- * Turns messages into bytes. A message that cannot be encoded, or is too large, is dropped with its
- * reason; those before and after it are not concerned.
+ * Encodes messages. One that cannot be encoded, or is too large, is dropped with a reason, without affecting the
+ * others.
  */
 export class MessageEncoder {
   readonly payload: PayloadCodec
@@ -19,7 +19,7 @@ export class MessageEncoder {
   readonly #postBytesMax: number
   readonly #codecs = new Map<Protocol<unknown>, Codec<unknown>>()
 
-  /** `messageBytesMax`: for messages of users; services cut their own, and may fill a frame. */
+  /** `messageBytesMax` limits user messages. Services split their own messages, which may fill a frame. */
   constructor(env: LinkEnvironment, payload: PayloadCodec, messageBytesMax: number) {
     this.#env = env
     this.payload = payload
@@ -28,7 +28,7 @@ export class MessageEncoder {
     payload.nestedBytesMax = this.#postBytesMax
   }
 
-  /** The bytes are good until the next call; undefined when the message was dropped. */
+  /** Encodes a user message, or drops it and returns undefined. The bytes are valid until the next call. */
   tell(ref: RemoteRef, message: unknown): Uint8Array | undefined {
     try {
       return this.payload.pack(message, this.#messageBytesMax)
@@ -44,7 +44,7 @@ export class MessageEncoder {
     }
   }
 
-  /** The same for a message of a service. */
+  /** Encodes a service message, or drops it and returns undefined. */
   post(post: Post): Uint8Array | undefined {
     const { protocol, message } = post
     const bytesMax = this.#postBytesMax
@@ -58,7 +58,7 @@ export class MessageEncoder {
     }
   }
 
-  /** The message of a service that stands in its bytes. */
+  /** Decodes a service message. */
   read(protocol: Protocol<unknown>, bytes: Uint8Array): unknown {
     return decode(this.#codecOf(protocol), bytes)
   }
@@ -93,10 +93,10 @@ export class LinkEncoder {
   readonly #payload: PayloadCodec
   readonly #features: number
   readonly #hasContext: boolean
-  /** How protocols are named in a batch: made once, for a new text has to be read to be looked up. */
+  /** Each protocol's target name in a batch, cached because a new string must be hashed for every lookup. */
   readonly #targets = new Map<Protocol<unknown>, string>()
 
-  /** `features`: those that both ends of the link have. */
+  /** `features` holds the feature bits that both ends support. */
   constructor(
     env: LinkEnvironment,
     refs: RefTranslator,
@@ -109,7 +109,7 @@ export class LinkEncoder {
     this.#hasContext = (features & FEATURES.MessageContext) !== 0
   }
 
-  /** True when the message is in the batch. */
+  /** Adds a user message to the batch. Returns false if it was dropped. */
   tell(ref: RemoteRef, message: unknown, context?: MessageContext): boolean {
     const bytes = this.#messages.tell(ref, message)
     if (bytes === undefined) return false
@@ -118,24 +118,24 @@ export class LinkEncoder {
     return true
   }
 
-  /** The same for a message that is encoded already, and stands for itself. */
+  /** Adds an already encoded user message to the batch. */
   addTold(ref: RemoteRef, bytes: Uint8Array, context?: MessageContext): void {
     const carried = this.#hasContext ? context : undefined
     if (ref.isTemporary) this.batch.addOnce(ref.target, bytes, carried)
     else this.batch.add(ref.target, bytes, carried)
   }
 
-  /** For a message of a service. */
+  /** Adds a service message to the batch. Returns false if it was dropped. */
   post(post: Post): boolean {
     const bytes = this.#messages.post(post)
-    // Also of one that does not go: the next message may use what was learnt from it.
+    // Send new record definitions even for a dropped message, because later messages may use them.
     this.#addRecords()
     if (bytes === undefined) return false
     this.addPosted(post, bytes)
     return true
   }
 
-  /** The same for one that is encoded already. */
+  /** Adds an already encoded service message to the batch. */
   addPosted({ protocol, context }: Post, bytes: Uint8Array): void {
     let target = this.#targets.get(protocol)
     if (target === undefined) this.#targets.set(protocol, (target = `p${protocol.name}`))

@@ -2,18 +2,18 @@ import { type EventKind, eventKind } from '@troupe/actor'
 import type { UniqueAddress } from '../node-address.ts'
 import type { StreamName } from './protocol.ts'
 
-/** What happens to the links of a node, on `system.eventStream`. */
+/** An event about a node's links, published on `system.eventStream`. */
 export type LinkEvent =
-  /** A link that this node has dialled carries messages from now on. */
+  /** An outbound link has opened. */
   | { readonly type: 'LinkOpened'; readonly node: UniqueAddress; readonly stream: StreamName }
-  /** It has ended; what was on it may be lost. */
+  /** An outbound link has closed. Messages in flight may be lost. */
   | {
       readonly type: 'LinkClosed'
       readonly node: UniqueAddress
       readonly stream: StreamName
       readonly reason: string
     }
-  /** Messages to that address were lost. Told once a second at most for each reason. */
+  /** Messages to `address` were lost. Published at most once a second per reason. */
   | {
       readonly type: 'MessagesDropped'
       readonly address: string
@@ -21,8 +21,8 @@ export type LinkEvent =
       readonly messages: number
     }
   /**
-   * Nothing is exchanged with that incarnation any more, for good. `isHarmful`: it is told, and stops;
-   * otherwise it has left in good order.
+   * All communication with this incarnation has ended permanently. With `isHarmful`, it is notified and shuts down;
+   * otherwise it has left gracefully.
    */
   | {
       readonly type: 'NodeQuarantined'
@@ -33,5 +33,5 @@ export type LinkEvent =
   /** `by` has quarantined this node. */
   | { readonly type: 'ThisNodeQuarantined'; readonly by: UniqueAddress }
 
-/** Every event of links. */
+/** The event kind for subscribing to {@link LinkEvent}s. */
 export const LinkEvents: EventKind<LinkEvent> = eventKind('LinkEvent')

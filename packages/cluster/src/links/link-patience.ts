@@ -1,11 +1,11 @@
 /**
- * How much nonsense one link may bring. A message that makes no sense costs itself alone; a link that
- * brings nothing else is of no use, and perhaps not what it claims to be.
+ * Limits consecutive undecodable messages on a link. A single one is only dropped, but a link that carries nothing else
+ * is useless and possibly hostile.
  */
 export class LinkPatience {
   #inARow = 0
 
-  /** Throws when it is one too many in a row: the link is to be closed. */
+  /** Counts an undecodable message. Throws at the limit, which closes the link. */
   undecodable(): void {
     if (++this.#inARow >= IN_A_ROW_MAX) {
       throw new RangeError(`${IN_A_ROW_MAX} messages in a row that cannot be decoded`)
@@ -17,5 +17,5 @@ export class LinkPatience {
   }
 }
 
-/** Enough for whatever a mistake of users may bring at once. */
+/** The limit, high enough to tolerate a burst caused by an application bug. */
 const IN_A_ROW_MAX = 5_000

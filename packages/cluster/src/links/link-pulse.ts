@@ -1,21 +1,20 @@
 import { decode, encode, uint } from '@troupe/crdt/wire'
 
 /**
- * Whether the other end of a link still takes what it is sent.
+ * Detects a link whose peer no longer receives messages.
  *
- * A connection can be gone although its socket stands: a firewall has forgotten it, or the other machine
- * was switched off. TCP takes a quarter of an hour to notice, and until then all that is sent is lost. So
- * the accepting end confirms every few seconds how many messages have come, and a link on which nothing
- * is confirmed for long is given up. A slow one lives: whatever arrives counts.
+ * A socket can stay open after a firewall has dropped the connection or the peer has lost power. TCP takes about 15
+ * minutes to notice, and everything sent meanwhile is lost. So the accepting end sends a receipt with its message count
+ * every few seconds, and a link without progress is closed. Any progress keeps a slow link open.
  *
- * Time is counted in looks, not read from a clock: when this process stood still, what the other end has
- * confirmed meanwhile is still to be read, and one late look proves nothing.
+ * Time is counted in `isAlive` calls instead of by a clock, because after a process pause the receipts may still be
+ * unread.
  */
 export class LinkPulse {
   readonly #looksMax: number
   #sent = 0
   #confirmed = 0
-  /** Looks in a row at which something was unconfirmed, and nothing confirmed since the one before. */
+  /** Consecutive checks with unconfirmed messages and no progress. */
   #silentLooks = 0
 
   constructor({ linkSilenceMs }: { readonly linkSilenceMs: number }) {
@@ -31,14 +30,14 @@ export class LinkPulse {
     this.#sent += messages
   }
 
-  /** The other end has had `messages` in all. More than were sent, or no more than before, is no news. */
+  /** Records the peer's total of received messages. Ignores a stale or impossible count. */
   confirmed(messages: number): void {
     if (messages <= this.#confirmed || messages > this.#sent) return
     this.#confirmed = messages
     this.#silentLooks = 0
   }
 
-  /** To be called every `LOOK_EVERY_MS`; false when the link is to be given up. */
+  /** Returns false if the link should be closed. Call it every `LOOK_EVERY_MS`. */
   isAlive(): boolean {
     this.#silentLooks = this.unconfirmed === 0 ? 0 : this.#silentLooks + 1
     return this.#silentLooks <= this.#looksMax
@@ -46,17 +45,17 @@ export class LinkPulse {
 }
 
 export const LOOK_EVERY_MS = 1_000
-/** How often the accepting end confirms what has come. */
+/** How often the accepting end sends a receipt. */
 export const CONFIRM_EVERY_MS = 5_000
 
-/** What the accepting end of a link sends back: how many messages have come over the link in all. */
+/** A receipt is the total number of messages received on the link. */
 const receiptCodec = uint()
 
 export function writeReceipt(messages: number): Uint8Array {
   return encode(receiptCodec, messages)
 }
 
-/** Undefined when the frame is none. */
+/** Decodes a receipt. Returns undefined for a malformed frame. */
 export function readReceipt(frame: Uint8Array): number | undefined {
   try {
     return decode(receiptCodec, frame)

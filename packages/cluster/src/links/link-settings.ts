@@ -6,56 +6,55 @@ import { FEATURES, type FeatureName, FRAME_BYTES_MAX, ROOM_FOR_NAMES } from './p
 
 /** Settings of a node's links; all bounds are per stream and peer. */
 export interface LinkSettings {
-  /** Most messages that wait for a link to open or to take more; a further one is dropped (LinkQueueFull). */
+  /** The most messages that may wait for a link to open or drain. Further ones are dropped (LinkQueueFull). */
   readonly linkQueueMax: number
   /**
-   * Most bytes that messages which wait here, and those handed to the link and not yet taken by the
-   * host, may have together; a message that does not fit is dropped (LinkQueueFull).
+   * The most bytes in a link's queue and send buffer together. A message that does not fit is dropped (LinkQueueFull).
    */
   readonly linkBytesMax: number
-  /** Bytes handed to the link and not yet taken by the host, beyond which messages wait here. */
+  /** The bytes in a link's send buffer above which further messages are queued. */
   readonly linkBufferBytesMax: number
-  /** Largest message of a user in bytes; a larger one is dropped (MessageTooLarge). */
+  /** The largest user message, in bytes. A larger one is dropped (MessageTooLarge). */
   readonly messageBytesMax: number
   /**
-   * Paths of actors whose messages go over a stream of their own, so that they delay no others:
-   * `/user/reports`, `/user/*` for one name, `/user/pictures/**` for all below. Must be the same on all
-   * nodes. There is no order between a message to one of them and messages to others.
+   * Paths of actors whose messages use a separate stream, so that they delay no others: `/user/reports`, `/user/*` for
+   * any one name, or `/user/pictures/**` for all descendants. Must match on all nodes. These messages are not ordered
+   * relative to messages for other actors.
    */
   readonly largeMessagePaths: readonly string[]
   /** Largest message to one of `largeMessagePaths`, in bytes. */
   readonly largeMessageBytesMax: number
-  /** A batch is sent at the latest when it has this many bytes. */
+  /** The size in bytes at which a batch is sent immediately. */
   readonly batchBytes: number
-  /** How long connecting and proving identities may take, in milliseconds. */
+  /** The timeout for connecting and authenticating, in milliseconds. */
   readonly handshakeTimeoutMs: number
-  /** How long a peer that has opened a link to us may take to prove who it is, in milliseconds. */
+  /** How long the peer of an inbound link may take to authenticate, in milliseconds. */
   readonly helloTimeoutMs: number
   /** Pause before a link that could not be opened is tried again, in milliseconds. */
   readonly reconnectMs: number
   /**
-   * A link on which the other end has confirmed nothing for this long, although something was sent, is
-   * given up and opened again, in milliseconds. No message may take longer on its way.
+   * A link is reopened after this many milliseconds with messages in flight and none acknowledged. No single message
+   * may take longer to transmit.
    */
   readonly linkSilenceMs: number
   /** A link of the ordinary or large stream that was not used for this long is closed, in milliseconds. */
   readonly idleStreamMs: number
   /**
-   * Where frames come and go in turn, each sooner than this, the process does not sleep until the next one, in
-   * milliseconds. Answers come sooner, and the processor is busy meanwhile. Default 0: it sleeps.
+   * While sent and received frames alternate within this many milliseconds, the process polls instead of sleeping. This
+   * trades CPU time for lower latency. Default 0: no polling.
    */
   readonly busyPollMs: number
-  /** A node that has not acknowledged a watch message for this long is given up, in milliseconds. */
+  /** A node that leaves a watch message unacknowledged for this many milliseconds is quarantined and downed. */
   readonly watchGiveUpMs: number
-  /** How long a node that shuts down waits for the host to take what its links still have, in milliseconds. */
+  /** How long a node waits at shutdown for its links to send pending messages, in milliseconds. */
   readonly shutdownFlushMs: number
-  /** What is known of messages of users by their `type`: validators and codecs. Default: nothing. */
+  /** Validators and codecs for user messages, by their `type`. Default: none. */
   readonly messageTypes: readonly MessageType[]
-  /** Optional abilities of the protocol that this node neither offers nor uses. Default: none. */
+  /** Optional protocol features that this node neither offers nor uses. Default: none. */
   readonly disabledFeatures: readonly FeatureName[]
   /**
-   * Accept nodes that know the secret but do not seal their frames (feature `FrameMac`), to change from
-   * one to the other while the cluster runs. Default: false, they are refused.
+   * Accepts peers that know the secret but do not authenticate their frames (feature `FrameMac`), so that the feature
+   * can be switched in a running cluster. Default false.
    */
   readonly tolerateUnsealedFrames: boolean
 }
@@ -81,7 +80,7 @@ export const defaultLinkSettings: LinkSettings = {
   tolerateUnsealedFrames: false,
 }
 
-/** Refuses what cannot work (INVALID_SETTING); that numbers are above 0 was checked before. */
+/** Throws INVALID_SETTING for unusable link settings. The caller has already checked that numbers are positive. */
 export function checkLinkSettings(settings: LinkSettings): void {
   const { messageBytesMax, largeMessageBytesMax, batchBytes, linkBytesMax } = settings
   if (messageBytesMax + batchBytes > FRAME_BYTES_MAX / 2) {
@@ -117,7 +116,7 @@ export function checkLinkSettings(settings: LinkSettings): void {
       )
     }
   }
-  // Both throw for what makes no sense.
+  // These constructors validate their arguments.
   void new LargePaths(settings.largeMessagePaths)
   void new MessageTypes(settings.messageTypes)
 }

@@ -3,8 +3,8 @@ import { decode, encode, map, string } from '@troupe/crdt/wire'
 import { CONTEXT_BYTES_MAX } from './batch.ts'
 
 /**
- * What an observer sends along with a message, as bytes, if it is fit to travel: a plain record of a
- * few short texts (`traceparent`, `tracestate`). Anything else stays at home; it is of the process.
+ * Encodes an observer's message context if it is a plain object with a few short strings, such as `traceparent` and
+ * `tracestate`. Any other context is process-local, and yields undefined.
  */
 export function encodeContext(carried: unknown): Uint8Array | undefined {
   if (typeof carried !== 'object' || carried === null) return undefined
@@ -17,14 +17,14 @@ export function encodeContext(carried: unknown): Uint8Array | undefined {
     const bytes = encode(contextCodec, new Map(entries as [string, string][]))
     return bytes.length <= CONTEXT_BYTES_MAX ? bytes : undefined
   } catch {
-    // Too long a text, or none that UTF-8 knows: the message matters more than its context.
+    // A string is too long or not valid Unicode, so send the message without its context.
     return undefined
   }
 }
 
 /**
- * Encodes the result of an observer's `toHeaders`; a header that is too long is left out alone. Observers of
- * release 0.1.0 fail on headers, so the bytes start with a marker that makes those nodes ignore them.
+ * Encodes the result of an observer's `toHeaders`, omitting any header that is too long. Observers of release 0.1.0
+ * fail on headers, so the bytes start with a marker that makes those nodes ignore them.
  */
 export function encodeHeaders(headers: unknown): Uint8Array | undefined {
   if (typeof headers !== 'object' || headers === null) return undefined
@@ -39,7 +39,7 @@ export function encodeHeaders(headers: unknown): Uint8Array | undefined {
   return marked
 }
 
-/** The record again; undefined for bytes that make no sense. Never has a prototype. */
+/** Decodes a context into an object without a prototype. Returns undefined for malformed bytes. */
 export function decodeContext(bytes: Uint8Array): Readonly<Record<string, string>> | undefined {
   try {
     const record = Object.create(null) as Record<string, string>

@@ -7,8 +7,8 @@ import type { Protocol } from './protocol.ts'
 import type { RemoteRef } from '../remote/remote-ref.ts'
 
 /**
- * A message that waits for its link, in bytes that can go over any link: so its size is known, and
- * what its sender does with it afterwards changes nothing.
+ * A queued message. It is already encoded, independently of any link, so its size is known and later mutations by the
+ * sender have no effect.
  */
 type Waiting =
   | {
@@ -17,12 +17,12 @@ type Waiting =
       readonly bytes: Uint8Array
       readonly context: MessageContext | undefined
     }
-  /** Without bytes for a message that is kept elsewhere until it is acknowledged: a watch. */
+  /** `bytes` is undefined for a watch message, which `SystemOutbox` keeps until it is acknowledged. */
   | { readonly kind: 'Post'; readonly post: Post; readonly bytes: Uint8Array | undefined }
 
 /**
- * What waits for the link of one stream, bounded in messages and, together with what the link still has,
- * in bytes. What does not fit, or is not sent after all, becomes a dead letter with its reason.
+ * The send queue of one stream, limited by message count and by bytes, including the link's send buffer. A message that
+ * does not fit, or is never sent, is dropped with a reason.
  */
 export class OutboundQueue {
   readonly #env: LinkEnvironment
@@ -31,11 +31,11 @@ export class OutboundQueue {
   #urgent: Waiting[] = []
   #others: Waiting[] = []
   #bytes = 0
-  /** Makes of messages what can go over any link. */
+  /** Encodes messages independently of any link's state. */
   #atHome: MessageEncoder | undefined
   #isClosed = false
 
-  /** `bytesUnderway`: what was handed to the link and the host has not taken yet. */
+  /** `bytesUnderway` returns the unsent bytes in the link's batch and buffer. */
   constructor(env: LinkEnvironment, messageBytesMax: number, bytesUnderway: () => number) {
     this.#env = env
     this.#messageBytesMax = messageBytesMax
@@ -46,12 +46,12 @@ export class OutboundQueue {
     return this.#urgent.length + this.#others.length
   }
 
-  /** Of all messages that wait. */
+  /** The total size of the queued messages. */
   get bytes(): number {
     return this.#bytes
   }
 
-  /** The first message of `protocol` that waits and is kept elsewhere as well. */
+  /** Returns the first queued message of `protocol` that has `isReliable` set. */
   firstReliable<T>(protocol: Protocol<T>): T | undefined {
     for (const each of this.#others) {
       if (each.kind === 'Post' && each.post.isReliable && each.post.protocol === protocol) {
@@ -97,7 +97,7 @@ export class OutboundQueue {
     } else this.#others.push(waiting)
   }
 
-  /** Takes out one after the other, what is urgent first, while `canGo`. */
+  /** Passes queued messages to `take`, urgent ones first, while `canGo` returns true. */
   takeWhile(canGo: () => boolean, take: (waiting: Waiting) => void): void {
     this.#urgent = this.#drain(this.#urgent, canGo, take)
     this.#others = this.#drain(this.#others, canGo, take)
@@ -114,7 +114,7 @@ export class OutboundQueue {
     return done === 0 ? from : from.slice(done)
   }
 
-  /** Takes out those for which `isMeant` holds. */
+  /** Removes and returns the matching messages. */
   #takeIf(isMeant: (waiting: Waiting) => boolean): readonly Waiting[] {
     const taken: Waiting[] = []
     const stays = (each: Waiting): boolean => {
@@ -128,7 +128,7 @@ export class OutboundQueue {
     return taken
   }
 
-  /** What was to be sent becomes a dead letter as far as it can be read back. */
+  /** Reports a queued message as lost, decoding it for the dead letter if possible. */
   drop(each: Waiting, reason: string): void {
     const { bytes } = each
     if (bytes === undefined) return
@@ -150,7 +150,7 @@ export class OutboundQueue {
     for (const each of expired) this.drop(each, 'Expired')
   }
 
-  /** Takes nothing any more; what waits is dropped. */
+  /** Drops all queued messages, and rejects further ones. */
   close(reason: string): void {
     this.#isClosed = true
     for (const each of this.#takeIf(() => true)) this.drop(each, reason)
@@ -164,7 +164,7 @@ export class OutboundQueue {
     ))
   }
 
-  /** Why a message of that many bytes cannot wait. The first one may have any size. */
+  /** Returns the reason, if any, to reject a message of this size. With nothing pending, any size is accepted. */
   #refusal(bytes: number): string | undefined {
     const { linkQueueMax, linkBytesMax } = this.#env.settings
     if (this.#isClosed) return 'LinkClosed'
@@ -174,19 +174,21 @@ export class OutboundQueue {
     return isTooMuch && kept > 0 ? 'LinkQueueFull' : undefined
   }
 
-  /** What is urgent has a bound of its own: it would rather be forgotten than wait. */
+  /**
+   * Applies `#refusal` to a service message. Urgent messages have a separate, small limit, because they quickly become
+   * stale.
+   */
   #refusalOf({ protocol }: Post, bytes: number): string | undefined {
     if (protocol.isUrgent !== true || this.#isClosed) return this.#refusal(bytes)
     return this.#urgent.length >= URGENT_MAX ? 'LinkQueueFull' : undefined
   }
 }
 
-/** Whether a message of a service is of no use any more. */
 export function isExpired({ protocol, postedAt }: Post, now: number): boolean {
   return protocol.expiresAfterMs !== undefined && now - postedAt > protocol.expiresAfterMs
 }
 
-/** Only for dead letters: what cannot be read back is reported without it. */
+/** Returns undefined if decoding fails, so that the dead letter is still reported. */
 function orNothing(read: () => unknown): unknown {
   try {
     return read()

@@ -27,7 +27,7 @@ export const counts: Protocol<{ readonly n: number }> = {
   expiresAfterMs: 3_000,
 }
 
-/** A link in the hands of the test: what was sent over it, and its other end's answers. */
+/** A fake link that records sent frames, and lets the test act as the peer. */
 export class ScriptedLink implements Link {
   readonly remote = 'b:1'
   readonly sent: Uint8Array[] = []
@@ -60,7 +60,7 @@ export class ScriptedLink implements Link {
     this.handlers.onClose(reason)
   }
 
-  /** What was sent, decoded: messages of users, and of services by their number. */
+  /** The sent messages, decoded. Service messages appear as their number. */
   get messages(): readonly unknown[] {
     const refs = {
       self: B,
@@ -81,7 +81,7 @@ export class ScriptedLink implements Link {
   }
 }
 
-/** A stream of A to B with everything around it in the hands of the test. */
+/** Creates a stream from A to B, whose environment the test controls. */
 export function stream(onOpen: () => readonly Post[] = () => [], name: StreamName = 'ordinary') {
   let now = 0
   const timers = new Map<TimerTask, number>()
@@ -162,7 +162,7 @@ export function stream(onOpen: () => readonly Post[] = () => [], name: StreamNam
     logged,
     world,
     open: () => links.at(-1)?.handlers.onOpen(),
-    /** Whoever is at work is done, but the turn goes on. */
+    /** Runs the `soon` callbacks, without ending the event loop's turn. */
     step: () => {
       for (const each of steps.splice(0)) each()
     },

@@ -12,21 +12,21 @@ import { isExpired, OutboundQueue } from './outbound-queue.ts'
 import type { Post } from './post.ts'
 import { FEATURES, type Protocol, REMOVED, type StreamName } from './protocol.ts'
 
-/** How one stream to an address is doing. */
+/** The state and counters of one outbound stream. */
 export interface StreamSnapshot {
-  /** Which of the streams. */
+  /** The stream's name. */
   readonly name: StreamName
-  /** `Pausing`: the last attempt to open a link has failed or its link has broken; see `failure`. */
+  /** The link's state. `Pausing` is the wait before reconnecting; `failure` gives the reason. */
   readonly state: 'Idle' | 'Dialling' | 'Open' | 'Pausing' | 'Closed'
-  /** Messages that wait for a link to open or to take more. */
+  /** Messages waiting for the link to open or drain. */
   readonly queued: number
-  /** Bytes of those. */
+  /** The total size of the queued messages. */
   readonly queuedBytes: number
-  /** Bytes handed to the link that the host has not taken yet. */
+  /** Bytes in the link's send buffer. */
   readonly bufferedBytes: number
   /** Messages handed to links so far. */
   readonly messagesSent: number
-  /** Bytes of their frames. */
+  /** The total size of the frames sent. */
   readonly bytesSent: number
   /** Why there is no link, as far as is known. */
   readonly failure: string | undefined
@@ -40,7 +40,7 @@ interface Open {
   readonly peer: UniqueAddress
   readonly encoder: LinkEncoder
   readonly sealer: FrameSealer | undefined
-  /** Undefined when the other end does not confirm what it gets. */
+  /** Tracks receipts; undefined if the peer sends none. */
   readonly pulse: LinkPulse | undefined
 }
 type State =
@@ -51,11 +51,11 @@ type State =
   | { readonly at: 'Closed' }
 
 /**
- * One direction of one stream to one address: who has something to say dials.
+ * Sends one stream's messages to one address, and dials the link on demand.
  *
- * Messages wait in a bounded queue until the link is open, then go into the batch of this turn. When
- * the host takes bytes more slowly than we produce them, messages wait again: a slow reader costs at
- * most the queue and the link's buffer. What cannot be sent is dropped with a reason.
+ * Messages wait in a bounded queue until the link is open, and are then batched per event loop turn. They are also
+ * queued while the send buffer is full, so a slow reader costs at most the queue and that buffer. Messages that cannot
+ * be sent are dropped with a reason.
  */
 export class OutboundStream {
   readonly #env: LinkEnvironment
@@ -65,17 +65,17 @@ export class OutboundStream {
   readonly #onOpen: (peer: UniqueAddress, features: number) => readonly Post[]
   readonly #queue: OutboundQueue
   #state: State = { at: 'Idle' }
-  /** The host takes no more for now. */
+  /** Whether the link's send buffer is full. */
   #congested = false
   #isFlushDue = false
   #failure: string | undefined
-  /** The incarnation that has told us that we were removed. It says so on every link. */
+  /** The uid of the peer that reported this node's removal. It repeats that on every new link. */
   #removedBy: string | undefined
   #dialedAt = 0
-  /** The latest dial has reached the other node. Its handshake may still be running. */
+  /** Whether the latest dial has connected. Its handshake may still be running. */
   #isConnected = false
   #usedAt = 0
-  /** The frames with a single message since the last one with several. */
+  /** The number of consecutive frames that held a single message. */
   #loneFrames = LONE_FRAMES
   #messagesSent = 0
   #bytesSent = 0
@@ -112,7 +112,7 @@ export class OutboundStream {
     return count < linkQueueMax / 2 && bytes + this.#bytesUnderway < linkBytesMax / 2
   }
 
-  /** Why the last attempt to open a link failed; undefined when it did not. */
+  /** Why the last link failed or closed; undefined once another opens. */
   get failure(): string | undefined {
     return this.#failure
   }
@@ -131,14 +131,14 @@ export class OutboundStream {
     }
   }
 
-  /** Something waits that may still get out: a link that cannot be opened is not waited for. */
+  /** Whether unsent data is pending on a link that is open or being dialed. */
   get isBusy(): boolean {
     const state = this.#state
     const hasLink = state.at === 'Open' || state.at === 'Dialling'
     return hasLink && (this.#queue.count > 0 || state.link.bufferedBytes > 0)
   }
 
-  /** There is no link, and nothing to open one for. */
+  /** Whether there is neither a link nor a queued message. */
   get isIdle(): boolean {
     return this.#state.at === 'Idle' && this.#queue.count === 0
   }
@@ -148,12 +148,12 @@ export class OutboundStream {
     return state.at === 'Open' ? state.link.bufferedBytes + state.encoder.batch.bytes : 0
   }
 
-  /** The first message of `protocol` that still waits and is kept elsewhere as well. */
+  /** Returns the first queued message of `protocol` that has `isReliable` set. */
   firstQueued<T>(protocol: Protocol<T>): T | undefined {
     return this.#queue.firstReliable(protocol)
   }
 
-  /** `context`: what travels beside the message, if the link can carry it. */
+  /** Sends or queues a user message. `context` is included if the link supports it. */
   tell(ref: RemoteRef, message: unknown, context?: MessageContext): void {
     const state = this.#state
     if (state.at !== 'Open' || this.#congested || this.#queue.count > 0) {
@@ -173,14 +173,14 @@ export class OutboundStream {
     this.#dialIfNeeded()
   }
 
-  /** Ends the stream for good; what waits is dropped. */
+  /** Closes the stream permanently, and drops the queued messages. */
   close(reason: string): void {
     const state = this.#state
     this.#env.platform.timers.cancel(this.#timer)
     if (state.at === 'Open') {
       const isStuck = state.link.bufferedBytes > 0
       this.flush()
-      // Others still read what was said last; one that was removed, or is out of reach, does not.
+      // A healthy peer still reads the last frames, but a removed or unreachable one does not.
       if (isStuck || this.#env.quarantine.has(state.peer)) this.#countUnconfirmed(state)
     }
     this.#state = { at: 'Closed' }
@@ -270,7 +270,7 @@ export class OutboundStream {
     const isNews = reason !== this.#failure
     this.#failure = reason
     this.#state = { at: 'Pausing' }
-    // The same failure again and again is worth one line.
+    // A repeated failure is logged only once.
     if (state.at === 'Open') {
       const { encoder, peer, pulse } = state
       if (encoder.batch.count > 0) this.#env.count('LinkClosed', encoder.batch.count)
@@ -279,7 +279,7 @@ export class OutboundStream {
       if (!isKnown) log.info({ ...fields, unconfirmed: pulse?.unconfirmed }, 'link closed')
       this.#env.publish({ type: 'LinkClosed', node: peer, stream: this.#name, reason })
     } else if (isNews) log.info(fields, 'link not opened')
-    // Who has removed us says the same again for as long as this node takes to end.
+    // A peer that has removed this node will refuse every new link, so retry less often.
     const pauses = remover === undefined ? 1 : REMOVED_PAUSES
     platform.timers.start(this.#timer, settings.reconnectMs * pauses)
     if (remover === undefined) return
@@ -287,7 +287,10 @@ export class OutboundStream {
     this.#env.publish({ type: 'ThisNodeQuarantined', by: remover })
   }
 
-  /** Some of it may have arrived, but nobody will ever know. What goes over `control` is said again. */
+  /**
+   * Counts unconfirmed messages as lost, although some may have arrived. Control messages are exempt, because their
+   * senders repeat them.
+   */
   #countUnconfirmed({ pulse }: Open): void {
     const unconfirmed = pulse?.unconfirmed ?? 0
     if (unconfirmed > 0 && this.#name !== 'control') this.#env.count('LinkBroken', unconfirmed)
@@ -308,7 +311,7 @@ export class OutboundStream {
     } else if (state.at === 'Open') this.#closeIfIdle(state)
   }
 
-  /** To be called every `LOOK_EVERY_MS`: a link whose other end is silent is given up, and opened again. */
+  /** Replaces the link if the peer has stopped sending receipts. Call it every `LOOK_EVERY_MS`. */
   look(): void {
     const state = this.#state
     if (state.at !== 'Open' || state.pulse?.isAlive() !== false) return
@@ -317,7 +320,7 @@ export class OutboundStream {
   }
 
   /**
-   * The peer is running but silent. Replaces a link that is older than `youngMs`. A dial that has not connected is
+   * Replaces the link to a running but silent peer, if it is older than `youngMs`. A dial that has not connected is
    * repeated every second, because TCP's backoff would notice a healed network too late.
    */
   redial(youngMs: number): void {
@@ -331,11 +334,11 @@ export class OutboundStream {
     this.#timeIsUp()
   }
 
-  /** `peer` runs at the address now: a link to the one before it leads nowhere, whatever its socket says. */
+  /** Handles a new incarnation at this address. Closes any link to its predecessor, even if the socket looks open. */
   met(peer: UniqueAddress): void {
     const state = this.#state
     if (state.at === 'Pausing' && this.#removedBy !== undefined && this.#removedBy !== peer.uid) {
-      // It has not removed us.
+      // The new incarnation has not removed this node, so end the long backoff.
       this.#env.platform.timers.cancel(this.#timer)
       this.#timeIsUp()
     }
@@ -343,7 +346,7 @@ export class OutboundStream {
     this.#giveUp(state, 1000, 'another incarnation of this node has started')
   }
 
-  /** A link that nobody uses is closed, and opened again with the next message. */
+  /** Closes an unused link. The next message reopens it. */
   #closeIfIdle({ link, peer, encoder }: Open): void {
     const { platform, settings } = this.#env
     const idleMs = platform.clock.monotonicMs() - this.#usedAt
@@ -396,7 +399,7 @@ export class OutboundStream {
     else if (encoder.post(post)) this.#added(encoder)
   }
 
-  /** Why a message of a service is of no use to `peer` now. */
+  /** Returns the reason, if any, to drop a service message instead of sending it. */
   #whyNot(post: Post, peer: UniqueAddress): string | undefined {
     if (post.uid !== undefined && post.uid !== peer.uid) return 'NodeRestarted'
     return isExpired(post, this.#env.platform.clock.monotonicMs()) ? 'Expired' : undefined
@@ -444,14 +447,14 @@ export class OutboundStream {
   }
 }
 
-/** The other end says how much it has had. What makes no sense is no sign of life. */
+/** Records a receipt. Ignores a malformed or forged frame. */
 function confirmed({ pulse, sealer }: Open, frame: Uint8Array): void {
   const receipt = sealer === undefined ? frame : sealer.openReceipt(frame)
   const messages = receipt === undefined ? undefined : readReceipt(receipt)
   if (messages !== undefined) pulse?.confirmed(messages)
 }
 
-/** Whether the peer, and nobody in its name, has said that we were removed. */
+/** Whether the close reason is the peer's authentic notice that this node was removed. */
 function isRemoved({ sealer }: Open, reason: string): boolean {
   return sealer === undefined ? reason === REMOVED : sealer.isReason(reason, REMOVED)
 }
@@ -459,10 +462,16 @@ function isRemoved({ sealer }: Open, reason: string): boolean {
 const IDLE = 'idle'
 /** Just under a second, so that a caller's timer that fires early does not skip a round. */
 const REDIAL_MS = 900
-/** How many usual pauses pass before a node is dialled again that has removed us. */
+/** The multiple of `reconnectMs` to wait before redialing a peer that has removed this node. */
 const REMOVED_PAUSES = 20
-/** Below what an answer takes, so that who asks one question after the other never waits. */
+/**
+ * A message this soon after the last frame waits for a batch. It is below a round trip, so sequential requests never
+ * wait.
+ */
 const CLOSE_MS = 0.02
-/** A link counts as loaded until this many frames in a row have had one message, or it has paused for this long. */
+/**
+ * A link counts as loaded until this many consecutive frames hold one message each, or it is idle for
+ * `LOADED_CLOSE_MS`.
+ */
 const LONE_FRAMES = 8
 const LOADED_CLOSE_MS = 20

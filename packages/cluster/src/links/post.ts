@@ -3,22 +3,25 @@ import type { DeadRef } from '../remote/remote-ref.ts'
 import type { LinkEnvironment } from './environment.ts'
 import type { Protocol } from './protocol.ts'
 
-/** A message of a service. */
+/** An outgoing message of a framework service, such as membership or replication. */
 export interface Post {
   readonly kind: 'Post'
   readonly protocol: Protocol<unknown>
   readonly message: unknown
-  /** The incarnation it is meant for; undefined: any node at the address. */
+  /** The recipient's incarnation; undefined for any node at the address. */
   readonly uid: string | undefined
   /** Trace context that travels beside the message. */
   readonly context?: MessageContext | undefined
   readonly recipient: DeadRef
   readonly postedAt: number
-  /** Kept elsewhere until it is acknowledged: not bounded here, and never lost by being dropped here. */
+  /**
+   * Whether the sender keeps and resends the message until it is acknowledged. If so, it bypasses queue limits and
+   * never counts as lost.
+   */
   readonly isReliable: boolean
 }
 
-/** Counts a message of a service that is lost; unless it is said again anyway, under the name of whom it was for. */
+/** Counts a lost service message, and reports it as a dead letter unless its protocol repeats messages. */
 export function dropPost(
   env: LinkEnvironment,
   { protocol, recipient }: Pick<Post, 'protocol' | 'recipient'>,

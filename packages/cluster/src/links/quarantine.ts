@@ -1,14 +1,13 @@
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
 
 /**
- * The newest 10,000 incarnations that are permanently quarantined.
- * A node quarantined for a harmful reason is told so when it connects; a node that has left
- * gracefully is not, for it would take it as an order to stop.
+ * The latest 10,000 permanently quarantined incarnations. One marked `isHarmful` is told of its removal when it
+ * connects. One that left gracefully is not, because that notice forces a shutdown.
  */
 export class Quarantine {
   readonly #nodes = new Map<string, boolean>()
 
-  /** False when it was there before: nothing lifts a quarantine or changes its kind. */
+  /** Quarantines a node. Returns false if it already was; a quarantine is never lifted or changed. */
   add(node: UniqueAddress, isHarmful: boolean): boolean {
     const key = nodeKey(node)
     if (this.#nodes.has(key)) return false

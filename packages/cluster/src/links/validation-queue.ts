@@ -22,7 +22,7 @@ export class ValidationQueue {
   readonly #timers: Platform['timers']
   readonly #dropped: (reason: string, messages: number) => void
   readonly #broken: (error: unknown) => void
-  /** For the current message, in the order of the calls. */
+  /** The current message's validation results, in call order. */
   #results: (() => StandardResult)[] = []
   #calls = 0
   #timeout: TimerTask | undefined
@@ -31,7 +31,7 @@ export class ValidationQueue {
   #count = 0
   #bytes = 0
 
-  /** `broken` gets what a delayed delivery throws, and has to close the link. */
+  /** `broken` receives errors from delayed deliveries, and must close the link. */
   constructor(
     timers: Platform['timers'],
     dropped: (reason: string, messages: number) => void,
@@ -90,7 +90,7 @@ export class ValidationQueue {
     }
   }
 
-  /** Drops what still waits: it must not arrive after the messages of the link's successor. */
+  /** Drops the queued messages, which must not arrive after those of the next link. */
   close(): void {
     this.#stopWaiting()
     if (this.#count > 0) this.#dropped('LinkClosed', this.#count)
