@@ -1,24 +1,24 @@
 import type { MemberStatus } from '../membership/member.ts'
 
-/** Whether something is well, and what is wrong if not. */
+/** The combined result of health checks. */
 export interface Health {
   readonly isHealthy: boolean
-  /** Names of checks that have failed; in words what they say. */
+  /** The names of the failed checks, each with its error or timeout, if any. */
   readonly failed: readonly string[]
 }
 
-/** True when it is well. False, a rejection, or no answer in time: it is not. */
+/** Returns true if healthy. False, a rejection or a timeout fails the check. */
 export type HealthCheck = () => boolean | Promise<boolean>
 
-/** A node that is being let in or goes must not get work of clients. */
+/** Whether a node with this status may receive client requests. */
 export function mayTakeWork(status: MemberStatus | undefined): boolean {
   return status === 'Up' || status === 'WeaklyUp' || status === 'PreparingForShutdown'
 }
 
-/** What was answered, or that it took too long. */
+/** Awaits a value, or resolves with `'late'` after a timeout. */
 export type InTime = <T>(answer: T | Promise<T>) => Promise<T | 'late'>
 
-/** Runs all checks side by side. */
+/** Runs all checks concurrently. */
 export async function health(
   checks: Readonly<Record<string, HealthCheck>>,
   inTime: InTime,

@@ -11,34 +11,43 @@ import { managementView } from './management-view.ts'
 
 /** Where the endpoint listens, and what it allows. */
 export interface ManagementOptions {
-  /** Default `127.0.0.1`. Anything else needs `isExposed`: whoever reaches it can read who the members are. */
+  /**
+   * The host to listen on. Default `127.0.0.1`. A non-loopback host requires `isExposed`, because any client can read
+   * the member list.
+   */
   readonly host?: string
-  /** Default 7626; 0: any free one. */
+  /** The port. Default 7626; 0 picks a free one. */
   readonly port?: number
   /** Allows `host` beyond loopback, and any host name in requests other than probes. Default false. */
   readonly isExposed?: boolean
   /** Allows requests that change something: leave and down. Default false. */
   readonly isWritable?: boolean
-  /** More that must hold for `/ready`, by name. Each has a second. */
+  /** Additional checks for `/ready`, by name. Each times out after 1 s. */
   readonly readyChecks?: Readonly<Record<string, HealthCheck>>
-  /** More to be read as JSON, by name: `GET /reports/{name}`. Maps become objects, Sets arrays, bigints strings. Each has a second. */
+  /**
+   * JSON reports served at `GET /reports/{name}`. Maps become objects, Sets arrays, and bigints strings. Each times out
+   * after 1 s.
+   */
   readonly reports?: Readonly<Record<string, () => unknown>>
-  /** What `GET /metrics` says to Prometheus: `() => registry.metrics()` of prom-client. It has 10 s. Default: nothing. */
+  /**
+   * Produces the Prometheus text for `GET /metrics` within 10 s, such as prom-client's `() => registry.metrics()`.
+   * Default: no such route.
+   */
   readonly metrics?: () => string | Promise<string>
 }
 
-/** The endpoint of one node. */
+/** A node's running management endpoint. */
 export interface Management {
-  /** `host:port` where it listens. */
+  /** The endpoint's `host:port`. */
   readonly address: string
-  /** Stops it; also done when the system terminates. */
+  /** Stops the endpoint. System termination also stops it. */
   close(): Promise<void>
 }
 
 /**
- * Starts an HTTP endpoint for probes and operators. `GET /alive`, `/ready`: 200 or 503. `GET
- * /cluster/members`: who is there, and where singletons run, as JSON. With `isWritable` also
- * `PUT /cluster/members/{host:port}?operation=leave` or `down`. Rejects with ADDRESS_IN_USE, LISTEN_FAILED or INSECURE_BIND.
+ * Starts an HTTP endpoint for health probes and operators. `GET /alive` and `/ready` respond with 200 or 503. `GET
+ * /cluster/members` lists members and singleton locations as JSON. `isWritable` enables `PUT
+ * /cluster/members/{host:port}?operation=leave` or `down`. Rejects with ADDRESS_IN_USE, LISTEN_FAILED or INSECURE_BIND.
  */
 export async function startManagement(
   cluster: Cluster,
@@ -177,7 +186,7 @@ async function route(
       return healthAnswer(await health({ member: () => !cluster.isShutDown }, within(cluster)))
     case '/ready': {
       const member = (): boolean => mayTakeWork(cluster.selfMember?.status) && !cluster.isFenced
-      // Work that comes from now on would only be in the way.
+      // A node that is shutting down should receive no new work.
       const { reason, isAborted } = cluster.system.coordinatedShutdown
       const stays = (): boolean => reason === undefined || isAborted
       const checks = { ...options.readyChecks, member, stays }
@@ -233,7 +242,10 @@ function healthAnswer({ isHealthy, failed }: Health): Answer {
   return [isHealthy ? 200 : 503, { isHealthy, failed }]
 }
 
-/** Leaves no timer behind: probes come all the time, and a process ends with its last one. */
+/**
+ * Creates a timeout wrapper that cancels its timer, because leftover timers from frequent probes would delay process
+ * exit.
+ */
 function within({ system }: Cluster, timeoutMs: number = CHECK_MS): InTime {
   const { timers } = system.platform
   return async (answer) => {

@@ -2,25 +2,24 @@ import type { ClusterState } from '../cluster-events.ts'
 import type { Member } from '../membership/member.ts'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
 
-/** The cluster as programs outside of it read it, as JSON. Fields are added, not renamed. */
+/** The JSON body of `GET /cluster/members`. Fields may be added, but never renamed. */
 export interface ManagementView {
-  /** The node that answers. */
+  /** The responding node. */
   readonly self: UniqueAddress
   readonly leader: UniqueAddress | undefined
-  /** In address order. */
+  /** The members, in address order. */
   readonly members: readonly MemberView[]
-  /** The address where each singleton runs that the node has started or talks to; null: nobody runs it. */
+  /** The address of each singleton that this node has started or uses; null if no node runs it. */
   readonly singletons: Readonly<Record<string, string | null>>
 }
 
-/** One member. */
 export interface MemberView {
   readonly address: string
   readonly uid: string
   readonly status: string
   readonly roles: readonly string[]
   readonly appVersion: string | undefined
-  /** In the eyes of the node that answers. */
+  /** Reachability in the responding node's view. */
   readonly isReachable: boolean
 }
 
