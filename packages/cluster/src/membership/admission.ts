@@ -10,24 +10,24 @@ import {
 } from './gossip.ts'
 import { isLeavingForGood, isNotUpYet, type Member, UP_NUMBER_NONE } from './member.ts'
 
-/** What a node says of itself when it wants to become a member. */
+/** The details that a node sends in its join request. */
 export interface Applicant {
   readonly roles: readonly string[]
   readonly appVersion: string
 }
 
-/** What becomes of an application. */
+/** The outcome of a join request. */
 export type Admission =
-  /** Nothing is said; who has a claim asks again. */
+  /** No reply is sent, and the joining node may retry. */
   | { readonly type: 'Ignored' }
   | { readonly type: 'IsMember' }
   | { readonly type: 'Admitted'; readonly view: Gossip }
-  /** It has the uid of another node, the one at `owner`. */
+  /** The uid belongs to another node, at `owner`. */
   | { readonly type: 'UidTaken'; readonly owner: string }
-  /** Another incarnation was a member at that address. It has ended, and has to be removed first. */
+  /** An earlier incarnation at that address has stopped, and must be removed first. */
   | { readonly type: 'Replaces'; readonly view: Gossip }
 
-/** Whether `from` becomes a member in the eyes of `self`, who is one. */
+/** Decides whether the member `self` admits the node `from`. */
 export function admit(
   view: Gossip,
   self: UniqueAddress,
@@ -44,23 +44,22 @@ export function admit(
   if (known !== undefined) return isLeavingForGood(known) ? IGNORED : { type: 'IsMember' }
   const [predecessor] = membersAt(view, from.address)
   if (predecessor !== undefined) return replace(view, self, predecessor)
-  // What is about to end as a whole takes in nobody.
+  // A cluster that is shutting down admits no nodes.
   if (isPreparingForShutdown(view)) return IGNORED
   const member = newMember(from, applicant)
   return { type: 'Admitted', view: changed(view, self, { members: withMembers(view, member) }) }
 }
 
 /**
- * The address of the member that has `uid` by right. Uids are drawn at random, but a process or a machine
- * may have been copied after that; replicas and watches would take both copies for one. Who is Up keeps
- * it; of several that were let in at the same time the first one.
+ * Returns the address of the member that owns `uid`: one that has become Up, or else the first. Uids are random, but
+ * cloning a running process or machine duplicates one, and replicas and watches would confuse the clones.
  */
 export function ownerOf(members: readonly Member[], uid: string): string | undefined {
   const owners = members.filter(({ node }) => node.uid === uid)
   return (owners.find((member) => !isNotUpYet(member)) ?? owners[0])?.node.address
 }
 
-/** Likewise of a member that is gone: what it has written is being cleared away. */
+/** Returns the address of a removed member with this uid. The uid stays reserved while that member's data is pruned. */
 function removedWith({ tombstones }: Gossip, uid: string): string | undefined {
   for (const key of tombstones.keys()) {
     const node = nodeOfKey(key)
@@ -83,8 +82,8 @@ function replace(view: Gossip, self: UniqueAddress, predecessor: Member): Admiss
 }
 
 /**
- * Two members may have let in two incarnations at the address of `self` without knowing of each
- * other's. We live there, so we know that all others have ended.
+ * Downs other incarnations at this node's address, which must have stopped. They can appear when two members
+ * concurrently admit different incarnations.
  */
 export function withoutPredecessors(view: Gossip, self: UniqueAddress): Gossip {
   const selfKey = nodeKey(self)

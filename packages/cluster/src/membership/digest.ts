@@ -2,9 +2,8 @@ import type { Gossip } from './gossip.ts'
 import { statusRank } from './member.ts'
 
 /**
- * A view in 64 bit: equal for views with the same version and the same members in the same states, and
- * otherwise hardly ever. Nodes compare it instead of sending each other all they know. The first bits
- * count the steps that were made, so it also shows who probably knows more.
+ * Hashes a view's version and member states into 64 bits, which nodes compare instead of exchanging whole views. The
+ * top 12 bits count the view's changes, to indicate which view is probably newer.
  */
 export function digestOf({ members, version }: Gossip): Digest {
   let [high, low, total] = [members.size, 0, 0]
@@ -22,28 +21,28 @@ export function digestOf({ members, version }: Gossip): Digest {
   return [(total % STEPS_MAX) * STEPS_UNIT + (high & (STEPS_UNIT - 1)), low >>> 0]
 }
 
-/** Two numbers of 32 bit. */
+/** A view's hash, as two 32-bit numbers. */
 export type Digest = readonly [number, number]
 
 export function isSameDigest(a: Digest, b: Digest): boolean {
   return a[0] === b[0] && a[1] === b[1]
 }
 
-/** Whether more steps led to `a` than to `b`. A hint: steps of removed members are not counted any more. */
+/** Whether `a` has more changes than `b`. This is only a hint, since changes by removed members no longer count. */
 export function looksNewer(a: Digest, b: Digest): boolean {
   const more = Math.floor(a[0] / STEPS_UNIT) - Math.floor(b[0] / STEPS_UNIT)
   const ahead = (more + STEPS_MAX) % STEPS_MAX
   return ahead > 0 && ahead < STEPS_MAX / 2
 }
 
-/** FNV-1a from any start: 32 bit, signed, because the host keeps those without a box around them. */
+/** Computes the 32-bit FNV-1a hash from `start`. It is signed, because V8 stores such integers unboxed. */
 export function textHash(text: string, start: number = HASH_HIGH): number {
   let hash = start
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
   return hash
 }
 
-/** Spreads a hash and a small number over 32 bit, signed, so that XOR over many of them tells sets apart. */
+/** Mixes a hash and a small number into a signed 32-bit value, suitable for hashing a set by XOR. */
 export function mixed(hash: number, value: number): number {
   let x = Math.imul(hash ^ 0x9e3779b9, 0x85ebca6b) ^ Math.imul(value + 1, 0xc2b2ae35)
   x ^= x >>> 15
@@ -51,7 +50,7 @@ export function mixed(hash: number, value: number): number {
   return x ^ (x >>> 13)
 }
 
-/** Steps are counted up to here, and then from 0 on again. */
+/** The digest's change counter wraps around at this value. */
 const STEPS_MAX = 2 ** 12
 const STEPS_UNIT = 2 ** 20
 export const HASH_HIGH = 0x811c9dc5

@@ -6,7 +6,9 @@ import type { Remoting } from '../remote/remoting.ts'
 import type { ClusterSettings } from '../settings.ts'
 import type { Membership, MembershipEffect } from './membership.ts'
 
-/** What the membership actor shares with the drivers that run in it: joining, heartbeats, downing and fencing. */
+/**
+ * The state and operations that the membership actor shares with its drivers: joining, heartbeats, downing and fencing.
+ */
 export interface MembershipEnvironment {
   readonly self: UniqueAddress
   readonly settings: ClusterSettings
@@ -19,7 +21,7 @@ export interface MembershipEnvironment {
   /** Milliseconds on the liveness clock. */
   now(): number
   wallMs(): number
-  /** Performs what a call of `membership` has returned. */
+  /** Executes the effects returned by a `membership` method. */
   perform(effects: readonly MembershipEffect[]): void
   /** Logs the events and sends them to subscribers. */
   publish(events: readonly ClusterEvent[]): void

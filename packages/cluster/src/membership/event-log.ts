@@ -4,8 +4,8 @@ import { nodeKey } from '../node-address.ts'
 import type { Gossip } from './gossip.ts'
 
 /**
- * In a large cluster, a node can finish leaving and release its lease before gossip has removed it. It is then marked
- * as stopped, which is no failure.
+ * Whether the event only completes a graceful leave. In a large cluster, a node can release its lease before gossip has
+ * removed it, and is then marked as stopped.
  */
 export function endsGracefulLeave(event: ClusterEvent, before: Gossip): boolean {
   if (event.type !== 'MemberDowned' && event.type !== 'UnreachableMember') return false
@@ -13,7 +13,7 @@ export function endsGracefulLeave(event: ClusterEvent, before: Gossip): boolean 
   return event.member.isReplaced && status === 'Exiting'
 }
 
-/** Writes down what somebody who is paged at night wants to find: who came and went, and why we stop. */
+/** Logs the membership events that matter to an operator. */
 export function logEvent(log: Logger, event: ClusterEvent): void {
   switch (event.type) {
     case 'MemberUp':
@@ -55,7 +55,7 @@ export function logEvent(log: Logger, event: ClusterEvent): void {
       )
       return
     case 'CurrentClusterState':
-    // Logged with its reasons where it is made.
+    // `DowningDriver` logs the decision with its reasons.
     case 'DowningDecided':
     case 'MemberExited':
     case 'MemberJoined':

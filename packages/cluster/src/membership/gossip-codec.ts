@@ -12,9 +12,8 @@ import {
 import { type Observations, Reachability } from './reachability.ts'
 
 /**
- * A whole view in bytes. Members come once, in order; everywhere else they are named by their place,
- * and who has seen the view is a bit for each: a thousand nodes take about 45 KB, most of it addresses
- * and uids.
+ * Encodes a whole membership view. Members are written once, in order, and then referenced by index; `seen` takes one
+ * bit per member. A thousand nodes take about 45 KB, mostly addresses and uids.
  */
 export const gossipCodec: Codec<Gossip> = {
   write: (writer, gossip) => {
@@ -59,7 +58,7 @@ export const gossipCodec: Codec<Gossip> = {
 
 // ---- members ----
 
-/** Roles and application versions, of which there are few, come first; members name them by their place. */
+/** Writes a table of the distinct roles and app versions, then the members, which reference it by index. */
 function writeMembers(writer: ByteWriter, list: readonly Member[]): void {
   const words = new Map<string, number>()
   for (const { roles, appVersion = APP_VERSION_NONE } of list) {
@@ -109,7 +108,7 @@ function readMembers(reader: ByteReader): Members {
 
 // ---- seen ----
 
-/** `seen` as it travels with a digest: a bit for each member, or nothing once all have seen the view. */
+/** Encodes `seen` for a `Status` message: one bit per member, or empty once all have seen the view. */
 export function briefSeen(gossip: Gossip): Uint8Array {
   return gossip.seen.size === gossip.members.size ? new Uint8Array() : seenBits(gossip)
 }
@@ -141,7 +140,7 @@ function seenFromBits(roster: Roster, bits: Uint8Array): ReadonlySet<string> | u
 /** The keys of the members, in order. */
 type Roster = readonly string[]
 
-/** The place of a member and one, or 0 and the key of somebody who is none. */
+/** Writes a member's index plus one, or 0 followed by the key of a non-member. */
 function writeKey(writer: ByteWriter, key: string, placeOf: (key: string) => number): void {
   const place = placeOf(key)
   writer.uint(place < 0 ? 0 : place + 1)
@@ -206,7 +205,7 @@ function malformed(message: string): WireError {
   return new WireError('MALFORMED', message)
 }
 
-/** Bytes of a role or of an application version. */
+/** The size limit of a role or app version. */
 export const WORD_BYTES_MAX = 100
 export const ROLES_MAX = 100
 const NOBODY: ReadonlySet<string> = new Set()

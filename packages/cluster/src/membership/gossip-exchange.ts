@@ -4,19 +4,19 @@ import { seenFromBrief } from './gossip-codec.ts'
 import { type Gossip, joined, seenBy, withSeen } from './gossip.ts'
 
 /**
- * What a node believes after a message from another one, and what it answers.
+ * A node's view after a gossip message, and the reply to send.
  *
- * A round begins with a digest, so that a whole view travels only when it is news to somebody: equal
- * digests add up who has seen the view; otherwise who seems to know more sends all. It ends when both
- * have the same view and know it of each other.
+ * An exchange begins with a digest, so that whole views are sent only when they differ. With equal digests, the nodes
+ * merge their `seen` sets; otherwise the node that seems newer sends its view. The exchange ends when both know that
+ * they have the same view.
  */
 export interface Learned {
-  /** The very view there was, if it is no other. */
+  /** The resulting view; the same object if nothing changed. */
   readonly view: Gossip
   readonly answer?: 'Gossip' | 'Status'
 }
 
-/** The other side has a view with this digest, and these bits say who has seen it. `own`: the digest of ours. */
+/** Handles a peer's `digest` and `seen` bits. `own` is the digest of the local view. */
 export function afterStatus(ours: Gossip, own: Digest, digest: Digest, seen: Uint8Array): Learned {
   if (isSameDigest(digest, own)) {
     if (seen.length === 0 && ours.seen.size === ours.members.size) return { view: ours }
@@ -26,10 +26,10 @@ export function afterStatus(ours: Gossip, own: Digest, digest: Digest, seen: Uin
   return { view: ours, answer: looksNewer(digest, own) ? 'Status' : 'Gossip' }
 }
 
-/** The other side has sent its whole view to `self`. */
+/** Handles a whole view received from a peer. */
 export function afterGossip(ours: Gossip, theirs: Gossip, self: UniqueAddress): Learned {
   const key = nodeKey(self)
-  // Who is exiting does not mark views as seen: that would let it be removed before it is done.
+  // An Exiting node does not mark views as seen, which could get it removed before it has finished.
   const isExiting = ours.members.get(key)?.status === 'Exiting'
   const marked = (view: Gossip): Gossip => (isExiting ? view : seenBy(view, self))
   switch (theirs.version.compareTo(ours.version)) {
@@ -48,8 +48,8 @@ export function afterGossip(ours: Gossip, theirs: Gossip, self: UniqueAddress): 
 }
 
 /**
- * Both have the same view. What we know of who has seen it may be news to the other side: it would go
- * on to send us what we have, as long as we are the one of whom it does not know.
+ * Merges the `seen` sets of equal views. Replies if the peer's set is incomplete, or the peer would keep gossiping to
+ * this node.
  */
 function afterSame(ours: Gossip, theirs: ReadonlySet<string>): Learned {
   const view = withSeen(ours, theirs)

@@ -4,12 +4,11 @@ import type { LeaderSteps } from './leader-steps.ts'
 import { compareMembers, isLeavingForGood, isVoting, type Member } from './member.ts'
 
 /**
- * One other member than `selfKey`: the first that will do from a place on that `random` in
- * [0, 1) says. One that has not seen the view and that nobody calls unreachable, if there is any; else
- * anybody that `selfKey` itself does not call unreachable.
+ * Chooses a peer to gossip to, searching from the position given by `random` in [0, 1). Prefers one that has not seen
+ * the view and that no node reports unreachable. Otherwise takes any that this node can reach.
  *
- * Those that others call unreachable get no preference: after the death of many, everybody would go on
- * to tell the dead, who never become aware, and the living would not hear how far the news has come.
+ * Crashed members never see the view. If they were preferred, after a mass failure all gossip would go to them, and the
+ * survivors' `seen` sets would stop spreading.
  */
 export function gossipTarget(
   { members, reachability, seen }: Gossip,
@@ -27,9 +26,8 @@ export function gossipTarget(
 }
 
 /**
- * Who should not have to wait for gossip to come round after a step of the leader: whom it concerns; who
- * takes over from those that exit; who goes on without those that are removed; and, when the leader
- * itself exits, who leads next.
+ * Lists the nodes to notify immediately after a leader action: members whose status changed, those that take over from
+ * exiting members, the survivors of a removal, and the next leaders if the leader itself exits.
  */
 export function toldAtOnce(
   gossip: Gossip,
@@ -48,8 +46,8 @@ export function toldAtOnce(
 }
 
 /**
- * Some of those who go on after others have ended, all of them in a small cluster: what those others did
- * is not done until somebody knows of it. Nobody who is unreachable.
+ * Lists up to `TOLD_AT_ONCE` reachable peers that remain in the cluster. Failover cannot begin until they learn of a
+ * member's end.
  */
 export function survivorsOf(gossip: Gossip, self: UniqueAddress): readonly UniqueAddress[] {
   const unreachable = unreachableOf(gossip, self)
@@ -60,7 +58,7 @@ export function survivorsOf(gossip: Gossip, self: UniqueAddress): readonly Uniqu
     .slice(0, TOLD_AT_ONCE)
 }
 
-/** The two oldest of all, and of those with each of the roles of `exiting`: singletons move to them. */
+/** Lists the two oldest members, overall and for each role of the `exiting` ones. Singletons move to them. */
 function oldestOf(gossip: Gossip, exiting: readonly Member[]): readonly UniqueAddress[] {
   const old = byAge(gossip.members.values()).filter((member) => !isLeavingForGood(member))
   const roles = [...new Set(exiting.flatMap((member) => member.roles))].slice(0, TOLD_AT_ONCE)
@@ -69,7 +67,7 @@ function oldestOf(gossip: Gossip, exiting: readonly Member[]): readonly UniqueAd
     .map(({ node }) => node)
 }
 
-/** Those who are likely to lead next, reachable ones first. */
+/** Lists the likely next leaders, reachable ones first. */
 export function successorsOf(gossip: Gossip, self: UniqueAddress): readonly UniqueAddress[] {
   const unreachable = unreachableOf(gossip, self)
   const isAway = ({ node }: Member): number => Number(unreachable.has(nodeKey(node)))
@@ -80,7 +78,7 @@ export function successorsOf(gossip: Gossip, self: UniqueAddress): readonly Uniq
     .map(({ node }) => node)
 }
 
-/** Some of those who are Down and may not know it, as far as `self` can reach them. */
+/** Lists a few Down members that `self` can reach and that may not know of their downing. */
 export function unawareOfTheirEnd(gossip: Gossip, self: UniqueAddress): readonly UniqueAddress[] {
   const selfKey = nodeKey(self)
   const mute = gossip.reachability.rows.get(selfKey)?.unreachable

@@ -15,12 +15,11 @@ import {
 import { Reachability } from './reachability.ts'
 
 /**
- * One node's view of the cluster, as it is gossiped.
+ * One node's immutable view of the cluster, as it is gossiped.
  *
- * A lattice: two views merge into one that knows what either knew, in any order and any number of
- * times. `version` tells which of two views knows more; `seen` who has this very view. When all who
- * count have seen it, the view has *converged*, and only then may the leader move members on.
- * Immutable. Source: Pekko/Akka cluster membership, in the words of its specification.
+ * Views form a lattice: they can be merged in any order and any number of times. `version` orders views, and `seen`
+ * lists the members that have this exact one. Once all voting members have seen it, the view has *converged*, and only
+ * then may the leader advance members' status. This follows the specification of Pekko/Akka cluster membership.
  */
 export interface Gossip {
   readonly members: Members
@@ -28,11 +27,13 @@ export interface Gossip {
   readonly seen: ReadonlySet<string>
   readonly reachability: Reachability
   readonly version: VersionVector
-  /** Removed nodes and when, so that old gossip does not bring them back. Wall time in milliseconds. */
+  /** Each removed node's removal time, in wall-clock milliseconds. Keeps stale gossip from restoring the node. */
   readonly tombstones: ReadonlyMap<string, number>
 }
 
-/** By node key, in ascending order: leader choice and the wire format depend on it. Built by `memberTable`. */
+/**
+ * Members by node key, in ascending order, on which leader choice and the wire format depend. Built by `memberTable`.
+ */
 export type Members = ReadonlyMap<string, Member>
 
 export const emptyGossip: Gossip = {
@@ -43,22 +44,22 @@ export const emptyGossip: Gossip = {
   tombstones: new Map(),
 }
 
-/** Of two entries with the same key, the last one counts. */
+/** Builds a sorted member map. For a duplicate key, the last entry wins. */
 export function memberTable(entries: Iterable<readonly [string, Member]>): Members {
   return new Map([...entries].sort((a, b) => compareText(a[0], b[0])))
 }
 
-/** In address order. */
+/** Lists the members in address order. */
 export function membersOf({ members }: Gossip): readonly Member[] {
   return [...members.values()]
 }
 
-/** The incarnations at one address. */
+/** Lists the incarnations at one address. */
 export function membersAt(gossip: Gossip, address: string): readonly Member[] {
   return membersOf(gossip).filter(({ node }) => node.address === address)
 }
 
-/** A local change: `changes` applied, one step of `by`'s clock, seen by nobody else yet. */
+/** Applies a local change, increments the version of `by`, and resets `seen` to that node. */
 export function changed(
   gossip: Gossip,
   by: UniqueAddress,
@@ -93,7 +94,7 @@ export function withMembers(gossip: Gossip, ...members: readonly Member[]): Memb
   ])
 }
 
-/** Moves a member on. Going backward is a bug of ours, never a state of the world. */
+/** Advances a member's status. Throws on an illegal transition, which is always a bug. */
 export function withStatus(member: Member, status: MemberStatus): Member {
   if (!mayBecome(member.status, status)) {
     throw new Error(
@@ -103,7 +104,7 @@ export function withStatus(member: Member, status: MemberStatus): Member {
   return { ...member, status }
 }
 
-/** Without `removed`, who get tombstones; their steps leave the clock. */
+/** Replaces the `removed` members with tombstones, and prunes them from the version vector. */
 export function without(
   gossip: Gossip,
   by: UniqueAddress,
@@ -126,7 +127,7 @@ export function without(
   })
 }
 
-/** Joins two views of which neither knows all the other knows. Nobody has seen the result. */
+/** Merges two concurrent views. The result's `seen` set is empty. */
 export function mergeGossip(a: Gossip, b: Gossip): Gossip {
   const tombstones = mergeTombstones(a.tombstones, b.tombstones)
   const members = new Map(a.members)
@@ -144,12 +145,12 @@ export function mergeGossip(a: Gossip, b: Gossip): Gossip {
   }
 }
 
-/** The merge of two nodes' views: whom only one of both still has, on its way out, the other has removed. */
+/** Merges two nodes' views, after pruning the version entries of Down or Exiting members that only one still lists. */
 export function joined(ours: Gossip, theirs: Gossip): Gossip {
   return mergeGossip(forgetting(ours, theirs), forgetting(theirs, ours))
 }
 
-/** `view`, whose clock forgets those it holds for Down or Exiting and `other` has removed already. */
+/** Prunes from the version of `view` its Down or Exiting members that `other` has already removed. */
 function forgetting(view: Gossip, other: Gossip): Gossip {
   let { version } = view
   for (const [key, member] of view.members) {
@@ -166,8 +167,8 @@ function mergeTombstones(a: Gossip['tombstones'], b: Gossip['tombstones']): Goss
 }
 
 /**
- * As many as a view can name. With one more it could not be told to anybody, nobody would see it, and so
- * the leader would never forget the old ones.
+ * Keeps the newest `MEMBERS_MAX` tombstones. A view with more could not be encoded, so it would never converge and the
+ * leader could never prune them.
  */
 function latestOf(tombstones: Gossip['tombstones']): Gossip['tombstones'] {
   if (tombstones.size <= MEMBERS_MAX) return tombstones
@@ -176,8 +177,8 @@ function latestOf(tombstones: Gossip['tombstones']): Gossip['tombstones'] {
 }
 
 /**
- * Unreachable members, not counting opinions of other members that are Down, nor ours about ourselves. Ours
- * of others count to the end: who stops because it was cut off must not say that all are back.
+ * Returns the keys of unreachable members other than `self`, ignoring reports by Down peers. This node's own reports
+ * count even when it is Down, so that it does not announce its lost peers as reachable.
  */
 export function unreachableOf(gossip: Gossip, self: UniqueAddress): ReadonlySet<string> {
   const { reachability } = gossip
@@ -191,8 +192,8 @@ export function unreachableOf(gossip: Gossip, self: UniqueAddress): ReadonlySet<
 }
 
 /**
- * True when every voting member has seen this view, and everybody unreachable is on the way out
- * anyway. `confirmed`: members known to have finished exiting.
+ * Whether every voting member has seen this view, and every unreachable member is Down or Exiting. Members in
+ * `confirmed` have finished exiting, and are exempt.
  */
 export function isConverged(
   gossip: Gossip,
@@ -210,9 +211,8 @@ export function isConverged(
 }
 
 /**
- * Derived, not elected: the first reachable voting member in address order; if there is none, the one
- * who founded the cluster, then the first that is WeaklyUp, Joining or Exiting. `role`: among those
- * with that role.
+ * Derives the leader without an election: the first reachable voting member in address order. Falls back to the
+ * founder, then the first WeaklyUp, Joining or Exiting member. `role` restricts the candidates.
  */
 export function leaderOf(
   gossip: Gossip,
@@ -232,7 +232,7 @@ export function leaderOf(
   return leader?.node
 }
 
-/** Of each role that a member has, who leads those with it. */
+/** Derives the leader of each role. */
 export function roleLeadersOf(
   gossip: Gossip,
   self: UniqueAddress,
@@ -261,7 +261,7 @@ export function isPreparingForShutdown(gossip: Gossip): boolean {
   )
 }
 
-/** Members by age, oldest first; those that were never Up are not among them. */
+/** Sorts members oldest first, omitting those that were never Up. */
 export function byAge(members: Iterable<Member>): readonly Member[] {
   return [...members]
     .filter((member) => member.upNumber !== UP_NUMBER_NONE && !isNotUpYet(member))
@@ -269,5 +269,5 @@ export function byAge(members: Iterable<Member>): readonly Member[] {
 }
 
 const NOBODY: ReadonlySet<string> = new Set()
-/** Nodes that a cluster can have. */
+/** The maximum cluster size. */
 export const MEMBERS_MAX = 10_000

@@ -1,4 +1,4 @@
-/** What all nodes of a cluster must have set alike, by name. */
+/** The settings that must match on all nodes, by name. */
 export type JoinConfig = ReadonlyMap<string, string>
 
 /** One setting in which a node that wants to join differs from the cluster. */
@@ -9,8 +9,8 @@ export interface ConfigDifference {
 }
 
 /**
- * In what a node that wants to join differs. What only one of both knows of is not compared: it may
- * have come with another version, and versions are replaced node by node.
+ * Lists the settings in which a joining node differs from the cluster. Skips settings that only one side has, so that a
+ * rolling upgrade can add them.
  */
 export function configDifferences(
   joining: JoinConfig,
@@ -26,7 +26,6 @@ export function configDifferences(
   return differences
 }
 
-/** In words. */
 export function describeDifferences(differences: readonly ConfigDifference[]): string {
   return differences
     .map(({ name, joining, cluster }) => `${name} is "${joining}" here and "${cluster}" there`)

@@ -3,14 +3,14 @@ import type { StoreProof } from '../arbiter/shared-store.ts'
 import type { UniqueAddress } from '../node-address.ts'
 import type { ConfigDifference, JoinConfig } from './join-config.ts'
 
-/** `Ignore`: the node gets no reply. It asks again, or with an arbiter forms a cluster of its own. */
+/** With `Ignore`, the joining node gets no reply. It retries, or with an arbiter forms its own cluster. */
 export type JoinVerdict = 'Admit' | 'Ignore' | 'Refuse'
 
 /** Keeps a node that uses a copy of the store out of the cluster. */
 export class JoinGate {
   readonly #arbiter: ArbiterDriver | undefined
   readonly #proof: StoreProof | undefined
-  /** Uids of the latest applicants that must use this store. */
+  /** Uids of recent joining nodes that must prove that they share this store. */
   readonly #toProve = new Set<string>()
 
   constructor(arbiter: ArbiterDriver | undefined, proof: StoreProof | undefined) {
@@ -18,7 +18,7 @@ export class JoinGate {
     this.#proof = proof
   }
 
-  /** A node sends its settings before it asks to join. */
+  /** Notes from a joining node's settings whether it claims to use this store. */
   introduced({ uid }: UniqueAddress, config: JoinConfig): void {
     if (this.#proof === undefined || config.get(STORE_IDENTITY) !== this.#proof.identity) return
     this.#toProve.add(uid)
@@ -26,7 +26,7 @@ export class JoinGate {
     if (this.#toProve.size > APPLICANTS_MAX) this.#toProve.delete(oldest as string)
   }
 
-  /** A promise if the store has to be read. */
+  /** Decides whether to admit a node. Returns a promise if the store must be read. */
   check({ uid }: UniqueAddress): 'Admit' | Promise<JoinVerdict> {
     const arbiter = this.#arbiter
     if (arbiter !== undefined) {
@@ -38,7 +38,10 @@ export class JoinGate {
   }
 }
 
-/** Sent with the settings of a joining node. No member has a setting of this name to compare it with. */
+/**
+ * The key of the store's identity in a joining node's settings. Members have no such setting, so `configDifferences`
+ * skips it.
+ */
 export const STORE_IDENTITY = 'troupe.store'
 
 export const USES_A_COPY: ConfigDifference = {

@@ -12,14 +12,14 @@ import { SeedWatch } from './seed-watch.ts'
 
 type Answer = MembershipMessage & { readonly type: 'InitJoinAck' | 'InitJoinNack' }
 
-/** Asks others to let this node in, until it is Up; and then, now and again, whether there is a second cluster. */
+/** Runs the join process until this node is Up, then periodically checks the seeds for a second cluster. */
 export class JoiningDriver {
   readonly #env: MembershipEnvironment
   #joining: Joining
   readonly #seedWatch: SeedWatch
   #welcomedAt = 0
   #seeds: readonly string[]
-  /** When to say next that nobody has let us in. */
+  /** When to warn next that this node has not joined. */
   #warnAt = Infinity
   #appVersion: string | undefined
 
@@ -42,21 +42,24 @@ export class JoiningDriver {
     if (this.#env.settings.arbiter === undefined) this.#perform(this.#joining.start())
   }
 
-  /** The arbiter has named the current members. */
+  /** Joins through the members that the arbiter has listed. */
   joinThrough(seeds: readonly string[]): void {
     this.#seeds = seeds
     this.#joining = new Joining(this.#env.self.address, seeds, Infinity)
     this.#perform(this.#joining.start())
   }
 
-  /** The arbiter has made this node the founder. */
+  /** Forms the cluster, after the arbiter has made this node the founder. */
   formCluster(): void {
     this.#seeds = []
     this.#joining.welcomed()
     if (this.#status === undefined) this.#startCluster([])
   }
 
-  /** To be called until it says Done. A Welcome is not enough: who let us in may have gone before it told anybody. */
+  /**
+   * Retries the join, and returns `Done` once the node is Up. A Welcome is not enough, because its sender may crash
+   * before gossiping the admission.
+   */
   tick(): 'Done' | 'NotYet' {
     if (this.#appVersion === undefined) return 'NotYet'
     const now = this.#env.now()
@@ -72,7 +75,7 @@ export class JoiningDriver {
     return 'NotYet'
   }
 
-  /** What is known of the seeds is why: another secret, a port where nobody listens, the one that starts a cluster lost. */
+  /** Logs each seed's link status, which shows causes such as a wrong secret, a closed port or a missing first seed. */
   #warn(now: number): void {
     this.#warnAt = now + WARN_EVERY_MS
     const { self } = this.#env
@@ -82,7 +85,7 @@ export class JoiningDriver {
     this.#env.log.warn({ node: self.address, founder, seeds: Object.fromEntries(seeds) }, NOT_IN)
   }
 
-  /** To be called now and again once this node is Up. */
+  /** Checks whether any seed belongs to another cluster. Call it periodically once Up. */
   watchSeeds(): void {
     const { absent, strangers } = this.#seedWatch.check(
       (address) => membersAt(this.#env.membership.gossip, address).length > 0,
@@ -104,7 +107,7 @@ export class JoiningDriver {
     this.#welcomedAt = this.#env.now()
   }
 
-  /** We would do something else than the others in the same situation. */
+  /** Shuts down a joining node whose settings would make it act differently from the members. */
   #differs(from: UniqueAddress, differences: string): void {
     if (this.#status !== undefined) return
     this.#env.log.error(
@@ -114,7 +117,7 @@ export class JoiningDriver {
     this.#env.node.shutDown(`settings differ from those of the cluster: ${differences}`)
   }
 
-  /** Another node, at `owner`, has our uid. Who is Up has it by right. */
+  /** Shuts this node down because the node at `owner` has the same uid, unless this node is already Up. */
   uidTaken(from: UniqueAddress, owner: string): void {
     const status = this.#status
     if (status !== undefined && status !== 'Joining' && status !== 'WeaklyUp') return
@@ -180,7 +183,7 @@ const WARN_EVERY_MS = 10_000
 const TWO_CLUSTERS =
   'split brain: some seeds belong to a different cluster. Restart the nodes of one cluster so that they join the other'
 
-/** A minority that lost its majority is gone by then: it was noticed, found stable, and downed. */
+/** Returns how long to wait for silent seeds: long enough for a minority partition to down itself. */
 function seedPatienceMs(settings: ClusterSettings): number {
   const { acceptablePauseMs, heartbeatIntervalMs, leaderIntervalMs, stableAfterMs } = settings
   const downedAfterMs =

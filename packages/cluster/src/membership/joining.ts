@@ -3,33 +3,35 @@ import type { UniqueAddress } from '../node-address.ts'
 export type JoiningEffect =
   | { readonly type: 'AskSeeds'; readonly addresses: readonly string[] }
   | { readonly type: 'Join'; readonly to: UniqueAddress }
-  /** `silent`: seeds of which we do not know whether they are in one. */
+  /** `silent` lists the seeds that have not replied, and so might be in a cluster. */
   | { readonly type: 'StartCluster'; readonly silent: readonly string[] }
 
 /**
- * How a node finds its cluster.
+ * The state machine by which a node finds its cluster.
  *
- * It asks all seeds whether there is a cluster where they are and joins the first that says yes. Only
- * the first seed of the list may start a cluster: otherwise two nodes started together would each
- * found their own. It does so at once when all other seeds say that they have none. When some do not
- * answer there may be a cluster behind a broken net, and a second one would serve the same entities.
- * So it waits until a majority of the seeds (itself included) say that they have none, and for so long
- * that a cluster which lost them would have ended by itself.
+ * The node contacts all seeds, and joins through the first that reports a cluster. Only the first seed in the list may
+ * form a new cluster, or nodes that start together would each form one. It does so at once if all other seeds report no
+ * cluster. A silent seed may be in a cluster behind a partition, and a second cluster would run the same entities. So
+ * the first seed then waits until a majority of the seeds, itself included, have reported no cluster for long enough
+ * that a minority would have downed itself.
  */
 export class Joining {
   readonly #others: readonly string[]
   readonly #isFirst: boolean
   readonly #patienceMs: number
-  /** Since when a majority of the seeds has had none; undefined while that is not known. */
+  /** Since when a majority of the seeds has reported no cluster; otherwise undefined. */
   #hasNoneSince: number | undefined
-  /** Who has no cluster, and when it said so. */
+  /** When each seed last replied that it is in no cluster, by address. */
   readonly #nacks = new Map<string, number>()
-  /** Who has one, likewise. However long it takes to let us in, we do not start another one. */
+  /**
+   * When each seed last replied that it is in a cluster. A recent reply prevents forming another, however long
+   * admission takes.
+   */
   readonly #acks = new Map<string, number>()
   #joining: { readonly to: UniqueAddress; readonly since: number } | undefined
   #isDone = false
 
-  /** `patienceMs`: how long to look for silent seeds; at least as long as a minority needs to down itself. */
+  /** `patienceMs` is the wait for silent seeds. It must cover the time that a minority needs to down itself. */
   constructor(selfAddress: string, seeds: readonly string[], patienceMs: number) {
     this.#others = [...new Set(seeds)].filter((seed) => seed !== selfAddress)
     this.#isFirst = seeds.length === 0 || seeds[0] === selfAddress
@@ -67,7 +69,7 @@ export class Joining {
     this.#joining = undefined
   }
 
-  /** We were let in and then forgotten: who did it may have gone before it told anybody. */
+  /** Restarts the join. The member that welcomed this node may have crashed before it gossiped that. */
   again(): readonly JoiningEffect[] {
     this.#isDone = false
     this.#nacks.clear()
@@ -76,8 +78,8 @@ export class Joining {
   }
 
   /**
-   * Asks again. Who was asked to let us in may still be removing our predecessor, so it is asked anew;
-   * it may also be gone, so after a while it is given up.
+   * Repeats the join request, since the seed may still be removing this node's predecessor. After `JOIN_PATIENCE_MS`,
+   * contacts all seeds again, in case that one has crashed.
    */
   tick(now: number): readonly JoiningEffect[] {
     if (this.#isDone) return []
@@ -91,7 +93,7 @@ export class Joining {
     return [{ type: 'AskSeeds', addresses: this.#others }]
   }
 
-  /** An old answer says nothing about the present: its sender may have joined somebody since. */
+  /** Lists the seeds that have not recently reported being in no cluster. They may have joined one since. */
   #silentAt(now: number): readonly string[] {
     return this.#others.filter((address) => {
       const at = this.#nacks.get(address)
@@ -99,7 +101,10 @@ export class Joining {
     })
   }
 
-  /** The last of a majority may have left its cluster a moment ago, which then has yet to notice. */
+  /**
+   * Tracks since when a majority reports no cluster. One of those seeds may have just left a cluster that has yet to
+   * notice.
+   */
   #countNone(now: number): void {
     const hasMajority = 2 * this.#silentAt(now).length < this.#others.length + 1
     this.#hasNoneSince = hasMajority ? (this.#hasNoneSince ?? now) : undefined

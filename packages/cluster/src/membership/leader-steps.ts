@@ -19,44 +19,43 @@ import {
   UP_NUMBER_NONE,
 } from './member.ts'
 
-/** What the leader goes by. */
+/** The settings for the leader's actions. */
 export interface LeaderRules {
-  /** How long the removed are remembered, in milliseconds of wall time. */
+  /** How long removed members' tombstones are kept, in wall-clock milliseconds. */
   readonly tombstoneMs: number
-  /** Members that there have to be before one becomes Up. */
+  /** The number of members required before any becomes Up. */
   readonly minMembers: number
-  /** Likewise with a role. */
+  /** The number of members required for each role before any becomes Up. */
   readonly minMembersByRole: Readonly<Record<string, number>>
-  /** After how many ticks of a leader without convergence Joining becomes WeaklyUp; 0: never. */
+  /** The leader ticks without convergence after which Joining members become WeaklyUp; 0 disables this. */
   readonly weaklyUpTicks: number
 }
 
-/** What a leader knows besides the view. */
+/** The leader's inputs besides the view. */
 export interface LeaderMoment {
-  /** Members that have said that they have finished leaving. */
+  /** Keys of the members that have confirmed their exit. */
   readonly confirmedExits: ReadonlySet<string>
-  /** By the wall clock. */
   readonly wallMs: number
-  /** The highest age that any member has had, also of those that are gone. */
+  /** The highest `upNumber` so far, including removed members. */
   readonly youngest: number
 }
 
 export interface LeaderSteps {
   readonly after: Gossip
-  /** Members that have moved on, as they are now. */
+  /** The members whose status advanced, in their new state. */
   readonly moved: readonly Member[]
   readonly removed: readonly Member[]
 }
 
 /**
- * Who is not Up yet never leads, but for the one who founded the cluster: nobody waits for Joining ones to
- * have seen a view, so two of them could lead at once.
+ * Whether a member may act as leader. Before Up only the founder may, because convergence ignores Joining members, so
+ * two of them could lead at once.
  */
 export function mayLead(self: Member): boolean {
   return !isNotUpYet(self) || isFounder(self)
 }
 
-/** Whether there is anybody who can take a step for the others, now or soon. */
+/** Whether any member can act as leader, now or soon. */
 export function canAnybodyLead(gossip: Gossip): boolean {
   return membersOf(gossip).some(
     (member) => isVoting(member) || member.status === 'Exiting' || isFounder(member),
@@ -64,9 +63,9 @@ export function canAnybodyLead(gossip: Gossip): boolean {
 }
 
 /**
- * The step that the leader takes for everybody once all have seen the same view: Joining and WeaklyUp
- * become Up if there are enough, Leaving becomes Exiting, PreparingForShutdown ReadyForShutdown, and
- * who is out and gone is removed. `after` is `gossip` when there is none.
+ * Computes the leader's actions on a converged view. Joining and WeaklyUp members become Up if there are enough
+ * members, Leaving become Exiting, and PreparingForShutdown become ReadyForShutdown. Down or Exiting members are
+ * removed once they are unreachable or have confirmed their exit. `after` is `gossip` itself if nothing changes.
  */
 export function leaderSteps(
   gossip: Gossip,
@@ -86,7 +85,7 @@ export function leaderSteps(
     const isGone = unreachable.has(key) || confirmedExits.has(key)
     if (isLeavingForGood(member) && isGone && key !== nodeKey(self)) removed.push(member)
     else if (isNotUpYet(member)) {
-      // Let in by two members that did not know of each other's: one of both has ended, and will be Down.
+      // Two incarnations at one address may have been admitted concurrently. Wait until the stopped one is removed.
       if (!mayBecomeUp || hasDouble(members, member) || isCopy(members, member)) continue
       const number = member.upNumber === UP_NUMBER_NONE ? ++upNumber : member.upNumber
       moved.push({ ...withStatus(member, 'Up'), upNumber: number })
@@ -102,8 +101,8 @@ export function leaderSteps(
 }
 
 /**
- * What the leader may do while somebody is unreachable and nobody decides about him: those who want to
- * join become WeaklyUp. They may work, but have no age and no vote until all know them.
+ * Makes Joining members WeaklyUp while an unreachable member blocks convergence. They may work, but have no `upNumber`
+ * and no vote until they are Up.
  */
 export function weaklyUpSteps(
   gossip: Gossip,
@@ -125,7 +124,7 @@ export function weaklyUpSteps(
   return { after, moved, removed: [] }
 }
 
-/** Whether there are as many members as there should be before anybody starts to work. */
+/** Whether the minimum member counts are met. */
 function isEnough(
   members: readonly Member[],
   { minMembers, minMembersByRole }: LeaderRules,
@@ -145,7 +144,7 @@ function hasDouble(members: readonly Member[], { node }: Member): boolean {
   return members.filter((each) => each.node.address === node.address).length > 1
 }
 
-/** Whether the uid of a member is that of another node. It is told so when it asks again. */
+/** Whether the member's uid belongs to another node. Its next join request then gets `UidTaken`. */
 function isCopy(members: readonly Member[], { node }: Member): boolean {
   return ownerOf(members, node.uid) !== node.address
 }

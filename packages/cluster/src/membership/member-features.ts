@@ -7,11 +7,11 @@ import { nodeKey, nodeOfKey, type UniqueAddress } from '../node-address.ts'
 export class MemberFeatures {
   /** The bits that every member is known to have. 0 while this node is not a member. */
   common = 0
-  /** Set by the first reader. Until then the node opens no link just to learn features. */
+  /** Whether any caller has needed `common`. Until then, no link is opened just to learn features. */
   isWanted = false
   readonly #selfKey: string
   readonly #own: number
-  /** By node key; undefined for a member whose features are not known yet. */
+  /** Each member's feature bits by node key; undefined until known. */
   #members = new Map<string, number | undefined>()
 
   constructor(self: UniqueAddress, own: number) {
@@ -24,7 +24,7 @@ export class MemberFeatures {
     return [...this.#members].flatMap(([key, bits]) => (bits === undefined ? nodeOfKey(key) : []))
   }
 
-  /** `featuresOf`: the result of an earlier handshake with a node, if there was one. */
+  /** Replaces the member list. `featuresOf` returns the features from an earlier handshake, if any. */
   membersChanged(
     nodes: readonly UniqueAddress[],
     featuresOf: (node: UniqueAddress) => number | undefined,
@@ -39,7 +39,7 @@ export class MemberFeatures {
     this.#update()
   }
 
-  /** A handshake with `node` has succeeded. */
+  /** Records a member's features after a handshake. */
   met(node: UniqueAddress, features: number): void {
     const key = nodeKey(node)
     if (!this.#members.has(key)) return

@@ -1,9 +1,8 @@
 import { compareText, nodeKey, type UniqueAddress } from '../node-address.ts'
 
 /**
- * The life of a member, in order. A status only ever moves forward, so of two views of a member the one
- * further down this list is the later one, and no merge takes a step back. (Pekko lets
- * ReadyForShutdown win over Down and Leaving; that would bring back a node that was downed meanwhile.)
+ * A member's lifecycle, in order. A status only moves forward, so a merge keeps the one later in this list. (Pekko lets
+ * ReadyForShutdown win over Down and Leaving, which would revive a downed node.)
  */
 export const MEMBER_STATUSES = [
   'Joining',
@@ -16,26 +15,29 @@ export const MEMBER_STATUSES = [
   'Down',
   'Removed',
 ] as const
-/** One of `MEMBER_STATUSES`. */
+/** A stage of a member's lifecycle, from `Joining` to `Removed`. */
 export type MemberStatus = (typeof MEMBER_STATUSES)[number]
 
 /** One incarnation of a node in the cluster. */
 export interface Member {
   /** The member's address and incarnation. */
   readonly node: UniqueAddress
-  /** Where it is in its life. */
+  /** The member's lifecycle stage. */
   readonly status: MemberStatus
-  /** What its settings say it is for. */
+  /** The member's `roles` setting. */
   readonly roles: readonly string[]
-  /** Which version of the application it runs, as its settings say. Default `0.0.0`. */
+  /** The member's `appVersion` setting. Default `0.0.0`. */
   readonly appVersion?: string
   /**
-   * Age: the lower, the longer it has been Up; no two members of a cluster ever have the same, nor one of
-   * a cluster that ended earlier. UP_NUMBER_NONE until then; only who founded the cluster has its number, the
-   * first, while it waits for `minMembers`.
+   * The order in which members became Up: lower means older. A number is never reused, even from an earlier cluster.
+   * Before Up it is `Number.MAX_SAFE_INTEGER`, except that the founder already has the first number while it waits for
+   * `minMembers`.
    */
   readonly upNumber: number
-  /** Down and certainly ended: another process runs at its address, or it was downed with `hasStopped`. */
+  /**
+   * Whether the member is Down and has certainly stopped working: another process runs at its address, the arbiter
+   * evicted it, or it was downed with `hasStopped`.
+   */
   readonly isReplaced: boolean
 }
 
@@ -58,7 +60,7 @@ export function mayBecome(from: MemberStatus, to: MemberStatus): boolean {
   return from === to || NEXT[from].includes(to)
 }
 
-/** Full members: a view has not converged before they have seen it, and one of them leads. */
+/** Whether this is a full member, which counts for convergence and can lead. */
 export function isVoting({ status }: Member): boolean {
   return (
     status === 'Up' ||
@@ -68,29 +70,28 @@ export function isVoting({ status }: Member): boolean {
   )
 }
 
-/** Let in, but not by all yet. */
 export function isNotUpYet({ status }: Member): boolean {
   return status === 'Joining' || status === 'WeaklyUp'
 }
 
-/** Members whose word is not counted and whose silence is not waited for. */
+/** Whether the member is Down or Exiting, so it neither votes nor delays convergence. */
 export function isLeavingForGood({ status }: Member): boolean {
   return status === 'Down' || status === 'Exiting'
 }
 
-/** The one who founded the cluster, as long as it is not Up: the only one who may lead then. */
+/** Whether the member formed the cluster and is not Up yet. No other member may lead before Up. */
 export function isFounder(member: Member): boolean {
   return isNotUpYet(member) && member.upNumber !== UP_NUMBER_NONE
 }
 
-/** What a merge of two views keeps: the later status; between equals the one that knows of a replacement, then the older. */
+/** Merges two states of a member: prefers the later status, then `isReplaced`, then the lower `upNumber`. */
 export function laterOf(a: Member, b: Member): Member {
   if (a.status !== b.status) return statusRank(a.status) > statusRank(b.status) ? a : b
   if (a.isReplaced !== b.isReplaced) return a.isReplaced ? a : b
   return a.upNumber <= b.upNumber ? a : b
 }
 
-/** The place of a status in the life of a member. */
+/** Returns the status's index in `MEMBER_STATUSES`. */
 export function statusRank(status: MemberStatus): number {
   return RANKS[status]
 }
@@ -99,12 +100,12 @@ const RANKS = Object.fromEntries(MEMBER_STATUSES.map((status, rank) => [status, 
   Record<MemberStatus, number>
 >
 
-/** By address, then incarnation: the order in which leaders are found. */
+/** Orders members by address, then uid, as for choosing the leader. */
 export function compareMembers(a: Member, b: Member): number {
   return compareText(nodeKey(a.node), nodeKey(b.node))
 }
 
-/** Oldest first; equals (not Up yet) by address. */
+/** Orders members oldest first, and those not yet Up by address. */
 export function compareAge(a: Member, b: Member): number {
   return a.upNumber - b.upNumber || compareMembers(a, b)
 }

@@ -42,7 +42,7 @@ export type MembershipCommand =
   | { readonly type: 'DownStopped'; readonly address: string }
   | { readonly type: 'PrepareForShutdown' }
   | { readonly type: 'LearnFeatures' }
-  /** Everything that leaving means on this node has been done. */
+  /** This node has finished its handoffs and other exit tasks. */
   | { readonly type: 'ExitingDone'; readonly replyTo: ActorRef<'Done'> }
 
 type Join = MembershipMessage & { readonly type: 'Join' }
@@ -67,7 +67,10 @@ type Message =
   | { readonly type: 'LeaderTick' }
   | { readonly type: 'HeartbeatTick' }
 
-/** Gives the membership machines time, chance and a network, and tells subscribers what changed. */
+/**
+ * Creates the actor that connects the membership state machines to timers, randomness and the network, and publishes
+ * their events.
+ */
 export function membershipActor(
   remoting: Remoting,
   settings: ClusterSettings,
@@ -84,7 +87,7 @@ export function membershipActor(
       },
       (signal) => {
         if (signal.type === 'Terminated') driver.subscriberStopped(signal.ref)
-        // Without it this node would answer heartbeats and take part in nothing.
+        // Without this actor, the node would still reply to heartbeats but take no part in membership.
         if (signal.type === 'PostStop') node.shutDown('membership stopped')
         return signal.type === 'Terminated' ? Behaviors.same : Behaviors.unhandled
       },
@@ -108,9 +111,11 @@ class MembershipDriver implements MembershipEnvironment {
   readonly #downing: DowningDriver
   readonly #subscribers: Subscribers
   readonly #random: () => number
-  /** The next round of gossip comes sooner than usual already. */
+  /** Whether the next gossip round is already scheduled early. */
   #isHasty = false
-  /** Downed with `hasStopped` and not yet marked so. Removing them now would impose the removal margin. */
+  /**
+   * Nodes downed with `hasStopped` and not yet marked as stopped. Removing them now would impose the removal margin.
+   */
   readonly #toMarkStopped: UniqueAddress[] = []
 
   constructor(
@@ -167,7 +172,7 @@ class MembershipDriver implements MembershipEnvironment {
     }
   }
 
-  /** Who does not know yet what it is asks nobody to let it in. */
+  /** Starts joining, which has to wait until the app version is known. */
   #beginToJoin(appVersion: string): void {
     this.membership = this.#newMembership(appVersion)
     this.#joining.start(appVersion)
@@ -296,8 +301,8 @@ class MembershipDriver implements MembershipEnvironment {
   }
 
   /**
-   * Two steps. Replicators keep the quorum seat of a replaced member for its successor, unless they have
-   * first seen it plainly Down. Without that, the survivor of two nodes would have no majority.
+   * Downs a member, and marks it as stopped in a second step. Replicators keep counting a replaced member toward
+   * quorums unless they first see it as plain Down, which would leave the survivor of two nodes without a majority.
    */
   #downStopped(address: string): void {
     const { self } = this
@@ -446,13 +451,13 @@ class MembershipDriver implements MembershipEnvironment {
     if (status === 'Exiting') void this.context.system.terminate('leaving the cluster')
   }
 
-  /** In a large cluster, a node has links with only some members. */
+  /** Dials members whose features are unknown, since a large cluster is not fully connected. */
   #learnFeatures(): void {
     const { features } = this.node
     if (features.isWanted) for (const node of features.unknown) this.#heartbeats.dial(node)
   }
 
-  /** Ends all exchange with incarnations that are members no more. `events`: what has changed between the views. */
+  /** Quarantines the incarnations that were removed between the two views. */
   #quarantineRemoved(before: Gossip, after: Gossip, events: readonly ClusterEvent[]): void {
     for (const event of events) {
       if (event.type !== 'MemberRemoved') continue
@@ -462,7 +467,7 @@ class MembershipDriver implements MembershipEnvironment {
       this.remoting.quarantine(member.node, reason, hasLeftInOrder)
     }
     if (before.tombstones === after.tombstones) return
-    // Those that were removed before we ever saw them: a ref to an actor on one of them is dead.
+    // Include nodes that this node never saw as members, so that refs to their actors are known to be dead.
     for (const key of after.tombstones.keys()) {
       if (before.tombstones.has(key) || before.members.has(key)) continue
       this.remoting.quarantine(nodeOfKey(key), 'removed from the cluster')
@@ -485,8 +490,8 @@ class MembershipDriver implements MembershipEnvironment {
   }
 }
 
-/** How many rounds of gossip there are in the time of one while there is urgent news. */
+/** The factor by which gossip speeds up while `Membership.isUrgent`. */
 const HASTE = 3
-/** How often seeds that are no members are asked whether they are in another cluster. */
+/** How often to check whether non-member seeds are in another cluster. */
 const SEED_WATCH_MS = 30_000
 const MARK_STOPPED_MS = 50

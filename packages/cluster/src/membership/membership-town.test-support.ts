@@ -14,11 +14,11 @@ export const RULES: MembershipRules = {
   joinConfig: new Map(),
 }
 
-/** What nobody does who has nothing special about him. */
+/** A default join request. */
 export const JOIN = { type: 'Join', roles: [], appVersion: '1.0.0' } as const
 export const INIT_JOIN = { type: 'InitJoin', config: new Map<string, string>() } as const
 
-/** Membership machines that talk to each other in one queue; time and gossip happen when the test says so. */
+/** Membership machines connected by one message queue. The test drives time and gossip. */
 export class Town {
   readonly #machines = new Map<string, Membership>()
   readonly #queue: { from: UniqueAddress; to: UniqueAddress; message: MembershipMessage }[] = []
@@ -48,7 +48,7 @@ export class Town {
     return machine
   }
 
-  /** The process ends without a word. */
+  /** Crashes a node. */
   kill(node: UniqueAddress): void {
     this.#machines.delete(nodeKey(node))
   }
@@ -63,7 +63,7 @@ export class Town {
     this.#deliver()
   }
 
-  /** Everybody gossips with everybody and whoever leads takes a step, `rounds` times. */
+  /** Runs rounds of gossip between all nodes, and of leader actions. */
   rounds(rounds: number): void {
     for (let round = 0; round < rounds; round++) {
       for (const key of this.#machines.keys()) {
@@ -111,7 +111,7 @@ export class Town {
   }
 }
 
-/** A cluster of `names`, all Up for all. */
+/** Creates a cluster in which every node sees all `names` as Up. */
 export function town(names: string): { town: Town; nodes: readonly UniqueAddress[] } {
   const world = new Town()
   const nodes = names.split('').map((name) => world.add(name))

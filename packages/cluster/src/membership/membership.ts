@@ -33,21 +33,20 @@ import { isLeavingForGood, isNotUpYet, type Member, UP_NUMBER_NONE } from './mem
 import type { MembershipMessage } from './messages.ts'
 import { type Downed, downing, exited, leaving, preparing, stopped } from './requests.ts'
 
-/** What one node's part in the membership goes by. */
 export interface MembershipRules extends Applicant, LeaderRules {
-  /** What who wants to join must have set alike. */
+  /** The settings that a joining node must match. */
   readonly joinConfig: JoinConfig
 }
 
 /**
- * One node's part in the membership of its cluster.
+ * One node's membership state machine.
  *
- * Intuition: everybody tells somebody, again and again, what he believes; views merge; when all who
- * count have seen the same view, the leader (the first in address order, no election) takes the next
- * step for everybody: Joining becomes Up, Leaving becomes Exiting, who is out is forgotten.
+ * Each node repeatedly gossips its view to a peer, which merges it. Once all voting members have seen the same view,
+ * the leader (the first in address order, without an election) advances the members: Joining becomes Up, Leaving
+ * becomes Exiting, and departed members are removed.
  *
- * Pure: messages, observations and the time come in, effects go out. Invariants: a member's status
- * only moves forward; a removed incarnation never returns; leader steps happen only on convergence.
+ * Pure: it takes messages, observations and the time, and returns effects. Invariants: a member's status only moves
+ * forward; a removed incarnation never returns; the leader acts only on convergence, except to make members WeaklyUp.
  */
 export class Membership {
   readonly #self: UniqueAddress
@@ -59,8 +58,8 @@ export class Membership {
   /** Consecutive ticks in which this node led without convergence. */
   #stuckTicks = 0
   /**
-   * The highest age that a member has had. An age is never given twice, not even when its member is gone:
-   * epochs of singletons begin with the age of their node.
+   * The highest `upNumber` seen. Numbers are not reused even after a removal, because singleton epochs are derived from
+   * them.
    */
   #youngest = 0
   #isShutDown = false
@@ -79,12 +78,12 @@ export class Membership {
     return this.#gossip.members.get(this.#selfKey)
   }
 
-  /** Member of a cluster; false before joining and after the end. */
+  /** False before this node joins and after it shuts down. */
   get isMember(): boolean {
     return !this.#isShutDown && this.selfMember !== undefined
   }
 
-  /** Members that have said that they have finished leaving. */
+  /** Keys of the members that have confirmed their exit. */
   get confirmedExits(): ReadonlySet<string> {
     return this.#confirmedExits
   }
@@ -105,9 +104,9 @@ export class Membership {
   // ---- joining ----
 
   /**
-   * Starts a cluster with nobody else in it. Who does has the first number, so the oldest member is
-   * always well defined, and is Up at once, unless it has to wait for others: then it leads meanwhile. The
-   * number is the second by the wall clock, so that members are younger than those of an earlier cluster.
+   * Forms a one-node cluster. The founder gets the first `upNumber`, so the oldest member is always defined. It becomes
+   * Up at once, or leads while waiting for `minMembers`. The number is the wall-clock time in seconds, so that it
+   * exceeds those of an earlier cluster.
    */
   startCluster(wallMs: number): readonly MembershipEffect[] {
     const upNumber = Math.max(1, Math.floor(wallMs / 1_000))
@@ -117,8 +116,8 @@ export class Membership {
   }
 
   /**
-   * We were let in. When we had been let in before, but not by all, both views are joined: who knew us
-   * then may be gone.
+   * Adopts the view in a Welcome. A node that was admitted before but is not Up merges both views, since the member
+   * that first admitted it may have crashed.
    */
   #welcomed(from: UniqueAddress, theirs: Gossip): readonly MembershipEffect[] {
     if (!theirs.members.has(this.#selfKey)) return []
@@ -137,7 +136,7 @@ export class Membership {
         return [send(from, { type: 'Welcome', gossip: this.#gossip })]
       case 'UidTaken':
         return [send(from, admission)]
-      // The new incarnation has to ask again until the old one is gone.
+      // The new incarnation must retry until the old one is removed.
       case 'Replaces':
         return this.#become(admission.view)
       case 'Admitted': {
@@ -149,7 +148,7 @@ export class Membership {
 
   // ---- messages ----
 
-  /** A message of another node, which has proven to be `from`. */
+  /** Handles a message from the authenticated peer `from`. */
   receive(from: UniqueAddress, message: MembershipMessage): readonly MembershipEffect[] {
     if (this.#isShutDown) return []
     switch (message.type) {
@@ -170,7 +169,7 @@ export class Membership {
       case 'UidTaken':
       case 'StillMember':
       case 'StillMemberAck':
-        // For the joining process and the stall guard; a member has no use for them.
+        // `JoiningDriver` and `StallDriver` handle these.
         return []
       default:
         return message satisfies never
@@ -220,31 +219,34 @@ export class Membership {
     return this.isMember && this.#gossip.members.has(nodeKey(from))
   }
 
-  /** Members only, and not those we say are unreachable: their news would undo ours. */
+  /**
+   * Whether to accept gossip from a peer. It must be a member that this node can reach, or its view could undo this
+   * node's changes.
+   */
   #listensTo(from: UniqueAddress): boolean {
     const { members, reachability } = this.#gossip
     const key = nodeKey(from)
     return this.isMember && members.has(key) && !reachability.saysUnreachable(this.#selfKey, key)
   }
 
-  // ---- wishes ----
+  // ---- requests ----
 
-  /** The member at `address` is to leave in good order. */
+  /** Starts the graceful leave of the member at `address`. */
   leave(address: string): readonly MembershipEffect[] {
     return this.#wished(leaving(this.#gossip, this.#self, address))
   }
 
-  /** The member at `address` is to be regarded as dead, whatever it says. `uid`: only that incarnation. */
+  /** Downs the member at `address`, even if it is alive. `uid` selects one incarnation. */
   down(address: string, uid?: string): readonly MembershipEffect[] {
     return this.#downed(downing(this.#gossip, this.#self, [{ address, uid }]))
   }
 
-  /** Downs several incarnations in one step: who learns of the end of one learns of that of all. */
+  /** Downs several incarnations in one change, so that peers learn of all of them together. */
   downAll(nodes: readonly UniqueAddress[]): readonly MembershipEffect[] {
     return this.#downed(downing(this.#gossip, this.#self, nodes))
   }
 
-  /** The process of `node` has certainly ended. */
+  /** Downs a node whose process has certainly ended. */
   stopped(node: UniqueAddress): readonly MembershipEffect[] {
     return this.#downed({ view: stopped(this.#gossip, this.#self, node), victims: [] })
   }
@@ -252,12 +254,12 @@ export class Membership {
   #downed({ view, victims }: Downed): readonly MembershipEffect[] {
     if (view === this.#gossip) return []
     const effects = this.#become(view)
-    // If they are alive after all, they should know.
+    // Notify the downed nodes too, in case they are still running.
     const told = [...victims, ...survivorsOf(this.#gossip, this.#self)]
     return [...told.map((node) => sendGossip(node, this.#gossip)), ...effects]
   }
 
-  /** The cluster is going to be shut down as a whole: nothing is to be moved around any more. */
+  /** Announces a shutdown of the whole cluster, which stops rebalancing. */
   prepareForShutdown(): readonly MembershipEffect[] {
     return this.isMember ? this.#wished(preparing(this.#gossip, this.#self)) : []
   }
@@ -266,12 +268,12 @@ export class Membership {
     return view === this.#gossip ? [] : this.#become(view)
   }
 
-  /** What our failure detector says of `node`. */
+  /** Records the failure detector's verdict on `node`. */
   observed(node: UniqueAddress, isReachable: boolean): readonly MembershipEffect[] {
     return this.observedAll([{ node, isReachable }])
   }
 
-  /** Likewise of several, in one step. */
+  /** Records several reachability verdicts as one change. */
   observedAll(
     observations: readonly { readonly node: UniqueAddress; readonly isReachable: boolean }[],
   ): readonly MembershipEffect[] {
@@ -284,7 +286,7 @@ export class Membership {
     return this.#become(changed(this.#gossip, this.#self, { reachability }))
   }
 
-  /** Whether we count `node` among the members that are not on their way out. */
+  /** Whether `node` is a member that is not Down, in this member's view. */
   counts(node: UniqueAddress): boolean {
     const member = this.#gossip.members.get(nodeKey(node))
     return this.isMember && member !== undefined && member.status !== 'Down'
@@ -292,7 +294,7 @@ export class Membership {
 
   // ---- ticks ----
 
-  /** Few have seen our view, or somebody is Down: gossip is worth more haste than usual. */
+  /** Whether to gossip faster: fewer than half of the members have seen the view, or one is Down. */
   get isUrgent(): boolean {
     const { members, seen } = this.#gossip
     if (!this.isMember || members.size < 2) return false
@@ -302,7 +304,7 @@ export class Membership {
     )
   }
 
-  /** Tells one other node, chosen by `random` in [0, 1): rather one that has not seen our view. */
+  /** Sends the digest to one peer, chosen by `random` in [0, 1), preferably one that has not seen the view. */
   gossipTick(random: number): readonly MembershipEffect[] {
     if (!this.isMember) return []
     const target = gossipTarget(this.#gossip, this.#selfKey, random)
@@ -310,9 +312,8 @@ export class Membership {
   }
 
   /**
-   * If we are the leader and all have seen our view, everybody moves on one step. Who is not Up yet never
-   * leads, but for the founder. When all who could have let us in are gone, nobody will; we end, and may
-   * begin anew.
+   * Performs the leader's actions if this node leads. A node that is not Up never leads, unless it is the founder. It
+   * shuts down if no member is left that could make it Up, so that it can be restarted.
    */
   leaderTick(wallMs: number): readonly MembershipEffect[] {
     const self = this.selfMember
@@ -321,9 +322,8 @@ export class Membership {
   }
 
   /**
-   * For after each message: when members are to be removed, a leader that has just heard that all have
-   * seen its view does so now, under the same conditions as at its tick: until then nobody takes over what
-   * they did. Otherwise who joins or leaves waits for the tick: many do so together, and get one new view.
+   * Performs the leader's actions without waiting for the tick if a member is Down or Exiting, because failover waits
+   * for its removal. Call it after each message. Other changes wait for the tick, which batches them into one view.
    */
   leadIfConverged(wallMs: number): readonly MembershipEffect[] {
     if (!membersOf(this.#gossip).some(isLeavingForGood)) return []
@@ -356,12 +356,11 @@ export class Membership {
     return weaklyUpSteps(this.#gossip, this.#self, this.#rules)
   }
 
-  // ---- the end ----
+  // ---- shutdown ----
 
   /**
-   * Everything that had to be handed over is; those who are likely to lead may remove us. They get our
-   * view with it: if we led, nobody else may know that we are Exiting, and who takes us for the leader
-   * waits for us.
+   * Notifies the likely next leaders that this node has finished its handoffs and may be removed. Sends its view too:
+   * if it was the leader, no peer may know that it is Exiting, and they would wait for it.
    */
   exitingDone(): readonly MembershipEffect[] {
     this.#isShutDown = true
@@ -371,7 +370,7 @@ export class Membership {
     ])
   }
 
-  /** `by` says on its link that its cluster has removed us. A member of our view is believed. */
+  /** Shuts down on a report that this node was removed, if `by` is a known member. */
   toldRemoved(by: UniqueAddress): readonly MembershipEffect[] {
     return this.#isKnown(by) ? this.#shutDown('removed') : []
   }
@@ -399,7 +398,7 @@ export class Membership {
     }
     const effect: MembershipEffect = { type: 'Changed', before, after }
     if (this.selfMember?.status !== 'Down' || this.#isShutDown) return [effect]
-    // We go at once. Others who are Down may not know it, and whoever decided may not reach them.
+    // Before shutting down, notify other Down members, which the deciding node may be unable to reach.
     const others = unawareOfTheirEnd(after, this.#self).map((node) =>
       sendGossip(node, this.#gossip),
     )
@@ -407,24 +406,22 @@ export class Membership {
   }
 }
 
-/** What the driver of a node's membership has to do. */
+/** An action for the membership actor to execute. */
 export type MembershipEffect =
   | { readonly type: 'Send'; readonly to: UniqueAddress; readonly message: MembershipMessage }
-  /** Our view has changed; events follow from the difference. */
+  /** The view has changed. Cluster events are derived from the difference. */
   | { readonly type: 'Changed'; readonly before: Gossip; readonly after: Gossip }
-  /** We are no member any more and must stop serving. */
+  /** This node is no longer a member, and must stop serving. */
   | { readonly type: 'ShutDown'; readonly reason: 'downed' | 'removed' }
 
 function send(to: UniqueAddress, message: MembershipMessage): MembershipEffect {
   return { type: 'Send', to, message }
 }
 
-/** The whole view. */
 function sendGossip(to: UniqueAddress, gossip: Gossip): MembershipEffect {
   return send(to, { type: 'Gossip', gossip })
 }
 
-/** The digest of the view, and who has seen it. */
 function sendStatus(to: UniqueAddress, gossip: Gossip, digest: Digest): MembershipEffect {
   return send(to, { type: 'Status', digest, seen: briefSeen(gossip) })
 }

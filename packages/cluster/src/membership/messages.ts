@@ -19,17 +19,17 @@ import type { ConfigDifference, JoinConfig } from './join-config.ts'
 const SETTINGS_MAX = 100
 const TEXT_BYTES_MAX = 1_000
 
-/** What members and those who want to become one say to each other. The sender is known from the link. */
+/** A message between members or joining nodes. The link identifies the sender. */
 export type MembershipMessage =
-  /** Is there a cluster at your place, and does it agree with these settings? */
+  /** Checks whether the recipient is in a cluster with matching settings. */
   | { readonly type: 'InitJoin'; readonly config: JoinConfig }
   | { readonly type: 'InitJoinAck'; readonly differing: readonly ConfigDifference[] }
   | { readonly type: 'InitJoinNack' }
   | { readonly type: 'Join'; readonly roles: readonly string[]; readonly appVersion: string }
   | { readonly type: 'Welcome'; readonly gossip: Gossip }
   /**
-   * My view has this digest (two numbers of 32 bit), and these have seen it: a bit for each member. If
-   * yours is another one, send it.
+   * The digest of the sender's view, and its `seen` set as one bit per member. A differing digest leads to an exchange
+   * of views.
    */
   | {
       readonly type: 'Status'
@@ -37,12 +37,12 @@ export type MembershipMessage =
       readonly seen: Uint8Array
     }
   | { readonly type: 'Gossip'; readonly gossip: Gossip }
-  /** I have finished everything that leaving means; remove me without waiting for silence. */
+  /** The sender has finished leaving, and can be removed before it becomes unreachable. */
   | { readonly type: 'ExitingConfirmed' }
-  /** I stood still for long: do you still count me among the members? */
+  /** Requests confirmation that the sender is still a member after a process pause. */
   | { readonly type: 'StillMember'; readonly round: number }
   | { readonly type: 'StillMemberAck'; readonly round: number; readonly isMember: boolean }
-  /** You cannot join: your uid is, or was, that of the node at `owner`. */
+  /** Refuses a join, because the uid belongs or belonged to the node at `owner`. */
   | { readonly type: 'UidTaken'; readonly owner: string }
 
 const word = string({ maxBytes: WORD_BYTES_MAX })
@@ -92,7 +92,7 @@ export const membershipProtocol: Protocol<MembershipMessage> = {
   isRepeated: true,
 }
 
-/** Are you there? Answered at once, before any work of users. */
+/** A heartbeat or its reply. The reply is sent at once, bypassing all mailboxes. */
 export type HeartbeatMessage = {
   readonly isResponse: boolean
   readonly sequence: number

@@ -1,24 +1,23 @@
 import { compareText } from '../node-address.ts'
 
-/** What one node says about those it monitors. Only the unreachable ones are listed. */
+/** One observer's report on the nodes that it monitors. Only unreachable ones are listed. */
 export interface Observations {
   /** Rises with every change; the higher one wins a merge. */
   readonly version: number
-  /** Those it cannot reach, the terminated ones among them. */
+  /** Keys of the nodes that the observer cannot reach, including terminated ones. */
   readonly unreachable: ReadonlySet<string>
   /** Incarnations that have certainly ended: they never become reachable again. Default: none. */
   readonly terminated?: ReadonlySet<string>
 }
 
-/** What one node may say of another one. */
 export type ReachabilityStatus = 'Reachable' | 'Unreachable' | 'Terminated'
 
 /**
- * Who cannot reach whom. Each node writes only its own row, so rows merge by version without conflict.
- * A node counts as unreachable if anybody says so. Nodes are named by their keys. Immutable.
+ * An immutable table of which nodes cannot reach which, by node key. Each observer writes only its own row, so rows
+ * merge by version without conflict. A node is unreachable if any observer reports it so.
  */
 export class Reachability {
-  // Not a static field: the compiler's output for one that makes its own class fails when it is loaded.
+  // A getter, because the compiled form of a static field that instantiates its own class fails on load.
   static get none(): Reachability {
     return NONE
   }
@@ -40,12 +39,14 @@ export class Reachability {
     ))
   }
 
-  /** What `observer` says of `subject` from now on. Unchanged opinions change nothing; who has ended stays so. */
+  /**
+   * Records whether `observer` can reach `subject`. Returns `this` if that is unchanged or the subject has terminated.
+   */
   observed(observer: string, subject: string, isReachable: boolean): Reachability {
     return this.#with(observer, subject, isReachable ? 'Reachable' : 'Unreachable')
   }
 
-  /** `observer` knows that `subject` has ended. */
+  /** Records that `subject` has certainly stopped. */
   terminated(observer: string, subject: string): Reachability {
     return this.#with(observer, subject, 'Terminated')
   }
@@ -71,7 +72,7 @@ export class Reachability {
     return this.#rows.get(observer)?.unreachable.has(subject) === true
   }
 
-  /** What all together make of `subject`: the worst that anybody says. */
+  /** Returns the worst status that any observer reports for `subject`. */
   statusOf(subject: string): ReachabilityStatus {
     let worst: ReachabilityStatus = 'Reachable'
     for (const row of this.#rows.values()) {
@@ -82,7 +83,7 @@ export class Reachability {
     return worst
   }
 
-  /** All who are unreachable for somebody, not counting what `ignored` observers say. */
+  /** Returns the nodes reported unreachable by any observer outside `ignored`. */
   unreachable(ignored: ReadonlySet<string> = NOBODY): ReadonlySet<string> {
     if (ignored.size === 0) return (this.#unreachable ??= this.#unreachableBut(NOBODY))
     return this.#unreachableBut(ignored)
@@ -97,7 +98,7 @@ export class Reachability {
     return all
   }
 
-  /** Of each observer the later row; itself when the other one has nothing new. */
+  /** Keeps each observer's row with the higher version. Returns `this` if nothing changes. */
   merge(that: Reachability): Reachability {
     let rows: Map<string, Observations> | undefined
     for (const [observer, theirs] of that.#rows) {
@@ -109,7 +110,7 @@ export class Reachability {
     return rows === undefined ? this : new Reachability(rows)
   }
 
-  /** Without rows of, and opinions about, those who are no members any more. */
+  /** Removes the reports by and about non-members. */
   retain(isMember: (key: string) => boolean): Reachability {
     const rows = new Map<string, Observations>()
     let isSame = true

@@ -2,9 +2,9 @@ import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
 import { changed, type Gossip, membersAt, membersOf, withMembers, withStatus } from './gossip.ts'
 import { compareAge, isLeavingForGood, type Member, mayBecome } from './member.ts'
 
-/** What can be wished of members. Each gives the view in which the wish is known, or the one there was. */
+/** Applies requested status changes to a view. Each function returns the same view if nothing changes. */
 
-/** The member at `address` is to leave in good order. */
+/** Marks the member at `address` as Leaving. */
 export function leaving(gossip: Gossip, self: UniqueAddress, address: string): Gossip {
   const member = memberAt(gossip, address)
   if (member === undefined || member.status === 'Leaving') return gossip
@@ -13,14 +13,14 @@ export function leaving(gossip: Gossip, self: UniqueAddress, address: string): G
     : gossip
 }
 
-/** What is left of a wish to have members downed. */
+/** The result of `downing`. */
 export interface Downed {
   readonly view: Gossip
-  /** Those who are Down from now on, without `self`. */
+  /** The newly downed nodes, excluding this one. */
   readonly victims: readonly UniqueAddress[]
 }
 
-/** These are to be regarded as dead, whatever they say. `uid`: only that incarnation. */
+/** Marks the given members as Down, even if they are alive. `uid` selects one incarnation. */
 export function downing(
   gossip: Gossip,
   self: UniqueAddress,
@@ -41,7 +41,7 @@ function memberToDown(gossip: Gossip, address: string, uid?: string): Member | u
   return member?.status === 'Down' ? undefined : member
 }
 
-/** The cluster is going to be shut down as a whole: nothing is to be moved around any more. */
+/** Marks all Up members as PreparingForShutdown. */
 export function preparing(gossip: Gossip, self: UniqueAddress): Gossip {
   const up = membersOf(gossip).filter(({ status }) => status === 'Up')
   if (up.length === 0) return gossip
@@ -50,8 +50,8 @@ export function preparing(gossip: Gossip, self: UniqueAddress): Gossip {
 }
 
 /**
- * `from` has ended in good order. If the cluster did not let it go in time, it has gone anyway, and must
- * not be taken for the leader, nor be waited for, until somebody finds it unreachable.
+ * Marks a member that has confirmed its exit as Exiting. If its leave timed out, peers would otherwise wait for it, or
+ * treat it as leader, until it became unreachable.
  */
 export function exited(gossip: Gossip, self: UniqueAddress, from: UniqueAddress): Gossip {
   const member = gossip.members.get(nodeKey(from))
@@ -60,7 +60,7 @@ export function exited(gossip: Gossip, self: UniqueAddress, from: UniqueAddress)
   return changed(gossip, self, { members: withMembers(gossip, exiting) })
 }
 
-/** The process of `node` has certainly ended: it is Down, and removed without a timeout or a margin. */
+/** Marks `node` as Down and certainly stopped, so that it is removed without a timeout or margin. */
 export function stopped(gossip: Gossip, self: UniqueAddress, node: UniqueAddress): Gossip {
   const member = gossip.members.get(nodeKey(node))
   if (member === undefined || member.isReplaced) return gossip

@@ -1,26 +1,26 @@
 /**
- * Notices that there are two clusters: seeds that are no members of ours say that they are in one. Each has to
- * have said so at two checks in a row, for one that joins us at this moment says so as well.
+ * Detects a second cluster from seeds that report being in a cluster but are not members of this one. It requires two
+ * consecutive checks, because a seed that is just joining this cluster replies the same way.
  *
- * Pure. To be called at a steady rate.
+ * Pure. Call `check` at a fixed interval.
  */
 export class SeedWatch {
   readonly #seeds: readonly string[]
-  /** Who has said so since the last check. */
+  /** The seeds that have reported a cluster since the last check. */
   readonly #acks = new Set<string>()
-  /** At how many checks in a row each has. */
+  /** The consecutive checks at which each non-member seed has reported a cluster. */
   readonly #counts = new Map<string, number>()
 
   constructor(seeds: readonly string[]) {
     this.#seeds = seeds
   }
 
-  /** The seed at `address` says that it is in a cluster. */
+  /** Records that the seed at `address` is in a cluster. */
   acked(address: string): void {
     this.#acks.add(address)
   }
 
-  /** Returns whom to ask now, and who is in another cluster for sure. */
+  /** Returns the non-member seeds to contact (`absent`), and those known to be in another cluster (`strangers`). */
   check(isMember: (address: string) => boolean): {
     readonly absent: readonly string[]
     readonly strangers: readonly string[]

@@ -4,14 +4,14 @@ import { type ClusterEvent, type ClusterState, eventsUntil, stateOf } from '../c
 import type { UniqueAddress } from '../node-address.ts'
 import type { Gossip } from './gossip.ts'
 
-/** How a subscriber hears of what was before it subscribed. */
+/** How a new subscriber receives the current state. */
 export type InitialState =
-  /** As one `CurrentClusterState`. */
+  /** One `CurrentClusterState` event. */
   | 'snapshot'
-  /** As the events that would have led there. */
+  /** The events that would lead to the current state. */
   | 'events'
 
-/** Those who want to know what happens to members. Who stops is forgotten. */
+/** The subscribers to cluster events. A subscriber is removed when it stops. */
 export class Subscribers {
   readonly #context: ActorContext<never>
   readonly #self: UniqueAddress
@@ -56,7 +56,7 @@ export class Subscribers {
   }
 }
 
-/** Equal for refs to the same actor, whatever kind of ref it is. */
+/** Returns a key that is equal for all refs to one actor. */
 function keyOf(ref: ActorRef<never>): unknown {
   return internal(ref).identity
 }
