@@ -9,39 +9,38 @@ import type { DeadRef, RemoteRef } from './remote-ref.ts'
 import type { WatchMessage } from '../death-watch/system-messages.ts'
 import { WatchChannel } from '../death-watch/watch-channel.ts'
 
-/** What became of a watch message that was to be sent. */
+/** The result of sending a watch message. */
 export type ReliablePost =
   | 'Sent'
-  /** Another incarnation answers at the address: the one that was meant has ended. */
+  /** The intended incarnation has been replaced by another at its address. */
   | 'NodeRestarted'
-  /** The node has left so many unacknowledged that it has to be given up. */
+  /** The peer has too many unacknowledged watch messages, and must be quarantined. */
   | 'Overflow'
 
-/** How a node stands with one address. */
+/** The state of this node's communication with one address. */
 export interface AssociationSnapshot {
   /** `host:port` of the other node. */
   readonly address: string
-  /** The incarnation that has proven itself there last; undefined until one has. */
+  /** The uid of the last incarnation that authenticated at this address, if any. */
   readonly uid: string | undefined
-  /** The streams to it; links from it are its own streams. */
+  /** The outbound streams. The peer reports the opposite direction. */
   readonly streams: readonly StreamSnapshot[]
-  /** Watch messages it has not acknowledged yet. */
+  /** Watch messages that the peer has not acknowledged. */
   readonly unacknowledged: number
-  /** Messages to it that were lost, by reason. */
+  /** Lost outgoing messages, by reason. */
   readonly dropped: ReadonlyMap<string, number>
 }
 
 /**
- * All that this node has to do with one address: a stream for control, one for ordinary and one for
- * large messages, and the watch messages under way to and from its current incarnation. Everything
- * numbered belongs to an incarnation; when another one answers at the address, it begins again.
+ * This node's communication with one address: the control, ordinary and large streams, and the watch messages in
+ * flight. Sequence numbers belong to the peer's incarnation, and restart when another one appears at the address.
  */
 export class Association {
   readonly address: string
   readonly #env: LinkEnvironment
   readonly #nobody: DeadRef
   readonly #largePaths: LargePaths
-  /** From their first message on: of a thousand nodes most say nothing but control to each other. */
+  /** The streams, created on first use, since most pairs in a large cluster exchange only control messages. */
   readonly #streams = new Map<StreamName, OutboundStream>()
   readonly #channels = new Map<'ordinary' | 'large', WatchChannel>()
   readonly #onMet: (peer: UniqueAddress, features: number) => void
@@ -52,8 +51,8 @@ export class Association {
   #looksAtRest = 0
 
   /**
-   * `nobody`: the recipient that dead letters name for messages of services. `onMet` runs when an
-   * incarnation answers for the first time: whatever ran at the address before has ended.
+   * `nobody` is the recipient in dead letters for service messages. `onMet` runs on each incarnation's first handshake,
+   * which proves that its predecessor has stopped.
    */
   constructor(
     env: LinkEnvironment,
@@ -103,14 +102,14 @@ export class Association {
     this.#unreported.set(reason, (this.#unreported.get(reason) ?? 0) + messages)
   }
 
-  /** What was lost since the last call, by reason. */
+  /** Returns the messages lost since the last call, counted by reason. */
   takeUnreported(): ReadonlyMap<string, number> {
     const unreported = this.#unreported
     if (unreported.size > 0) this.#unreported = new Map()
     return unreported
   }
 
-  /** The incarnation we last spoke with. */
+  /** The incarnation that authenticated most recently. */
   get peer(): UniqueAddress | undefined {
     return this.#peer
   }
@@ -136,13 +135,13 @@ export class Association {
     return sum
   }
 
-  /** Something waits that may still get out. */
+  /** Whether any stream has pending data that may still be sent. */
   get isBusy(): boolean {
     for (const stream of this.#streams.values()) if (stream.isBusy) return true
     return false
   }
 
-  /** Why the node at the address cannot be reached, as far as we know. */
+  /** Why the peer is unreachable, if known. */
   get failure(): string | undefined {
     for (const { failure } of this.#streams.values()) if (failure !== undefined) return failure
     return undefined
@@ -155,14 +154,14 @@ export class Association {
     return sum
   }
 
-  /** Incarnations that have left a watch message of before `since` unacknowledged, met or not. */
+  /** Lists the incarnations, connected or not, with an unacknowledged watch message older than `since`. */
   overdue(since: number): readonly UniqueAddress[] {
     const channels = [...this.#channels.values()]
     const uids = new Set(channels.flatMap((channel) => channel.overdue(since)))
     return Array.from(uids, (uid) => ({ address: this.address, uid }))
   }
 
-  /** An incarnation has proven itself, on a link of ours or on one of its own. */
+  /** Records a successful handshake on an inbound or outbound link. */
   met(peer: UniqueAddress, features: number): void {
     if (this.#peer?.uid === peer.uid) return
     this.#peer = peer
@@ -195,13 +194,13 @@ export class Association {
   }
 
   /**
-   * Sends a watch message for `ref`, again and again until it is acknowledged. Its place among what
-   * the actor was told is kept: nothing that was told before arrives after it.
+   * Sends a watch message to `ref`, and resends it until it is acknowledged. It does not overtake earlier messages on
+   * its stream.
    */
   postReliably(message: Omit<WatchMessage, 'number'>, ref: RemoteRef): ReliablePost {
     const { uid } = ref.node
     if (this.#peer !== undefined && this.#peer.uid !== uid) return 'NodeRestarted'
-    // Only the end of an actor has to keep behind what it said; a watch does not wait for pictures.
+    // Only a death notice must stay behind the actor's messages. A watch need not wait behind large ones.
     const stream = message.kind === 'DeathNotice' ? this.#streamOf(ref) : 'ordinary'
     const channel = this.#channel(stream)
     const numbered = channel.add(message, uid, this.#env.platform.clock.monotonicMs())
@@ -216,9 +215,8 @@ export class Association {
   }
 
   /**
-   * Sends again what was sent and not acknowledged, on a new link if the old one has gone. Duplicates
-   * are recognised by their numbers. While anything waits in the queue, the node is slow rather than
-   * forgetful, and more of the same is no help.
+   * Resends unacknowledged watch messages, on a new link if necessary; the peer detects duplicates by number. Skips a
+   * stream with queued messages, because resending does not help a slow peer.
    */
   resend(): void {
     for (const channel of this.#channels.values()) {
@@ -228,7 +226,7 @@ export class Association {
     }
   }
 
-  /** What still waits in the queue has not been sent at all, and is left to wait. */
+  /** Lists the watch messages to resend, excluding those that are still queued. */
   #unacknowledgedPosts(channel: WatchChannel): readonly Post[] {
     const uid = this.#peer?.uid ?? ''
     const queued = this.#stream(channel.stream).firstQueued(channel.protocol)
@@ -267,8 +265,8 @@ export class Association {
   }
 
   /**
-   * Acknowledges a watch message and says whether it is the next one of the incarnation we know; from
-   * another one nobody waits for an answer.
+   * Acknowledges a watch message, and returns whether it is next in sequence. Ignores messages from replaced
+   * incarnations.
    */
   accept(stream: 'ordinary' | 'large', from: UniqueAddress, message: WatchMessage): boolean {
     if (this.#peer?.uid !== from.uid) return false
@@ -278,7 +276,7 @@ export class Association {
     return isNext
   }
 
-  /** To be called every `LOOK_EVERY_MS`: gives up links whose other end is silent. */
+  /** Closes links whose peer is silent. Call it every `LOOK_EVERY_MS`. */
   look(): void {
     for (const stream of this.#streams.values()) stream.look()
     this.#looksAtRest = this.#isAtRest ? this.#looksAtRest + 1 : 0
@@ -288,12 +286,12 @@ export class Association {
     for (const stream of this.#streams.values()) stream.redial(youngMs)
   }
 
-  /** At how many looks in a row there was nothing here that would be missed. */
+  /** The consecutive `look` calls at which this association was unused. */
   get looksAtRest(): number {
     return this.#looksAtRest
   }
 
-  /** No link, nothing that waits for one, and no watch that the other node could refer to. */
+  /** Whether there is no link, queued message or watch state to keep. */
   get #isAtRest(): boolean {
     for (const stream of this.#streams.values()) if (!stream.isIdle) return false
     for (const channel of this.#channels.values()) if (!channel.isUnused) return false

@@ -9,8 +9,8 @@ import { Association, type AssociationSnapshot } from './association.ts'
 import { DeadRef } from './remote-ref.ts'
 
 /**
- * The associations of a node, by address: one for every address it has to do with, from the first message
- * until nobody is there any more.
+ * A node's associations, one per peer address. Each lives from its first message until the peer is removed or long
+ * unused.
  */
 export class Associations {
   readonly #system: ActorSystem
@@ -36,7 +36,7 @@ export class Associations {
     this.#largePaths = new LargePaths(env.settings.largeMessagePaths)
   }
 
-  /** The one for `address`; a new one if there is none. */
+  /** Returns the association for `address`, creating it if needed. */
   for(address: string): Association {
     let association = this.#byAddress.get(address)
     if (association === undefined) {
@@ -47,7 +47,7 @@ export class Associations {
         recipient,
         this.#largePaths,
         (peer, features) => {
-          // Whatever ran at that address before has ended.
+          // Any earlier incarnation at that address has stopped.
           this.#inbound.closeOthersAt(peer, 'another incarnation of this node has started')
           this.#watch.nodeStarted(peer)
           this.#onMet(peer, features)
@@ -63,9 +63,9 @@ export class Associations {
   }
 
   /**
-   * To be called every `LOOK_EVERY_MS`: gives up silent links, sends watch messages again, reports losses,
-   * and forgets visitors: nodes that have never become members, of which nobody says that they are gone.
-   * Returns the nodes that have not acknowledged a watch message from before `since`.
+   * Closes silent links, resends watch messages and reports losses. Also discards unused associations, since no removal
+   * is ever reported for a non-member. Returns the nodes with an unacknowledged watch message older than `since`. Call
+   * it every `LOOK_EVERY_MS`.
    */
   look(since: number): readonly UniqueAddress[] {
     const overdue: UniqueAddress[] = []
@@ -82,10 +82,10 @@ export class Associations {
     return overdue
   }
 
-  /** Nothing is sent to that incarnation any more. */
+  /** Closes the association with a removed incarnation. */
   nodeRemoved(node: UniqueAddress): void {
     const association = this.#byAddress.get(node.address)
-    // When we have never met anybody there, it was this incarnation that messages wait for.
+    // Before any handshake, assume that the queued messages are for the removed incarnation.
     if (association === undefined || (association.peer ?? node).uid !== node.uid) return
     this.#byAddress.delete(node.address)
     association.close('NodeRemoved')
@@ -93,8 +93,8 @@ export class Associations {
   }
 
   /**
-   * Resolves when the host has taken everything that links have, or after `withinMs`; not at once, so
-   * that what was sent just before has a moment to arrive.
+   * Resolves when all links have sent their pending data, or after `withinMs`. Always waits briefly, so that the last
+   * messages can arrive.
    */
   flushed(withinMs: number): Promise<void> {
     const { clock, timers } = this.#env.platform
@@ -113,7 +113,7 @@ export class Associations {
     })
   }
 
-  /** The node shuts down: what still waits is lost. */
+  /** Closes all associations at shutdown, dropping their queued messages. */
   close(): void {
     for (const association of this.#byAddress.values()) {
       association.close('LinkClosed')
@@ -132,7 +132,7 @@ export class Associations {
     return this.#sum(({ queued }) => queued)
   }
 
-  /** Watch messages that nobody has acknowledged yet. */
+  /** The total of unacknowledged watch messages. */
   get unacknowledged(): number {
     return this.#sum(({ unacknowledged }) => unacknowledged)
   }
@@ -143,7 +143,7 @@ export class Associations {
     return sum
   }
 
-  /** How the node stands with each address, by address. */
+  /** The state of each association, sorted by address. */
   get snapshots(): readonly AssociationSnapshot[] {
     return [...this.#byAddress.values()]
       .map(({ snapshot }) => snapshot)
@@ -151,11 +151,11 @@ export class Associations {
   }
 }
 
-/** The recipient that dead letters name for messages of services. */
+/** Returns the recipient shown in dead letters for service messages. */
 export function servicesAt(system: ActorSystem, address: string): DeadRef {
   return new DeadRef(system, `troupe://${address}/system`)
 }
 
-/** Looks, one a second: ten minutes. */
+/** The `look` calls after which an unused association is discarded: ten minutes. */
 const AT_REST_MAX = 600
 const POLL_MS = 10

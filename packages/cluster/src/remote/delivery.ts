@@ -29,7 +29,7 @@ interface Service {
   readonly handle: (from: UniqueAddress, message: never) => void
 }
 
-/** Hands what arrives on links to the actors and services it is for. One bad message costs itself alone. */
+/** Delivers incoming messages to actors and services. A bad message is dropped without affecting the others. */
 export class Delivery {
   readonly #system: ActorSystem
   readonly #counters: LinkCounters
@@ -54,7 +54,7 @@ export class Delivery {
     this.#services.set(protocol.name, { protocol, handle } as never)
   }
 
-  /** Looks up what a target of `peer` stands for; asked once per target and link. */
+  /** Returns the handler for a target named by `peer`. Called once per target and link. */
   resolve(
     peer: UniqueAddress,
     target: string,
@@ -66,7 +66,7 @@ export class Delivery {
       : this.#toActor(peer, target, payload, patience)
   }
 
-  /** A local actor can be reached from outside only if its ref has left the process before. */
+  /** Finds a local actor for a peer. Returns a `DeadRef` unless the actor's ref has left the process before. */
   find(path: string, uid: number): LocalRef | DeadRef {
     const system = this.#system as SystemCore
     const ref = (uid === 0 ? system.inlets.get(path) : undefined) ?? system.find(path)
@@ -111,7 +111,7 @@ export class Delivery {
     this.#system.deadLetters.drop(message, recipient, STALLED)
   }
 
-  /** In a mailbox the message may still turn out to be one that has to wait behind the fence. */
+  /** Delivers a message. A mailbox checks the fence again before the actor handles it. */
   #tell(ref: LocalRef | DeadRef, message: unknown, carried: unknown): void {
     if (ref instanceof ActorCell && !ref.isTerminated && message !== undefined) {
       const { tap } = this.#system as SystemCore
@@ -126,7 +126,7 @@ export class Delivery {
     return withCarried(system, carried, () => tracerOf(system)?.holds(ref, message) === true)
   }
 
-  /** What travelled with a message, if this node has an observer or tracer that wants it. */
+  /** Decodes a message's context, if this node has an observer or tracer that uses it. */
   #carried(context: MessageContext | undefined): unknown {
     if (context === undefined || context instanceof Traced) return context
     if (tracerOf(this.#system) !== undefined) return takeSender(decodeContext(context))
@@ -192,7 +192,7 @@ export class Delivery {
       if (carried === undefined) handle(peer, message)
       else withCarried(this.#system, carried, () => handle(peer, message))
     } catch (error) {
-      // One message of one peer must not take the socket's callback down with it.
+      // A failing handler must not throw into the socket's callback.
       this.#counters.drop('ServiceFailed', 1)
       this.#system.log.error({ from: peer.address, protocol: name, err: error }, 'service failed')
     }
@@ -215,8 +215,8 @@ export class Delivery {
   }
 }
 
-/** What finds out whether this node is still a member; none of it is work for others. */
+/** The protocols that bypass the fence, because they determine whether this node is still a member. */
 const PASSES_FENCE: ReadonlySet<string> = new Set(['membership', 'heartbeat', 'arbiter'])
-/** Why what was held back is dropped. */
+/** The drop reason for messages held by the fence. */
 const STALLED = 'NodeStalled'
 const HELD_MAX = 10_000

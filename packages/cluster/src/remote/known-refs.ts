@@ -7,7 +7,7 @@ export class KnownRefs {
     if (this.#byIdentity.get(identity)?.deref() === undefined) this.#byIdentity.delete(identity)
   })
 
-  /** The known ref that equals `ref`, or else `ref`. Reply refs are used once, and are left out. */
+  /** Returns the known ref equal to `ref`, or registers `ref`. Single-use reply refs are not registered. */
   canonical(ref: RemoteRef): RemoteRef {
     if (ref.isTemporary && !ref.localPath.startsWith(ADAPTER)) return ref
     const { identity } = ref

@@ -12,10 +12,10 @@ import {
 } from '@troupe/actor/spi'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
 
-/** What refs need of the node's links. */
+/** The part of `Remoting` that remote refs use. */
 export interface RefTransport {
   readonly system: ActorSystem
-  /** Keeps back what others have said while this node may not work for them. */
+  /** Holds back remote messages while this node is fenced. */
   readonly fence?: Gate
   tell(ref: RemoteRef, message: unknown): void
   tellSystem(ref: RemoteRef, message: SystemMessage): void
@@ -24,16 +24,16 @@ export interface RefTransport {
 /** An actor of another node. Create it with `Remoting.remoteRef`, which returns one object for each actor. */
 export class RemoteRef implements InternalRef {
   readonly node: UniqueAddress
-  /** Without the node's address: `/user/bank`. */
+  /** The path without the node's address, such as `/user/bank`. */
   readonly localPath: string
   readonly uid: number
   readonly isLocal = false
   readonly isTerminated = false
   /** How the actor is named on a link to its node. */
   readonly target: string
-  /** The address of one question: used once, not worth a number. */
+  /** Whether this is a temporary ref, such as an ask's reply address. Links assign it no target number. */
   readonly isTemporary: boolean
-  /** Over which stream its messages go; found out with the first one, by whoever sends it. */
+  /** The stream for this actor's messages, cached on the first send. */
   stream: 'ordinary' | 'large' | undefined = undefined
   attempt: Attempt | undefined = undefined
   readonly #transport: RefTransport
@@ -48,7 +48,7 @@ export class RemoteRef implements InternalRef {
     this.isTemporary = localPath.startsWith('/temp/')
   }
 
-  /** Most refs are answered once and forgotten: the text is made for those that are watched or compared. */
+  /** A key for watching and comparing refs. Built lazily, since most refs serve only one reply. */
   get identity(): string {
     return (this.#identity ??= `${nodeKey(this.node)}${this.localPath}#${this.uid}`)
   }
@@ -94,8 +94,8 @@ export class RemoteRef implements InternalRef {
 printAsText(RemoteRef)
 
 /**
- * A ref to nobody: the actor it named is gone, or never was. Keeps the path for whoever reads logs;
- * what it is told becomes a dead letter, and who watches it is told at once that it has stopped.
+ * A ref to an actor that has stopped or never existed. It keeps the path for logs. Its messages become dead letters,
+ * and its watchers are notified at once.
  */
 export class DeadRef implements LocalRef {
   readonly path: string
@@ -114,7 +114,7 @@ export class DeadRef implements LocalRef {
     this.identity = `dead:${path}#${uid}`
   }
 
-  /** The same for another path. */
+  /** Creates a `DeadRef` for another path. */
   at(path: string): DeadRef {
     return new DeadRef(this.#system, path)
   }
@@ -134,7 +134,7 @@ export class DeadRef implements LocalRef {
     return PromiseRef.ask(this.#system as SystemCore, this, create, options)
   }
 
-  /** Nobody is there to be reached. */
+  /** Does nothing, since there is no actor to reach. */
   publish(): void {}
 
   toString(): string {
@@ -152,7 +152,7 @@ export class DeadRef implements LocalRef {
 
 printAsText(DeadRef)
 
-/** How the addresses of asks begin: one that is gone was answered, or its time was up. */
+/** The path prefix of asks' reply refs, which expire with the reply or timeout. */
 const QUESTION = '/temp/q'
 /** The address of an ask that had ended before its message left the node. */
 const SETTLED = '/temp/$ask'

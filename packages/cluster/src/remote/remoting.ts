@@ -38,19 +38,19 @@ export interface RemotingOptions extends Credentials {
   readonly settings: LinkSettings
 }
 
-/** What the links learn that is for the membership to judge. */
+/** Receives the link events that affect membership. */
 export interface RemotingObserver {
-  /** `by` has removed us from its cluster and talks to us no more. */
+  /** Called when the peer `by` has removed this node and refuses its links. */
   toldRemoved(by: UniqueAddress): void
-  /** `node` has let so many watch messages go unacknowledged that it has to be given up. */
+  /** Called when `node` has been quarantined for not acknowledging watch messages. */
   unresponsive(node: UniqueAddress): void
-  /** The first handshake with `node` has succeeded. `features`: the bits that both ends have. */
+  /** Called after the first handshake with `node`, with the feature bits that both ends support. */
   met?(node: UniqueAddress, features: number): void
 }
 
 /**
- * The node's links to all others: finds the association for an address, sees to it that every watch
- * ends, and forgets whom the cluster has removed. Does not know who is a member.
+ * Manages this node's links: routes messages to each address's association, ensures that every watch ends, and
+ * quarantines removed nodes. It does not track membership.
  */
 export class Remoting implements RefTransport {
   readonly system: ActorSystem
@@ -122,7 +122,7 @@ export class Remoting implements RefTransport {
     system.platform.timers.start(this.#tickTimer, LOOK_EVERY_MS)
   }
 
-  /** Listens at `host:port`. `advertised`: the host under which others reach this node. */
+  /** Listens at `host:port`. `advertised` is the host at which peers reach this node. */
   static async start(
     system: ActorSystem,
     network: Network,
@@ -153,12 +153,12 @@ export class Remoting implements RefTransport {
     return started
   }
 
-  /** Who is told what the links learn about nodes. */
+  /** Sets the single observer of link events. */
   observe(observer: RemotingObserver): void {
     this.#observer = observer
   }
 
-  /** Holds back what comes in while this node may not work for others; opened by whoever closed it. */
+  /** Holds back incoming messages after a process pause, until membership is confirmed. */
   get fence(): Fence {
     return this.#delivery.fence
   }
@@ -178,7 +178,7 @@ export class Remoting implements RefTransport {
     this.#associations.for(ref.node.address).tell(ref, message, context)
   }
 
-  /** Sends a message to the same service on another node; `to` without uid reaches whoever is there. */
+  /** Sends a message to the same service on another node. Without `to.uid`, any incarnation there receives it. */
   post<T>(
     to: UniqueAddress | { readonly address: string; readonly uid?: undefined },
     protocol: Protocol<T>,
@@ -219,7 +219,7 @@ export class Remoting implements RefTransport {
     return this.#associations.known(address)?.hasRoom(stream) ?? true
   }
 
-  /** Has messages of `protocol` handled by `handle`, in the turn in which they arrive. */
+  /** Registers the handler of `protocol`, which runs synchronously as each message arrives. */
   register<T>(protocol: Protocol<T>, handle: (from: UniqueAddress, message: T) => void): void {
     this.#delivery.register(protocol, handle)
   }
@@ -233,7 +233,7 @@ export class Remoting implements RefTransport {
     this.#associations.known(address)?.redial(youngMs)
   }
 
-  /** Counts and logs a connection that was turned away. */
+  /** Counts and logs a refused connection. */
   linkRefused(remote: string, reason: string): void {
     linkRefused(this.#env, remote, reason)
   }
@@ -263,7 +263,7 @@ export class Remoting implements RefTransport {
     }
   }
 
-  /** As `#translatorFor` nobody in particular; what stands for ours is ours again when it is read back. */
+  /** Creates the translator for queued messages, whose peer is unknown. Local refs decode back to local refs. */
   #homeTranslator(): RefTranslator {
     const local = (path: string, uid: number): LocalRef | DeadRef => this.#delivery.find(path, uid)
     return {
@@ -281,7 +281,7 @@ export class Remoting implements RefTransport {
     this.#giveUp(ref.node, 'too many unacknowledged watch messages')
   }
 
-  /** Confirms what has come, and looks after the links. */
+  /** Sends receipts, and checks the links and unacknowledged watch messages. */
   #tick(): void {
     const { clock, timers } = this.system.platform
     if (++this.#ticks % (CONFIRM_EVERY_MS / LOOK_EVERY_MS) === 0) this.#inbound.confirm()
@@ -292,17 +292,20 @@ export class Remoting implements RefTransport {
     timers.start(this.#tickTimer, LOOK_EVERY_MS)
   }
 
-  /** Watches are never dropped silently: who cannot be told of them is given up, and they end. */
+  /**
+   * Quarantines a peer that does not acknowledge watch messages, so that its watches end instead of being silently
+   * lost.
+   */
   #giveUp(node: UniqueAddress, reason: string): void {
     this.quarantine(node, reason)
     this.#observer?.unresponsive(node)
   }
 
-  // ---- asking ----
+  // ---- asks ----
 
   /**
-   * Whose links to us are all gone has ended, most likely, if one of ours to it has broken as well. While there is
-   * one, answers may still come over it, also from a node that takes nothing any more because it leaves.
+   * Fails pending asks to a peer that has probably stopped: an outbound link has failed, and no inbound link remains.
+   * An inbound link could still carry replies, even from a leaving node.
    */
   #linkEnded(node: UniqueAddress): void {
     if (this.#inbound.hasLinkOf(node) || this.failureOf(node.address) === undefined) return
@@ -314,7 +317,7 @@ export class Remoting implements RefTransport {
     system.endAsks((each) => sameNode(each, node))
   }
 
-  // ---- telling what happens ----
+  // ---- events ----
 
   #publish(event: LinkEvent): void {
     this.system.eventStream.publish(LinkEvents, event)
@@ -335,13 +338,12 @@ export class Remoting implements RefTransport {
     if (hasSaidAll) this.#quarantineNow(peer, 'left', false)
   }
 
-  // ---- forgetting ----
+  // ---- quarantine and shutdown ----
 
   /**
-   * Nothing is sent to that incarnation any more and nothing taken from it; its watchers are told.
-   * Irreversible. `inOrder`: it has left in good order, so what it said last is still taken in, also over
-   * a link that is not open yet, until it closes its links or a few seconds have passed, and it is not
-   * told; otherwise it is, and stops.
+   * Permanently ends all communication with an incarnation, and notifies the watchers of its actors. The peer is told
+   * of its removal and shuts down, unless it has left gracefully (`inOrder`). In that case its last messages are still
+   * accepted, even on a link that is not open yet, until it closes its links or 5 s pass.
    */
   quarantine(node: UniqueAddress, reason: string, inOrder = false): void {
     if (this.#isShutDown || this.#quarantine.has(node)) return
@@ -365,7 +367,7 @@ export class Remoting implements RefTransport {
     this.#publish({ type: 'NodeQuarantined', node, reason, isHarmful })
   }
 
-  /** Sends what waits, within reason, then closes all links and stops listening. */
+  /** Sends pending messages for up to `shutdownFlushMs`, then closes all links and stops listening. */
   shutdown(): Promise<void> {
     return (this.#ending ??= this.#end())
   }
@@ -374,7 +376,7 @@ export class Remoting implements RefTransport {
     this.system.platform.timers.cancel(this.#tickTimer)
     for (const timer of this.#lastWords.values()) this.system.platform.timers.cancel(timer)
     this.#lastWords.clear()
-    // The others learn what has come from them before we close their links: all else is lost.
+    // Send final receipts, so that peers can tell which of their messages were lost.
     this.#inbound.confirm()
     await this.#associations.flushed(this.#env.settings.shutdownFlushMs)
     this.#isShutDown = true
@@ -384,7 +386,7 @@ export class Remoting implements RefTransport {
     await this.#listener.close()
   }
 
-  // ---- what is known ----
+  // ---- diagnostics ----
 
   get metrics(): LinkMetrics {
     const { queued, unacknowledged } = this.#associations
@@ -392,7 +394,7 @@ export class Remoting implements RefTransport {
     return { ...counts, dropped: new Map(dropped), queued, unacknowledged }
   }
 
-  /** How this node stands with every address it has to do with, by address. */
+  /** The state of each association, sorted by address. */
   get associations(): readonly AssociationSnapshot[] {
     return this.#associations.snapshots
   }
@@ -406,12 +408,12 @@ export class Remoting implements RefTransport {
     return this.#associations.known(node.address)?.featuresOf(node)
   }
 
-  /** Why the node at `address` could not be reached the last time; undefined when it could. */
+  /** Returns why the last link to `address` failed, if it did. */
   failureOf(address: string): string | undefined {
     return this.#associations.known(address)?.failure
   }
 }
 
-/** The peer of messages that wait: it is not known yet which incarnation will get them. */
+/** The placeholder peer of queued messages, whose receiving incarnation is not known yet. */
 const NOBODY: UniqueAddress = { address: '', uid: '' }
 const LAST_WORDS_MS = 5_000
