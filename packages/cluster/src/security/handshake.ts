@@ -28,18 +28,16 @@ import {
 } from './secure-proof.ts'
 
 /**
- * How two nodes meet on a new link, before anything else is decoded.
+ * The handshake on a new link, before anything else is decoded.
  *
- *   dialler  → Hello      who I am, which cluster and stream, a nonce
- *   acceptor → Challenge  who I am, a nonce, proof that I know the secret
- *   dialler  → Proof      proof that I know it too
+ *   dialer   → Hello      its identity, the cluster and stream, a nonce
+ *   acceptor → Challenge  its identity, a nonce, proof of the secret
+ *   dialer   → Proof      proof of the secret
  *
- * A proof is an HMAC over a label for the role and a hash of all that was said before, so it can be
- * neither replayed (nonces) nor reflected (labels). The acceptor proves itself first. Without a secret
- * the proofs are empty; both sides must agree on whether there is one. Who has two secrets, because
- * they are being changed, proves both as an acceptor and answers as a dialler with the one that the
- * acceptor has proven. Nothing in these messages is believed beyond its schema, and whatever goes wrong
- * closes the link with a code and one sentence.
+ * A proof is an HMAC over a role label and a hash of the preceding messages, so it can be neither replayed (nonces) nor
+ * reflected (labels). Without a secret the proofs are empty; both sides must agree on whether there is one. During a
+ * rotation, an acceptor proves both of its secrets, and the dialer replies with one that the acceptor has proven. These
+ * messages are untrusted, and any failure closes the link with a code and a reason.
  */
 export type HandshakeMessage =
   | {
@@ -66,19 +64,19 @@ export type HandshakeMessage =
 export interface Identity {
   readonly cluster: string
   readonly self: UniqueAddress
-  /** The current one first; at most two; empty: this cluster has none. */
+  /** Zero to two secrets, the current one first. */
   readonly secrets: readonly Uint8Array[]
-  /** The optional abilities this node offers, as bits; see `FEATURES`. */
+  /** The feature bits that this node offers; see `FEATURES`. */
   readonly features: number
-  /** Whether nodes are welcome that do not seal frames although this one does. */
+  /** Whether to accept peers without frame MACs although this node offers them. */
   readonly toleratesUnsealed: boolean
 }
 
 export type HandshakeResult =
   | { readonly type: 'Send'; readonly frame: Uint8Array }
   /**
-   * The dialler is done: send the frame, then the link carries messages. `features`: the bits that
-   * both nodes have. `frameKey`: what frames are sealed with; undefined: they are not.
+   * The dialer's handshake is complete once it sends `frame`. `features` holds the shared feature bits, and `frameKey`
+   * the key for frame MACs, if they are used.
    */
   | {
       readonly type: 'Opened'
@@ -87,7 +85,7 @@ export type HandshakeResult =
       readonly features: number
       readonly frameKey: Uint8Array | undefined
     }
-  /** The acceptor is done: the link brings messages of `peer` on `stream`. */
+  /** The acceptor's handshake is complete: the link carries messages from `peer` on `stream`. */
   | {
       readonly type: 'Accepted'
       readonly peer: UniqueAddress
@@ -157,7 +155,7 @@ export class DiallerHandshake {
 export class AcceptorHandshake {
   readonly #identity: Identity
   readonly #nonce: Uint8Array
-  /** What was said so far. */
+  /** The handshake's state after the Hello. */
   #greeting:
     | {
         readonly transcript: Uint8Array
@@ -240,7 +238,7 @@ export class AcceptorHandshake {
   }
 }
 
-/** Frames go without a MAC although this node has one to give and insists on it. */
+/** Whether this node requires frame MACs and the peer lacks them. */
 function isUnsealed({ features, toleratesUnsealed }: Identity, common: number): boolean {
   return !toleratesUnsealed && (features & ~common & FEATURES.FrameMac) !== 0
 }
@@ -286,7 +284,7 @@ const WRONG_CLUSTER = 4003
 export const NOT_AUTHENTIC = 4004
 export const WRONG_ADDRESS = 4005
 
-/** Six bytes that say which protocol this is: whoever talks another one is known at once. */
+/** Encodes six magic bytes, so that a client of another protocol is rejected at once. */
 const magicCodec: Codec<typeof MAGIC> = {
   write: (writer) => {
     for (const letter of MAGIC) writer.byte(letter.charCodeAt(0))

@@ -3,17 +3,16 @@ import type { Identity } from './handshake.ts'
 import type { LinkSettings } from '../links/link-settings.ts'
 import { FEATURES, featuresWithout } from '../links/protocol.ts'
 
-/** What a node is known by to others, and what it knows that strangers do not. */
+/** The cluster name and secrets with which a node authenticates. */
 export interface Credentials {
-  /** The name of the cluster. */
   readonly cluster: string
-  /** The current one first; empty: none. */
+  /** The secrets, if any, with the current one first. */
   readonly secrets: readonly Uint8Array[]
-  /** Nobody can reach into links, so that frames need no protection of their own. */
+  /** Whether links use TLS or stay within the process, so that frames need no MAC. */
   readonly isPrivate: boolean
 }
 
-/** As what a node presents itself in its handshakes. */
+/** Builds the identity that a node presents in handshakes. */
 export function identityOf(
   { cluster, secrets, isPrivate }: Credentials,
   self: UniqueAddress,

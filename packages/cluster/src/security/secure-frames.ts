@@ -1,15 +1,14 @@
 import { createHmac, createSecretKey, type KeyObject, timingSafeEqual } from 'node:crypto'
 
 /**
- * What protects the frames of a link that has a secret and no TLS: a handshake alone would leave the
- * connection to whoever can take it over afterwards. Each frame ends in the first 16 bytes of an HMAC-SHA256
- * over its number on this link and its bytes, under a key that both ends have derived from the secret
- * and their handshake. So no frame can be changed, left out, repeated, moved to another place or to
- * another link. It can be read by whoever sees it, and the link can be cut.
+ * Authenticates the frames of a link with a secret and no TLS, which could otherwise be hijacked after the handshake.
+ * Each frame ends with the first 16 bytes of an HMAC-SHA256 over its sequence number and content. The key is derived
+ * from the secret and the handshake. So frames cannot be altered, omitted, replayed, reordered or moved to another
+ * link. An attacker can still read them or cut the link.
  *
- * Messages go from the dialling end to the accepting one only, so that one key and one count are enough.
- * The accepting end says two things: how much it has had, and as its last word that the other one was
- * removed and has to stop. Eight letters stand there where frames have their number, which never gets there.
+ * Messages flow only from dialer to acceptor, so one key and counter suffice. The acceptor sends only receipts and the
+ * close reason `REMOVED`. Their MACs replace the sequence number with an eight-letter label, whose value the counter
+ * never reaches.
  */
 class FrameMac {
   readonly #key: KeyObject
@@ -20,7 +19,7 @@ class FrameMac {
     this.#key = createSecretKey(key)
   }
 
-  /** Of the next frame. */
+  /** Computes the next frame's MAC, and advances the sequence number. */
   next(frame: Uint8Array): Buffer {
     this.#number.writeBigUInt64BE(BigInt(this.#count++))
     const digest = createHmac('sha256', this.#key).update(this.#number).update(frame).digest()
@@ -32,14 +31,14 @@ class FrameMac {
     return digest.subarray(0, MAC_BYTES)
   }
 
-  /** `reason` with its MAC. */
+  /** Appends a MAC to a close reason. */
   sealReason(reason: string): string {
     const digest = createHmac('sha256', this.#key).update('acceptor').update(reason).digest('hex')
     return `${reason} [${digest.slice(0, 2 * MAC_BYTES)}]`
   }
 }
 
-/** The sending end. */
+/** Adds MACs to a link's outgoing frames. */
 export class FrameSealer {
   readonly #mac: FrameMac
 
@@ -47,23 +46,23 @@ export class FrameSealer {
     this.#mac = new FrameMac(key)
   }
 
-  /** The next frame of the link, with its MAC. */
+  /** Appends the MAC to the link's next frame. */
   seal(frame: Uint8Array): Uint8Array {
     return joined(frame, this.#mac.next(frame))
   }
 
-  /** What the other end says to have had, without its MAC; undefined when somebody else says so. */
+  /** Verifies and strips a receipt's MAC. Returns undefined if it is invalid. */
   openReceipt(sealed: Uint8Array): Uint8Array | undefined {
     return opened(sealed, (receipt) => this.#mac.ofReceipt(receipt))
   }
 
-  /** Whether the other end has given `reason` for its close, and nobody else. */
+  /** Whether `said` is the close reason `reason` with a valid MAC. */
   isReason(said: string, reason: string): boolean {
     return said === this.#mac.sealReason(reason)
   }
 }
 
-/** The receiving end. */
+/** Verifies the MACs of a link's incoming frames. */
 export class FrameOpener {
   readonly #mac: FrameMac
 
@@ -72,8 +71,8 @@ export class FrameOpener {
   }
 
   /**
-   * The frame without its MAC, a view; undefined when it is not the one that the other end has sent at
-   * this place: nothing that follows on the link can be believed either.
+   * Verifies the next frame, and returns a view without its MAC. Returns undefined on a mismatch, after which the link
+   * cannot be trusted.
    */
   open(sealed: Uint8Array): Uint8Array | undefined {
     return opened(sealed, (frame) => this.#mac.next(frame))
@@ -83,7 +82,7 @@ export class FrameOpener {
     return joined(receipt, this.#mac.ofReceipt(receipt))
   }
 
-  /** What to give as the reason of a close so that the other end can be sure of it. */
+  /** Appends a MAC to a close reason, for the peer to verify. */
   sealReason(reason: string): string {
     return this.#mac.sealReason(reason)
   }

@@ -1,14 +1,14 @@
 import { createHash, createHmac, hkdfSync, timingSafeEqual } from 'node:crypto'
 
-/** Who proves something: a proof of one role is none for the other. */
+/** The side that gives a proof. A proof is valid only for its own role. */
 type Role = 'acceptor' | 'dialler'
 
-/** All that was said before a proof: the Hello, and the Challenge without its proof. */
+/** Hashes the handshake so far: the Hello, and the Challenge without its proof. */
 export function transcriptOf(hello: Uint8Array, challenge: Uint8Array): Uint8Array {
   return createHash('sha256').update(hello).update(challenge).digest()
 }
 
-/** Proofs of all `secrets`, one after the other; none: empty. */
+/** Concatenates one proof per secret. */
 export function proofsOf(
   secrets: readonly Uint8Array[],
   role: Role,
@@ -18,9 +18,8 @@ export function proofsOf(
 }
 
 /**
- * The first of `secrets` of which `proofs` holds a proof. `secret` is undefined when there are neither
- * secrets nor proofs; the result is undefined when the proofs convince nobody. Takes the same time
- * whatever the proofs are.
+ * Finds the first of `secrets` that `proofs` proves, in constant time. Returns undefined if authentication fails, and
+ * an undefined `secret` if there are neither secrets nor proofs.
  */
 export function provenSecret(
   secrets: readonly Uint8Array[],
@@ -40,7 +39,7 @@ export function provenSecret(
   return proven
 }
 
-/** The key of the frames that the dialler sends on the link of this handshake (HKDF, RFC 5869). */
+/** Derives the key for the link's frame MACs (HKDF, RFC 5869). */
 export function frameKeyOf(secret: Uint8Array, transcript: Uint8Array): Uint8Array {
   return new Uint8Array(hkdfSync('sha256', secret, transcript, 'troupe frames of dialler', 32))
 }

@@ -1,22 +1,22 @@
-/** How many may wait at the same time. */
+/** The limits on concurrent unauthenticated connections. */
 export interface WaitingRoomLimits {
   readonly total: number
   readonly perAddress: number
 }
 
 /**
- * Those who have not shown yet that they belong here. They may be anybody's, so there is room for few
- * of them: when another one comes, the oldest goes, first of all one from the same address. A real node
- * needs milliseconds to show itself, and is not harmed by strangers who do nothing but hold places.
+ * Limits unauthenticated connections. At a limit, a new connection evicts the oldest one: from the same address if that
+ * address is at its limit, otherwise overall. A real node authenticates within milliseconds, so idle connections cannot
+ * lock it out.
  */
 export class WaitingRoom<T> {
   readonly #limits: WaitingRoomLimits
   readonly #turnAway: (each: T) => void
-  /** Oldest first, like the sets below. */
+  /** Each connection's address. This map and the sets below are ordered oldest first. */
   readonly #addresses = new Map<T, string>()
   readonly #byAddress = new Map<string, Set<T>>()
 
-  /** `turnAway` is called for whom there is no room any more, after it has left. */
+  /** `turnAway` is called with each evicted connection, after its removal. */
   constructor(limits: WaitingRoomLimits, turnAway: (each: T) => void) {
     this.#limits = limits
     this.#turnAway = turnAway
@@ -37,7 +37,7 @@ export class WaitingRoom<T> {
     else siblings.add(each)
   }
 
-  /** It has shown itself, or is gone. Leaving twice does nothing. */
+  /** Removes a connection that has authenticated or closed. Idempotent. */
   leave(each: T): void {
     const address = this.#addresses.get(each)
     if (address === undefined) return
