@@ -3,10 +3,12 @@ import type { ActorSystem } from '@troupe/actor'
 import { type Crdt, type CrdtType, crdtTypeNamed } from '@troupe/crdt'
 import { keyTypes } from '@troupe/crdt/spi'
 
-/** By system: the types in its replicator's setting `types`. */
+/** The replicator's `types` setting for each system. */
 export const listedTypes: WeakMap<ActorSystem, readonly CrdtType<Crdt>[]> = new WeakMap()
 
-/** Returns the built-in type of that name, or else the one that `system` lists, or else that of a key. */
+/**
+ * Finds a CRDT type by name: among the built-in types, then those that `system` lists, then those registered by keys.
+ */
 export function findCrdtType(typeName: string, system?: ActorSystem): CrdtType<Crdt> | undefined {
   const listed = system && listedTypes.get(system)?.find((type) => type.typeName === typeName)
   return crdtTypeNamed(typeName) ?? listed ?? keyTypes.get(typeName)

@@ -27,10 +27,10 @@ export const REF = 0x52
 export const CODED_MESSAGE = 0x43
 export const WIRE_VALUE = 0x57
 
-/** A value of the framework as it is encoded. */
+/** The encoded form of a framework value, such as a ref. */
 export type Tagged = readonly [tag: number, data: readonly unknown[]]
 
-/** By the first byte of a TYPED_ARRAY. */
+/** The typed array classes, indexed by the first byte of a TYPED_ARRAY. */
 export const TYPED_ARRAYS: readonly (new (buffer: ArrayBuffer) => object)[] = [
   Int8Array,
   Uint8Array,

@@ -65,7 +65,7 @@ export class MessageReader {
     }
   }
 
-  /** The next value. Public for compiled records. */
+  /** Reads the next value. Public so that generated record readers can call it. */
   next(): unknown {
     const token = this.#byte()
     if (token < 0x40) return token
@@ -248,7 +248,7 @@ export class MessageReader {
     return names as FieldNames
   }
 
-  /** The three timestamp formats of MessagePack; any other length is an invalid date. */
+  /** Reads one of MessagePack's three timestamp formats. Any other length is an invalid date. */
   #time(length: number): number {
     if (length === 4) return this.#uint(4) * 1_000
     if (length === 12) return this.#uint(4) / 1e6 + Number(this.#word().getBigInt64(0)) * 1_000
@@ -261,7 +261,10 @@ export class MessageReader {
   }
 }
 
-/** An object literal is three times as fast as assigning fields. Undefined where code generation is disabled. */
+/**
+ * Generates a reader with an object literal, which is three times as fast as assigning fields. Returns undefined where
+ * code generation is disabled.
+ */
 function compile(names: FieldNames): ReadRecord | undefined {
   // In a literal this name would set the prototype.
   if (names.includes('__proto__')) return undefined

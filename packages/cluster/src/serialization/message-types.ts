@@ -6,7 +6,7 @@ import { clusterError, ClusterError } from '../errors.ts'
  * An asynchronous one has 1 s, and delays the later messages of the same link.
  */
 export interface StandardSchema {
-  /** What the specification asks of a validator. */
+  /** The properties that Standard Schema requires. */
   readonly '~standard': {
     readonly version: 1
     readonly vendor: string
@@ -14,41 +14,41 @@ export interface StandardSchema {
   }
 }
 
-/** What a validator says: the value to go on with, or what is wrong with it. */
+/** A validation result: the accepted value, or the issues found. */
 export type StandardResult =
   | { readonly value: unknown; readonly issues?: undefined }
   | { readonly issues: readonly StandardIssue[] }
 
-/** One thing that is wrong with a value. */
+/** One validation error. */
 export interface StandardIssue {
-  /** What is wrong, in words. */
+  /** The error message. */
   readonly message: string
-  /** Where, from the outside in: keys, or objects that have one. */
+  /** The path to the invalid value, outermost key first. */
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
 }
 
-/** Bytes of one's own for messages of one type, instead of the general form. Both throw when they cannot. */
+/** A custom binary encoding for one message type. Both methods throw on failure. */
 export interface MessageCodec<M> {
-  /** The bytes of a message; a copy is sent. */
+  /** Encodes a message. The bytes are copied for sending. */
   encode(message: M): Uint8Array
-  /** The message in `bytes`, with the same `type`. The bytes are a private copy. */
+  /** Decodes a message, which must have the registered `type`. `bytes` is a private copy. */
   decode(bytes: Uint8Array): M
 }
 
 /**
- * What a node knows of messages of users with that `type`, for those that come from other nodes.
- * Messages of types that nobody has registered travel as they are.
+ * The validator and codec for one `type` of user message between nodes. Unregistered types use the default encoding,
+ * without validation.
  */
 export interface MessageType<M = unknown> {
-  /** The value of their property `type`. */
+  /** The messages' `type` property. */
   readonly type: string
-  /** What arrives is handed on as this returns it; what it refuses is dropped (InvalidMessage). */
+  /** Validates incoming messages, and its output is delivered. Invalid messages are dropped (InvalidMessage). */
   readonly schema?: StandardSchema
-  /** Must be the same on all nodes. */
+  /** A custom encoding, which must match on all nodes. */
   readonly codec?: MessageCodec<M>
 }
 
-/** A message in the form of its own codec. */
+/** A message encoded by its custom codec. */
 export class CodedMessage {
   readonly type: string
   readonly bytes: Uint8Array
@@ -59,11 +59,11 @@ export class CodedMessage {
   }
 }
 
-/** Why a message of a known type was not taken. Internal: it never leaves the links. */
+/** Reports that an incoming message failed custom decoding or validation. Never thrown to applications. */
 export class MessageRefused extends Error {
   readonly reason: 'InvalidMessage' | 'UnknownMessageType' | 'Undecodable'
   readonly messageType: string
-  /** What was refused, as far as it could be read. */
+  /** The refused message, if it could be decoded. */
   readonly refused: unknown
 
   constructor(
@@ -87,11 +87,11 @@ export interface Validator {
   validate(schema: StandardSchema, message: unknown): StandardResult
 }
 
-/** All that were registered. */
+/** The registered message types. */
 export class MessageTypes {
   readonly #types = new Map<string, MessageType>()
 
-  /** Throws INVALID_SETTING when two are of the same type. */
+  /** Throws INVALID_SETTING for an empty or duplicate type. */
   constructor(types: readonly MessageType[]) {
     for (const each of types) {
       if (typeof each.type !== 'string' || each.type === '' || this.#types.has(each.type)) {
@@ -109,7 +109,7 @@ export class MessageTypes {
     return this.#types.size === 0
   }
 
-  /** What is to be packed for `message`: itself, or what its codec makes of it. */
+  /** Applies the message's custom codec, if it has one. */
   outgoing(message: unknown): unknown {
     const type = this.#typeOf(message)
     if (type?.codec === undefined) return message
@@ -120,7 +120,7 @@ export class MessageTypes {
     return new CodedMessage(type.type, bytes)
   }
 
-  /** The message to hand on for what was unpacked. Throws a MessageRefused. */
+  /** Applies an incoming message's custom codec and schema. Throws `MessageRefused`. */
   incoming(unpacked: unknown, validator: Validator | undefined): unknown {
     const message = unpacked instanceof CodedMessage ? this.#decoded(unpacked) : unpacked
     const type = this.#typeOf(message)
@@ -176,7 +176,7 @@ function validated(
   throw new MessageRefused('InvalidMessage', type, text, { refused: message })
 }
 
-/** `bids.0.cents: must be above 0` */
+/** Formats an issue, such as `bids.0.cents: must be above 0`. */
 function textOf({ message, path = [] }: StandardIssue): string {
   const keys = path.map((part) => String(typeof part === 'object' ? part.key : part))
   return keys.length === 0 ? String(message) : `${keys.join('.')}: ${message}`

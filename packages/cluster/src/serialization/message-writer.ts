@@ -17,18 +17,18 @@ import {
 import type { RecordTable, Shape } from './record-table.ts'
 import { writeWtf8 } from './wtf8.ts'
 
-/** What the writer needs from a link. */
+/** The per-link state and callbacks used for encoding. */
 export interface WriteContext {
   readonly records: RecordTable
-  /** The encoded form of a ref or another value of the framework; undefined for any other object. */
+  /** Returns the encoded form of a ref or other framework value; undefined for any other object. */
   tagged(value: object): Tagged | undefined
-  /** A field of an error could not be encoded; the error is sent without it. */
+  /** Called when an error's field cannot be encoded. The error is sent without it. */
   omitted(field: string, cause: unknown): void
-  /** The stack to send with an error. */
+  /** Returns the stack to send with an error. */
   stackOf?(error: Error): string | undefined
 }
 
-/** Encoding stopped at the size limit. */
+/** Thrown when encoding reaches the size limit. */
 export class MessageTooLarge extends RangeError {
   /** A lower bound of the encoded size. */
   readonly bytes: number
@@ -40,8 +40,8 @@ export class MessageTooLarge extends RangeError {
 }
 
 /**
- * Encodes `message`; the result is valid until the next call. Throws MessageTooLarge as soon as the limit is
- * passed, and another error for a value whose content would not arrive.
+ * Encodes `message`; the result is valid until the next call. Throws MessageTooLarge as soon as the limit is exceeded,
+ * and another error for a value that cannot be encoded without losing its content.
  */
 export function writeMessage(
   message: unknown,
@@ -69,10 +69,10 @@ class MessageWriter {
   /** Views of the buffer by length: creating one costs as much as encoding a short message. */
   #views: (Uint8Array | undefined)[] = Array.from({ length: VIEWS })
   #at = 0
-  /** Up to here no check is needed: within the limit, and HEADER_BYTES before the end of the buffer. */
+  /** The offset up to which writes need no check: within the size limit, and HEADER_BYTES before the buffer's end. */
   #safeEnd = 0
   #bytesMax = 0
-  /** Identifies the record definitions that are in the bytes written so far. */
+  /** Identifies the current set of message-local record definitions. A new scope invalidates the earlier ones. */
   #scope = 0
   #nextLocal = 0
   #omitted = 0
@@ -130,7 +130,7 @@ class MessageWriter {
     this.#buffer[this.#at++] = byte
   }
 
-  /** A token, followed by an integer of `bytes` bytes. */
+  /** Writes a token, followed by an integer of `bytes` bytes. */
   #header(token: number, value: number, bytes: number): void {
     const buffer = this.#buffer
     let at = this.#at
@@ -139,7 +139,7 @@ class MessageWriter {
     this.#at = at
   }
 
-  /** For types with three consecutive tokens, for sizes of 8, 16 and 32 bits. */
+  /** Writes the header of a type that has three consecutive tokens, for 8-, 16- and 32-bit sizes. */
   #sized(token: number, size: number): void {
     if (size < 0x100) this.#header(token, size, 1)
     else if (size < 0x10000) this.#header(token + 1, size, 2)
@@ -346,7 +346,10 @@ class MessageWriter {
     }
   }
 
-  /** Errors of libraries often hold a socket or a callback. That must not keep the failure from being reported. */
+  /**
+   * Writes an error's own fields, skipping unencodable ones such as sockets or callbacks, so that the failure is still
+   * reported.
+   */
   #errorFields(error: object, context: WriteContext, depth: number): void {
     this.#reserve(0)
     this.#header(0xde, 0, 2)
@@ -370,12 +373,13 @@ class MessageWriter {
   }
 }
 
-/** The result of a `toJSON` that the application or a library has defined; otherwise `value`. */
+/** Calls a `toJSON` defined by the application or a library. Returns `value` if there is none. */
 function jsonOf(value: object): unknown {
   const { toJSON } = value as Fields
   if (typeof toJSON !== 'function') return value
   const prototype = Object.getPrototypeOf(value) as object | null
-  // A plain object, or a direct instance of a built-in class, whose prototype may have been patched.
+  // Ignore `toJSON` on a plain object, or on a direct instance of a built-in class, whose prototype may have been
+  // patched.
   if (prototype === null || Object.getPrototypeOf(prototype) === null) return value
   if (/^(?:Map|Set|Error|RegExp|Date)$/.test(prototype.constructor.name)) return value
   return toJSON === Date.prototype.toJSON ? value : toJSON.call(value)
@@ -417,12 +421,12 @@ const VIEW_KINDS: ReadonlyMap<string, number> = new Map([
   ...TYPED_ARRAYS.map(({ name }, kind) => [name, kind] as const),
   ['DataView', DATA_VIEW],
 ])
-/** More than is ever written between two checks, apart from the reserved bytes. */
+/** Spare bytes at the buffer's end, more than the headers written between two `#reserve` calls. */
 const HEADER_BYTES = 32
 const VIEWS = 256
 /** Up to this length a loop is faster than the native encoder. */
 const SHORT_STRING = 64
 const LOCAL_RECORDS_MAX = 512
 const DEPTH_MAX = 1_500
-/** Bounds the work that is spent on fields that are then left out. */
+/** The most error fields omitted from one message, which bounds the wasted encoding work. */
 const OMITTED_MAX = 64

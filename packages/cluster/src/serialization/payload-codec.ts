@@ -37,45 +37,44 @@ import { MessageTooLarge, type WriteContext, writeMessage } from './message-writ
 import { RecordTable } from './record-table.ts'
 import { isWireValue, wireValueNamed, wireValueOf } from './wire-values.ts'
 
-/** What a link knows about refs that travel over it. */
+/** Resolves the actor refs in one link's messages. */
 export interface RefTranslator {
   readonly self: UniqueAddress
   readonly peer: UniqueAddress
-  /** The local actor of that incarnation, or a dead ref. */
+  /** Returns the local actor with this path and uid, or a dead ref. */
   local(path: string, uid: number): LocalRef | DeadRef
   remote(node: UniqueAddress, path: string, uid: number): RemoteRef | LocalRef | DeadRef
-  /** Who sends or receives: values of the framework may need it. */
+  /** The local actor system, needed to decode framework values. */
   readonly system?: ActorSystem
-  /** What is known of types of messages; undefined when it is nothing. */
+  /** The registered message types, if any. */
   readonly messageTypes?: MessageTypes | undefined
   /** Called for a field of an error that could not be encoded. */
   readonly omitted?: WriteContext['omitted']
 }
 
 interface PayloadOptions {
-  /** Messages use no shared records, so that any link can carry them. */
+  /** Disables shared record definitions, so that any link can carry the bytes. */
   readonly isSelfContained?: boolean
   /** Runs the schemas of received messages. Default: they are not run. */
   readonly validator?: Validator | undefined
-  /** For round trips within a process: collects values of the framework, which come back as themselves. */
+  /** Collects framework values during an in-process round trip, so that they decode to the original objects. */
   readonly kept?: object[]
-  /** The bytes are never sent, so refs are not published. */
+  /** Whether the bytes are never sent, so that refs need not be published. */
   readonly isDryRun?: boolean
 }
 
 /**
- * Messages of users as bytes: MessagePack with records, so that the names of a message's fields cross a
- * link once. One codec per link and direction.
+ * Encodes user messages as MessagePack with records, so that each set of field names crosses a link only once. There is
+ * one codec per link and direction.
  *
- * New records do not travel inside the message that uses them first but beside it (`takeNewRecords`,
- * `learn`): a message that cannot be encoded or decoded leaves both ends in step, and costs nobody
- * but itself.
+ * New record definitions are sent separately from the first message that uses them (`takeNewRecords`, `learn`). So a
+ * message that cannot be encoded or decoded leaves both ends in sync, and affects no other.
  *
- * Refs travel inside messages, wherever they stand. On the wire a ref says whose it is relative to
- * the link (mine, yours, somebody else's) and always names an incarnation.
+ * Refs may appear anywhere in a message. An encoded ref identifies its node as the sender, the receiver or a third
+ * node, and always names one incarnation.
  */
 export class PayloadCodec implements Codec<unknown> {
-  /** Where encoding stops for a message inside one of the framework, such as a request to an entity. */
+  /** The size limit for a user message nested in a framework message, such as a request to an entity. */
   nestedBytesMax: number = FRAME_BYTES_MAX
   readonly #refs: RefTranslator
   readonly #options: PayloadOptions
@@ -86,16 +85,16 @@ export class PayloadCodec implements Codec<unknown> {
     return value
   })
   readonly #attempts: Attempts | undefined
-  /** The attempt that the message being packed is. Its terms travel with its reply ref. */
+  /** The request attempt, if any, of the message being packed. Its `AttemptTerms` are appended to its reply ref. */
   #leaving: Attempt | undefined
-  /** The same for the message being unpacked. */
+  /** The reply ref and `AttemptTerms` found in the message being unpacked. */
   #arriving: readonly [ReplyRef, AttemptTerms] | undefined
-  /** The first value in the current message that this node has no class for. */
+  /** The name of the first value kind in the current message that this node cannot decode. */
   #unknown: string | undefined
   readonly #audit: ValueAudit | undefined
-  /** The current message holds an object that may lose its class. */
+  /** Whether the current message holds an object that may lose its class. */
   #hasInstance = false
-  /** Error stacks and CRDT layouts in the current message. They never make a message too large. */
+  /** Whether the current message includes error stacks or CRDT layouts, which are dropped if they make it too large. */
   #extras: 'None' | 'Written' | 'Dropped' = 'None'
 
   constructor(refs: RefTranslator, options: PayloadOptions = {}) {
@@ -114,7 +113,7 @@ export class PayloadCodec implements Codec<unknown> {
     }
   }
 
-  /** The bytes of a message, valid until any codec packs the next. Throws as `writeMessage` does. */
+  /** Encodes a message. The bytes are valid until any codec packs another. Throws like `writeMessage`. */
   pack(message: unknown, bytesMax: number = FRAME_BYTES_MAX): Uint8Array {
     const { messageTypes } = this.#refs
     const outgoing = messageTypes === undefined ? message : messageTypes.outgoing(message)
@@ -160,20 +159,23 @@ export class PayloadCodec implements Codec<unknown> {
     return copy
   }
 
-  /** Records the other end has to learn before the messages packed since the last call. */
+  /**
+   * Returns the record definitions added since the last call. The peer must receive them before the messages that use
+   * them.
+   */
   takeNewRecords(): Uint8Array | undefined {
     const records = this.#context.records.takeNew()
     return records === undefined ? undefined : encode(recordsCodec, records)
   }
 
-  /** Throws when `news` makes no sense; the link is of no use afterwards. */
+  /** Adds the peer's record definitions. Throws if they are malformed, after which the link is unusable. */
   learn(news: Uint8Array): void {
     this.#reader.learn(decode(recordsCodec, news))
   }
 
   /**
-   * The message that stands in `bytes` from `start` to `end`. Throws when it cannot be decoded, and a
-   * MessageRefused when it is none that this node takes.
+   * Decodes the message between `start` and `end`. Throws for malformed bytes, and `MessageRefused` for an invalid
+   * message or unknown type.
    */
   unpack(bytes: Uint8Array, start = 0, end: number = bytes.length): unknown {
     const message = this.#unpack(bytes, start, end)
@@ -200,7 +202,7 @@ export class PayloadCodec implements Codec<unknown> {
     throw new MessageRefused('UnknownMessageType', unpacked.type, 'no codec on this node')
   }
 
-  // As a codec, for messages of users inside messages of the framework.
+  // The `Codec` interface, for user messages nested in framework messages.
 
   write(writer: ByteWriter, message: unknown): void {
     writer.bytes(this.pack(message, this.nestedBytesMax))
@@ -212,7 +214,8 @@ export class PayloadCodec implements Codec<unknown> {
 
   #tagged(value: object, isSimulated: boolean): Tagged | undefined {
     const ref = internal(value as never)
-    // Also true for a ref that another copy of @troupe/actor has made. A test's own refs can be wire values.
+    // Duck typing also recognizes refs from another copy of @troupe/actor. In a simulation, a test's refs can be wire
+    // values instead.
     if (typeof ref.tellSystem === 'function' && !(isSimulated && isWireValue(value)))
       return this.#options.isDryRun ? [REF, []] : taggedRef(wireRefOf(ref, this.#refs))
     if (value instanceof CodedMessage) return [CODED_MESSAGE, [value.type, value.bytes]]
@@ -245,7 +248,7 @@ export class PayloadCodec implements Codec<unknown> {
     const kind = wireValueNamed(name)
     const { system } = this.#refs
     if (kind !== undefined && system !== undefined) return kind.read(data, system, attached)
-    // The rest is still decoded, to find the caller that has to be told.
+    // Decode the rest anyway, to find the reply ref and fail the caller's ask.
     this.#unknown ??= name.slice(0, 100)
     return {}
   }
@@ -269,7 +272,10 @@ const MINE = 0
 const YOURS = 1
 const THIRD = 2
 
-/** Release 0.1.0 reads only short paths. It refuses a value of an unknown kind cleanly, and tells the caller. */
+/**
+ * Encodes a ref. One with a long path becomes a wire value, because release 0.1.0 cannot read it, but does report an
+ * unknown value kind to the caller.
+ */
 function taggedRef(wire: WireRef): Tagged {
   const { length } = wire[1]
   if (length <= SHORT_PATH_MAX) return [REF, wire]
@@ -306,7 +312,10 @@ function readRef(wire: unknown, translator: RefTranslator): object {
     : translator.remote({ address, uid: nodeUid }, path, uid as number)
 }
 
-/** Undefined for terms that this release cannot read. The request then runs as an ordinary message. */
+/**
+ * Reads the `AttemptTerms` appended to a reply ref. Returns undefined for an unknown format, and the request then runs
+ * as an ordinary message.
+ */
 function readAttempt(
   ref: unknown,
   [request, number, leftMs, isAnswered]: readonly unknown[],
@@ -317,9 +326,12 @@ function readAttempt(
   return [ref as ReplyRef, [request, number, leftMs, isAnswered === true]]
 }
 
-/** An attempt's terms follow the longest form of its reply ref. Releases before 0.8 do not read that far. */
+/**
+ * The index of the `AttemptTerms` in an encoded reply ref, after its longest form. Releases before 0.8 do not read that
+ * far.
+ */
 const TERMS_AT = 5
 const SHORT_PATH_MAX = 2_048
-/** Holds the longest entity id, percent-encoded. */
+/** The longest ref path, which fits any percent-encoded entity id. */
 const PATH_MAX = 4_096
 const LONG_REF = 'LongRef'

@@ -8,12 +8,11 @@ import { PayloadCodec, type RefTranslator } from './payload-codec.ts'
 import type { DeadRef, RemoteRef } from '../remote/remote-ref.ts'
 
 /**
- * Sends messages through the codec of a link and back, without a link: what comes out is what another
- * node would get. For checks in tests.
+ * Returns a function that encodes and decodes a message as a link would, so that tests see what another node would
+ * receive.
  *
- * `refs`: all refs that stand in the message; they come out as themselves, and so do values of the
- * framework, which belong to a system when they arrive. Throws as the codec does,
- * and when the message holds a ref that is not among them.
+ * `refs` must list every ref in the message. Refs come back as the original objects, as do framework values, since
+ * decoding those needs a system. The function throws the codec's errors, and for an unlisted ref.
  */
 export function payloadRoundTrip(): (message: unknown, refs: Iterable<ActorRef<never>>) => unknown {
   let known = new Map<string, unknown>()
@@ -35,11 +34,11 @@ export function payloadRoundTrip(): (message: unknown, refs: Iterable<ActorRef<n
   )
   return (message, refs) => {
     try {
-      // The bytes are the codec's until its next call.
+      // Copy the bytes, because the codec reuses its buffer.
       const bytes = new Uint8Array(codec.pack(message))
       const news = codec.takeNewRecords()
       if (news !== undefined) codec.learn(news.slice())
-      // Only now do the addresses of questions have their paths.
+      // An ask's reply ref gets its path only when it is packed.
       known = new Map([...refs].map((ref) => [keyOfRef(ref), ref]))
       return codec.unpack(bytes)
     } finally {
@@ -73,5 +72,5 @@ function keyOf(node: UniqueAddress, path: string, uid: number): string {
   return `${nodeKey(node)}${path}#${uid}`
 }
 
-/** The node at both ends. */
+/** The placeholder for both ends of the round trip. */
 const HERE: UniqueAddress = { address: 'here', uid: 'here' }

@@ -2,9 +2,9 @@ import { type FieldNames, RECORD_FIELDS_MAX, RECORDS_MAX } from './message-forma
 
 /** A sequence of field names: one node of a trie. */
 export class Shape {
-  /** Its record number on the link; -1 if it is not shared. */
+  /** The shape's record number on the link; -1 if it is not shared. */
   shared = -1
-  /** Its record number inside a message; valid while the writer is in `scope`. */
+  /** The shape's record number within one message; valid while the writer is in `scope`. */
   local = 0
   scope = 0
   readonly name: string
@@ -57,7 +57,7 @@ export class RecordTable {
     return true
   }
 
-  /** The records that were shared since the last call. */
+  /** Returns the records shared since the last call. */
   takeNew(): readonly FieldNames[] | undefined {
     if (this.#announced === this.#shared.length) return undefined
     const records = this.#shared.slice(this.#announced)
@@ -92,7 +92,7 @@ export class RecordTable {
 
 const FIELDS_MAX = 0xffff
 const RECORD_CHARS_MAX = 4_096
-/** New records travel beside a message, and must fit into the frame's ROOM_FOR_NAMES. */
+/** Limits the new record definitions sent with one message, which must fit into the frame's ROOM_FOR_NAMES. */
 const UNANNOUNCED_CHARS_MAX = 65_536
 const SHAPE_BYTES = 100
 const GROWTH_MAX = 1_024 * 1_024

@@ -4,33 +4,33 @@ import { LayoutReader, LayoutWriter } from '@troupe/crdt/wire'
 import { Undelivered } from '@troupe/actor/spi'
 import { findCrdtType } from './custom-crdts.ts'
 
-/** A class of the framework whose instances travel inside messages of users. */
+/** Describes how instances of a framework class are encoded inside user messages. */
 export interface WireValue<T extends object> {
-  /** Unique among them; part of what nodes must agree on. */
+  /** The unique name on the wire, which must match on all nodes. */
   readonly name: string
-  /** Their class: subclasses are others. */
+  /** The class, matched with `instanceof`. */
   readonly Class: abstract new (...args: never[]) => T
   /**
-   * What to send for it: plain data, which may hold refs and other such values. Bytes given to `attach` reach
-   * `read` too, if they fit in the message; release 0.1.0 ignores them.
+   * Converts a value to plain data, which may contain refs and other wire values. Bytes given to `attach` reach `read`
+   * too, if they fit in the message; release 0.1.0 ignores them.
    */
   write(value: T, attach: (bytes: Uint8Array) => void): unknown
-  /** The value again; throws when `data` is not what `write` gives. `system`: who receives it. */
+  /** Rebuilds the value on the receiving `system`. Throws for data that `write` could not have produced. */
   read(data: unknown, system: ActorSystem, attached?: Uint8Array): T
 }
 
-/** Has instances of a class travel in messages. A name that is taken is replaced. */
+/** Lets a class's instances be sent in messages. Replaces any registration with the same name. */
 export function registerWireValue<T extends object>(value: WireValue<T>): void {
   VALUES.set(value.name, value as unknown as WireValue<object>)
 }
 
-/** Whether `value` is of a class that travels. */
+/** Whether `value` is a CRDT or an instance of a registered class. */
 export function isWireValue(value: object): boolean {
   return wireValueOf(value) !== undefined
 }
 
 export function wireValueOf(value: object): WireValue<object> | undefined {
-  // Replicated values say themselves what they are, also those of another copy of @troupe/crdt.
+  // Identify CRDTs by `typeName`, which also works for another copy of @troupe/crdt.
   const { typeName, writeState } = value as Partial<Crdt>
   if (typeof writeState === 'function' && typeof typeName === 'string') {
     return VALUES.get(typeName) ?? VALUES.get('ORMap')
@@ -55,7 +55,8 @@ for (const type of crdtTypes) {
   })
 }
 
-// Maps of replicated values are of one class, and of a type for each type of values. Custom types travel this way too.
+// All ORMaps share one class, but their type name depends on the value type, so it is sent along. Custom CRDTs use this
+// encoding too.
 registerWireValue<Crdt>({
   name: 'ORMap',
   Class: ORMap as unknown as WireValue<Crdt>['Class'],
@@ -66,7 +67,7 @@ registerWireValue<Crdt>({
   },
 })
 
-// Nodes of a release that does not know it drop it, and the asker waits until its time is up.
+// A release without this value drops it, so the ask times out instead.
 registerWireValue<Undelivered>({
   name: 'Undelivered',
   Class: Undelivered,
@@ -94,8 +95,8 @@ function stateOf(value: Crdt, attach: (layout: Uint8Array) => void): Uint8Array 
 }
 
 /**
- * What arrives is a copy to be read and merged. Whoever writes to it all the same gets a slot of its own
- * and takes nothing from anybody; stamps it cannot give, for it has no clock.
+ * Decodes a CRDT as a copy for reading and merging. It gets a fresh replica id, so that writes to it cannot collide
+ * with a real replica's. It has no clock, so timestamped writes throw.
  */
 function copyOf(typeName: string, state: unknown, system: ActorSystem, layout?: Uint8Array): Crdt {
   const type = findCrdtType(typeName, system)
