@@ -2,10 +2,13 @@ import type { ActorSystem } from '@troupe/actor'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
 import type { KnownServices, ServicesVersion } from './known-services.ts'
 
-/** The nodes that do not know the services of the other members yet. Such a node is not ready. */
+/** The systems that have not yet learned the other members' service registrations, and so are not ready. */
 export const lacksServices: WeakSet<ActorSystem> = new WeakSet()
 
-/** Decides when a node that has joined knows every registration that the asked peers knew. A pure machine. */
+/**
+ * A pure state machine that decides when a new member has all the service registrations known to the peers that it
+ * queried.
+ */
 export class CatchUp {
   readonly #asked: readonly UniqueAddress[]
   readonly #replies = new Map<string, readonly ServicesVersion[]>()

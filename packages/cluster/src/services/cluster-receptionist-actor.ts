@@ -44,9 +44,9 @@ type Message =
   | { readonly type: 'CaughtUp' }
 
 /**
- * Stands behind the receptionist of this node and makes it one with those of the other members. A
- * change here is told to the others at once; what gets lost on the way is found by comparing digests
- * with one member per round of gossip. It outlives mistakes: everybody needs it.
+ * Creates the actor that replicates receptionist registrations between members. Local changes are pushed to peers, and
+ * lost updates are repaired by comparing digests with one peer per gossip round. It resumes after a failure, because
+ * all remote lookups depend on it.
  */
 export function clusterReceptionistActor(cluster: LocalNode): Behavior<never> {
   const behavior = Behaviors.setup<Message>((context) => {
@@ -65,10 +65,10 @@ class Driver {
   readonly #cluster: LocalNode
   readonly #known: KnownServices
   readonly #receptionist: ActorRef<LinkCommand>
-  /** By node. */
+  /** The other members, by node key. */
   readonly #peers = new Map<string, UniqueAddress>()
   readonly #random: () => number
-  /** What the others were told of. */
+  /** The last local version pushed to peers. */
   #pushed = 0
   #isPushing = false
   #isGossiping = false
@@ -119,7 +119,7 @@ class Driver {
       case 'MemberJoined':
       case 'MemberWeaklyUp':
       case 'MemberUp':
-        // Whether it can be reached is said by itself; who was not known can be.
+        // Reachability has its own events, so only a new member is assumed reachable.
         if (!this.#peers.has(nodeKey(message.member.node))) this.#member(message.member, true)
         return
       case 'ReachableMember':
@@ -147,7 +147,7 @@ class Driver {
     }
   }
 
-  /** No digest equals the empty one, so each peer replies with its versions, whatever its release. */
+  /** Requests the peers' versions by sending an empty digest, which every release treats as a mismatch. */
   #askPeers(): void {
     const peers = this.#some(CATCH_UP_PEERS)
     this.#catchUp = new CatchUp(peers)
@@ -169,7 +169,7 @@ class Driver {
     this.#context.timers.startSingleTimer('push', { type: 'PushTick' }, PUSH_AFTER_MS)
   }
 
-  /** Makes them reachable from other nodes. */
+  /** Publishes a service's refs, so that other nodes can reach them. */
   #published(name: string, refs: readonly ActorRef<never>[]): readonly ServiceInstance[] {
     if (name.length > NAME_LENGTH_MAX || refs.length > INSTANCES_MAX) {
       this.#context.log.warn(
@@ -185,7 +185,7 @@ class Driver {
     })
   }
 
-  /** Those who go answer nobody any more, though they are still members. */
+  /** Records a member. Down and Exiting members count as unreachable, since they no longer serve requests. */
   #member(member: Member, isReachable: boolean): void {
     const { node } = member
     if (sameNode(node, this.#cluster.self)) {
@@ -242,7 +242,7 @@ class Driver {
     this.#gossipLater()
   }
 
-  /** A cluster in which nobody registers anything hears nothing of this. */
+  /** Schedules the next gossip round, unless there are no peers or no service was ever registered. */
   #gossipLater(): void {
     if (this.#isGossiping || this.#peers.size === 0 || this.#known.isEmpty) return
     this.#isGossiping = true
@@ -250,7 +250,7 @@ class Driver {
     this.#context.timers.startSingleTimer('gossip', { type: 'GossipTick' }, gossipIntervalMs)
   }
 
-  /** So many peers, beginning with a random one. */
+  /** Picks up to `count` peers, starting at a random one. */
   #some(count: number): readonly UniqueAddress[] {
     const peers = [...this.#peers.values()]
     if (peers.length <= count) return peers
@@ -276,10 +276,10 @@ class Driver {
   }
 }
 
-/** Changes of one moment travel together. */
+/** The delay that batches local changes into one push. */
 const PUSH_AFTER_MS = 20
-/** In larger clusters the rest hears of a change by gossip. */
+/** The most peers that a change is pushed to. The rest receive it by gossip. */
 const PUSH_TO_MAX = 64
-/** A node that has joined asks this many peers for their services, and waits this long at most. */
+/** A new member requests registrations from this many peers, and waits at most `CATCH_UP_MS`. */
 const CATCH_UP_PEERS = 8
 const CATCH_UP_MS = 3_000

@@ -1,24 +1,24 @@
 import { HASH_HIGH, HASH_LOW, mixed, textHash } from '../membership/digest.ts'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
 
-/** An actor that serves something, without its node. */
+/** Identifies a registered actor within its node. */
 export interface ServiceInstance {
-  /** Without the node's address: `/user/bank`. */
+  /** The path without the node's address, such as `/user/bank`. */
   readonly path: string
   readonly uid: number
 }
 
-/** Who serves a name on one node, and when in the life of its registrations that last changed. */
+/** The actors registered under one name on one node, and the version of their last change. */
 export interface NamedServices {
   readonly name: string
   readonly version: number
-  /** None: nobody any more. */
+  /** Empty once the last actor has deregistered. */
   readonly instances: readonly ServiceInstance[]
 }
 
 /**
- * What changed in the registrations of `node` after version `from`, up to and including `to`. `from` 0:
- * everything, and nothing else is registered there; the following parts belong to it until `isLast`.
+ * The changes to the registrations of `node` after version `from`, up to and including `to`. With `from` 0, it begins a
+ * full snapshot, which continues in the following deltas until `isLast`.
  */
 export interface ServicesDelta {
   readonly node: UniqueAddress
@@ -28,33 +28,31 @@ export interface ServicesDelta {
   readonly services: readonly NamedServices[]
 }
 
-/** How much somebody knows of the registrations of a node. */
+/** The latest known version of one node's registrations. */
 export interface ServicesVersion {
   readonly node: UniqueAddress
   readonly version: number
 }
 
-/** A service of another node, as listings have it. */
+/** An actor registered on another node. */
 export interface RemoteService extends ServiceInstance {
   readonly node: UniqueAddress
   readonly isReachable: boolean
 }
 
 /**
- * Who serves what on which node, as one node knows it. A pure machine.
+ * One node's replica of all members' service registrations. A pure state machine.
  *
- * Only a node itself changes its registrations, and numbers the changes; so of two views of a node the
- * one with the higher number is the later one, and nothing ever has to be merged. Everybody passes on what
- * it knows of anybody (as Scuttlebutt does: van Renesse et al., 2008). What is known of an incarnation is
- * kept exactly as long as it is a member here: gossip about one that was removed finds no place, and
- * the removal itself cannot be undone by it.
+ * Only a node itself changes its registrations, and it numbers the changes. So the higher version always wins, and no
+ * merging is needed. Each node also relays other nodes' changes (as in Scuttlebutt: van Renesse et al., 2008). An
+ * incarnation's data is kept only while it is a member, so late gossip cannot restore a removed node.
  *
- * Bounded: by the actors registered, and FORGOTTEN_MAX names per node that nobody serves any more.
+ * Memory is bounded by the registered actors, plus FORGOTTEN_MAX names without actors per node.
  */
 export class KnownServices {
   readonly #selfKey: string
   readonly #nodes = new Map<string, NodeServices>()
-  /** By name, the nodes where somebody serves it. */
+  /** For each service name, the keys of the other nodes that provide it. */
   readonly #places = new Map<string, Set<string>>()
   #digest: readonly [number, number] | undefined
   #isEmpty: boolean | undefined
@@ -64,12 +62,12 @@ export class KnownServices {
     this.#nodes.set(this.#selfKey, new NodeServices(self))
   }
 
-  /** True while nothing was ever registered anywhere: there is nothing to talk about. */
+  /** Whether no known node has ever registered a service, so that gossip is unnecessary. */
   get isEmpty(): boolean {
     return (this.#isEmpty ??= [...this.#nodes.values()].every(({ version }) => version === 0))
   }
 
-  /** Equal on two nodes that know the same; two hashes of 32 bits. */
+  /** Two 32-bit hashes of the known versions, equal on nodes that are in sync. */
   get digest(): readonly [number, number] {
     if (this.#digest === undefined) {
       let [high, low] = [0, 0]
@@ -83,7 +81,7 @@ export class KnownServices {
     return this.#digest
   }
 
-  /** From now on these serve `name` on this node. */
+  /** Replaces this node's registrations for `name`. */
   changeLocal(name: string, instances: readonly ServiceInstance[]): void {
     const own = this.#nodes.get(this.#selfKey)
     if (own === undefined || (instances.length === 0 && !own.serves(name))) return
@@ -91,7 +89,7 @@ export class KnownServices {
     this.#changed()
   }
 
-  /** `node` is a member, and can be reached or not. Returns the names whose listings change. */
+  /** Adds a member or updates its reachability. Returns the names whose listings change. */
   memberChanged(node: UniqueAddress, isReachable: boolean): readonly string[] {
     const key = nodeKey(node)
     if (key === this.#selfKey) return []
@@ -111,7 +109,7 @@ export class KnownServices {
     return this.#nodes.get(nodeKey(node))?.isReachable === true
   }
 
-  /** `node` is no member any more. Returns the names whose listings change. */
+  /** Discards a removed member's registrations. Returns the names whose listings change. */
   memberRemoved(node: UniqueAddress): readonly string[] {
     const key = nodeKey(node)
     const known = this.#nodes.get(key)
@@ -123,7 +121,10 @@ export class KnownServices {
     return names
   }
 
-  /** Takes in what `by` says. Returns the names whose listings change. What does not connect is ignored: it is asked for again. */
+  /**
+   * Applies a delta from the peer `by`, and returns the names whose listings change. Ignores a delta after a version
+   * gap, which gossip repairs later.
+   */
   receive(by: UniqueAddress, delta: ServicesDelta): readonly string[] {
     const key = nodeKey(delta.node)
     const known = this.#nodes.get(key)
@@ -135,14 +136,14 @@ export class KnownServices {
     return changed
   }
 
-  /** How much is known of whom. */
+  /** Lists the known version of each node's registrations. */
   versions(): readonly ServicesVersion[] {
     return [...this.#nodes.values()]
       .filter(({ version }) => version > 0)
       .map(({ node, version }) => ({ node, version }))
   }
 
-  /** What somebody lacks who knows that much: in parts of moderate size, to be sent in this order. */
+  /** Returns the deltas that a peer with these versions lacks, in bounded parts that must be sent in order. */
   missing(theirs: readonly ServicesVersion[]): readonly ServicesDelta[] {
     const versions = new Map(theirs.map(({ node, version }) => [nodeKey(node), version]))
     const deltas: ServicesDelta[] = []
@@ -150,7 +151,7 @@ export class KnownServices {
     return deltas
   }
 
-  /** True when somebody who knows that much knows something that is not known here. */
+  /** Whether a peer with these versions has changes that this node lacks. */
   lacks(theirs: readonly ServicesVersion[]): boolean {
     return theirs.some(({ node, version }) => {
       const known = this.#nodes.get(nodeKey(node))
@@ -158,7 +159,7 @@ export class KnownServices {
     })
   }
 
-  /** What changed on this node after `version`. */
+  /** Returns this node's changes after `version`. */
   ownSince(version: number): readonly ServicesDelta[] {
     return this.#nodes.get(this.#selfKey)?.since(version) ?? []
   }
@@ -167,7 +168,7 @@ export class KnownServices {
     return this.#nodes.get(this.#selfKey)?.version ?? 0
   }
 
-  /** Who serves `name` on other nodes. */
+  /** Lists the actors registered under `name` on other nodes. */
   remoteInstances(name: string): readonly RemoteService[] {
     const found: RemoteService[] = []
     for (const key of this.#places.get(name) ?? []) {
@@ -200,10 +201,10 @@ class NodeServices {
   isReachable = true
   version = 0
   #services = new Map<string, NamedServices>()
-  /** Names that nobody serves any more were forgotten up to this version: who knows less gets everything. */
+  /** The version up to which deregistrations have been pruned. A peer below it needs a full snapshot. */
   #floor = 0
   #vacant = 0
-  /** The parts so far of everything. */
+  /** The parts of a full snapshot received so far. */
   #arriving: { readonly by: string; to: number; readonly services: NamedServices[] } | undefined
 
   constructor(node: UniqueAddress) {
@@ -218,7 +219,7 @@ class NodeServices {
     return this.#services.get(name)?.instances ?? []
   }
 
-  /** Names that somebody serves. */
+  /** Lists the names with registered actors. */
   names(): readonly string[] {
     return [...this.#services.keys()].filter((name) => this.serves(name))
   }
@@ -227,7 +228,10 @@ class NodeServices {
     this.#put({ name, version: ++this.version, instances })
   }
 
-  /** Returns the names that changed; undefined when the delta says nothing new, or does not connect. */
+  /**
+   * Applies a delta, and returns the changed names. Returns undefined if it is stale, follows a gap, or leaves a
+   * snapshot incomplete.
+   */
   apply(by: string, delta: ServicesDelta): readonly string[] | undefined {
     const { from, to, isLast, services } = delta
     if (from === 0) this.#arriving = { by, to: 0, services: [] }
@@ -244,7 +248,7 @@ class NodeServices {
     return services.flatMap((each) => (this.#put(each) ? [each.name] : []))
   }
 
-  /** In parts; none when there is nothing newer. */
+  /** Returns the changes after `version`, split into bounded deltas. */
   since(version: number): readonly ServicesDelta[] {
     if (version >= this.version) return []
     let from = version < this.#floor ? 0 : version
@@ -282,7 +286,7 @@ class NodeServices {
     )
   }
 
-  /** False when a later change is known. */
+  /** Stores an entry. Returns false if it is not newer than the known one. */
   #put(services: NamedServices): boolean {
     const { name, version, instances } = services
     const before = this.#services.get(name)
@@ -303,7 +307,7 @@ class NodeServices {
   }
 }
 
-/** Services and instances in one part: some ten kilobytes. */
+/** The number of names plus instances at which a delta is split: about ten kilobytes. */
 export const PART_WEIGHT = 250
-/** Names without anybody that a node remembers of another one. */
+/** The most names without actors that are remembered per node. */
 export const FORGOTTEN_MAX = 1_000

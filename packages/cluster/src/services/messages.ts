@@ -9,11 +9,11 @@ import {
   type ServicesVersion,
 } from './known-services.ts'
 
-/** What the receptionists of a cluster say to each other. */
+/** A message between the receptionists of two nodes. */
 export type ServicesMessage =
-  /** What I know has this digest. If yours is another one, say how much you know of whom. */
+  /** The digest of the sender's known registrations. The recipient replies with `Versions` if its own differs. */
   | { readonly type: 'Status'; readonly digest: readonly number[] }
-  /** I know that much of these, and nothing of others. `isReply`: do not answer with the same. */
+  /** All versions that the sender knows. With `isReply`, the recipient must not send `Versions` back. */
   | {
       readonly type: 'Versions'
       readonly versions: readonly ServicesVersion[]
@@ -27,9 +27,9 @@ const version = uint()
 const versionCodec: Codec<ServicesVersion> = record({ node: uniqueAddressCodec, version })
 const instanceCodec: Codec<ServiceInstance> = record({ path: word, uid: uint() })
 
-/** How many actors of one node may serve one name in the eyes of others. */
+/** The most actors per node and service name that are visible to other nodes. */
 export const INSTANCES_MAX = 2_000
-/** Longest name of a service that others hear of, in characters. */
+/** The longest service name that is replicated, in characters. */
 export const NAME_LENGTH_MAX = 1_000
 const NODES_MAX = 10_000
 
