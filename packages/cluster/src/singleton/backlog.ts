@@ -26,13 +26,13 @@ export interface Kept {
 }
 
 /**
- * The messages that were sent through a singleton's ref to this node and are not handled yet. While an instance runs,
- * they are in its mailbox and stash, with this object as their gate. Between two instances, they are here.
+ * The unhandled messages sent to this node through a singleton's ref. While an instance runs, they are in its mailbox
+ * and stash, tagged with this object as their `Gate`. Between instances, this object stores them.
  */
 export class Backlog implements Gate, InletOwner {
-  /** Replaced for each instance. */
+  /** The nodes that may still send to the current instance. */
   senders: Senders
-  /** How many of these messages the instance has taken, and not stashed. */
+  /** How many backlog messages the instance has taken and not stashed. */
   consumed = 0
   readonly #cluster: Cluster
   readonly #system: SystemCore
@@ -41,8 +41,8 @@ export class Backlog implements Gate, InletOwner {
   readonly #changed: () => void
   readonly #log: SparingLog
   /**
-   * `Cut`: the instance still runs, and gets no further messages. `Sealed`: later messages are too late. `Ended`: the
-   * instance has stopped, and its messages with it.
+   * `Cut`: the instance still runs, but gets no further messages. `Growing`: messages in flight are being collected.
+   * `Sealed`: further messages become dead letters. `Ended`: the instance has stopped, and its messages are discarded.
    */
   #stage: 'Open' | 'Cut' | 'Growing' | 'Sealed' | 'Ended' = 'Sealed'
   #cell: ActorCell | undefined
@@ -50,11 +50,13 @@ export class Backlog implements Gate, InletOwner {
   #kept: Kept[] = []
   /** The message that the instance took last, in case it stashes it. */
   #current: unknown
-  /** Earlier ones, for a pipelining actor, which stashes a command after it has taken further ones. */
+  /** The messages taken before `#current`. A persistent actor that pipelines commands may still stash them. */
   #earlier: unknown[] = []
-  /** The stash joins the backlog after the instance's cleanup (`PostStop`, resources), unless that deals with it. */
+  /** Whether to collect the remaining stash after the instance's cleanup (`PostStop`, resources). */
   #awaitsStash = false
-  /** After the cut, the stash stays for `PostStop`, and joins the backlog only if the instance unstashes. */
+  /**
+   * Whether an unstash after `cut` moves the whole stash into the backlog. Until then it stays available to `PostStop`.
+   */
   #cutsStash = false
   #sending: PacedSender<Kept | undefined> | undefined
 
@@ -69,7 +71,7 @@ export class Backlog implements Gate, InletOwner {
     this.senders = new Senders(waitMs)
   }
 
-  /** Seals the backlog if all senders have finished. */
+  /** Returns the backlog's state, first sealing it if all senders have finished. */
   state(now: number): BacklogState {
     if (this.#stage === 'Growing' && !this.#awaitsStash) {
       const members = this.#cluster.state.members.map(({ node }) => nodeKey(node))
@@ -127,7 +129,7 @@ export class Backlog implements Gate, InletOwner {
     return false
   }
 
-  /** The gate for a message that the instance stashes, if it is one of these. */
+  /** Returns this gate if the message being stashed belongs to the backlog, so that it stays tagged. */
   stashing(message: unknown): Gate | undefined {
     if (message === this.#current) this.#current = undefined
     else if (!this.#earlier.includes(message)) return undefined
@@ -135,7 +137,10 @@ export class Backlog implements Gate, InletOwner {
     return this
   }
 
-  /** Takes the messages away after the running handler, which may use the stash, so that the instance can stop. */
+  /**
+   * Removes the backlog from the mailbox, so that the instance can stop. Waits for the running handler, which may use
+   * the stash.
+   */
   cut(withStash: boolean): void {
     const cell = this.#cell as ActorCell
     const keeps = (): boolean => {
@@ -158,7 +163,7 @@ export class Backlog implements Gate, InletOwner {
     this.#changed()
   }
 
-  /** Called after the instance's cleanup. */
+  /** Moves the remaining stash into the backlog, after the instance's cleanup. */
   collectStash(): void {
     if (!this.#awaitsStash) return
     this.#awaitsStash = false
@@ -173,7 +178,10 @@ export class Backlog implements Gate, InletOwner {
     this.#inlet?.terminate()
   }
 
-  /** No instance runs while a backlog moves, so a second one is a copy of the first. */
+  /**
+   * Adopts a predecessor's backlog. No instance runs while a backlog moves, so a second one is a duplicate and is
+   * ignored.
+   */
   inherit(messages: Kept[]): void {
     if (this.#kept.length === 0) this.#kept = messages
   }

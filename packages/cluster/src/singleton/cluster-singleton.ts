@@ -18,38 +18,41 @@ import { SingletonLocation } from './singleton-location.ts'
 import { type ManagerCommand, singletonManagerActor } from './singleton-manager-actor.ts'
 import { ProxyNews, startProxy, WhenFlushed } from './singleton-proxy-actor.ts'
 
-/** What runs once in the cluster, and how. */
+/** Options of {@link ClusterSingleton.init}. */
 export interface SingletonOptions<M> {
-  /** What the nodes know it by; fit for the name of an actor (INVALID_NAME). */
+  /** The singleton's cluster-wide name. Must be a valid actor name (INVALID_NAME). */
   readonly name: string
   /**
-   * What it does. `epoch`: a number that is higher for each instance than for all before it. Hand it on to
-   * whatever stores or does something for the singleton, which refuses what comes with a lower one
-   * than it has seen: then even an instance that does not know yet that it was replaced does no harm.
+   * Creates an instance's behavior. `epoch` is higher than that of every earlier instance. Pass it to external systems
+   * as a fencing token: if they reject older epochs, a replaced instance that is still running does no harm.
    */
   readonly behavior: (turn: { readonly epoch: number }) => Behavior<M>
-  /** Members with it run the singleton; others just talk to it. Default: every member. */
+  /** The role that a member needs to host the singleton. Any node can send to it. Default: no role is needed. */
   readonly role?: string
-  /** What the instance is told when it has to stop; it stops itself then. Default: it stops after its mailbox. */
+  /**
+   * The message on which the instance must stop itself at a handover. Default: it is stopped once its mailbox is
+   * drained.
+   */
   readonly stopMessage?: M
   /**
-   * How long it has for its mailbox and `stopMessage` before it is stopped by force, in milliseconds. Default 10 s.
-   * Without a `stopMessage`, it waits up to half of that for its children's work, `pipeToSelf` and `context.ask`.
+   * How long the instance has for its mailbox and `stopMessage` before it is stopped by force, in milliseconds. Default
+   * 10 s. Without a `stopMessage`, it waits up to half of that for its children's work, `pipeToSelf` and `context.ask`.
    */
   readonly stopTimeoutMs?: number
   /**
-   * A lease that only one node at a time can hold, for example a row of a database; one for each
-   * singleton. `owner` is this node. An instance runs only while its node has the lease, so that there
-   * is one even where nodes do not agree on who is a member. Default: none.
+   * Returns this singleton's own lease, such as a database row, for the local node `owner`. An instance runs only while
+   * its node holds the lease, which prevents a second instance even if nodes disagree on membership. Default: none.
    */
   readonly lease?: (owner: UniqueAddress) => Lease
   /**
-   * How many messages wait on each node while nobody takes them; with more, the oldest are dropped
-   * (dead letter, SingletonBufferFull). 0 to 1,000,000; default 50,000, or 1,000 once the singleton has been
-   * away for 30 s and no member is leaving.
+   * How many messages each node buffers while no instance is available. Beyond that, the oldest become dead letters
+   * (SingletonBufferFull). 0 to 1,000,000; default 50,000, or 1,000 once the singleton has been unavailable for 30 s
+   * and no member is leaving.
    */
   readonly bufferSize?: number
-  /** It comes from `actor()`, and runs on the oldest member whose release has it. @internal */
+  /**
+   * Whether the singleton comes from `actor()`, and so runs on the oldest member whose release defines it. @internal
+   */
   readonly isAppActor?: boolean
   /**
    * With false, this node declines to run an app's singleton. Unlike `role`, nodes need not agree on it, so a deploy
@@ -59,13 +62,13 @@ export interface SingletonOptions<M> {
 }
 
 /**
- * Actors of which there is one in the whole cluster, on the oldest member. Every node that may run a
- * singleton, or talks to it, calls `init` with the same options. One per system.
+ * Runs actors that have one instance in the whole cluster, on the oldest member. Every node that may host a singleton,
+ * or sends to it, calls `init` with the same options. One per system.
  */
 export class ClusterSingleton {
   readonly #cluster: Cluster
   readonly #singletons = new Map<string, Started>()
-  /** Others were promised that these never run here. */
+  /** The singletons that this node has promised its peers never to host. */
   readonly #promised = new Set<string>()
   #exitMs = 0
 
@@ -79,19 +82,19 @@ export class ClusterSingleton {
     })
   }
 
-  /** The singletons of a system that was started with `Cluster.start`, else CLUSTER_NOT_STARTED. */
+  /** Returns the system's `ClusterSingleton`. Throws CLUSTER_NOT_STARTED before `Cluster.start`. */
   static get(system: ActorSystem): ClusterSingleton {
     return system.extension(singletonExtension)
   }
 
-  /** For the extension: those of a system whose cluster has been started. */
+  /** Creates the system extension. Applications use {@link ClusterSingleton.get}. */
   static create(system: ActorSystem): ClusterSingleton {
     return new ClusterSingleton(Cluster.get(system))
   }
 
   /**
-   * On which node each singleton runs that was started here with `init`, by name, as far as this node
-   * knows. Undefined: nobody runs it, or it is not known yet who does.
+   * The last known host of each singleton initialized on this node, by name. Undefined if it is not running or not
+   * located yet.
    */
   get locations(): ReadonlyMap<string, UniqueAddress | undefined> {
     const locations = new Map<string, UniqueAddress | undefined>()
@@ -100,9 +103,9 @@ export class ClusterSingleton {
   }
 
   /**
-   * Takes part in running the singleton (or, without the role, in talking to it). Returns the ref to
-   * send to; it stays good wherever the instance moves. A second call with the same options returns
-   * the same ref; with others of that name it throws SINGLETON_STARTED_OTHERWISE.
+   * Registers a singleton on this node, which may then host it if it has the role. Returns a ref that stays valid when
+   * the instance moves. A second call for the name returns the same ref, or throws SINGLETON_STARTED_OTHERWISE if the
+   * options differ.
    */
   init<M>(options: SingletonOptions<M>): ActorRef<M> {
     checkNames(options, OPTIONS, ClusterError)
@@ -118,7 +121,7 @@ export class ClusterSingleton {
     check('stopTimeoutMs', stopTimeoutMs, STOP_TIMEOUT_MAX)
     const cluster = this.#cluster
     const { system } = cluster
-    // Not before: who only looks at `locations` must not promise others that nothing runs here.
+    // Register only at the first `init`, so that merely reading `locations` does not make this node decline handovers.
     if (this.#singletons.size === 0) {
       cluster.remoting.register(singletonProtocol, (from, message) => this.#dispatch(from, message))
       cluster.remoting.register(backlogProtocol, (from, { name, message }) => {
@@ -174,7 +177,7 @@ export class ClusterSingleton {
     return proxy as ActorRef<M>
   }
 
-  /** Comes after the app's actors, which can send until they stop. */
+  /** Flushes the proxy's buffer at shutdown, after the app's actors, which can send until they stop. */
   #flushAtExit(name: string, proxy: ActorRef<WhenFlushed>): void {
     const task = `send the buffer of singleton ${name}`
     addShutdownStep(
@@ -183,7 +186,7 @@ export class ClusterSingleton {
       2,
       task,
       async () => {
-        // The proxy logs what it still has when it stops.
+        // A timeout is ignored, because the proxy logs its unsent messages when it stops.
         await proxy
           .ask<'Flushed'>((to) => new WhenFlushed(to), { timeoutMs: HAND_OVER_MS })
           .catch(() => {})
@@ -224,7 +227,7 @@ export class ClusterSingleton {
     if (known?.manager !== undefined) {
       known.manager.tell({ type: 'FromManager', from, message })
     } else if (message.type === 'HandOverToMe') this.#decline(from, name)
-    // A leaving host waits for the next member by age, unless that one has declined. So it is told early.
+    // Decline early, because a leaving host waits for the next oldest member unless it has declined.
     else if (known?.options.mayHost === false && FROM_HOST.includes(message.type))
       this.#decline(from, name)
   }
@@ -239,7 +242,7 @@ export class ClusterSingleton {
 interface Started {
   readonly options: Pick<SingletonOptions<never>, 'mayHost'>
   readonly proxy: ActorRef<ProxyNews>
-  /** None on nodes that do not run it. */
+  /** Undefined on a node that cannot host the singleton. */
   readonly manager: ActorRef<ManagerCommand> | undefined
   readonly location: SingletonLocation
 }
@@ -278,7 +281,7 @@ const BUFFER_MAX = 1_000_000
 /** The default of `bufferSize` in a long outage, and its only default in earlier releases. */
 const OUTAGE_BUFFER_SIZE = 1_000
 const STOP_TIMEOUT_MAX = 3_600_000
-/** What a hand-over takes beyond stopping the instance: a few tries. */
+/** The time allowed for a handover after the instance stops, enough for a few retries. */
 const HAND_OVER_MS = 5_000
 
 const DEFAULTS = { stopTimeoutMs: 10_000, bufferSize: 50_000 }

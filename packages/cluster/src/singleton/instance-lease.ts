@@ -8,11 +8,10 @@ export interface LeaseAnswered {
 }
 
 /**
- * The lease of a singleton, or of a shard, on one node: asked for before each instance, given back after it.
+ * Manages one node's lease for a singleton or shard: acquired before each instance starts, and released after it stops.
  *
- * Invariants: each question is answered once, within its time; a lease that comes when nobody waits for
- * it any more is given back, unless it has been asked for again; it is not asked for while it is being
- * given back, as whoever keeps it might take the two in the other order.
+ * Invariants: each request completes at most once, within its timeout. A lease granted too late is released, unless it
+ * has been requested again. An acquire waits for a pending release, because the lease store might reorder the two.
  */
 export class InstanceLease {
   readonly #lease: Lease
@@ -20,7 +19,7 @@ export class InstanceLease {
   readonly #timerKey: string
   #state: 'Free' | 'Asked' | 'Held' = 'Free'
   #questions = 0
-  /** There while we do not know whether it was taken back. */
+  /** The release in progress, if any. */
   #return: Promise<boolean> | undefined
 
   constructor(lease: Lease, context: ActorContext<LeaseAnswered>, timerKey: string) {
@@ -29,12 +28,12 @@ export class InstanceLease {
     this.#timerKey = timerKey
   }
 
-  /** False once the lease that an instance runs under belongs to somebody else. */
+  /** Whether this node has acquired the lease and still holds it. */
   get isHeld(): boolean {
     return this.#state === 'Held' && isLeaseHeld(this.#lease)
   }
 
-  /** `hasAnswered`: false when nobody has said whose it is, in time or at all. */
+  /** Requests the lease, and passes the result to `then`. `hasAnswered` is false after a failure or timeout. */
   acquire(then: (isOurs: boolean, hasAnswered: boolean) => void): void {
     const question = ++this.#questions
     this.#state = 'Asked'
@@ -55,13 +54,13 @@ export class InstanceLease {
     const given = this.#return
     this.#onReply(given === undefined ? ask() : given.then(ask, ask), settle)
     this.#onTimeout(() => {
-      // Who never answers that it was taken back holds up one question, not all.
+      // A release that never completes may block only this request.
       if (this.#return === given) this.#return = undefined
       settle(false)
     })
   }
 
-  /** There is no instance and none is about to start. */
+  /** Releases the lease. Call it only when no instance runs or is about to start. */
   release(): void {
     const wasHeld = this.#state === 'Held'
     this.#state = 'Free'
@@ -75,7 +74,7 @@ export class InstanceLease {
     }
     this.#return = given
     this.#onReply(given, isOver)
-    // Who never answers holds up what is asked for meanwhile, and nothing later.
+    // A release that hangs must not block requests made after its timeout.
     this.#onTimeout(isOver)
   }
 
@@ -97,5 +96,5 @@ export class InstanceLease {
   }
 }
 
-/** How long to wait for an answer: none within it is a refusal. */
+/** The timeout of a lease request, after which it counts as refused. */
 const ANSWER_MS = 5_000

@@ -1,43 +1,43 @@
 import { type Codec, literal, record, string, uint, union } from '@troupe/crdt/wire'
 import type { Protocol } from '../links/protocol.ts'
 
-/** What managers of one singleton say to each other about who runs it. */
+/** A handover message between a singleton's managers on two nodes. */
 export type HandOverMessage =
-  /** You go, and I am next: stop your instance and tell me. */
+  /** The successor requests that a leaving node stop its instance and confirm. */
   | { readonly type: 'HandOverToMe' }
-  /** I am stopping it. */
+  /** The sender is stopping its instance. */
   | { readonly type: 'HandOverInProgress' }
-  /** I run none and will never run one again. `epoch`: the highest that I know of. */
+  /** The sender runs no instance, and never will again. `epoch` is the highest that it knows. */
   | { readonly type: 'HandOverDone'; readonly epoch: number }
-  /** I go: ask me. */
+  /** The sender is leaving, and prompts its successor to send `HandOverToMe`. */
   | { readonly type: 'TakeOverFromMe' }
 
-/** Where it runs; for proxies, and for managers, who learn of epochs from it. */
+/** A message that locates the instance for proxies. Managers also learn epochs from it. */
 export type LocationMessage =
-  /** Do you run it? Answered only with InstanceAt. */
+  /** Requests the instance's location. Only its host replies, with `InstanceAt`. */
   | { readonly type: 'WhereIs' }
   | {
       readonly type: 'InstanceAt'
       readonly epoch: number
-      /** Of the instance on the node that says so. */
+      /** The instance's path on the sending node. */
       readonly path: string
       readonly uid: number
     }
-  /** The instance of that epoch takes no messages any more. */
+  /** The instance with this epoch no longer accepts messages. */
   | { readonly type: 'InstanceGone'; readonly epoch: number }
 
 /** Moves the unhandled messages of a stopped instance to the next node. Needs the feature `SingletonBacklog`. */
 export type BacklogMessage =
   | { readonly type: 'Backlog'; readonly value: unknown }
   | { readonly type: 'BacklogEnd' }
-  /** From the buffer of a node that is about to stop. The receiver buffers it as one of its own. */
+  /** A message from the proxy buffer of a stopping node. The recipient passes it to its own proxy. */
   | { readonly type: 'Relayed'; readonly value: unknown }
-  /** The receiver is now responsible for the messages. */
+  /** The successor has accepted responsibility for the backlog. */
   | { readonly type: 'BacklogTaken' }
-  /** The receiver is leaving too, and has discarded its copy. */
+  /** The successor has discarded its copy, because it is leaving too or has already started an instance. */
   | { readonly type: 'BacklogRefused' }
 
-/** Everything that is said about singletons, with the name of the one that is meant. */
+/** A handover or location message for the named singleton. */
 export interface SingletonMessage {
   readonly name: string
   readonly message: HandOverMessage | LocationMessage
@@ -64,8 +64,8 @@ const spokenCodec: Codec<Spoken> = union<Spoken>({
 })
 
 /**
- * Asks every member for the singleton of this name, which a release may have added or removed. Its host replies with
- * `InstanceAt`. An app's node that has ended its setup without it replies with `HandOverDone`.
+ * Searches all members for the named singleton, which a release may have added or removed. Its host replies with
+ * `InstanceAt`. A node whose app setup ended without defining it replies with `HandOverDone`.
  */
 export const searchProtocol: Protocol<string> = {
   name: 'singleton-search',

@@ -1,16 +1,16 @@
 /**
- * Which nodes may still have messages in flight to one instance of a singleton. A pure machine.
+ * A pure state machine that tracks which nodes may still have messages in flight to one singleton instance.
  *
- * A proxy watches the instance before its first message and unwatches it after its last one, and a link keeps that
- * order. A node that was told where the instance runs counts too, because its watch may still be in flight.
+ * A proxy watches the instance before its first message and unwatches it after its last, and links keep that order. A
+ * node that was sent the instance's location counts too, because its watch may still be in flight.
  */
 export class Senders {
   readonly #waitMs: number
-  /** By node key. A number: when the node was told. */
+  /** Each node's state, by node key. A number is the time when it was sent the instance's location. */
   readonly #nodes = new Map<string, number | 'Watching' | 'Finished'>()
   #goneAt = Infinity
 
-  /** `waitMs`: how long a node has for its watch, and for its unwatch. */
+  /** `waitMs` limits the wait for a node's watch, and again for its unwatch. */
   constructor(waitMs: number) {
     this.#waitMs = waitMs
   }

@@ -1,23 +1,23 @@
 import { compareAge, isLeavingForGood, type Member, UP_NUMBER_NONE } from '../membership/member.ts'
 import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
 
-/** An instance that can be told things. */
+/** A singleton instance that accepts messages. */
 export interface FoundInstance {
   readonly node: UniqueAddress
   readonly epoch: number
 }
 
 /**
- * Where the instance of a singleton is, as a proxy knows it. A pure machine. Of two claims the one with the
- * higher epoch is true; the epoch of an instance that is gone never counts again, however late the news.
+ * A pure state machine that tracks a singleton's location for a proxy. The announcement with the highest epoch wins,
+ * and a late announcement of a stopped instance is ignored.
  */
 export class SingletonLocation {
   readonly #role: string | undefined
   #found: FoundInstance | undefined
   #goneEpoch = 0
-  /** The members that are Up and may run it, oldest first. */
+  /** The Up members that may host the singleton, oldest first. */
   #staying: readonly UniqueAddress[] = []
-  /** The keys of those that have promised not to. */
+  /** Keys of the members that have promised never to host the singleton. */
   #declined = new Set<string>()
   #oldest: UniqueAddress | undefined
 
@@ -29,22 +29,25 @@ export class SingletonLocation {
     return this.#found
   }
 
-  /** Whom to ask while nothing is found. */
+  /** The oldest eligible member, which is queried while no instance is known. */
   get oldest(): UniqueAddress | undefined {
     return this.#oldest
   }
 
-  /** The oldest member that stays and can run an instance. */
+  /** The oldest Up member that can host an instance. */
   get successor(): UniqueAddress | undefined {
     return this.#staying.find((node) => !this.#declined.has(nodeKey(node)))
   }
 
-  /** `node` will never run an instance. */
+  /** Records that `node` will never host an instance. */
   declined(node: UniqueAddress): void {
     this.#declined.add(nodeKey(node))
   }
 
-  /** These are the members now. `servesWhileExiting`: the host loses no message, and says when it takes no more. */
+  /**
+   * Updates the members. With `servesWhileExiting`, an Exiting host stays in use, because it passes on its backlog and
+   * announces when it stops.
+   */
   viewed(members: readonly Member[], servesWhileExiting = false): void {
     const candidates = members.filter((member) => this.#mayRun(member)).sort(compareAge)
     this.#oldest = candidates[0]?.node
@@ -57,14 +60,14 @@ export class SingletonLocation {
     if (!isServing && (host === undefined || !this.#mayRun(host))) this.gone(found.epoch)
   }
 
-  /** An instance of `epoch` runs on `node`. False when that is no news. */
+  /** Records an instance's location. Returns false for a known or stale epoch. */
   isAt(node: UniqueAddress, epoch: number): boolean {
     if (epoch <= this.#goneEpoch || epoch <= (this.#found?.epoch ?? 0)) return false
     this.#found = { node, epoch }
     return true
   }
 
-  /** The instance of `epoch`, and with it all before it, takes no messages any more. */
+  /** Records that the instances up to `epoch` no longer accept messages. */
   gone(epoch: number): void {
     this.#goneEpoch = Math.max(this.#goneEpoch, epoch)
     if (this.#found !== undefined && this.#found.epoch <= this.#goneEpoch) this.#found = undefined

@@ -28,17 +28,17 @@ import {
 } from './messages.ts'
 import { type ManagerEffect, SingletonManager } from './singleton-manager.ts'
 
-/** What a manager needs to know. */
+/** The configuration of a singleton's manager. */
 export interface ManagedSingleton<M> {
   readonly name: string
   readonly behavior: (turn: { readonly epoch: number }) => Behavior<M>
-  /** Begins the name of each instance. Tests show an `actor` under the singleton's name alone. */
+  /** The prefix of each instance's actor name. With `actor`, tests display only the singleton's name. */
   readonly instanceName: 'instance' | 'actor'
   readonly role: string | undefined
   readonly lease: Lease | undefined
   readonly stopMessage: M | undefined
   readonly stopTimeoutMs: number
-  /** To the same singleton on another node, or on this one. */
+  /** Sends a control message about this singleton to a node, which may be this one. */
   say(to: UniqueAddress, message: SingletonMessage['message']): void
 }
 
@@ -49,7 +49,7 @@ export type ManagerCommand =
       readonly message: HandOverMessage | LocationMessage
     }
   | FromBacklog
-  /** This node goes. Answered when it may, as far as the singleton is concerned. */
+  /** Sent at shutdown. The manager replies once the singleton no longer needs this node. */
   | { readonly type: 'WhenHandedOver'; readonly replyTo: ActorRef<'HandedOver'> }
 
 interface FromBacklog {
@@ -72,7 +72,7 @@ type Message =
   | { readonly type: 'DelayTimedOut' }
   | LeaseAnswered
 
-/** Runs the instance of a singleton while this node is the one to do so. */
+/** Creates the manager actor, which runs the singleton's instance while this node is its host. */
 export function singletonManagerActor<M>(
   cluster: Cluster,
   singleton: ManagedSingleton<M>,
@@ -101,29 +101,29 @@ class Driver<M> {
   readonly #manager: SingletonManager
   readonly #lease: InstanceLease | undefined
   readonly #isolation: Isolation
-  /** Membership changed while the node was fenced. */
+  /** Whether membership changed while the node was fenced. */
   #isViewStale = false
-  /** An instance whose node stood still waits until that one is known to be a member still. */
+  /** Holds the instance's next message while the node is fenced. */
   readonly #held: HeldMessages<M>
   readonly #backlog: Backlog
   /** By node key: the part of that node's backlog that has arrived. */
   readonly #incoming = new Map<string, Kept[]>()
   #isRefused = false
   #instance: { readonly ref: ActorRef<M>; readonly epoch: number } | undefined
-  /** The stop waits for working descendants, piped results, or messages that are stashed behind one. */
+  /** Whether the stop is waiting for busy descendants, piped results, or messages stashed behind such a result. */
   #isStopPostponed = false
-  /** When to stop waiting for results: an instance may pipe in an endless loop. */
+  /** When a stop no longer waits for `pipeToSelf` results, since an instance may pipe endlessly. */
   #resultsDeadline = 0
-  /** The latest `#resultsDeadline` for an instance that still takes messages while it waits. */
+  /** The upper limit of `#resultsDeadline` for a stopping instance that still accepts messages. */
   #servingDeadline: number | undefined
-  /** The instance has started a `pipeToSelf` or `context.ask` since it was told to stop. */
+  /** Whether the instance has started a `pipeToSelf` or `context.ask` since its stop began. */
   #hasNewResults = false
   /** The backlog's `consumed` when the instance was told to stop. */
   #consumedAtStop = 0
   #isStopping = false
   #forced: 'TimedOut' | 'Killed' | undefined
   #waiting: ActorRef<'HandedOver'>[] = []
-  /** Lets the node exit. It waits for a backlog that can move only after the instance's cleanup. */
+  /** Resumes the node's shutdown, which is delayed while the backlog waits for the instance's cleanup. */
   #endDelay: (() => void) | undefined
 
   constructor(context: ActorContext<Message>, cluster: Cluster, singleton: ManagedSingleton<M>) {
@@ -165,7 +165,7 @@ class Driver<M> {
       case 'WhenHandedOver':
         this.#waiting.push(message.replyTo)
         this.#look()
-        // Without having been let go there is nobody to hand over to.
+        // A handover happens only once this node is Exiting.
         if (this.#cluster.selfMember?.status !== 'Exiting')
           this.#perform(this.#manager.abort(this.#cluster.isShutDown ? 'Kill' : 'Stop'))
         break
@@ -300,7 +300,7 @@ class Driver<M> {
           this.#singleton.say(effect.to, effect.message)
           break
         case 'Start':
-          // Tried again every second, until the node is back among the others or ends.
+          // The start is retried every second, until the partition heals or the node shuts down.
           if (this.#isolation.mustPause) this.#perform(this.#manager.stopped(this.#now()))
           else if (this.#lease === undefined) this.#start(effect.epoch)
           else this.#startWith(this.#lease)
@@ -332,7 +332,7 @@ class Driver<M> {
   #start(epoch: number): void {
     const { log } = this.#context
     log.info({ epoch, singleton: this.#singleton.name }, 'singleton started')
-    // Inside the instance, so that a factory that throws does not stop the manager.
+    // Call the factory inside the instance, so that an exception does not stop the manager.
     const instance = Behaviors.setup<M>(() => this.#singleton.behavior({ epoch }))
     const behavior = gated(instance, {
       ...this.#held.gatekeeper,
@@ -356,7 +356,8 @@ class Driver<M> {
     const isRetried = failure?.isSupervised === false && this.#backlog.consumed > 0
     if (this.#forced === 'Killed' || !(this.#isStopping || isRetried))
       return this.#backlog.end('Ended')
-    // The handler of a stop message may have dealt with the stash. Without a successor, `PostStop` still can.
+    // The `stopMessage` handler may have dealt with the stash, so it is not passed on. Without a successor, it is left
+    // to `PostStop`.
     const hasObeyed =
       this.#singleton.stopMessage !== undefined && failure === undefined && !this.#forced
     this.#announceGone()
@@ -365,7 +366,10 @@ class Driver<M> {
       this.#backlog.warnOfLoss(cell.extras?.stash?.size ?? 0)
   }
 
-  /** New work ends the serving, because it could go on forever. Once a message was served, it gets its own time for results. */
+  /**
+   * Handles new piped work in a stopping instance, which then accepts no more messages, or it might never finish. If it
+   * has handled a message since the stop began, the deadline for results is extended once.
+   */
   #instancePiping(): void {
     if (!this.#isStopping) return
     const isFirst = !this.#hasNewResults
@@ -380,7 +384,10 @@ class Driver<M> {
 
   // ---- the lease ----
 
-  /** For the manager an instance runs from now on; without the lease it ends at once, and is started again. */
+  /**
+   * Starts the instance once the lease is acquired. The manager already counts it as running, so a refusal is reported
+   * as a stop, which causes a retry.
+   */
   #startWith(lease: InstanceLease): void {
     lease.acquire((isOurs) => {
       const { mustPause } = this.#isolation
@@ -448,7 +455,8 @@ class Driver<M> {
     this.#announceGone()
     let isFirst = true
     const keeps = (): boolean => {
-      // Messages that were in flight are queued behind the stop. Only once: timers can refill a mailbox endlessly.
+      // Messages that were in flight may be queued behind the stop, so requeue it. Do so only once, because timers can
+      // refill a mailbox endlessly.
       const requeues = isFirst && mailboxSize(cell) > 0
       isFirst = false
       const hasWork = cell.extra().pendingPipes > 0 || hasWorkingDescendant(cell)
@@ -464,7 +472,7 @@ class Driver<M> {
 
   #stopNow(cause: 'TimedOut' | 'Killed' = 'Killed'): void {
     if (this.#instance === undefined) {
-      // It was about to start.
+      // The instance was still waiting for its lease.
       this.#lease?.release()
       this.#perform(this.#manager.stopped(this.#now()))
       return
@@ -479,7 +487,7 @@ class Driver<M> {
     this.#context.stop(this.#instance.ref)
   }
 
-  /** Proxies keep what they get from now on. */
+  /** Notifies all proxies to buffer further messages. */
   #announceGone(): void {
     const { senders } = this.#backlog
     if (this.#instance === undefined || senders.isGone) return
@@ -523,11 +531,14 @@ const RETRY_MS = 1_000
 const STOP_POLL_MS = 100
 const RETRIES_MIN = 15
 const RESTART_AFTER_MS = 1_000
-/** For an instance that has failed and left a backlog. An `actor()` pauses as long. */
+/** The restart delay of a failed instance that left a backlog. An `actor()` uses the same delay. */
 const BACKLOG_RESTART_MS = 100
 /** How long proxies have to send their last messages. */
 const IN_FLIGHT_MS = 5_000
-/** How long the backlog may take after the forced stop. The node waits two seconds longer. */
+/** The time for transferring the backlog after a forced stop. The node's shutdown waits two seconds longer. */
 const BACKLOG_MS = 3_000
-/** Of `stopTimeoutMs`. The rest is for the running handler, so that neither a backlog nor a long poll forces the stop. */
+/**
+ * The fraction of `stopTimeoutMs` for queued and piped work. The rest lets the running handler finish, so that neither
+ * a backlog nor a long poll forces the stop.
+ */
 const WORK_SHARE = 0.9

@@ -3,73 +3,76 @@ import { RemovalMargin } from '../fencing/removal-margin.ts'
 import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
 import type { HandOverMessage } from './messages.ts'
 
-/** How the managers of one singleton proceed; times in milliseconds. */
+/** The settings of a singleton's manager. Times are in milliseconds. */
 export interface ManagerRules {
-  /** Only members with it run the singleton. */
+  /** The role required to host the singleton, if any. */
   readonly role: string | undefined
   /** How long to wait after the removal of a member that may still run. */
   readonly removalMarginMs: number
-  /** How long after its end an instance that nobody has stopped is started again. */
+  /** The delay before restarting an instance that stopped unexpectedly. */
   readonly restartAfterMs: number
-  /** How often another manager is asked in vain before that is reported. */
+  /** The number of handover requests without a reply before `Stuck` is reported. */
   readonly retriesMax: number
-  /** How long after the start of a handover, or the end of `AwaitingStash`, its backlog is given up. */
+  /**
+   * How long a backlog may take to transfer before it is dropped, counted from the handover's start or the end of
+   * `AwaitingStash`.
+   */
   readonly backlogMs: number
 }
 
 /** The messages that this node has accepted for the singleton and not handled. */
 export type BacklogState =
-  /** An instance takes them. */
+  /** A running instance is handling the messages. */
   | 'Open'
-  /** The instance has a stash, which its cleanup may yet complete. Each resource has its own time limit. */
+  /**
+   * The stopping instance has a stash, which its cleanup may still handle. Each resource has its own time limit for
+   * closing.
+   */
   | 'AwaitingStash'
-  /** The instance takes no more, and some may still be in flight. */
+  /** The instance takes no more messages, but some may still be in flight. */
   | 'Growing'
   | 'Complete'
   | 'None'
 
-/** Where a manager stands. */
 export type ManagerPhase =
-  /** This node is not Up yet, or somebody older is in charge. */
+  /** This node is not Up yet, or an older member is the host. */
   | 'Younger'
-  /** This node is next, and waits for those before it. */
+  /** This node is the next host, and waits for older members to finish. */
   | 'BecomingOldest'
   | 'Oldest'
   /** The instance was told to stop. */
   | 'HandingOver'
-  /** This node runs none, for good. */
+  /** This node will never start another instance. */
   | 'End'
 
-/** What the driver has to do. */
+/** An action for the manager actor to execute. */
 export type ManagerEffect =
   | { readonly type: 'Send'; readonly to: UniqueAddress; readonly message: HandOverMessage }
   | { readonly type: 'Start'; readonly epoch: number }
-  /** In good order; `stopped` is called afterwards. */
+  /** Stop the instance gracefully, then call `stopped`. */
   | { readonly type: 'Stop' }
-  /** At once: this node is no member any more. */
+  /** Stop the instance immediately, because this node is no longer a member. */
   | { readonly type: 'Kill' }
   /** Send the backlog; `backlogTaken` or `backlogRefused` is called with the reply. */
   | { readonly type: 'PassOn'; readonly to: UniqueAddress }
   | { readonly type: 'DropBacklog' }
-  /** These do not answer. The hand-over begins anew; nothing is started without it. */
+  /** These nodes do not reply. The handover is retried, and no instance starts until it completes. */
   | { readonly type: 'Stuck'; readonly waitingFor: readonly UniqueAddress[] }
 
 /**
- * Decides whether this node runs the instance of a singleton. A pure machine.
+ * A pure state machine that decides whether this node runs a singleton's instance.
  *
- * The oldest member runs it. A member starts its own only when each older one that it has ever seen is
- * accounted for: either it has promised that it runs none and never will again (HandOverDone), or it was
- * removed and its process has certainly ended: another one runs at its address, or the margin has
- * passed in which the other side of a split stops. Nothing else starts an instance, however long it
- * takes. A member becomes Up with a higher number than all members of that time, so nobody older turns up
- * afterwards.
+ * The oldest member runs it. A member starts an instance only when every older member that it has seen has either
+ * promised never to run one again (`HandOverDone`), or was removed and has certainly stopped: it was replaced, or the
+ * removal margin has passed. No timeout overrides this rule. A member becomes Up with a higher `upNumber` than all
+ * existing members, so no older one can appear later.
  *
- * Each instance has an epoch, higher than those before it: each is on a younger node than the last, or on
- * the same. So the epochs of a node begin with its age, and no clock and no message is needed to
- * know that those of its predecessors were lower.
+ * Each instance has a higher epoch than its predecessors. It runs on the same node as the last one or on a younger
+ * node, so deriving epochs from the node's `upNumber` orders them without clocks or messages.
  *
- * A node promises nothing while it has a backlog, and accepts none once it is leaving. So the next instance cannot
- * start without it. If an heir leaves without a reply, the next one gets a copy, and may get a second from that heir.
+ * A node sends no `HandOverDone` while it has a backlog of unhandled messages, and accepts no backlog once it is
+ * leaving. So the next instance cannot start without the backlog. If its recipient leaves without replying, the next
+ * successor gets a copy, and may get a second from that recipient.
  */
 export class SingletonManager {
   readonly #self: UniqueAddress
@@ -77,15 +80,15 @@ export class SingletonManager {
   readonly #margin: RemovalMargin
   #phase: ManagerPhase = 'Younger'
   #members: readonly Member[] = []
-  /** Those before us that are still members. */
+  /** The eligible members older than this node. */
   #older: readonly Member[] = []
-  /** They run none for good. */
+  /** Keys of the members that will never run another instance. */
   readonly #done = new Set<string>()
-  /** They have said that they go, which our view may not tell yet. */
+  /** Keys of the members that have announced their exit, which gossip may not show yet. */
   readonly #going = new Set<string>()
-  /** Removed members, and until when they may still run something. */
+  /** Removed members, and until when each may still run an instance. */
   readonly #margins = new Map<string, { readonly member: Member; readonly untilMs: number }>()
-  /** Who wants to hear when the instance has stopped. */
+  /** The nodes waiting for `HandOverDone`, by node key. */
   readonly #asking = new Map<string, UniqueAddress>()
   readonly #answered = new Set<string>()
   #backlog: BacklogState = 'None'
@@ -94,12 +97,12 @@ export class SingletonManager {
   #heir: UniqueAddress | undefined
   #hasInstance = false
   #isAborted = false
-  /** The cluster as a whole is going to be shut down: what is moved now would be stopped a moment later. */
+  /** Whether the whole cluster is shutting down, which makes a handover pointless. */
   #isFullShutdown = false
   #restartAt = 0
   #retries = 0
   #epoch = 0
-  /** The first one of this node. */
+  /** The lowest epoch for an instance on this node. */
   #ownEpochs = 0
 
   constructor(self: UniqueAddress, rules: ManagerRules) {
@@ -112,12 +115,12 @@ export class SingletonManager {
     return this.#phase
   }
 
-  /** The highest one that is known. */
+  /** The highest known epoch. */
   get epoch(): number {
     return this.#epoch
   }
 
-  /** True when this node may go: it runs none, and its successor, if there is one, knows. */
+  /** Whether this node may exit: it has no instance or backlog, and has notified its successor, if any. */
   get isHandedOver(): boolean {
     if (this.#hasInstance || this.#backlog !== 'None') return false
     const next = this.#successor()
@@ -134,18 +137,18 @@ export class SingletonManager {
     return !this.#isAborted && this.#successor() !== undefined
   }
 
-  /** For an instance that starts now. */
+  /** Allocates the epoch for a new instance. */
   nextEpoch(): number {
     this.#epoch = Math.max(this.#epoch + 1, this.#ownEpochs)
     return this.#epoch
   }
 
-  /** An instance of that epoch ran somewhere. */
+  /** Records an epoch reported by any node. */
   heard(epoch: number): void {
     this.#epoch = Math.max(this.#epoch, epoch)
   }
 
-  /** An instance of that epoch runs on `node`: so all older ones are accounted for, or it would not. */
+  /** Records an instance on `node`, which proves that no member older than that host still runs one. */
   located(node: UniqueAddress, epoch: number): void {
     this.heard(epoch)
     const host = this.#older.find((member) => sameNode(member.node, node))
@@ -159,15 +162,15 @@ export class SingletonManager {
   }
 
   /**
-   * Another process runs at the address of `node`, so this one has ended. To be told of it: members are marked
-   * and removed within one turn, and who looks at them afterwards finds no mark.
+   * Records that a removed node has certainly stopped, so it needs no removal margin. `viewed` can miss this, because a
+   * member may be marked `isReplaced` and removed within one turn.
    */
   ended(node: UniqueAddress): void {
     this.#margins.delete(nodeKey(node))
     this.#older = this.#older.filter((member) => !sameNode(member.node, node))
   }
 
-  /** These are the members now, and those nobody can reach. */
+  /** Handles a new membership view. */
   viewed(
     members: readonly Member[],
     now: number,
@@ -177,7 +180,7 @@ export class SingletonManager {
     this.#members = members.filter((member) => this.#counts(member))
     const self = members.find(({ node }) => sameNode(node, this.#self))
     const isRanked = self !== undefined && this.#counts(self)
-    // Who is not Up yet is younger than everybody.
+    // Until this node is Up, every eligible member counts as older.
     const older = this.#members.filter((member) => !isRanked || compareAge(member, self) < 0)
     for (const gone of this.#older) this.#accountFor(gone, older, members, now)
     this.#older = older
@@ -189,7 +192,7 @@ export class SingletonManager {
     return this.#proceed(now, false)
   }
 
-  /** To be called once a second, and soon after an instance has failed. */
+  /** Retries a handover or restart. Call it every second, and soon after an instance has failed. */
   tick(now: number): readonly ManagerEffect[] {
     if (this.#phase === 'HandingOver' || this.#phase === 'End') return this.#nudge()
     return this.#proceed(now, true)
@@ -214,14 +217,14 @@ export class SingletonManager {
     }
   }
 
-  /** The instance has ended, whether it was told to or not. */
+  /** Records that the instance has stopped, whether on request or not. */
   stopped(now: number): readonly ManagerEffect[] {
     this.#hasInstance = false
     this.#restartAt = now + this.#rules.restartAfterMs
     return this.#phase === 'HandingOver' || this.#phase === 'End' ? this.#end() : []
   }
 
-  /** This node was downed or removed, or its system ends without leaving: nothing may run here any more. */
+  /** Ends hosting permanently, because this node was downed or removed, or is terminating without leaving. */
   abort(how: 'Stop' | 'Kill' = 'Kill'): readonly ManagerEffect[] {
     const hasInstance = this.#hasInstance
     this.#isAborted = true
@@ -231,7 +234,7 @@ export class SingletonManager {
 
   // ---- passing on the backlog ----
 
-  /** To be called after every other call, and whenever the state changes. */
+  /** Updates the backlog's state. Call it after each of the other methods, and whenever that state changes. */
   backlogIs(state: BacklogState, now: number): readonly ManagerEffect[] {
     const wasHeld = this.#backlog !== 'None'
     this.#backlog = state
@@ -249,7 +252,10 @@ export class SingletonManager {
     return to === undefined ? [] : [{ type: 'PassOn', to }]
   }
 
-  /** The members before `heir` are leaving. They get no promise, or one of them could start without the backlog. */
+  /**
+   * Records that `heir` has the backlog. Members older than it are leaving, and get no `HandOverDone`, or one could
+   * start without the backlog.
+   */
   backlogTaken(heir: UniqueAddress): void {
     const taker = this.#member(heir)
     for (const member of this.#members)
@@ -278,11 +284,11 @@ export class SingletonManager {
   // ---- becoming the oldest ----
 
   #proceed(now: number, isTick: boolean): readonly ManagerEffect[] {
-    // Nobody starts anything before it is Up.
+    // A node cannot host before it is Up.
     if (!this.#members.some(({ node }) => sameNode(node, this.#self))) return []
     if (this.#phase === 'End' || this.#phase === 'HandingOver' || this.#isFullShutdown) return []
     if (this.#phase === 'Oldest') {
-      // A backlog may hold many bad messages, and must not wait the whole pause for each.
+      // Skip the restart delay for a backlog, which may hold many messages that each fail an instance.
       const isDue = now >= this.#restartAt || (isTick && this.#backlog === 'Complete')
       return this.#hasInstance || !isDue ? [] : this.#start()
     }
@@ -314,7 +320,7 @@ export class SingletonManager {
     return [{ type: 'Start', epoch: this.nextEpoch() }]
   }
 
-  /** `member` was older; if it has been removed, its process may go on for a while. */
+  /** Starts the removal margin for an older member that was removed and may still run an instance. */
   #accountFor(
     member: Member,
     older: readonly Member[],
@@ -326,7 +332,7 @@ export class SingletonManager {
     if (older.some((each) => sameNode(each.node, node)) || this.#done.has(key)) return
     const hasSuccessor = members.some((each) => each.node.address === node.address)
     if (isReplaced || hasSuccessor) return
-    // It has left in order, and somebody even older has been in charge all the time.
+    // A member that left gracefully while an even older one was the host never ran an instance.
     const isInnocent =
       status === 'Exiting' &&
       older.some(
@@ -339,7 +345,7 @@ export class SingletonManager {
     if (!isInnocent) this.#margins.set(key, { member, untilMs })
   }
 
-  // ---- going ----
+  // ---- leaving ----
 
   #go(): readonly ManagerEffect[] {
     if (this.#phase === 'End' || this.#phase === 'HandingOver') return this.#nudge()
@@ -361,7 +367,7 @@ export class SingletonManager {
     return isFirst ? [{ type: 'Stop' }, answer] : [answer]
   }
 
-  /** We run none, and never will: a promise that others build on. */
+  /** Ends hosting permanently, and sends `HandOverDone` to the waiting nodes once no backlog remains. */
   #end(): readonly ManagerEffect[] {
     this.#phase = 'End'
     if (this.#backlog !== 'None') return this.#nudge()
@@ -374,7 +380,7 @@ export class SingletonManager {
     return [...answers, ...this.#nudge()]
   }
 
-  /** Whoever comes next may not have noticed yet that we go. */
+  /** Prompts the successor, which may not yet know that this node is leaving. */
   #nudge(): readonly ManagerEffect[] {
     const next = this.#successor()
     if (next === undefined) return []
@@ -383,7 +389,7 @@ export class SingletonManager {
     return [{ type: 'Send', to: next.node, message: { type: 'TakeOverFromMe' } }]
   }
 
-  /** Who runs it when we do not; nobody as long as somebody older does. */
+  /** Returns the member that takes over from this node; undefined if an older member is the host. */
   #successor(): Member | undefined {
     if (this.#isFullShutdown) return undefined
     const [next] = this.#members
@@ -402,5 +408,8 @@ export class SingletonManager {
   }
 }
 
-/** More than a node starts in a week of failures; with an age for each second, exact until the year 2242. */
+/**
+ * Each node's epoch range, which outlasts a week of restarts. With one `upNumber` per second, epochs stay safe integers
+ * until the year 2242.
+ */
 const EPOCHS_PER_NODE = 2 ** 20

@@ -9,19 +9,19 @@ import { backlogProtocol, type LocationMessage, type SingletonMessage } from './
 import { PacedSender } from './paced-sender.ts'
 import type { SingletonLocation } from './singleton-location.ts'
 
-/** What a proxy needs to know. */
+/** The configuration of a singleton's proxy. */
 export interface ProxiedSingleton {
   readonly name: string
   readonly role: string | undefined
   /** Shared with the node's `ClusterSingleton`. */
   readonly location: SingletonLocation
   readonly bufferSize: number
-  /** The limit instead, once no instance has run for `OUTAGE_TICKS` and no member is leaving. */
+  /** Replaces `bufferSize` once no instance has run for `OUTAGE_TICKS` and no member is leaving. */
   readonly outageBufferSize: number
   say(to: UniqueAddress, message: SingletonMessage['message']): void
 }
 
-/** From the framework; a class, because messages of users may look like anything. */
+/** A location update for the proxy. It is a class so that no user message can be mistaken for it. */
 export class ProxyNews {
   readonly from: UniqueAddress
   readonly message: LocationMessage
@@ -31,7 +31,7 @@ export class ProxyNews {
   }
 }
 
-/** This node is leaving. Answered when the buffer is sent, or has no instance to wait for. */
+/** Sent at shutdown. The proxy replies once its buffer is sent, or no node can take it. */
 export class WhenFlushed {
   readonly replyTo: ActorRef<'Flushed'>
   constructor(replyTo: ActorRef<'Flushed'>) {
@@ -102,13 +102,13 @@ class Proxy<M> {
   #waiting: Buffered<M>[] = []
   /** Sends the buffer to the current instance. */
   #flush: PacedSender<Buffered<M>> | undefined
-  /** For how many seconds messages have waited while the same member, or none, was to run the singleton. */
+  /** The seconds for which messages have been buffered while the expected host, if any, stayed the same. */
   #ticksInVain = 0
   /** For how many seconds there has been neither an instance nor a leaving member. */
   #ticksAway = 0
-  /** When this node, about to stop, no longer waits for an instance. */
+  /** The time at which this stopping node gives up waiting for an instance, and relays its buffer. */
   #relayAt: number | undefined
-  /** The node that gets the buffer instead. Later messages follow it, so that they do not overtake. */
+  /** The node to which the buffer was relayed. Later messages also go there, to keep their order. */
   #heir: UniqueAddress | undefined
   /** When the buffer was last given to a link. */
   #flushedAt = -Infinity
@@ -161,7 +161,7 @@ class Proxy<M> {
       this.#instance = ref
       this.#ticksAway = 0
       const { system, self } = this.#context
-      // It stays until the next one is found: questions that this one has had may still come back.
+      // The entry stays until the next instance is found, because failures of asks sent to this one may still arrive.
       const whereabouts = { node: from, localPath: ref.path, actorPath: message.path }
       ;(system as SystemCore).standIns.set(self, whereabouts)
       this.#context.watch(ref)
@@ -198,7 +198,7 @@ class Proxy<M> {
     this.ask()
   }
 
-  /** Once a second. */
+  /** Looks for the instance, and warns about a long outage. Runs every second. */
   tick(): void {
     this.ask()
     const isMoving = this.#cluster.state.members.some(({ status }) => LEAVING.includes(status))
@@ -215,7 +215,7 @@ class Proxy<M> {
         'no member has the role of a singleton; its messages are buffered. Start a node with that role',
       )
     }
-    // Who takes over from a node that was removed says nothing for as long as that one may still run it.
+    // A successor stays silent during the previous host's removal margin, so warn only after that.
     const ownerMs = this.#cluster.removalMarginMs + OWNERLESS_TICKS * ASK_MS
     if (oldest !== undefined && this.#ticksInVain === Math.ceil(ownerMs / ASK_MS)) {
       this.#context.log.warn(
@@ -225,7 +225,7 @@ class Proxy<M> {
     }
   }
 
-  /** Whether messages wait for somebody who is not there, as far as anybody can tell. */
+  /** Whether messages are buffered without a normal cause, such as an unreachable host or this node still joining. */
   #waitsInVain(): boolean {
     const { found, oldest } = this.#location
     const { unreachable } = this.#cluster.state
@@ -271,7 +271,7 @@ class Proxy<M> {
     const target = this.#heir ?? this.#location.found?.node
     if (target === undefined) return this.#waiting.length > 0 && this.#relay()
     if (this.#flush?.size !== 0) return true
-    // The link to a new host may take longer to open than a stopping node waits for its links.
+    // Wait for queued messages, because a link to a new host may take longer to open than `shutdownFlushMs` allows.
     const link = remoting.associations.find(({ address }) => address === target.address)
     const isQueued = link?.streams.some(({ queued }) => queued > 0) === true
     return isQueued && this.#now() < this.#flushedAt + this.#cluster.settings.handshakeTimeoutMs
@@ -318,10 +318,13 @@ class Proxy<M> {
 
 const ASK_MS = 1_000
 const FLUSH_POLL_MS = 10
-/** Lets the heir hear that the old instance has gone, so that it does not send the buffer there. */
+/**
+ * The delay before relaying the buffer. It lets the successor learn that the old instance has stopped, so that it does
+ * not forward the messages there.
+ */
 const RELAY_AFTER_MS = 500
-/** As long as a node with the role may take to come. */
+/** The seconds to wait for a host to appear before logging a warning. */
 const OWNERLESS_TICKS = 10
-/** Longer than a restart or a failover takes. */
+/** The seconds without an instance that count as an outage: longer than a restart or failover. */
 const OUTAGE_TICKS = 30
 const LEAVING: readonly string[] = ['Leaving', 'Exiting']
