@@ -1,24 +1,20 @@
 import type { Platform } from '@troupe/actor'
 
 /**
- * Keeps the event loop awake while the next frame is about to come.
+ * Keeps the event loop spinning while a reply is expected, like Linux's `SO_BUSY_POLL`.
  *
- * A process without work falls asleep, and to wake it takes the machine about as long as all the rest of a
- * short answer. So where frames come and go in turn, each within `limitMs`, the loop goes round without
- * sleeping until the next one is there or the time is over. It serves sockets, timers and actors meanwhile.
- * After a frame that did not come there have to be five quick ones before it waits for one like that again: so little
- * is spent in vain.
- *
- * Known as busy polling (Linux: `SO_BUSY_POLL`).
+ * Waking a sleeping process takes about as long as the rest of a short round trip. So while sent and received frames
+ * alternate within `limitMs`, the loop polls until the next frame arrives or the limit passes. It still serves sockets,
+ * timers and actors. After a miss, polling resumes only after five quick replies, which limits wasted CPU time.
  */
 export class BusyPoll {
   readonly #limitMs: number
   readonly #platform: Pick<Platform, 'clock' | 'executor'>
-  /** When the last frame was sent, while none has come since. */
+  /** When the last frame was sent; undefined once a frame has arrived. */
   #sentAt: number | undefined
-  /** Answers in a row that were quick. */
+  /** Consecutive replies that arrived within the limit. */
   #quick = 0
-  /** Undefined: nothing to stay awake for. */
+  /** When to stop polling; undefined if no reply is expected. */
   #until: number | undefined
   #isAwake = false
   readonly #turn = (): void => this.#goRound()
@@ -45,7 +41,7 @@ export class BusyPoll {
     this.#until = undefined
   }
 
-  /** Many messages under way need nobody to wait for one. */
+  /** Stops polling, which helps only when requests and quick replies alternate. */
   #notInTurn(): void {
     this.#quick = 0
     this.#until = undefined

@@ -1,6 +1,6 @@
 /**
- * One direction of a link between two threads, in memory that both have: how much is under way.
- * Counts wrap around; only their difference matters.
+ * Counts the bytes in flight in one direction of a link between threads, in shared memory. The counters wrap around;
+ * only their difference matters.
  */
 export class SharedWay {
   readonly #flow: Int32Array
@@ -9,7 +9,7 @@ export class SharedWay {
     this.#flow = new Int32Array(memory, at, COUNTS)
   }
 
-  /** Memory for both directions of one link. */
+  /** Allocates the counters for both directions of a link. */
   static newFlow(): SharedArrayBuffer {
     return new SharedArrayBuffer(2 * WAY_BYTES)
   }
@@ -23,8 +23,8 @@ export class SharedWay {
   }
 
   /**
-   * What the other end has not taken yet. A little counts as nothing; who sees more is told when there is
-   * room: it has said so before it looks for the last time.
+   * The bytes not yet received, or 0 up to `LITTLE_BYTES`. Above that, it requests a drain notice before reading the
+   * count again, so that no notice is missed.
    */
   get waiting(): number {
     if (this.#underway <= LITTLE_BYTES) return 0
@@ -32,7 +32,7 @@ export class SharedWay {
     return this.#underway
   }
 
-  /** True when the sender is to be told that there is room. */
+  /** Records received bytes. Returns true if the sender needs a drain notice. */
   took(bytes: number): boolean {
     Atomics.add(this.#flow, TAKEN, bytes)
     if (this.#underway > ROOM_BYTES) return false
@@ -48,5 +48,5 @@ const [SENT, TAKEN, IS_AWAITED] = [0, 1, 2]
 const COUNTS = 3
 const WAY_BYTES = COUNTS * Int32Array.BYTES_PER_ELEMENT
 const LITTLE_BYTES = 16 * 1_024
-/** Who waits for room is told when so much is still under way, so that there is always something to do. */
+/** A waiting sender is woken with this many bytes still in flight, so that the receiver never runs idle. */
 const ROOM_BYTES = 256 * 1_024

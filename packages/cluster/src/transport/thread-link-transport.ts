@@ -3,19 +3,18 @@ import type { Link, LinkHandlers } from '@troupe/actor'
 import type { BusyPoll } from './busy-poll.ts'
 import { SharedWay } from './shared-way.ts'
 
-/** Besides frames, which are bytes, the ends of a link say only these. */
+/** A control message between the ends of a link. Everything else is a binary frame. */
 type Word =
   | { readonly type: 'Open' }
-  /** There is room again. */
+  /** The receiver has caught up, so sending can resume. */
   | { readonly type: 'Room' }
   | { readonly type: 'Close'; readonly reason: string }
 
 /**
  * One end of a link between two threads.
  *
- * A message port takes whatever it is given, so the ends count in shared memory how many bytes were sent
- * and taken: that is the back-pressure a socket would have. A thread that ends without a word is noticed
- * as a machine is that was switched off.
+ * A channel has no backpressure, so both ends count the bytes sent and received in shared memory. A thread that exits
+ * without closing the link is detected by timeouts, like a machine that loses power.
  */
 export class ThreadLink implements Link {
   readonly remote: string
@@ -55,7 +54,7 @@ export class ThreadLink implements Link {
     this.#handlers = handlers
   }
 
-  /** Tells the end that has dialled that it was accepted. */
+  /** Notifies the dialing end that the link was accepted. */
   open(): void {
     if (this.#isClosed) return
     this.#isOpen = true
@@ -65,7 +64,7 @@ export class ThreadLink implements Link {
   send(frame: Uint8Array): void {
     if (!this.#isOpen || this.#isClosed) return
     this.#out.sent(frame.length)
-    // With a view the whole buffer under it would be copied.
+    // Posting a view would copy its whole underlying buffer.
     this.#channel.postMessage(frame.length === frame.buffer.byteLength ? frame : frame.slice())
     this.#poll?.sent()
   }

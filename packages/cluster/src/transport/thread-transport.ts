@@ -7,9 +7,8 @@ import { SharedWay } from './shared-way.ts'
 import { ThreadLink } from './thread-link-transport.ts'
 
 /**
- * Links between the threads of one process: the frames of WebSocket links, without sockets. Nobody
- * outside of the process can reach them, and nobody has to hand ports around: an address is the name of
- * a channel on which a node listens and is dialled, and each link is a channel of its own.
+ * Creates a network that carries the usual frames between the threads of one process, unreachable from outside it. Each
+ * address and each link is a named `BroadcastChannel`, so no message ports need to be passed around.
  */
 export function threadNetwork(poll?: BusyPoll): Network {
   return {
@@ -19,12 +18,12 @@ export function threadNetwork(poll?: BusyPoll): Network {
   }
 }
 
-/** What is said on the channel of an address. */
+/** A message on the channel of an address. */
 type AtAddress =
-  /** Somebody wants the address; whoever has it, or wants it under a lower `id`, answers `Taken`. */
+  /** Claims the address. Its owner, or a claimant with a lower `id`, replies with `Taken`. */
   | { readonly type: 'Claim'; readonly id: string }
   | { readonly type: 'Taken'; readonly id: string }
-  /** Somebody listens from now on: who has dialled in vain dials again. */
+  /** A listener has started, so waiting dialers should dial again. */
   | { readonly type: 'Listening' }
   | {
       readonly type: 'Dial'
@@ -42,7 +41,7 @@ async function listenAnywhere(
     try {
       return await listen(host, randomInt(FREE_PORTS, 65_536), onLink, poll)
     } catch {
-      // Somebody has that one: the next is free.
+      // The port is taken, so try another.
     }
   }
 }
@@ -84,7 +83,7 @@ async function listen(
   }
 }
 
-/** As far as whoever has the address answers in time: a thread that computes does not. */
+/** Claims an address, and reports it free if no owner objects in time. An owner whose thread is blocked is missed. */
 function isFree(channel: BroadcastChannel, say: (message: AtAddress) => void): Promise<boolean> {
   const id = randomUUID()
   return new Promise((resolve) => {
@@ -97,7 +96,7 @@ function isFree(channel: BroadcastChannel, say: (message: AtAddress) => void): P
   })
 }
 
-/** Dials until somebody listens at the address, or the link is closed. */
+/** Dials until a listener accepts or the link is closed. */
 function connect(address: string, handlers: LinkHandlers, poll: BusyPoll | undefined): Link {
   const id = randomUUID()
   const flow = SharedWay.newFlow()
@@ -131,5 +130,5 @@ function nameOf(address: string): string {
 }
 
 const FREE_PORTS = 49_152
-/** How long others may take to say that they have an address. */
+/** How long to wait for an objection to a claim. */
 const CLAIM_MS = 50

@@ -3,18 +3,18 @@ import { isIP } from 'node:net'
 import type { ConnectionOptions, SecureContextOptions, TLSSocket } from 'node:tls'
 import type { TlsSettings } from '../security-settings.ts'
 
-/** What holds at both ends: no older TLS, and nobody whom `ca` has not signed. */
+/** Returns the options for both ends: TLS 1.3 or later, trusting only `ca`. */
 export function certified({ key, cert, ca }: TlsSettings): SecureContextOptions {
   return { key, cert, ca: withIntermediatesTrusted(ca), minVersion: 'TLSv1.3' }
 }
 
 /**
- * OpenSSL ends a chain only at a root, or at a certificate with trust settings. So each authority whose issuer is
- * not in `ca` gets those. The option `allowPartialTrustChain` is not enough, because TLS servers ignore it.
+ * Adds trust settings to each intermediate whose issuer is not in `ca`, because OpenSSL otherwise ends a chain only at
+ * a root. The option `allowPartialTrustChain` is not enough, because TLS servers ignore it.
  */
 function withIntermediatesTrusted(ca: string): string | string[] {
   const anchors = intermediatesWithoutIssuer(ca)
-    // A server does not check the validity period of such a certificate.
+    // A TLS server does not check the expiry of an explicitly trusted intermediate.
     .filter(({ validTo }) => Date.parse(validTo) > Date.now())
     .map(({ raw }) =>
       Buffer.concat([raw, TRUST])
@@ -24,7 +24,7 @@ function withIntermediatesTrusted(ca: string): string | string[] {
     .map(
       (text) => `-----BEGIN TRUSTED CERTIFICATE-----\n${text}-----END TRUSTED CERTIFICATE-----\n`,
     )
-  // Of two copies of a certificate, OpenSSL keeps the first.
+  // The trusted copies go first, because OpenSSL keeps the first copy of a certificate.
   return anchors.length === 0 ? ca : [...anchors, ca]
 }
 
@@ -41,11 +41,11 @@ function intermediatesWithoutIssuer(ca: string): X509Certificate[] {
   return all.filter((each) => each.ca && !all.some((issuer) => each.checkIssued(issuer)))
 }
 
-/** Who answers has to be the one that was dialled. */
+/** Returns client options that require the server's certificate to name `host`. */
 export function certifiedAs(host: string, tls: TlsSettings): ConnectionOptions {
   return {
     ...certified(tls),
-    // Without it, OpenSSL does not check the validity period of an intermediate that ends the chain.
+    // Without this option, OpenSSL does not check the validity period of an intermediate that ends the chain.
     allowPartialTrustChain: intermediatesWithoutIssuer(tls.ca).length > 0,
     rejectUnauthorized: true,
     checkServerIdentity: (_, { raw }) =>
@@ -55,7 +55,10 @@ export function certifiedAs(host: string, tls: TlsSettings): ConnectionOptions {
   }
 }
 
-/** Only names and addresses that stand there in full: a wildcard would let nodes take each other's place. */
+/**
+ * Whether the certificate names `host` exactly. Wildcards are ignored, because they would let nodes impersonate each
+ * other.
+ */
 export function isFor(certificate: X509Certificate, host: string): boolean {
   // To OpenSSL a leading dot means any subdomain.
   if (host.startsWith('.')) return false
@@ -65,7 +68,7 @@ export function isFor(certificate: X509Certificate, host: string): boolean {
   return isIP(host) !== 0 && certificate.checkIP(host) !== undefined
 }
 
-/** Why other nodes will reject this node's certificate, as far as it shows that itself. */
+/** Returns a reason why peers would reject this node's certificate, if the certificate itself shows one. */
 export function certificateProblem({ cert }: TlsSettings, host?: string): string | undefined {
   const { validFrom, validTo, keyUsage } = new X509Certificate(cert)
   const subject = "this node's certificate (tls.cert)"
@@ -78,7 +81,10 @@ export function certificateProblem({ cert }: TlsSettings, host?: string): string
   return `${subject} needs both extended key usages, serverAuth and clientAuth; reissue it`
 }
 
-/** A server that rejects a client certificate only closes the connection, so the likely cause is added. */
+/**
+ * Adds the likely cause to a dial failure, because a server that rejects a client certificate just closes the
+ * connection.
+ */
 export function tlsFailure(reason: string, tls: TlsSettings): string {
   if (!/hang up|ECONNRESET|EPIPE|alert/.test(reason)) return reason
   const hint =
@@ -96,5 +102,5 @@ export function tlsRefusal(error: Error, { authorizationError }: TLSSocket): str
 
 /** The object identifiers of serverAuth and clientAuth. */
 const USAGES = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2']
-/** OpenSSL's trust settings for those two usages, in DER. */
+/** OpenSSL's trust settings for serverAuth and clientAuth, in DER. */
 const TRUST = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'hex')

@@ -5,7 +5,7 @@ import type { AttestedLink } from './attested-link.ts'
 import type { BusyPoll } from './busy-poll.ts'
 import { isFor } from './websocket-certificates.ts'
 
-/** A link as a WebSocket: one binary message for each frame. */
+/** A link over a WebSocket, with one binary message per frame. */
 export class WebSocketLink implements Link {
   readonly remote: string
   readonly #poll: BusyPoll | undefined
@@ -23,7 +23,7 @@ export class WebSocketLink implements Link {
     this.#handlers = handlers
   }
 
-  /** Frames travel over `webSocket` as soon as it is open. `explain` words a failure to open it. */
+  /** Binds the link to `webSocket`. `explain` turns an error during opening into a close reason. */
   use(webSocket: WebSocket, explain: (error: Error) => string = reasonOf): void {
     this.#webSocket = webSocket
     let failure: string | undefined
@@ -47,7 +47,7 @@ export class WebSocketLink implements Link {
     else webSocket.on('open', opened)
   }
 
-  /** An exception in a socket callback would end the process. It closes this link instead, which logs the reason. */
+  /** Runs a socket callback. An exception closes this link with a logged reason, instead of ending the process. */
   #guarded(callback: () => void): void {
     try {
       callback()
@@ -65,7 +65,7 @@ export class WebSocketLink implements Link {
   send(frame: Uint8Array): void {
     const webSocket = this.#webSocket
     if (this.#isClosed || webSocket?.readyState !== WebSocket.OPEN) return
-    // Without options: `ws` would copy them for each frame, and bytes are binary anyway.
+    // Pass no options: `ws` would copy them for each frame, and it sends bytes as binary anyway.
     webSocket.send(frame, this.#written)
     this.#poll?.sent()
   }
@@ -81,7 +81,7 @@ export class WebSocketLink implements Link {
   }
 }
 
-/** A link that was accepted with TLS below it. */
+/** An inbound link over TLS. */
 export class TlsLink extends WebSocketLink implements AttestedLink {
   readonly #certificate: X509Certificate | undefined
 
@@ -99,13 +99,15 @@ export class TlsLink extends WebSocketLink implements AttestedLink {
   }
 }
 
-/** A host with several addresses fails with an AggregateError, whose own message is empty. */
+/**
+ * Returns an error's message. Unwraps the AggregateError of a host with several addresses, whose own message is empty.
+ */
 export function reasonOf(error: unknown): string {
   if (error instanceof AggregateError) return error.errors.map(reasonOf).join('; ')
   return String((error as Partial<Error> | undefined)?.message ?? error)
 }
 
-/** As much of a text as fits. A reason may repeat what a stranger has said, in any script. */
+/** Truncates text at a UTF-8 character boundary. A close reason may quote arbitrary text from a peer. */
 function firstBytes(text: string, bytesMax: number): string {
   const bytes = Buffer.from(text, 'utf8')
   if (bytes.length <= bytesMax) return text
@@ -114,5 +116,5 @@ function firstBytes(text: string, bytesMax: number): string {
   return bytes.toString('utf8', 0, end)
 }
 
-/** What WebSocket allows for the reason of a close. */
+/** WebSocket's size limit for a close reason. */
 const REASON_BYTES_MAX = 123

@@ -21,11 +21,11 @@ import {
 } from './websocket-upgrade.ts'
 
 /**
- * Links as WebSockets: one binary message per frame, no compression.
+ * Creates a network of WebSocket links, with one binary message per frame and no compression.
  *
- * The server answers nothing but cluster links: a plain request gets 426, and so browsers, which
- * always send an Origin, get 403. Times are short, because who has not said what it wants within
- * seconds is not a node. With `tls`, each end shows the other a certificate before anything else.
+ * The server accepts only cluster links: a plain HTTP request gets 426, and an upgrade with an Origin header, as from a
+ * browser, gets 403. Timeouts are short, because a real node sends its request within seconds. With `tls`, both ends
+ * must present a certificate first.
  */
 export function webSocketNetwork(
   tls?: TlsSettings,
@@ -47,14 +47,14 @@ export function webSocketNetwork(
 }
 
 export interface WebSocketNetwork extends Network {
-  /** Only for a network that was created with `tls`. */
+  /** Replaces the certificates for new links. Requires a network created with `tls`. */
   reloadTls(tls: TlsSettings): void
 }
 
 /** Called for a connection that is refused before it becomes a link, such as for its certificate. */
 export type OnRefused = (remote: string, reason: string) => void
 
-/** Has no timeout of its own: the caller closes a link that takes too long. */
+/** Opens a link, without a timeout: the caller closes a link that takes too long. */
 function dial(
   host: string,
   port: number,
@@ -68,12 +68,12 @@ function dial(
   try {
     if (tls === undefined) link.use(requestWebSocket(`ws://${address}`, {}))
     else {
-      // `ws` hands these on to `tls.connect`, whose types it does not know.
+      // `ws` passes these options to `tls.connect`, although its types do not declare them.
       const webSocket = requestWebSocket(`wss://${address}`, certifiedAs(host, tls) as object)
       link.use(webSocket, (error) => tlsFailure(reasonOf(error), tls))
     }
   } catch (error) {
-    // An address may be no valid URL. The caller gets the link before it is told of the failure.
+    // The address may not form a valid URL. Defer the failure until the caller has the link.
     queueMicrotask(() => link.close(1011, reasonOf(error)))
   }
   return link
@@ -143,7 +143,7 @@ function serverFor(tls: TlsSettings | undefined): Server {
     requestTimeout: 10_000,
     connectionsCheckingInterval: 1_000,
     maxHeaderSize: 8_192,
-    // Nothing is sent to who has dialled and says nothing: only so is it noticed that he is gone.
+    // An idle inbound link sends nothing, so only TCP keep-alive can detect a vanished peer.
     keepAlive: true,
     keepAliveInitialDelay: 60_000,
   }
@@ -164,7 +164,7 @@ function serverFor(tls: TlsSettings | undefined): Server {
   return server
 }
 
-/** Who has connected and has no link yet has no name; a few seconds later it is gone. */
+/** Limits the anonymous connections that have not yet upgraded to a link. They also time out within seconds. */
 function watchStrangers(server: Server): WaitingRoom<string> {
   const sockets = new Map<string, Socket>()
   const strangers = new WaitingRoom<string>(STRANGERS, (key) => sockets.get(key)?.destroy())
@@ -180,7 +180,7 @@ function watchStrangers(server: Server): WaitingRoom<string> {
   return strangers
 }
 
-/** The same for a socket and for TLS on it. */
+/** Returns the remote address, which identifies both a TCP socket and its TLS wrapper. */
 function connectionOf(socket: Socket): string {
   return formatAddress(socket.remoteAddress ?? 'unknown', socket.remotePort ?? 0)
 }
@@ -232,5 +232,5 @@ function closeServer(server: Server, accepted: ReadonlySet<WebSocket>): Promise<
 
 const HANDSHAKE_BYTES_MAX = 16 * HANDSHAKE_FRAME_BYTES_MAX
 const CONNECTIONS_MAX = 4_096
-/** Connections that have no link yet. */
+/** The limits on connections that have not yet upgraded to a link. */
 const STRANGERS = { total: 1_024, perAddress: 128 }

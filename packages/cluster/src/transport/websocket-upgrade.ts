@@ -4,19 +4,18 @@ import type { Duplex } from 'node:stream'
 import { type ClientOptions, WebSocket, WebSocketServer } from 'ws'
 import { FRAME_BYTES_MAX } from '../links/protocol.ts'
 
-// From an HTTP request to a WebSocket.
+// Upgrades HTTP requests to the WebSockets of cluster links.
 
 /**
- * Reverse HTTP (draft-lentczner-rhttp-00): after this upgrade requests travel from the one who was dialled
- * to the one who has dialled.
+ * The upgrade token of Reverse HTTP (draft-lentczner-rhttp-00), after which the accepting side sends the requests.
  *
- * Nodes of release 0.1.0 dial with it, so it is still accepted. This node never asks for it.
+ * Nodes of release 0.1.0 dial with it, so it is still accepted. This node never requests it.
  */
 export const REVERSE_HTTP = 'PTTH/1.0'
 
 const PATH = '/troupe'
 
-/** Asks for a WebSocket at `origin`. */
+/** Opens a cluster WebSocket to `origin`. */
 export function requestWebSocket(origin: string, options: ClientOptions): WebSocket {
   return new WebSocket(origin + PATH, SUBPROTOCOL, {
     ...options,
@@ -24,12 +23,12 @@ export function requestWebSocket(origin: string, options: ClientOptions): WebSoc
   })
 }
 
-/** Grants a request for reverse HTTP, and asks for a WebSocket the other way. */
+/** Accepts a Reverse HTTP upgrade, and opens a WebSocket back over the same socket. */
 export function requestBack(socket: Socket): WebSocket {
   const granted = ['HTTP/1.1 101 Switching Protocols', 'Connection: Upgrade']
   socket.write([...granted, `Upgrade: ${REVERSE_HTTP}`, '\r\n'].join('\r\n'))
-  // `ws` hands the signal on to the request, whose types it does not know. Its own timeout would
-  // only end silence.
+  // `ws` passes the signal to the HTTP request, although its types do not declare it. Its own timeout covers only
+  // inactivity.
   const inTime: object = { signal: AbortSignal.timeout(REQUEST_BACK_TIMEOUT_MS) }
   const options = { ...inTime, createConnection: () => socket }
   return requestWebSocket('ws://dialler', options)
@@ -44,7 +43,7 @@ export function webSocketServer(): WebSocketServer {
   })
 }
 
-/** What both ends of a WebSocket are told. */
+/** Returns the `ws` options for both client and server. */
 function socketOptions() {
   return {
     perMessageDeflate: false,
@@ -55,19 +54,19 @@ function socketOptions() {
   }
 }
 
-/** The answer to who does not ask for an upgrade. */
+/** Rejects a request without an upgrade. */
 export const answerPlainly: RequestListener = (_request, response) => {
   response.writeHead(426, { 'content-type': 'text/plain', connection: 'close' })
   response.end('This port speaks the Troupe cluster protocol over WebSocket.\n')
 }
 
-/** Turns away a request that is not for a link, and tells whether it was one. */
+/** Rejects an upgrade that is not a valid link request. Returns true if it did. */
 export function isRefused(request: IncomingMessage, socket: Duplex): boolean {
   const refusal = refusalOf(request, socket)
   if (refusal === undefined) return false
   const [status, text] = refusal
   const length = Buffer.byteLength(text)
-  // Otherwise a stranger that does not close its end would keep the socket for ever.
+  // Otherwise a client could keep the socket open indefinitely.
   socket.once('finish', () => socket.destroy())
   socket.end(
     `HTTP/1.1 ${status}\r\nConnection: close\r\nContent-Type: text/plain\r\nContent-Length: ${length}\r\n\r\n${text}`,
@@ -75,7 +74,7 @@ export function isRefused(request: IncomingMessage, socket: Duplex): boolean {
   return true
 }
 
-/** Why a request to open a link is turned away, as status and sentence. */
+/** Returns the HTTP status and message for an invalid link request. */
 function refusalOf(
   { url, headers, socket: connection }: IncomingMessage,
   socket: Duplex,
@@ -99,10 +98,10 @@ function refusalOf(
 }
 
 const SUBPROTOCOL = 'troupe.v1'
-/** How long a dialler may take to answer our request. */
+/** How long a Reverse HTTP dialer may take to complete the WebSocket handshake. */
 const REQUEST_BACK_TIMEOUT_MS = 5_000
 /**
- * Frames are sent whole, so that more than a few fragments are no node's. `closeTimeout`: how long a peer
- * may leave the closing handshake unanswered, in milliseconds. Newer than their types.
+ * Options that the types of `ws` lack. Nodes send whole frames, so few fragments are allowed. `closeTimeout` limits the
+ * closing handshake, in milliseconds.
  */
 const LIMITS: object = { closeTimeout: 2_000, maxFragments: 64, maxPendingAutoPongs: 60 }
