@@ -13,34 +13,46 @@ import { sameNode, type UniqueAddress } from './node-address.ts'
 
 /** The cluster as this node sees it. */
 export interface ClusterState {
-  /** In address order. */
+  /** The members, in address order. */
   readonly members: readonly Member[]
-  /** Members that somebody cannot reach at the moment. Being unreachable is not being gone. */
+  /** Members that at least one node cannot reach. They are still members. */
   readonly unreachable: readonly Member[]
-  /** Who moves members on, in the eyes of this node; undefined when nobody is fit for it. */
+  /** The member that advances other members' status; undefined if none is eligible. */
   readonly leader: UniqueAddress | undefined
-  /** Of each role that a member has, who leads those with it; none when nobody is fit for it. */
+  /** The leader of each role that has an eligible member. */
   readonly roleLeaders?: ReadonlyMap<string, UniqueAddress>
 }
 
 /**
- * What subscribers hear, in the order in which it happened. Of one change of the view: who was removed,
- * who moved on, who became unreachable, who is reachable again, who leads, who leads which role.
+ * An event sent to the subscribers of {@link Cluster.subscribe}. One change of {@link ClusterState} yields events in
+ * this order: removals, status changes, unreachable members, reachable members, leader, role leaders.
+ *
+ * @example
+ * ```ts
+ * const listener = Behaviors.receive<ClusterEvent>((event) => {
+ *   if (event.type === 'MemberUp') console.log(event.member.node.address)
+ *   return Behaviors.same
+ * })
+ * cluster.subscribe(context.spawn(listener, 'listener'))
+ * ```
  */
 export type ClusterEvent =
-  /** The first event of each subscription, unless it has chosen to hear of the past as events. */
+  /** The first event of a subscription, unless `initial` is `'events'`. */
   | ({ readonly type: 'CurrentClusterState' } & ClusterState)
   | { readonly type: 'MemberJoined'; readonly member: Member }
-  /** It may work, though it is not known to all yet: somebody is unreachable. It has no age. */
+  /** The member may work, but an unreachable node keeps it from becoming Up. It has no `upNumber` yet. */
   | { readonly type: 'MemberWeaklyUp'; readonly member: Member }
   | { readonly type: 'MemberUp'; readonly member: Member }
-  /** The cluster is going to be shut down as a whole: nothing should be moved around any more. */
+  /** The whole cluster is about to shut down, so nothing should be rebalanced. */
   | { readonly type: 'MemberPreparingForShutdown'; readonly member: Member }
   | { readonly type: 'MemberReadyForShutdown'; readonly member: Member }
   | { readonly type: 'MemberLeft'; readonly member: Member }
   | { readonly type: 'MemberExited'; readonly member: Member }
   | { readonly type: 'MemberDowned'; readonly member: Member }
-  /** The incarnation is gone for good. `isReplaced`: another one runs at its address, so this one does not. */
+  /**
+   * The incarnation was removed permanently. With `isReplaced` it has certainly stopped, for example because another
+   * runs at its address.
+   */
   | {
       readonly type: 'MemberRemoved'
       readonly member: Member
@@ -55,7 +67,7 @@ export type ClusterEvent =
       readonly role: string
       readonly leader: UniqueAddress | undefined
     }
-  /** This node has decided who goes, for its side of a split; what follows from it follows. */
+  /** This node has decided which members to down. The resulting member events follow. */
   | { readonly type: 'DowningDecided'; readonly report: DowningReport }
   /** This node was downed or removed, and stops. */
   | { readonly type: 'ClusterShuttingDown'; readonly reason: string }
@@ -70,13 +82,13 @@ export function stateOf(gossip: Gossip, self: UniqueAddress): ClusterState {
   }
 }
 
-/** What happened between two views. */
+/** Lists the events between two membership views. */
 export function eventsBetween(
   before: Gossip,
   after: Gossip,
   self: UniqueAddress,
 ): readonly ClusterEvent[] {
-  // Who has seen what is nobody's business but the leader's.
+  // A change of `seen` alone matters only to the leader.
   if (before.members === after.members && before.reachability === after.reachability) return []
   const events = [...removals(before, after), ...steps(before, after)]
   events.push(...reachabilityEvents(before, after, self))
@@ -86,7 +98,7 @@ export function eventsBetween(
   return events
 }
 
-/** The events that lead from nothing to `gossip`. */
+/** Lists the events from an empty cluster to `gossip`. */
 export function eventsUntil(gossip: Gossip, self: UniqueAddress): readonly ClusterEvent[] {
   return eventsBetween(emptyGossip, gossip, self)
 }

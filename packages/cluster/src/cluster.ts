@@ -31,15 +31,25 @@ import {
   webSocketNetwork,
 } from './transport/websocket-network.ts'
 
-/** This node's place in its cluster. One per system. */
+/**
+ * This node's cluster membership, one per actor system. Read {@link Cluster.state}, or subscribe to
+ * {@link ClusterEvent}s.
+ *
+ * @example
+ * ```ts
+ * const cluster = Cluster.get(system)
+ * await cluster.whenUp({ timeoutMs: 30_000 })
+ * console.log(cluster.state.members.length)
+ * ```
+ */
 export class Cluster {
-  /** The system that this is the place of. */
+  /** This node's actor system. */
   readonly system: ActorSystem
   /** Address and incarnation of this node. */
   readonly self: UniqueAddress
   /** The settings in force, without the secret and the private key. */
   readonly settings: ClusterSettings
-  /** For the packages next door; applications talk to actors. */
+  /** Node-to-node messaging for Troupe's own packages. Applications use actors. */
   readonly remoting: Remoting
   readonly #node: LocalNode
   readonly #network: Network
@@ -65,8 +75,8 @@ export class Cluster {
   }
 
   /**
-   * Starts listening and begins to join through `settings.seeds`. Resolves as soon as the node can be
-   * reached; `whenUp` tells when it is a member. Rejects with ADDRESS_IN_USE, INSECURE_BIND, ….
+   * Starts listening and joins through `settings.seeds`. Resolves once the node is reachable; {@link Cluster.whenUp}
+   * waits for membership. Rejects with errors such as ADDRESS_IN_USE and INSECURE_BIND.
    */
   static async start(
     system: ActorSystem,
@@ -109,7 +119,7 @@ export class Cluster {
     return cluster
   }
 
-  /** The cluster of a system that was started with `Cluster.start`, else CLUSTER_NOT_STARTED. */
+  /** Returns the system's cluster. Throws CLUSTER_NOT_STARTED before {@link Cluster.start}. */
   static get(system: ActorSystem): Cluster {
     return system.extension(clusterExtension)
   }
@@ -165,7 +175,7 @@ export class Cluster {
   }
 
   /**
-   * Like `allReadRows`, for the sessions of clients in an entity's record.
+   * Like `allReadRows`, but for support of client sessions in entity records.
    *
    * @internal
    */
@@ -249,12 +259,12 @@ export class Cluster {
     this.#tell({ type: 'Subscribe', subscriber, initial })
   }
 
-  /** Events that were sent before may still arrive. */
+  /** Ends a subscription. Events already sent may still arrive. */
   unsubscribe(subscriber: ActorRef<ClusterEvent>): void {
     this.#tell({ type: 'Unsubscribe', subscriber })
   }
 
-  /** Has a node (default: this one) leave in good order. For this one it ends with the system's shutdown. */
+  /** Makes a node (default: this one) leave gracefully. Its actor system then shuts down. */
   leave(address: string = this.self.address): void {
     this.#tell({ type: 'Leave', address })
   }
@@ -268,19 +278,20 @@ export class Cluster {
   }
 
   /**
-   * Says to all that the cluster is going to be shut down as a whole. Members go from Up by
-   * PreparingForShutdown to ReadyForShutdown, nobody is let in any more, and nothing should be moved
-   * around: what would be handed over now would be stopped a moment later. Leaving is possible.
+   * Announces a shutdown of the whole cluster. Members move from Up through PreparingForShutdown to ReadyForShutdown.
+   * No new node is admitted, and nothing should be handed over, since it would stop a moment later. Members can still
+   * leave.
    */
   prepareForFullShutdown(): void {
     this.#tell({ type: 'PrepareForShutdown' })
   }
 
   /**
-   * True while this node must do nothing for others: it stood still for longer than `stallLimitMs`, may
-   * have been removed meanwhile, and a majority has not confirmed yet that it was not. To be asked before
-   * each piece of such work; `whenNotFenced` tells when it is over. Messages from other nodes wait.
-   * With an arbiter it is also true while the node has no lease; messages from other nodes then do not wait.
+   * True after a process pause longer than `stallLimitMs`, until a majority confirms that this node is still a member.
+   * Messages from other nodes wait meanwhile. With an arbiter, it is also true while the node has no lease, but
+   * messages then do not wait.
+   *
+   * Check it before any work that another node may have taken over, and resume with {@link Cluster.whenNotFenced}.
    */
   get isFenced(): boolean {
     return this.#node.isFenced
@@ -296,8 +307,7 @@ export class Cluster {
   }
 
   /**
-   * As `isFenced`, for an actor that asks before each of its messages: cheaper, because not each time is the
-   * clock looked at. What that means stands at `Fence.isClosedIn`.
+   * Checks `isFenced` before an actor's message, but reads the clock less often. See `Fence.isClosedIn`.
    *
    * @internal
    */
@@ -305,25 +315,27 @@ export class Cluster {
     return this.#node.isFencedFor(actor)
   }
 
-  /** Calls back once when this node may work for others again: at once if it may. Never after the end. */
+  /**
+   * Calls `callback` once, as soon as this node is not fenced, possibly synchronously. Never calls it after shutdown.
+   */
   whenNotFenced(callback: () => void): void {
     this.#node.whenNotFenced(callback)
   }
 
   /**
-   * What the split brain resolver makes of the present view: what would be decided, by whom, when, and
-   * why. A dry run: nothing comes of it. `console.log(cluster.explainDowning().text)`.
+   * Reports what the split brain resolver would decide, on which node, when and why, without acting:
+   * `console.log(cluster.explainDowning().text)`.
    */
   explainDowning(): DowningReport {
     return this.#node.explainDowning?.() ?? noReport(this.self, this.#downingRules)
   }
 
   /**
-   * How long whoever takes over from a downed member has to wait after its removal, in milliseconds:
-   * so long the other side of a split may take to come to the decision that it goes.
+   * Milliseconds to wait after a downed member's removal before taking over its work. The other side of a partition may
+   * need that long to down itself.
    */
   get removalMarginMs(): number {
-    // An evicted member needs none, but one that is cut off while Exiting is removed without the arbiter.
+    // An evicted member needs no margin, but one that is cut off while Exiting is removed without the arbiter.
     if (this.#arbiter !== undefined) return this.settings.stableAfterMs
     return removalMarginMs(this.#downingRules)
   }
@@ -332,12 +344,12 @@ export class Cluster {
     return downingRules(this.settings.downing, this.settings.stableAfterMs)
   }
 
-  /** What the links of this node have counted since it started, and what waits. */
+  /** This node's link counters since it started, and current queue sizes. */
   get metrics(): LinkMetrics {
     return this.remoting.metrics
   }
 
-  /** How this node stands with every address it has talked with or tries to: streams, queues, losses. */
+  /** Reports the streams, queues and lost messages of each peer address. */
   associations(): readonly AssociationSnapshot[] {
     return this.remoting.associations
   }
@@ -369,7 +381,8 @@ export class Cluster {
   }
 
   async #confirmExit(): Promise<void> {
-    // An expelled node has handed nothing over. Its exit would impose the removal margin, and its eviction does not.
+    // An expelled node has handed nothing over. Confirming an exit would delay failover by the removal margin, which an
+    // eviction avoids.
     if (this.#arbiter !== undefined && this.#node.isShutDown) return
     this.#node.isShutDown = true
     await this.#membership?.ask<'Done'>((replyTo) => ({ type: 'ExitingDone', replyTo }), {
@@ -392,7 +405,7 @@ const clusterExtension: Extension<Cluster> = {
   },
 }
 
-/** TLS is a matter of our own sockets: another network would carry the links without it. */
+/** Chooses the network. Only the built-in WebSocket network implements TLS, so `tls` is rejected with any other. */
 function networkOf(
   system: ActorSystem,
   { tls, transport, busyPollMs }: ClusterSettings,

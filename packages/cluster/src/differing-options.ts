@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
 
 /**
- * Which of the options in `known` differ, by name. Whoever starts something again mostly writes its options
- * anew, functions too: of these the text counts.
+ * Lists the keys of `known` whose values differ. Functions are compared by source text, because callers usually
+ * recreate them for each call.
  */
 export function differingOptions(first: object, second: object, known: object): readonly string[] {
   return Object.keys(known).filter((name) => {

@@ -15,7 +15,7 @@ export type ClusterErrorCode =
 /** A failure of the cluster. `code` is stable; the text says what was expected and what to do. */
 export class ClusterError extends Error {
   override readonly name = 'ClusterError'
-  /** Which failure it is; the same in every release. */
+  /** Identifies the failure. Stable across releases. */
   readonly code: ClusterErrorCode
 
   constructor(code: ClusterErrorCode, message: string, options?: { readonly cause?: unknown }) {
@@ -32,7 +32,7 @@ export function clusterError(
   return new ClusterError(code, message, options)
 }
 
-/** Why `where` cannot be listened at, in words that say what to do. `starter`: the function that was given the port. */
+/** Creates the error for a failure to listen at `where`. `starter` names the function that was given the port. */
 export function listenError(where: string, starter: string, cause: unknown): ClusterError {
   if ((cause as { readonly code?: string }).code === 'EADDRINUSE') {
     return clusterError(

@@ -1,17 +1,17 @@
 /**
- * Something outside of the cluster that only one node at a time can hold: a row of a database, an
- * object of an orchestrator. Made for one owner; every node of a cluster names the same one.
+ * An external lock that one node holds at a time, such as a database row or an orchestrator's object. Each instance
+ * acts for one owner, and all nodes must use the same lock.
  */
 export interface Lease {
-  /** Resolves with true when the owner has it now, false when somebody else has. Having it already is having it. */
+  /** Resolves with true if the owner acquired or already held the lease, and false if another node holds it. */
   acquire(): Promise<boolean>
-  /** Gives it back; true when the owner does not have it any more. */
+  /** Releases the lease. Resolves with true if the owner no longer holds it. */
   release(): Promise<boolean>
-  /** Whether the owner still has it, as far as is known without asking. */
+  /** Whether the owner still holds the lease, judging by local state. */
   check(): boolean
 }
 
-/** The answer to a question to a lease; one that throws is one that cannot be had. */
+/** Calls a lease operation, turning a synchronous throw into a rejection. */
 export function leaseAnswer(question: () => Promise<boolean>): Promise<boolean> {
   try {
     return Promise.resolve(question())
@@ -20,7 +20,7 @@ export function leaseAnswer(question: () => Promise<boolean>): Promise<boolean> 
   }
 }
 
-/** Whether the owner has the lease, as far as it can tell. */
+/** Calls `lease.check`, treating an exception as false. */
 export function isLeaseHeld(lease: Lease): boolean {
   try {
     return lease.check()

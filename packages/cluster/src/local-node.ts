@@ -78,13 +78,13 @@ export class LocalNode {
     else callback()
   }
 
-  /** The arbiter has completed a round, which may have registered the node or renewed its lease. */
+  /** Wakes waiting callers after an arbiter round, which may have registered the node or renewed its lease. */
   arbitrated(): void {
     this.#wake()
     if (!this.isFenced) this.#resume()
   }
 
-  /** A majority has confirmed the node's membership after a process pause. */
+  /** Lifts the fence once a majority has confirmed the node's membership after a process pause. */
   validated(): void {
     this.#fence.open()
     if (!this.#lacksLease(livenessMs(this.#system.platform.clock))) this.#resume()
@@ -104,7 +104,7 @@ export class LocalNode {
 
   // ---- waiting ----
 
-  /** False when `reached` does not hold within the time. */
+  /** Resolves with true once `reached` holds, or with false after the timeout. */
   reached(reached: () => boolean, timeoutMs: number): Promise<boolean> {
     if (reached()) return Promise.resolve(true)
     return new Promise((resolve) => {

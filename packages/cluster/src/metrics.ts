@@ -2,7 +2,7 @@ import type { Figure } from '@troupe/actor/spi'
 import type { ClusterState } from './cluster-events.ts'
 import type { LinkMetrics } from './links/link-counters.ts'
 
-/** What a monitoring system sees of a node's place in its cluster, and of its links. */
+/** The exported metrics of a node's membership and links. */
 export const CLUSTER_FIGURES: readonly Figure<{
   state: ClusterState
   metrics: LinkMetrics

@@ -3,13 +3,13 @@ import { clusterError } from './errors.ts'
 
 /** One incarnation of one node. A restarted node has the same address and another uid. */
 export interface UniqueAddress {
-  /** `host:port`, as the others reach it. */
+  /** The `host:port` at which peers reach the node. */
   readonly address: string
-  /** The `uid` of its actor system. */
+  /** The `uid` of the node's actor system. */
   readonly uid: string
 }
 
-/** A text that is equal exactly for the same incarnation; sorts by address first. */
+/** Returns a string that identifies the incarnation and sorts by address first. */
 export function nodeKey(node: UniqueAddress): string {
   return `${node.address}#${node.uid}`
 }
@@ -24,7 +24,7 @@ export function sameNode(a: UniqueAddress, b: UniqueAddress): boolean {
   return a.uid === b.uid && a.address === b.address
 }
 
-/** Takes `host:port` apart; `[::1]:7000` for IPv6. */
+/** Parses `host:port`, or `[::1]:7000` for IPv6. Throws INVALID_ADDRESS. */
 export function parseAddress(address: string): { readonly host: string; readonly port: number } {
   const match = address.length <= ADDRESS_LENGTH_MAX ? ADDRESS.exec(address) : null
   const port = Number(match?.[3])
@@ -34,7 +34,7 @@ export function parseAddress(address: string): { readonly host: string; readonly
   return { host: match[1] ?? match[2] ?? '', port }
 }
 
-/** True for what `parseAddress` takes. Addresses from other nodes are checked before they are dialled. */
+/** Whether `parseAddress` accepts the address. Used to check addresses from peers before dialing them. */
 export function isAddress(address: string): boolean {
   try {
     parseAddress(address)
@@ -48,7 +48,7 @@ const ADDRESS = /^(?:\[([0-9a-fA-F:.]+)\]|([A-Za-z0-9._-]+)):(\d{1,5})$/
 const ADDRESS_LENGTH_MAX = 300
 const UID_LENGTH_MAX = 64
 
-/** An incarnation in the framework's own messages. What it reads can be dialled. */
+/** Encodes an incarnation in framework messages, and validates its address when decoding. */
 export const uniqueAddressCodec: Codec<UniqueAddress> = {
   write: (writer, { address, uid }) => {
     writer.string(address)

@@ -4,28 +4,27 @@ import { clusterError } from './errors.ts'
 /** How the links of a node are protected. */
 export interface SecuritySettings {
   /**
-   * Shared by all nodes of the cluster, at least 16 characters; `openssl rand -hex 32` makes a good one.
-   * From a file or the environment, never from code. To change it while the cluster runs, give two: the
-   * one that this node uses, then another one that it understands as well. Default: none.
+   * The secret shared by all nodes, at least 16 characters, such as from `openssl rand -hex 32`. Load it from a file or
+   * the environment, never from code. To rotate it in a running cluster, pass two: the current secret, and another that
+   * this node also accepts. Default: none.
    */
   readonly secret: string | readonly [current: string, other: string] | undefined
-  /** Links over TLS, with certificates at both ends. Must be set on all nodes or none. Default: none. */
+  /** Enables mutual TLS. Must be set on all nodes or none. Default: none. */
   readonly tls: TlsSettings | undefined
   /** Accept links beyond loopback without a secret and without TLS. Warns at every start. */
   readonly insecure: boolean
 }
 
 /**
- * Links over TLS 1.3 on which both ends show a certificate. All are in PEM. A node is whoever its
- * certificate says: the host of the address that it claims has to be among the certificate's subject
- * alternative names, as a DNS name or an IP address.
+ * PEM-encoded credentials for mutual TLS 1.3. The certificate identifies the node: its advertised host must be among
+ * the subject alternative names, as a DNS name or an IP address.
  */
 export interface TlsSettings {
-  /** The private key of this node, without a passphrase. From a file, never from code. */
+  /** This node's private key, without a passphrase. Load it from a file, never from code. */
   readonly key: string
-  /** The certificate of this node, followed by those between it and `ca` if there are any. */
+  /** This node's certificate, followed by any intermediates up to `ca`. */
   readonly cert: string
-  /** Who signs the certificates of this cluster's nodes, and of nobody else: a root or an intermediate authority. */
+  /** The root or intermediate authority that signs the nodes' certificates. It must sign no others. */
   readonly ca: string
 }
 
@@ -34,7 +33,7 @@ export function secretsOf({ secret }: Pick<SecuritySettings, 'secret'>): readonl
   return secretTexts(secret).map((text) => new TextEncoder().encode(text))
 }
 
-/** Refuses what protects nobody (WEAK_SECRET) or cannot work (INVALID_SETTING). Repeats no secret. */
+/** Validates the security settings. Throws WEAK_SECRET or INVALID_SETTING, without revealing a secret. */
 export function checkSecurity({ secret, tls }: SecuritySettings): void {
   const texts = secretTexts(secret)
   if (Array.isArray(secret) && texts.length !== 2) {
@@ -65,7 +64,7 @@ function checkTls({ key, cert, ca }: TlsSettings): void {
   }
 }
 
-/** Says what cannot be read, and nothing of what stands there. */
+/** Parses a TLS setting. The error names the setting, but never its content. */
 function parsed<T>(name: string, parse: () => T): T {
   try {
     return parse()
@@ -74,7 +73,7 @@ function parsed<T>(name: string, parse: () => T): T {
   }
 }
 
-/** The same settings with nothing in them that is to stay secret. */
+/** Copies the settings with the secret and private key masked. */
 export function withoutSecrets<T extends SecuritySettings>(settings: T): T {
   const { secret, tls } = settings
   return {

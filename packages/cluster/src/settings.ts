@@ -8,24 +8,24 @@ import { formatAddress, isAddress, parseAddress } from './node-address.ts'
 import { checkLinkSettings, defaultLinkSettings, type LinkSettings } from './links/link-settings.ts'
 import { checkSecurity, type SecuritySettings } from './security-settings.ts'
 
-/** Settings of one node in its cluster; what cannot work is refused (INVALID_SETTING). */
+/** One node's cluster settings. Unusable values are rejected with INVALID_SETTING. */
 export interface ClusterSettings extends LinkSettings, SecuritySettings {
   /**
-   * What links are made of: `websocket`, or `local` for nodes in worker threads of one process, which
-   * nobody outside of it can reach. The same on all nodes; addresses look alike. Default `websocket`.
+   * The link transport: `websocket` (default), or `local` for worker threads of one process, unreachable from outside
+   * it. Must match on all nodes. Both use `host:port` addresses.
    */
   readonly transport: 'websocket' | 'local'
   /** Where to listen. Default `127.0.0.1`; anything beyond loopback needs `secret` or `tls`. */
   readonly host: string
-  /** Default 0: any free port. */
+  /** The port to listen on. Default 0: any free port. */
   readonly port: number
-  /** The host under which the others reach this node, if it differs from `host`. */
+  /** The host at which other nodes reach this one, if it differs from `host`. */
   readonly advertisedHost: string | undefined
   /** The port at which other nodes reach this one, if it differs from `port`, as with `docker run -p`. */
   readonly advertisedPort?: number | undefined
   /**
-   * Addresses (`host:port`) to join through; none: this node alone. The first starts the cluster when
-   * the others have none; while some are silent it needs a majority of them.
+   * Addresses (`host:port`) to join through. Without any, the node forms its own cluster. The first seed forms the
+   * cluster if no other seed is in one; if some do not reply, it needs a majority of the seeds.
    */
   readonly seeds: readonly string[]
   /**
@@ -33,65 +33,71 @@ export interface ClusterSettings extends LinkSettings, SecuritySettings {
    * only while they renew a lease of `acceptablePauseMs` in it. Set on all nodes or none. Default: none.
    */
   readonly arbiter?: Arbiter | undefined
-  /** What this node is for; others see it in its `Member`. */
+  /** This node's roles, visible to other nodes in its {@link Member}. */
   readonly roles: readonly string[]
   /**
-   * Which version of the application this is; others see it in its `Member`. Default `0.0.0`. A promise
-   * delays joining until it is known.
+   * The application's version, visible to other nodes in this node's {@link Member}. Default `0.0.0`. A promise delays
+   * joining until it resolves.
    */
   readonly appVersion: string | Promise<string>
-  /** How many members there have to be before the leader makes anybody Up. Default 1. */
+  /** The number of members required before any becomes Up. Default 1. */
   readonly minMembers: number
-  /** Likewise for members with a role. Default: none. */
+  /** The number of members required for each role before any member becomes Up. Default: none. */
   readonly minMembersByRole: Readonly<Record<string, number>>
   /**
-   * More that all nodes must have set alike, by name: who differs is not let in. What only one of both
-   * sides has is not compared. `downing` is compared always.
+   * Named values that must match on all nodes; a node that differs cannot join. A name that only one side has is
+   * ignored. `downing` is always compared.
    */
   readonly mustAgree: Readonly<Record<string, string>>
-  /** Whether services registered on this node are found on the others, and theirs here. Default: true. */
+  /** Whether receptionist registrations are shared with other nodes. Default true. */
   readonly clusterReceptionist: boolean
 
   /** How often to gossip with one random node, in milliseconds. */
   readonly gossipIntervalMs: number
-  /** How often the leader looks whether members can move on, in milliseconds. */
+  /** How often the leader tries to advance members' status, in milliseconds. */
   readonly leaderIntervalMs: number
   /** How often to send heartbeats, and to look for missing ones, in milliseconds. */
   readonly heartbeatIntervalMs: number
-  /** Silence beyond the usual that is not worth worrying about, in milliseconds. Covers pauses of the process. */
+  /** How long a heartbeat may be overdue without raising suspicion, in milliseconds. Covers process pauses. */
   readonly acceptablePauseMs: number
-  /** Suspicion (phi) above which a node counts as unreachable. Higher: fewer false alarms, later true ones. */
+  /**
+   * The suspicion level (phi) at which a node counts as unreachable. A higher value gives fewer false alarms but slower
+   * detection.
+   */
   readonly phiThreshold: number
   /** How many nodes send heartbeats to each node. */
   readonly monitoredBy: number
-  /** How often the seeds are asked again, in milliseconds. */
+  /** The interval between join attempts, in milliseconds. */
   readonly joinRetryMs: number
   /**
-   * How long the first seed looks for silent seeds before it starts a cluster with a majority of them,
-   * in milliseconds. It waits longer when downing takes longer: see Joining.
+   * How long the first seed waits for silent seeds before forming a cluster with a majority, in milliseconds. It always
+   * waits at least as long as downing takes.
    */
   readonly seedTimeoutMs: number
   /** How long reachability must not have changed before nodes are downed, in milliseconds. */
   readonly stableAfterMs: number
-  /** Who goes when the net splits, the same on all nodes. Default: the smaller part. See docs/seeds-and-downing.md. */
+  /**
+   * Chooses which nodes are downed in a partition; must match on all nodes. Default: the smaller side. See
+   * docs/seeds-and-downing.md.
+   */
   readonly downing: DowningSettings
-  /** How long a node that leaves waits for the others to let it go, in milliseconds. */
+  /** How long a leaving node waits to become Exiting before it shuts down anyway, in milliseconds. */
   readonly leaveTimeoutMs: number
   /**
-   * How long the leader waits, while somebody is unreachable, before those who want to join become
-   * WeaklyUp, in milliseconds; 0: they do not. Default 7 s.
+   * How long the leader waits, while a member is unreachable, before making joining nodes WeaklyUp, in milliseconds.
+   * Default 7 s; 0 disables it.
    */
   readonly weaklyUpAfterMs: number
   /**
-   * A node that stood still for longer, in milliseconds, does nothing for others before a majority of
-   * the members has confirmed that it is still one. Default 10 s; less than it takes to be downed.
+   * After a process pause longer than this many milliseconds, the node is fenced until a majority confirms its
+   * membership. Default 10 s. Keep it below the time that downing takes.
    */
   readonly stallLimitMs: number
   /** How long removed nodes are remembered so that late gossip cannot bring them back, in milliseconds. */
   readonly tombstoneMs: number
 }
 
-/** What holds unless `Cluster.start` is told otherwise: values for real networks. */
+/** The defaults of `Cluster.start`, tuned for real networks. */
 export const defaultClusterSettings: ClusterSettings = {
   transport: 'websocket',
   host: '127.0.0.1',
@@ -127,8 +133,8 @@ export const defaultClusterSettings: ClusterSettings = {
 }
 
 /**
- * For nodes of one machine: everything that waits for a network waits less. A killed node is gone
- * from the cluster after about six seconds instead of half a minute.
+ * Returns shorter timeouts for nodes on one machine. A killed node is then removed after about six seconds instead of
+ * half a minute.
  */
 export function localClusterSettings(): Partial<ClusterSettings> {
   return {
@@ -147,8 +153,8 @@ export function localClusterSettings(): Partial<ClusterSettings> {
 }
 
 /**
- * Fills in defaults, also for what is undefined, and refuses what cannot work or would be unsafe, unknown
- * names included: with `seed` for `seeds` a node would found a cluster of its own.
+ * Fills in defaults for missing or undefined settings, and rejects unusable or unsafe ones. Also rejects unknown names:
+ * with the typo `seed` for `seeds`, a node would form its own cluster.
  */
 export function clusterSettings(
   overrides: Partial<ClusterSettings> = {},
@@ -160,7 +166,7 @@ export function clusterSettings(
       throw clusterError('INVALID_SETTING', unknownName(name, defaultClusterSettings))
   }
   const chosen: ClusterSettings = { ...defaultClusterSettings, ...Object.fromEntries(said) }
-  // Others wait as long as downing does, whichever of both settings says so.
+  // `downing.stableAfterMs` overrides the top-level setting, so that all components use the same value.
   const settings = {
     ...chosen,
     stableAfterMs: chosen.downing.stableAfterMs ?? chosen.stableAfterMs,
@@ -218,7 +224,7 @@ export function clusterSettings(
   return settings
 }
 
-/** With an arbiter the split brain resolver decides nothing. */
+/** Validates the arbiter's settings, and disables the split brain resolver. */
 function arbiterDowning(settings: ClusterSettings): DowningSettings {
   const { arbiter, seeds, downing, acceptablePauseMs } = settings
   const refuse = (message: string): never => {
@@ -260,7 +266,7 @@ function checkMembership(settings: ClusterSettings): void {
   }
 }
 
-/** What all nodes of a cluster must have set alike, by name. */
+/** Collects the settings that must match on all nodes, by name. */
 export function joinConfigOf(settings: ClusterSettings): ReadonlyMap<string, string> {
   const rules = downingRules(settings.downing, settings.stableAfterMs)
   const downing = settings.arbiter === undefined ? downingFingerprint(rules) : 'by an arbiter'
@@ -271,7 +277,7 @@ export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127(?:\.\d{1,3}){3}$/.test(host)
 }
 
-/** Hosts that mean all addresses of this machine, and none to anybody else. */
+/** Hosts that bind all interfaces, and cannot be advertised to peers. */
 const WILDCARDS: readonly string[] = ['0.0.0.0', '::']
-/** Settings that 0 switches off, or leaves to others. */
+/** Settings for which 0 means disabled or automatic. */
 const MAY_BE_ZERO: readonly string[] = ['port', 'weaklyUpAfterMs', 'busyPollMs']

@@ -1,4 +1,4 @@
-/** For the packages next door (replicator, sharding, testkit). May change without notice. */
+/** Internal API for the replicator, sharding and testkit packages. May change without notice. */
 export { SharedStore } from './arbiter/shared-store.ts'
 export { differingOptions } from './differing-options.ts'
 export { downingSuspended } from './downing/suspension.ts'
