@@ -4,7 +4,7 @@ type State<Bids> =
   | { readonly type: 'Writing'; readonly pass: Pass<Bids>; repricedAt?: number }
   | { readonly type: 'Pausing'; readonly pass: Pass<Bids> }
 
-/** One pass over the site's pages. It can take several turns. */
+/** One pass over the site's pages. It can take several turns in the `AuctionQueue`. */
 type Pass<Bids> = { kind: 'First' | 'FirstWithDeferred' | 'Second'; bids: Bids; pagesLeft: number }
 
 export type AuctionEvent<Bids> =
@@ -22,32 +22,37 @@ export type AuctionStep<Bids> =
   | { readonly type: 'UpdateCpm'; readonly campaignIds: readonly string[] }
 
 /**
- * The auctions of one site. It writes one page at a time, so that ad requests are served in between.
+ * Runs one site's auctions. It writes one page at a time, so that ad requests are served in between.
  *
- * Hourly prices change every view, and at full speed those writes would delay heartbeats and lease requests. So the
- * first pass defers a page's prices if they are many. A second pass writes those, with a pause after each page.
+ * Hourly prices change every index entry, and at full speed those writes would delay heartbeats and lease requests. So
+ * the first pass defers a page's prices if many changed. A second pass writes those, pausing after each page.
  */
 export class AuctionMachine<Bids> {
   #state: State<Bids> = { type: 'Idle' }
-  /** The next auction. Further reasons join it, and it replaces an unfinished pass at the next turn. */
+  /** The pending auction, which absorbs further triggers. It replaces an unfinished pass at the next turn. */
   #due: { readonly isUrgent: boolean } | undefined
-  /** Pages are written in a ring, so that frequent auctions cannot starve the last ones. */
+  /** Pages are written round-robin, so that frequent auctions cannot starve the last ones. */
   #nextPage = 0
   #deferredPages = 0
-  /** After one `UpdateCpm`, the prices of these campaigns wait for the auction, which writes them page by page. */
+  /** Campaigns repriced since the first `UpdateCpm`. The auction writes their prices page by page. */
   #waitingPrices: Set<string> | undefined
 
   get state(): State<Bids>['type'] {
     return this.#state.type
   }
 
-  /** Whether a page's `repriced` views wait. Steady edits prevent second passes, so first passes write a few pages. */
+  /**
+   * Whether to defer a page's `repriced` entries. Constant edits prevent second passes, so first passes still reprice a
+   * few pages.
+   */
   defers(repriced: number): boolean {
     const isFirst = this.#state.pass?.kind !== 'Second'
     return isFirst && repriced >= VIEWS_MIN && this.#deferredPages < PAUSE_FACTOR
   }
 
-  /** `pages`: how many the site has now, if it exists. After a handoff, the previous owner's events can arrive. */
+  /**
+   * Handles an event, possibly the previous owner's after a handoff. `pages` is the site's page count, if it exists.
+   */
   handle(event: AuctionEvent<Bids>, pages: number | undefined, now: number): AuctionStep<Bids>[] {
     const state = this.#state
     switch (event.type) {
@@ -106,7 +111,7 @@ export class AuctionMachine<Bids> {
     this.#state = this.#due || pass ? { type: 'Queued', pass } : { type: 'Idle' }
     if (this.state === 'Queued')
       return [{ type: 'EndTurn' }, { type: 'JoinQueue', isUrgent: this.#due?.isUrgent ?? false }]
-    // An auction leaves a view as it is if its campaign is silent, or if its slot gets no bid.
+    // An auction skips entries whose campaign did not reply or whose slot got no bid, so reprice them here.
     const campaignIds = [...(this.#waitingPrices ?? [])]
     this.#waitingPrices = undefined
     if (campaignIds.length === 0) return [{ type: 'EndTurn' }]

@@ -3,20 +3,20 @@ import type { ActorRef } from 'troupe/actor'
 type Auctioneer = ActorRef<{ readonly type: 'TurnStarted' }>
 
 /**
- * Lets two auctioneers of a node work at a time. After a change, every site wants an auction: if all of them asked all
- * campaigns at once, the bids would wait in the campaigns' mailboxes until they time out.
+ * Limits a node to two active auctioneers. After a change every site needs an auction, and simultaneous bid requests
+ * would time out in the campaigns' mailboxes.
  */
 export class AuctionQueue {
   readonly #running = new Set<Auctioneer>()
   readonly #urgent = new Set<Auctioneer>()
   readonly #waiting = new Set<Auctioneer>()
 
-  /** The auctioneers that work or wait. */
+  /** The number of active and waiting auctioneers. */
   get size(): number {
     return this.#running.size + this.#waiting.size
   }
 
-  /** The auctioneer gets `TurnStarted` when it may work, and must then call `leave`. Urgent ones go first. */
+  /** Queues an auctioneer, urgent ones first. It receives `TurnStarted`, and must call `leave` when done. */
   join(auctioneer: Auctioneer, isUrgent: boolean): void {
     if (this.#running.has(auctioneer)) return
     this.#waiting.add(auctioneer)

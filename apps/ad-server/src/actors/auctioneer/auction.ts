@@ -3,7 +3,7 @@ import type { PageData, SiteData, SlotData } from '../../catalog/catalog-data.ts
 import { fnv1a32 } from '../../fnv-1a.ts'
 import type { Candidate, CreativeCounts } from '../../shared/serve-view.ts'
 
-/** The categories of a site's pages, and the lowest floor of its slots. */
+/** Returns a site's page categories and its lowest floor price. */
 export function termsOf(site: SiteData): Pick<BidRequest, 'categories' | 'floorMicros'> {
   const slots = site.pages.flatMap((page) => page.slots)
   return {
@@ -18,8 +18,8 @@ export function termsOf(site: SiteData): Pick<BidRequest, 'categories' | 'floorM
 }
 
 /**
- * The auction of one slot: which creatives get a place in the index. Each request then picks one by
- * sampling. Low bids are kept, because they fill the slot while higher bidders are paced or out of money.
+ * Chooses a slot's candidate creatives, from which each ad request samples one. Low bids are kept, because they fill
+ * the slot while higher bidders are paced or out of money.
  */
 export function runAuction(
   site: SiteData,
@@ -33,7 +33,7 @@ export function runAuction(
   const floorMicros = slot.floorCpmMicros ?? site.floorCpmMicros
   const categories = topCategories(page)
   const offers: Offer[] = []
-  // The highest bids so far of `candidatesMax` campaigns, highest first. A bid below all of them gets no place.
+  // The top `candidatesMax` campaign bids so far, highest first. A lower bid cannot win.
   const highest: number[] = []
   for (const response of responses) {
     const best = bestBid(response, categories)
@@ -68,7 +68,7 @@ export function runAuction(
     )
 }
 
-/** A campaign's bid for the best of these categories. */
+/** Finds a campaign's bid for the first matching category. */
 function bestBid(
   { bids }: CampaignBidResponse,
   categories: readonly (readonly [string, number])[],
@@ -84,23 +84,23 @@ interface Offer {
   readonly creative: BidCreative
   readonly bid: CampaignBidResponse['bids'][number]
   readonly categoryScore: number
-  /** Its position among the campaign's creatives that fit. */
+  /** The creative's position among its campaign's fitting creatives. */
   readonly rank: number
   tie: number | undefined
 }
 
 /** The default number of candidates for a slot. */
 export const CANDIDATES_MAX = 50
-/** In scenario time. */
+/** The periodic auction interval, in scenario time. */
 export const REAUCTION_MS = 300_000
 
 export function turnAt(scenarioMs: number): number {
   return Math.floor(scenarioMs / REAUCTION_MS)
 }
 
-/** Orders equal bidders: the same way within a turn, so that the index is not rewritten, and differently in the next. */
+/** Returns a sort key for equal bidders. It changes only with `turn`, which avoids needless index writes. */
 export function tieBreak(name: string, turn: number): number {
-  // Multiplying carries each bit upward, and shifting carries it down again. 30 bits are a small integer in V8.
+  // Multiplying and shifting mix the bits. A 30-bit result stays a V8 small integer.
   let hash = fnv1a32(name) ^ Math.imul(turn, 0x9e3779b1)
   for (let round = 0; round < 3; round++) hash = Math.imul(hash ^ (hash >>> 15), 0x9e3779b1)
   return hash >>> 2
@@ -135,7 +135,7 @@ export function candidateOf(
   }
 }
 
-/** The three categories that fit a page best, best first. */
+/** Returns a page's top three categories, best first. */
 export function topCategories(page: PageData): [category: string, score: number][] {
   return Object.entries(page.categoryScores)
     .toSorted((a, b) => b[1] - a[1] || compareText(a[0], b[0]))

@@ -17,7 +17,7 @@ import type { Bids, CampaignOffers } from './campaign-offers.ts'
 import { staggerMs } from './stagger.ts'
 
 export type AuctioneerCommand =
-  /** Auctions all slots of the site next, with new bids. Replies with the number of campaigns that bid. */
+  /** Runs an urgent auction of all slots, with fresh bids. Replies with the number of bidding campaigns. */
   | { readonly type: 'RunAuction'; readonly replyTo: ActorRef<number> }
   /** Starts the entity if it is not running. */
   | { readonly type: 'Wake' }
@@ -29,7 +29,7 @@ type Message =
   | { readonly type: 'CampaignChanged'; readonly change: CampaignChange }
   // The steps of an auction. `SettleNext` writes the next page.
   | { readonly type: 'TurnStarted' }
-  // `BidsReused` ends an auction that sent no ask, so that the timeline can list the others.
+  // `BidsReused` means that no bid request was sent, so the dashboard's timeline can skip it.
   | { readonly type: 'BidsCollected' | 'BidsReused'; readonly bids: Bids }
   | { readonly type: 'SettleNext' }
 
@@ -45,8 +45,8 @@ export interface AuctioneerParts {
 }
 
 /**
- * The auctioneer of one site; its id is the site's. It stores nothing: it auctions the site's slots when
- * it starts, when the catalog or a campaign changes, and every five minutes.
+ * One site's auctioneer, keyed by site id. It stores nothing, and auctions the site's slots at startup, when the
+ * catalog or a campaign changes, and every five minutes.
  */
 export const AuctioneerEntity = EntityType.create<AuctioneerCommand>('auctioneer', (entity) =>
   Behaviors.setup<Message>((context) => {
@@ -78,7 +78,7 @@ export const AuctioneerEntity = EntityType.create<AuctioneerCommand>('auctioneer
   }),
 )
 
-/** Returns the message handler. It turns messages into events of the machine, and runs the machine's steps. */
+/** Returns a handler that feeds messages to the `AuctionMachine` and runs its steps. */
 function auctioneer(
   entity: EntityContext,
   parts: AuctioneerParts,
@@ -154,11 +154,11 @@ function auctioneer(
   }
 
   function put(slots: readonly Ranked[], { silent }: Bids): void {
-    /** The candidates whose view can be served until it gets the new price. */
+    /** Candidates whose index entry differs only in price, and so can still be served. */
     const repriced = new Set<Candidate>()
     const puts = slots.map(({ slot, candidates }) => {
       const held = replica.flat.read(entity.id, slot)
-      // A newcomer is appended to its own bucket. Put then writes only what else has changed.
+      // A new creative is appended to its bucket. `Put` then writes only the remaining changes.
       const views = new Map(held.map((view) => [view.creativeId, view]))
       for (const candidate of held.length > 0 ? candidates : []) {
         const view = views.get(candidate.creativeId)
@@ -215,7 +215,7 @@ function auctioneer(
         return drive(message)
       case 'BidsCollected':
       case 'BidsReused':
-        // While a campaign stays silent, the delays grow, so that it does not keep all sites busy.
+        // Back off, so that an unresponsive campaign does not keep all sites busy.
         if (!message.bids.isFinal) reauctionIn(retryMs)
         retryMs = message.bids.isFinal ? RETRY_MS : Math.min(2 * retryMs, RETRY_MAX_MS)
         return drive({ type: 'BidsCollected', bids: message.bids })
@@ -229,7 +229,7 @@ function auctioneer(
 
 type Ranked = { readonly slot: string; readonly candidates: Candidate[] }
 
-/** In real time. */
+/** These delays are in real time. */
 const DEBOUNCE_MS = 200
 const RETRY_MS = 2_000
 const RETRY_MAX_MS = 32_000

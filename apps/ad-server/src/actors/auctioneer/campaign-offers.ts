@@ -10,9 +10,9 @@ import type { BidCreative, CampaignBidResponse } from '../campaign/campaign-prot
 import { REAUCTION_MS, termsOf } from './auction.ts'
 
 export interface Bids {
-  /** Highest first, so that a slot's auction can pass over most of them. */
+  /** The replies, highest bid first, so that an auction can skip most. */
   readonly responses: readonly CampaignBidResponse[]
-  /** Campaigns that did not reply in time. They keep the candidates that they have. */
+  /** Campaigns that did not reply in time. Their existing candidates stay. */
   readonly silent: ReadonlySet<string>
   /** False if a campaign was silent, or its reply may be outdated. The auction must then be repeated. */
   readonly isFinal: boolean
@@ -27,28 +27,28 @@ interface OfferParts {
 }
 
 interface Offer {
-  /** Of the campaign in this node's catalog, at the time of the ask. */
+  /** The campaign's catalog hash when the bid was requested. */
   readonly hash: number
-  /** Resolves when the campaign has replied, or counts as silent. */
+  /** Resolves when the campaign replies or times out. */
   readonly asked: Promise<void>
   reply?: CampaignBidResponse
   /** Whether the reply agreed with the record and the catalog. */
   isFinal?: boolean
-  /** Monotonic. Undefined until `asked` resolves. */
+  /** The monotonic expiry time; undefined until `asked` resolves. */
   expiresAt?: number
 }
 
 /**
- * What each campaign offers to any site, shared by the auctions of a node.
+ * Caches each campaign's bid for all of a node's auctions.
  *
- * Invariant: an offer is reused only while the campaign's record and this node's catalog entry are unchanged since the
- * ask. The campaign's owner has its own catalog, which can be ahead of both or behind them. So a reply that disagrees
- * with them is kept only briefly, as is silence.
+ * Invariant: an offer is reused only while the campaign's record and this node's catalog entry are unchanged. The
+ * campaign's owner has its own catalog, which can be newer or older. So a reply that disagrees with them is cached only
+ * briefly, as is a timeout.
  */
 export class CampaignOffers {
   readonly #parts: OfferParts
   readonly #offers = new Map<string, Offer>()
-  /** The asks that are not sent yet, oldest first. */
+  /** Queued bid requests, oldest first. */
   readonly #waiting: (() => void)[] = []
   #inFlight = 0
 
@@ -61,7 +61,7 @@ export class CampaignOffers {
     return this.#offers.size
   }
 
-  /** Asks the campaigns whose offer is missing or outdated. With `isFresh`, no earlier reply is reused. */
+  /** Collects a site's bids, requesting missing or outdated ones. With `isFresh`, no earlier reply is reused. */
   collect(site: SiteData, isFresh: boolean): { hasAsked: boolean; bids: Promise<Bids> } {
     const { catalog, directory, system } = this.#parts
     const { categories, floorMicros } = termsOf(site)
@@ -73,7 +73,7 @@ export class CampaignOffers {
       const entry = catalog.campaign(record.campaignId)
       if (record.status !== 'Active' || entry?.campaign.status !== 'Active') continue
       if (!targets(record, site.siteId, categories)) continue
-      // After an edit, a site that the campaign has dropped would get no bid, and share that reply with all sites.
+      // A site that the campaign just dropped would get an empty reply, which would be cached for all sites.
       if (!targets(entry.campaign, site.siteId, categories)) continue
       const known = this.#offers.get(record.campaignId)
       const isExpired = known?.expiresAt !== undefined && (isFresh || known.expiresAt <= now)
@@ -100,11 +100,11 @@ export class CampaignOffers {
     return { hasAsked, bids }
   }
 
-  /** A campaign bids the same on every site and category that it targets, so one of each is enough. */
+  /** Requests one bid, which applies to every site and category that the campaign targets. */
   #ask(record: CampaignRecord, { campaign, hash }: CatalogCampaign, site: string): Offer {
     const { system, clock } = this.#parts
     const sizes = [...new Set(campaign.creatives.map(({ width, height }) => `${width}x${height}`))]
-    // After an edit, the owner has the categories of either its record or this node's catalog.
+    // After an edit, the owner may have the record's categories or the catalog's, so request both.
     const categories = [record, campaign].map((each) => each.categories[0] ?? 'any')
     const ask = { type: 'CampaignBidRequest', site, categories, sizes, floorMicros: 0 } as const
     const settle = (reply?: CampaignBidResponse): void => {
@@ -115,7 +115,7 @@ export class CampaignOffers {
     }
     const send = async (): Promise<void> => {
       const owner = this.#parts.campaign(record.campaignId)
-      // A bid that comes during the pause is too late for this auction, but serves its repetition.
+      // A bid after `BID_MS` misses this auction, but is cached for its retry.
       const replied = request(owner, ask, { timeoutMs: BID_MS + PAUSE_MS }).then(settle, () => {})
       await this.#within(BID_MS, replied)
       if (offer.reply === undefined) settle()
@@ -125,7 +125,7 @@ export class CampaignOffers {
     return offer
   }
 
-  /** Limits the asks in flight, so that an ask's timeout is not spent behind hundreds of others. */
+  /** Limits concurrent requests, so that none times out behind hundreds of others. */
   async #inTurn(send: () => Promise<void>): Promise<void> {
     if (this.#inFlight < IN_FLIGHT_MAX) this.#inFlight++
     else await new Promise<void>((resolve) => this.#waiting.push(resolve))
@@ -136,7 +136,7 @@ export class CampaignOffers {
     })
   }
 
-  /** Many silent campaigns take seconds to time out. Their asks continue, and serve a later auction. */
+  /** Waits at most `WAIT_MS`, since many timeouts can take seconds. Pending requests serve a later auction. */
   async #waitFor(offers: readonly Offer[]): Promise<void> {
     const open = offers.filter((offer) => offer.expiresAt === undefined)
     if (open.length > 0) await this.#within(WAIT_MS, Promise.all(open.map((offer) => offer.asked)))
@@ -167,8 +167,8 @@ function agrees(
 
 const CREATIVE_FIELDS = ['creativeId', 'assetUrl', 'mime', 'width', 'height', 'landingUrl']
 const IN_FLIGHT_MAX = 64
-/** In real time. */
+/** The bid timeout, in real time. */
 const BID_MS = 550
 const WAIT_MS = 1_000
-/** Between two asks of a silent campaign. It ends before the auction is repeated. */
+/** The pause between requests to an unresponsive campaign. It ends before the auction's retry. */
 const PAUSE_MS = 1_500

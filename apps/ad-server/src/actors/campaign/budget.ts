@@ -16,16 +16,15 @@ import type {
 import { defaultBudgetSettings } from '../../shared/budget-protocol.ts'
 
 /**
- * One campaign's money.
+ * One campaign's budget.
  *
- * Serving nodes do not ask for every impression. They are granted blocks of spending rights (leases)
- * and spend from them alone; a block is recorded as outstanding before it is granted, so that after
- * any crash the rights that are abroad are still known.
+ * Serving nodes spend from leases (blocks of the budget), so impressions need no request. A lease is stored as
+ * outstanding before it is granted, so no crash loses track of it.
  *
- * The lease of a lost node is charged from the spend journal. The rest is freed after it has expired.
+ * A lost node's lease is charged from the spend journal. The rest is freed after it expires.
  *
- * Invariant, at every step and in every state written: spent + outstanding <= budget. The one clock
- * used is monotonic; days come as numbers.
+ * Invariant, at every step and in every stored state: spent + outstanding <= budget. Times are monotonic, and the
+ * caller supplies day numbers.
  */
 export class Budget {
   readonly #settings: BudgetSettings
@@ -40,7 +39,7 @@ export class Budget {
   #history: readonly DaySpend[]
   #leasesGranted: number
 
-  /** Goes on from what was written last. Leases abroad get their full time again: nobody knows how much of it is over. */
+  /** Restores the stored state. Open leases restart their lifetime, because their age is unknown. */
   constructor(
     state: BudgetState,
     now: number,
@@ -61,7 +60,7 @@ export class Budget {
     this.#assertCovered()
   }
 
-  /** Number of the day the spending belongs to. */
+  /** The day number that `spentMicros` covers. */
   get day(): number {
     return this.#day
   }
@@ -74,12 +73,12 @@ export class Budget {
     return this.#spentMicros
   }
 
-  /** Granted to nodes and not yet reported as spent. */
+  /** Money leased to nodes and not yet reported as spent. */
   get outstandingMicros(): number {
     return this.#outstandingMicros
   }
 
-  /** What can still be granted. */
+  /** The money available for new leases. */
   get freeMicros(): number {
     return this.#budgetMicros - this.#spentMicros - this.#outstandingMicros
   }
@@ -88,7 +87,7 @@ export class Budget {
     return this.#history
   }
 
-  /** Everything that must survive a crash. */
+  /** Returns the state to persist. */
   state(): BudgetState {
     return {
       campaignId: this.#campaignId,
@@ -112,9 +111,8 @@ export class Budget {
   }
 
   /**
-   * Grants a block of spending rights. A request repeated because its answer was lost gets the same
-   * block. Near the end of the money no node gets more than its share of the rest, but never less than
-   * one impression while there is money for one.
+   * Grants a lease; a retried request gets the same one. A node gets at most its share of the free budget, but at least
+   * one impression's price while the budget covers it.
    */
   grantLease(request: LeaseRequest, now: number): BudgetOutcome<LeaseReply> {
     assertAmount(request.leastMicros)
@@ -148,8 +146,8 @@ export class Budget {
   }
 
   /**
-   * A node reports what it has spent of a lease in all, or returns it. Reports may be lost, repeated
-   * and late: only what is new in the highest one counts. A lease that is closed stays closed.
+   * Applies a node's cumulative spend report; a final report closes the lease permanently. Reports may be lost,
+   * duplicated or late, so only increases count.
    */
   settleLease(report: LeaseReport): BudgetOutcome<LeaseSettled> {
     const reply: LeaseSettled = { type: 'LeaseSettled', leaseId: report.leaseId }
@@ -159,13 +157,13 @@ export class Budget {
     lease.isReported = true
     if (report.isFinal) this.#close(lease)
     const outcome = this.#written(reply)
-    // Money moved from outstanding to spent: forgetting it loses no right and grants none.
+    // The write can wait: moving money from outstanding to spent leaves the free budget unchanged.
     return report.isFinal ? outcome : { reply, write: 'Later' }
   }
 
   /**
-   * Charges what the spend journal shows of the open leases. Returns whether that was anything new.
-   * `isReported` says that the lease's node has sent a report since the previous call.
+   * Charges the journal's spend to the open leases. Returns whether any was new. `isReported` is true if the lease's
+   * node has reported since the previous call.
    */
   chargeLeases(
     spendOf: (
@@ -184,7 +182,7 @@ export class Budget {
     return this.#spentMicros > before
   }
 
-  /** Takes back what nodes that are gone can no longer have shown. Call it every few seconds. */
+  /** Reclaims the unspent money in departed nodes' expired leases. Call it every few seconds. */
   recoverLeases(now: number, isLive: (nodeId: string) => boolean): BudgetOutcome<LeasesRecovered> {
     let recoveredMicros = 0
     let leases = 0
@@ -198,7 +196,7 @@ export class Budget {
     return leases === 0 ? unchanged(reply) : this.#written(reply)
   }
 
-  /** A later day starts with nothing spent, and open leases stay open. Returns whether the day has changed. */
+  /** Resets the spend on a later day, keeping open leases. Returns whether the day changed. */
   rollDay(day: number): boolean {
     const before = this.#day
     if (day > this.#day) {
@@ -210,20 +208,20 @@ export class Budget {
       this.#day = day
       this.#spentMicros = 0
     } else if (day < this.#day - 1) {
-      // A clock that had jumped days ahead is back: without this no midnight would count until it gets there.
+      // The clock is back after jumping days ahead. Follow it, or daily resets would stop until it caught up.
       this.#day = day
     }
     return this.#day !== before
   }
 
-  /** Leases cannot be revoked, so a lower budget takes effect as they are returned. Call it again then. */
+  /** Sets the budget. Leases cannot be revoked, so to lower it, call again as they are returned. */
   setBudget(budgetMicros: number): void {
     this.#budgetMicros = Math.max(budgetMicros, this.#spentMicros + this.#outstandingMicros)
   }
 
   /**
-   * The reserves of the serving nodes take at most half of what is left. A crash locks a reserve for minutes, so the
-   * share shrinks with each locked one, and repeated crashes cannot lock the whole budget.
+   * Sizes a node's reserve lease, so that all reserves take at most half of the remaining budget. A crash locks a
+   * reserve for minutes, so each locked one shrinks the share, and repeated crashes cannot lock everything.
    */
   #reserveShare(nodeId: string, nodes: number): number {
     const leftMicros = this.#budgetMicros - this.#spentMicros
@@ -309,7 +307,7 @@ export class Budget {
   }
 }
 
-/** The budget of a campaign that has never spent. `incarnation`: random, new whenever state was lost. */
+/** Creates an unspent budget. `incarnation` is a random id that changes whenever state was lost. */
 export function freshBudget(
   campaignId: string,
   incarnation: string,
@@ -328,7 +326,9 @@ export function freshBudget(
   }
 }
 
-/** Where a line is booked, or will be. Reports list their lines in one order, so `guess` is usually right. */
+/**
+ * Finds a spend line's index in `booked`, or the next free one. Reports keep their order, so `guess` is usually right.
+ */
 function positionOf({ booked, positions }: Lease, line: Line, guess: number): number {
   const known = booked[guess]
   if (known === line || (known?.[0] === line[0] && known[1] === line[1])) return guess
@@ -355,7 +355,7 @@ interface Lease extends LeaseState {
   readonly booked: Line[]
   /** The index in `booked`, by creative and site. */
   readonly positions: Map<string, number>
-  /** When the node stops spending from it at the latest. */
+  /** When the node must stop spending from this lease. */
   readonly expiresAt: number
 }
 

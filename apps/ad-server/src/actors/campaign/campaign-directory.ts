@@ -19,7 +19,7 @@ export class CampaignDirectory {
     return this.#entries.values()
   }
 
-  /** Takes in a publication and tells the listeners what it means. Older ones are ignored. */
+  /** Stores a newer record, and notifies listeners of its changes. Ignores older records. */
   observe(record: CampaignRecord): void {
     const before = this.#entries.get(record.campaignId)
     if (!isNewer(record, before)) return
@@ -29,7 +29,7 @@ export class CampaignDirectory {
       for (const listener of this.#listeners) listener(change)
   }
 
-  /** Drops a record that has been removed from the replica. The listeners are not told. */
+  /** Drops a record that was removed from the replica, without notifying listeners. */
   forget(campaignId: string): void {
     this.#entries.delete(campaignId)
   }
@@ -41,12 +41,12 @@ export class CampaignDirectory {
   }
 }
 
-/** What the rest of the system reacts to. Spending alone is no change. */
+/** A campaign change that affects auctions. Spending alone causes none. */
 export type CampaignChange =
   | { readonly type: 'CampaignStarted'; readonly campaignId: string }
-  /** Paused, ended or deleted. */
+  /** The campaign was paused, ended or deleted. */
   | { readonly type: 'CampaignStopped'; readonly campaignId: string }
-  /** Its configuration changed, or it ran out of money, or it has money again. */
+  /** The campaign's configuration changed, or its budget ran out or recovered. */
   | { readonly type: 'BidsChanged'; readonly campaignId: string }
   | { readonly type: 'CpmUpdated'; readonly campaignId: string; readonly cpmMicros: number }
 

@@ -34,18 +34,18 @@ import { campaignIdOf, type CampaignRecord } from '../../shared/campaign-record.
 import { WriteSchedule } from './write-schedule.ts'
 
 export type CampaignCommand =
-  /** An auctioneer asks for a bid. The reply needs no write. */
+  /** An auctioneer requests a bid. The reply needs no write. */
   | ({
       readonly type: 'CampaignBidRequest'
       readonly replyTo: ActorRef<CampaignBidResponse>
     } & BidRequest)
-  /** A serving node asks for a lease: a part of the budget that it may spend. The grant is stored first. */
+  /** A serving node requests a lease: part of the budget to spend. The grant is stored first. */
   | {
       readonly type: 'RequestLease'
       readonly request: LeaseRequest
       readonly replyTo: ActorRef<LeaseAnswer>
     }
-  /** A serving node says what it has spent of a lease. The final report settles the lease. */
+  /** A serving node reports a lease's spend. The final report settles the lease. */
   | {
       readonly type: 'ReportLease'
       readonly report: LeaseReport
@@ -61,15 +61,15 @@ export type CampaignCommand =
       readonly replyTo: ActorRef<'Recorded'>
     }
   | { readonly type: 'GetSpendInfo'; readonly replyTo: ActorRef<SpendInfo> }
-  /** Starts the entity if it is not running, and has it look at its configuration. */
+  /** Starts the entity if necessary, and makes it check its configuration. */
   | { readonly type: 'Wake' }
 
 type Message =
   | CampaignCommand
   | { readonly type: 'Tick' }
-  /** The report has stored the batch of this number. Without a number, the attempt has failed. */
+  /** The campaign's report has stored ledger batch `number`; undefined on failure. */
   | { readonly type: 'Reported'; readonly number: number | undefined }
-  /** The reply of the entity of a former advertiser. Without `info`, the attempt has failed. */
+  /** The spend under one of the campaign's former advertisers. `info` is absent on failure. */
   | { readonly type: 'FormerReplied'; readonly retired: Retired; readonly info?: SpendInfo }
 
 export interface CampaignEntityParts {
@@ -83,7 +83,7 @@ export interface CampaignEntityParts {
   /** Replicates the record to all nodes. */
   publish(record: CampaignRecord): void
   countClick(creativeId: string): void
-  /** Whether the node of that uid may still run: only the rights of others are taken back. */
+  /** Whether the node may still be running, in which case its leases are not reclaimed. */
   isMember(nodeId: string): boolean
 }
 
@@ -92,10 +92,10 @@ type Stored = CampaignState | null
 type Next = Effect<Stored, Stored>
 
 /**
- * The owner of one campaign's status and money. Its id is `advertiser|campaign`.
+ * Owns one campaign's status and money. Its id is `advertiser|campaign`.
  *
- * What a reply promises is stored before the reply is sent, so it survives the loss of all nodes. If two nodes own the
- * campaign for a moment, the store refuses the older owner's write, and its reply is never sent.
+ * A change is stored before the reply that confirms it, so it survives the loss of all nodes. If two nodes briefly own
+ * the campaign, the store refuses the older owner's write, and its reply is never sent.
  */
 export const CampaignEntity = EntityType.create<CampaignCommand>('campaign', (entity) =>
   Behaviors.setup(({ system }) =>
@@ -123,7 +123,7 @@ export function campaignBehavior(
       onCommand: (stored, message) => owner.handle(stored, message),
     })
   })
-  // After a failed write, the restart discards what was decided and not stored.
+  // After a failed write, the restart discards the unstored changes.
   return Behaviors.supervise(campaign).onFailure(SupervisorStrategy.restartWithBackoff(BACKOFF))
 }
 
@@ -135,10 +135,10 @@ class CampaignOwner {
   readonly #writes: WriteSchedule
   #campaign: Campaign | undefined
   #revision = 0
-  /** The last record that was published. */
+  /** The last published record. */
   #published: CampaignRecord | undefined
   #unlistedMs = 0
-  /** The batch of the ledger that is stored, and may be sent. */
+  /** The ledger batch that is stored, and so may be reported. */
   #storedBatch: Batch | undefined
   #isReporting = false
 
@@ -167,7 +167,7 @@ class CampaignOwner {
       case 'ReportLease': {
         const { report, replyTo } = message
         if (!isMoney(report.spentMicros)) return Effect.unhandled
-        // The node would mistake a late reply to an interim report for that to its final one.
+        // Interim reports get no reply, since a late one could be mistaken for the final report's.
         return this.#reply(
           campaign,
           campaign.budget.settleLease(report),
@@ -203,10 +203,10 @@ class CampaignOwner {
     }
   }
 
-  /** Continues from the stored state. Undefined while this node does not know the campaign. */
+  /** Restores the stored campaign. Returns undefined until this node's catalog has it. */
   #begin(stored: Stored): Campaign | undefined {
     const { catalog, clock } = this.#parts
-    // An entity that retired before its first write still has to tell its successor that it spent nothing.
+    // If the campaign changed advertiser before its first write, the old entity must still report zero spend.
     const isRetired = catalog.retired(campaignIdOf(this.#id)).some(([id]) => id === this.#id)
     if (!(stored === null && !isRetired ? catalog.campaign(this.#id) : catalog.data))
       return undefined
@@ -249,7 +249,7 @@ class CampaignOwner {
     const day = Math.floor(scenarioNow / DAY_MS)
     const isCharged = budget.chargeLeases((leaseId, known, nodeId, isReported) => {
       const isLost = !this.#parts.isMember(nodeId)
-      // Reading a lease's lines is costly, and its next report has them. The end of a day or of a node cannot wait.
+      // Reading the journal is costly, so wait for the node's next report, unless the day ended or the node is lost.
       if (isReported && !isLost && day === budget.day) return undefined
       return this.#parts.journal.spendOf(leaseId, known, isLost)
     })
@@ -274,7 +274,7 @@ class CampaignOwner {
     return Effect.none
   }
 
-  /** Replies at once, or after the write of what the reply promises. */
+  /** Sends the reply, first storing the state if the outcome requires it. */
   #reply(
     campaign: Campaign,
     { write, reply: answer }: BudgetOutcome<LeaseAnswer['answer']>,
@@ -303,7 +303,7 @@ class CampaignOwner {
     })
   }
 
-  /** Sends the stored batch of the ledger to the report, until that has confirmed it. */
+  /** Sends the stored ledger batch to the campaign's report, until confirmed. */
   #report(campaign: Campaign): void {
     const { batch } = campaign.ledger
     if (batch === undefined || batch !== this.#storedBatch || this.#isReporting) return
@@ -351,6 +351,6 @@ function isAmount(amountMicros: number): boolean {
 const TICK_MS = 500
 /** How long the entity of a removed campaign stays, to settle its leases. */
 const LINGER_MS = 900_000
-/** A crash locks a lease until it is recovered, so each is a small share of the budget. */
+/** The largest lease as a budget fraction. It is small because a crash locks a lease until recovery. */
 const LEASE_SHARE_MAX = 0.005
 const BACKOFF = { minMs: 200, maxMs: 5_000 }

@@ -1,17 +1,17 @@
 import type { DaySpend, LeaseReply, LeaseSettled } from '../../shared/budget-protocol.ts'
 import type { CampaignRecord } from '../../shared/campaign-record.ts'
 
-/** What an auctioneer asks a campaign to bid on. */
+/** An auctioneer's request for a campaign's bid. */
 export interface BidRequest {
   readonly site: string
   readonly categories: readonly string[]
-  /** The lowest floor that may apply; each slot's own is checked by the auction. */
+  /** The lowest applicable floor price. The auction checks each slot's own. */
   readonly floorMicros: number
-  /** Sizes of slots, `300x250`: only creatives that fit one are of use. */
+  /** Slot sizes, such as `300x250`. Only matching creatives are returned. */
   readonly sizes: readonly string[]
 }
 
-/** Says which campaign an answer is from: one address of a node hears all of them. */
+/** A lease reply. It names its campaign, because a node receives all replies at one ref. */
 export interface LeaseAnswer {
   readonly type: 'LeaseAnswer'
   readonly campaignId: string

@@ -4,11 +4,10 @@ import type { CampaignDirectory } from './campaign-directory.ts'
 import type { CampaignRecord } from '../../shared/campaign-record.ts'
 
 /**
- * The records of all campaigns in the replica, a few hundred bytes each, on every node.
+ * Replicates all campaigns' records, a few hundred bytes each, to every node.
  *
- * Each owner of a campaign has an entry of its own there. Were it one for all of them, the clocks of two
- * nodes would decide between the takedown of the new owner and what the last one has said: and the new one
- * may not have heard of that.
+ * Each successive owner of a campaign writes its own entry. With one shared entry, clock skew could let the previous
+ * owner's last write, unseen by the new owner, override the new owner's takedown.
  */
 export class CampaignReplica {
   readonly #data: DistributedData
@@ -19,7 +18,7 @@ export class CampaignReplica {
     this.#directory = directory
   }
 
-  /** Keeps the directory up to date with what all nodes publish. Returns how to end it. */
+  /** Feeds published records into the directory. Returns a function that unsubscribes. */
   follow(): () => void {
     return this.#data.subscribe(CampaignsKey, ({ value, changed }) => {
       for (const place of changed) {
@@ -34,7 +33,7 @@ export class CampaignReplica {
     void this.#data.update(CampaignsKey, (records) => records.put(placeOf(record), record))
   }
 
-  /** Removes what earlier owners have written, and the records of campaigns that are gone. For one node to call. */
+  /** Removes the records of earlier owners and deleted campaigns. Call it on one node only. */
   forgetOutdated(isGone: (record: CampaignRecord) => boolean): void {
     const records = this.#data.read(CampaignsKey)?.entries() ?? []
     const outdated = Array.from(records).filter(([, record]) => {

@@ -15,16 +15,16 @@ export interface CampaignState {
   readonly status: CampaignRecord['status']
   readonly epoch: number
   readonly budget: BudgetState
-  /** Of the last publication. */
+  /** The last published record's revision. */
   readonly revision: number
-  /** Impressions that were clicked lately. Absent in state of release 0.1.0. */
+  /** Recently clicked impressions' request ids. Absent in state of release 0.1.0. */
   readonly clicked?: readonly string[]
   /** Absent in state of releases 0.1.0 and 0.2.0. */
   readonly ledger?: LedgerState
 }
 
 /**
- * A campaign's bids and money. It decides; its entity stores and replies.
+ * A campaign's bidding and budget logic. `CampaignEntity` handles storage and replies.
  *
  * Invariant: the epoch rises exactly when an active campaign stops being active, and never falls.
  */
@@ -32,7 +32,7 @@ export class Campaign {
   readonly budget: Budget
   readonly ledger: Ledger
   readonly former: FormerSpend = new FormerSpend()
-  /** Longer than a click token counts. */
+  /** Deduplicates clicks, for longer than a click token is valid. */
   readonly clicked = new RecentIds(360_000, 10_000)
   readonly #id: string
   readonly #incarnation: string
@@ -65,7 +65,7 @@ export class Campaign {
     }
   }
 
-  /** The id of its report, and who sends to it. */
+  /** The id of the campaign's report, and this sender's identity. */
   get source(): [campaignId: string, source: Source] {
     const source = {
       advertiserId: this.#advertiserId,
@@ -80,7 +80,7 @@ export class Campaign {
     return this.former.spentSince(this.budget.day)
   }
 
-  /** False for a click that was counted already. */
+  /** Counts a click. Returns false for a duplicate. */
   click(requestId: string, creativeId: string, siteId: string, now: number): boolean {
     if (!this.clicked.add(requestId, now)) return false
     this.ledger.add({
@@ -94,7 +94,7 @@ export class Campaign {
     return true
   }
 
-  /** Follows the catalog; a campaign that it no longer lists has ended. Returns whether anything changed. */
+  /** Applies the catalog entry; without one, the campaign has ended. Returns whether anything changed. */
   configure(entry: CatalogCampaign | undefined): boolean {
     const { budget } = this
     const { campaign: config, hash = 0 } = entry ?? {}
@@ -116,7 +116,7 @@ export class Campaign {
     return this.#config?.cpmMicrosByHour?.[hour] ?? this.#config?.maxCpmMicros ?? 0
   }
 
-  /** A campaign bids its maximum for each category that it targets. */
+  /** Bids the campaign's maximum for each targeted category. */
   bid(
     { site, categories, sizes, floorMicros }: BidRequest,
     scenarioMs: number,
@@ -145,7 +145,7 @@ export class Campaign {
     return { type: 'SpendInfo', status: this.#status, epoch: this.#epoch, day, ...money, history }
   }
 
-  /** Publication number `revision` of `owner`. */
+  /** Builds the record to replicate. `owner` is the entity's epoch. */
   record(scenarioMs: number, owner: number, revision: number): CampaignRecord {
     return {
       campaignId: this.#id,
@@ -175,7 +175,7 @@ export class Campaign {
     return this.#id.slice(0, this.#id.indexOf('|'))
   }
 
-  /** A remainder that cannot pay for one impression at the bid counts as nothing. */
+  /** Whether the remaining budget cannot pay for one impression. */
   #isExhausted(scenarioMs: number): boolean {
     const leftMicros =
       (this.#config?.dailyBudgetMicros ?? 0) - this.budget.spentMicros - this.formerMicros
@@ -183,7 +183,7 @@ export class Campaign {
   }
 }
 
-/** The state of a new campaign, before `configure`. */
+/** Creates a new campaign's state, before `configure`. */
 export function freshCampaign(id: string, incarnation: string, day: number): CampaignState {
   return { status: 'Paused', epoch: 1, budget: freshBudget(id, incarnation, 0, day), revision: 0 }
 }

@@ -2,14 +2,14 @@ import type { Retired } from '../../catalog/retired.ts'
 import type { SpendInfo } from './campaign-protocol.ts'
 
 /**
- * What a campaign has used of its budget under former advertisers, each of which has an entity of its own. Pure.
+ * Tracks a campaign's spend under its former advertisers, each of which has its own entity. Pure.
  *
- * Only the reply of an entity that has ended counts. It grants no more leases, so its use of the budget cannot grow.
+ * Only replies with status `Ended` count: such an entity grants no more leases, so its budget use cannot grow.
  */
 export class FormerSpend {
   #formers: Former[] = []
 
-  /** Until this is true, the campaign must grant no lease. */
+  /** Whether all former entities have replied. Until then, no lease may be granted. */
   get isKnown(): boolean {
     return this.#formers.every(({ info }) => info !== undefined)
   }
@@ -24,7 +24,7 @@ export class FormerSpend {
       .reduce((sum, each) => sum + (each.day >= day ? each.spentMicros : 0), 0)
   }
 
-  /** Follows the catalog. An entity that has retired a second time may have spent more. */
+  /** Updates the former entities. One that retired again is queried again, since it may have spent more. */
   follow(retired: readonly Retired[]): void {
     this.#formers = retired.map((each) => this.#find(each) ?? { retired: each })
   }

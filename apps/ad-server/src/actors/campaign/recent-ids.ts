@@ -3,7 +3,7 @@ export class RecentIds {
   readonly #windowMs: number
   readonly #idsMax: number
   readonly #addedAt = new Map<string, number>()
-  /** Oldest first, from `#head` on. Iterating the map instead would step over its deleted entries. */
+  /** The ids, oldest first from `#head`. Iterating the map would be slowed by its deleted entries. */
   #queue: string[] = []
   #head = 0
 
@@ -21,7 +21,7 @@ export class RecentIds {
     return at !== undefined && now - at < this.#windowMs
   }
 
-  /** Whether `add` would evict an id before its time. */
+  /** Whether `add` would evict an unexpired id. */
   isFull(now: number): boolean {
     this.expire(now)
     return this.size >= this.#idsMax
@@ -40,7 +40,7 @@ export class RecentIds {
     while (this.size > 0 && !this.has(this.#queue[this.#head] as string, now)) this.#evict()
   }
 
-  /** Oldest first. */
+  /** Lists the ids, oldest first. */
   list(): string[] {
     return this.#queue.slice(this.#head)
   }

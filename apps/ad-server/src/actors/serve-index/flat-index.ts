@@ -10,7 +10,7 @@ import type { ServeView } from '../../shared/serve-view.ts'
 export class FlatIndex {
   /** Called with each slot that has changed. */
   onChange: ((namespace: string) => void) | undefined
-  /** By site and slot. Holds no empty map or array. */
+  /** Views by site and slot, without empty maps or arrays. */
   readonly #sites = new Map<string, Map<string, readonly ServeView[]>>()
   readonly #campaigns = new Map<string, number>()
   #size = 0
@@ -33,7 +33,7 @@ export class FlatIndex {
     return this.read(...placeOf(namespace))
   }
 
-  /** The slots that have views: those of one site, or all. */
+  /** Lists the non-empty slots of one site, or of all. */
   namespaces(site?: string): string[] {
     return (site === undefined ? [...this.#sites.keys()] : [site]).flatMap((each) =>
       Array.from(this.#sites.get(each)?.keys() ?? [], (slot) => namespaceOf(each, slot)),

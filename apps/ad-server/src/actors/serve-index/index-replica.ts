@@ -23,16 +23,16 @@ import { TombstoneSchedule } from './tombstone-schedule.ts'
 export type Plan = (current: Buckets, bucket?: number) => readonly BucketEdit[]
 
 /**
- * This node's replica of the index. It applies plans to the buckets, and keeps the flat index equal to them.
+ * This node's replica of the ad index. It applies plans to the buckets, and mirrors them in the `FlatIndex`.
  *
- * A bucket that has lost its last view stays as an empty map, because the name of a deleted key cannot be reused at once.
+ * An emptied bucket stays as an empty map, because a deleted key's name cannot be reused at once.
  */
 export class IndexReplica {
   readonly flat: FlatIndex = new FlatIndex()
   readonly versions: VersionClock = new VersionClock()
   readonly #data: DistributedData
   readonly #listeners = new Map<string, (slot: string, view: ServeView) => void>()
-  /** Recent counts, by a hash of their numbers. */
+  /** Reusable impression and click counts, by hash. */
   readonly #counts = new Map<number, CreativeCounts>()
   readonly #tombstones = new TombstoneSchedule()
   #memberIds = ''
@@ -52,7 +52,7 @@ export class IndexReplica {
     return () => void (this.#listeners.get(site) === listener && this.#listeners.delete(site))
   }
 
-  /** The buckets of a slot that `plan` would change. Most auctions change none. */
+  /** Lists the slot's buckets that `plan` would change. Most auctions change none. */
   bucketsChangedBy(namespace: string, plan: Plan): number[] {
     const current = new Map<number, Map<string, ServeView>>()
     for (const view of this.flat.viewsOf(namespace)) {
@@ -86,12 +86,12 @@ export class IndexReplica {
   }
 
   /**
-   * Forgets the tombstones of removed views. Call it every second on every node. The index is not stored, so only a
-   * member can hold a removed view. If one returned, the catalog would still fence it, and the next auction remove it.
+   * Prunes removed views' tombstones. Call it every second on every node. The index is not stored, so only a member can
+   * resurrect a view. The catalog would then block it, and the next auction remove it.
    */
   forgetRemovals(wallMs: number, state: Cluster['state'], areAllUpgraded: boolean): void {
-    // A node on an earlier release would send the tombstones back, and an unreachable one may lack them. A joiner has
-    // seen neither, so every change of the members restarts the wait, which then ends on all nodes together.
+    // An older release would send tombstones back, and an unreachable node may lack them. A new member knows of neither
+    // delay, so every membership change restarts the wait, which then ends on all nodes together.
     const memberIds = state.members.map(({ node }) => node.uid).join()
     if (!areAllUpgraded || state.unreachable.length > 0 || memberIds !== this.#memberIds)
       this.#tombstones.postpone(wallMs)
@@ -124,7 +124,10 @@ export class IndexReplica {
     }
   }
 
-  /** Each put and each decoding copies a view's counts. Replacing them with an equal object changes no replicated content. */
+  /**
+   * Saves memory by sharing equal count objects, which each put and decoding copies. The replicated content is
+   * unchanged.
+   */
   #shareCounts(view: { ctrStats: CreativeCounts }): void {
     const { impressions, clicks } = view.ctrStats
     const hash = (impressions + 61 * clicks) % SHARED_COUNTS_MAX

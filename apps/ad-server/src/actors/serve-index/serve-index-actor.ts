@@ -209,8 +209,8 @@ class IndexWriter {
   #putOptions(): PutOptions {
     const { clock, replica } = this.#parts
     const now = this.#now()
-    // At a high simulated speed, candidates must still outlive the real time between auctions.
-    // At a low one, they must still end before their keys expire.
+    // At a high simulated speed, candidates must outlive the real time between auctions. At a low one, they must expire
+    // before their replicated keys.
     const ttlMs = Math.max(CANDIDATE_TTL_MS * Math.min(1, clock.speed), 60_000 * clock.speed)
     return { now, ttlMs, version: replica.versions.next(now) }
   }
@@ -221,7 +221,7 @@ class IndexWriter {
 }
 
 const SWEEP_MS = 120_000
-/** About 400 MB of heap. */
+/** The index size that triggers a warning: about 400 MB of heap. */
 const LARGE_ENTRIES = 300_000
 /** The most slots in one sweep, or in one step of a removal. */
 const BATCH_SLOTS = 200

@@ -4,32 +4,30 @@ import { type Candidate, type ServeView, serveView } from '../../shared/serve-vi
 /**
  * The ServeIndex: which creatives may be shown in which slot.
  *
- * A namespace is one slot of one site. It is cut into 32 buckets by a hash of the creative's id;
- * each bucket is a replicated map creativeId -> ServeView of its own, so that an auction that
- * changes ten creatives sends eight to ten small maps and not the whole slot.
+ * A namespace is one slot of one site, split into 32 buckets by a hash of the creative id. Each bucket is a separate
+ * replicated map, so changing ten creatives sends eight to ten small maps instead of the whole slot.
  *
- * Every operation is a plan: from what the buckets hold now to the edits each of them needs. A plan
- * is made inside the update function of the replica, never from an earlier read, because what was
- * expired or removable a moment ago may have been put again since.
+ * Every operation is a plan: a function from the buckets' contents to their edits. It runs inside the replica's update
+ * function, never on an earlier read, because an expired or removable entry may have been rewritten since.
  */
 export const BUCKETS = 32
 
-/** How long an auction's candidates are good for, unless they are refreshed. */
+/** The lifetime of candidates that are not refreshed. */
 export const CANDIDATE_TTL_MS = 7_200_000
 
-/** Most entries a sweep takes from one bucket, so that one run never holds up serving. */
+/** The most entries swept from one bucket, so that sweeping never stalls serving. */
 export const SWEEP_MAX = 500
 
-/** What one bucket holds, by creative: a replicated map, or any other. */
+/** One bucket's entries by creative id, replicated or not. */
 export interface BucketEntries {
   get(creativeId: string): ServeView | undefined
   values(): Iterable<ServeView>
 }
 
-/** Buckets by number; those that hold nothing may be left out. */
+/** Buckets by number. Empty ones may be omitted. */
 export type Buckets = ReadonlyMap<number, BucketEntries>
 
-/** What one bucket needs. Only buckets that change appear in a plan. */
+/** One bucket's edits. Unchanged buckets do not appear in a plan. */
 export interface BucketEdit {
   readonly bucket: number
   readonly upserts: readonly ServeView[]
@@ -39,11 +37,11 @@ export interface BucketEdit {
 export interface PutOptions {
   readonly now: number
   readonly ttlMs: number
-  /** From a `VersionClock`. */
+  /** The new entries' version, from a `VersionClock`. */
   readonly version: number
-  /** Plans for this bucket alone, which `current` then has to hold; without it for all. */
+  /** Restricts the plan to this bucket, which `current` must hold. Default: all. */
   readonly bucket?: number | undefined
-  /** The bucket of each candidate, if the caller has them. It saves hashing them again for each `bucket`. */
+  /** Each candidate's bucket, precomputed to avoid rehashing for each `bucket`. */
   readonly buckets?: readonly number[] | undefined
   /** Creatives to keep although the auction did not name them. */
   readonly keepCreativeIds?: ReadonlySet<string> | undefined
@@ -58,13 +56,13 @@ export function placeOf(namespace: string): [site: string, slot: string] {
   return [namespace.slice(0, bar), namespace.slice(bar + 1)]
 }
 
-/** Key of the replicated map of one bucket: `site-123|slot-banner-top|bucket-7`. */
+/** Returns a bucket's replicated key, such as `site-123|slot-banner-top|bucket-7`. */
 export function mapKey(namespace: string, bucket: number): string {
   // `join` makes a flat string, which takes less memory than a concatenation.
   return [namespace, bucket].join(BUCKET_MARK)
 }
 
-/** The namespace and bucket of a key, or undefined when the key is not one of the index. */
+/** Reverses `mapKey`. Returns undefined for a key outside the index. */
 export function parseMapKey(key: string): { namespace: string; bucket: number } | undefined {
   const mark = key.lastIndexOf(BUCKET_MARK)
   const digits = mark < 0 ? '' : key.slice(mark + BUCKET_MARK.length)
@@ -79,12 +77,11 @@ export function bucketOf(creativeId: string): number {
 }
 
 /**
- * Put: `candidates` replace what the slot showed so far. `current` holds all buckets of the slot.
+ * Plans replacing a slot's entries with `candidates`. `current` holds all its buckets, or just `options.bucket`.
  *
- * An empty auction changes nothing: a slot is cleared by removing, never by failing to find. A
- * candidate of an older epoch than the entry it would replace lost a race with a takedown and is left out.
- * An entry that stays as it is and has more than half of its life before it is not written again: most
- * auctions confirm what is there, and must not send it around the cluster every few minutes.
+ * An empty auction changes nothing: only a removal clears a slot. A candidate with an older epoch than its entry lost a
+ * race with a takedown, and is skipped. An unchanged entry with over half its lifetime left is not rewritten, or every
+ * periodic auction would replicate it again.
  */
 export function planPut(
   current: Buckets,
@@ -114,7 +111,7 @@ export function planPut(
   return plan.edits()
 }
 
-/** Append: one creative more. Needs only the creative's own bucket. */
+/** Plans adding one creative. Needs only that creative's bucket. */
 export function planAppend(
   current: Buckets,
   candidate: Candidate,
@@ -126,7 +123,7 @@ export function planAppend(
   return plan.edits()
 }
 
-/** UpdateCpm: new prices by campaign; entries whose price stays are not written. */
+/** Plans new prices by campaign, skipping unchanged entries. */
 export function planUpdateCpm(
   current: Buckets,
   cpmMicrosByCampaign: ReadonlyMap<string, number>,
@@ -144,8 +141,8 @@ export function planUpdateCpm(
 }
 
 /**
- * Any removal: entries in the versions that were there when it was decided, given by creative, or older
- * ones. So a retry seconds later spares what somebody has put again meanwhile, whatever his clock shows.
+ * Plans removing each creative's entry up to its version in `versionsSeen`. So a retry spares entries rewritten since,
+ * regardless of the writer's clock.
  */
 export function planRemove(
   current: Buckets,
@@ -161,7 +158,7 @@ export function planRemove(
   return plan.edits()
 }
 
-/** Sweep: what has expired, at most `max` entries per bucket; the rest waits for the next run. */
+/** Plans removing up to `max` expired entries per bucket. */
 export function planSweep(current: Buckets, now: number, max: number = SWEEP_MAX): BucketEdit[] {
   const plan = new Plan()
   for (const [bucket, entries] of current) {
@@ -177,8 +174,8 @@ export function planSweep(current: Buckets, now: number, max: number = SWEEP_MAX
 }
 
 /**
- * Versions that grow: the time in milliseconds, or one more than the highest version seen. One per
- * node. A node whose clock is behind still counts above every version it has seen.
+ * Issues one node's increasing versions: the time in milliseconds, or the highest version seen plus one if the clock is
+ * behind.
  */
 export class VersionClock {
   #last = 0
@@ -188,7 +185,7 @@ export class VersionClock {
     return this.#last
   }
 
-  /** To be called for every entry that arrives from elsewhere. */
+  /** Records a version. Call it for every entry from another node. */
   observe(version: number): void {
     if (version > this.#last) this.#last = version
   }
@@ -205,7 +202,7 @@ class Plan {
     this.#editOf(bucket).drops.push(creativeId)
   }
 
-  /** In the order of the buckets, so that equal plans look equal. */
+  /** Returns the edits in bucket order, so that equal plans compare equal. */
   edits(): BucketEdit[] {
     return [...this.#edits.values()].toSorted((a, b) => a.bucket - b.bucket)
   }
@@ -221,14 +218,14 @@ function viewOf(candidate: Candidate, options: PutOptions): ServeView {
   return serveView(candidate, options.now + options.ttlMs, options.version)
 }
 
-/** True when the entry says the same already, and will for a while. */
+/** Whether the entry matches the candidate and has over half its lifetime left. */
 function isConfirmed(
   entry: ServeView | undefined,
   candidate: Candidate,
   options: PutOptions,
 ): boolean {
   if (entry === undefined || entry.expiresAtMs - options.now <= options.ttlMs / 2) return false
-  // The first counts are worth a write. Later ones are refreshed with the entry's lifetime.
+  // A creative's first impression counts justify a write. Later counts wait until the entry is renewed.
   if (entry.ctrStats.impressions === 0 && candidate.ctrStats.impressions > 0) return false
   return entry.cpmMicros === candidate.cpmMicros && isSameButForPrice(entry, candidate)
 }
@@ -238,7 +235,7 @@ export function isOnlyRepriced(entry: ServeView, candidate: Candidate): boolean 
 }
 
 function isSameButForPrice(entry: ServeView, candidate: Candidate): boolean {
-  // A loop over the names is several times slower.
+  // Looping over field names is several times slower.
   return (
     entry.campaignId === candidate.campaignId &&
     entry.advertiserId === candidate.advertiserId &&

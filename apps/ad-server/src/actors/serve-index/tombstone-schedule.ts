@@ -7,13 +7,13 @@ import { fnv1a32 } from '../../fnv-1a.ts'
  * together, and a large index does not stall them.
  */
 export class TombstoneSchedule {
-  /** The buckets that have tombstones, by their second. */
+  /** The buckets with tombstones, by their second of the minute. */
   readonly #names: readonly Set<string>[] = Array.from({ length: SECONDS }, () => new Set())
   readonly #due = new Set<string>()
   #lastSecond = 0
   #waitUntilMs = 0
 
-  /** A bucket has got a tombstone. It is due at once, because a slower node may have sent back a forgotten one. */
+  /** Tracks a bucket with a new tombstone. It is due at once, because a slower node may have returned a pruned one. */
   add(name: string): void {
     this.#names[secondOf(name)]?.add(name)
     this.#due.add(name)
@@ -24,12 +24,12 @@ export class TombstoneSchedule {
     this.#due.delete(name)
   }
 
-  /** A member may be missing removals now. It gets the whole life of a tombstone to receive them. */
+  /** Suspends pruning for one tombstone lifetime, so that a lagging member can receive the removals. */
   postpone(wallMs: number): void {
     this.#waitUntilMs = wallMs + TOMBSTONE_MS
   }
 
-  /** The buckets that have fallen due since the last call, each with the time before which it forgets. */
+  /** Returns the buckets due since the last call, each with its tombstone cutoff time. */
   takeDue(wallMs: number): [name: string, cutoffMs: number][] {
     const now = Math.floor(wallMs / 1_000)
     const isWaiting = wallMs < this.#waitUntilMs
