@@ -63,7 +63,15 @@ export class TroupeError extends Error {
   }
 }
 
-/** An expected failure of a method. Code, message and details reach the caller, also over HTTP. */
+/**
+ * An expected failure of an {@link entity} method. Code, message and details reach the caller, also over HTTP.
+ * Troupe's own failures are {@link TroupeError}s.
+ *
+ * @example
+ * ```ts
+ * if (cents > self.state.cents) throw new UserError('NO_FUNDS', 'balance too low', { cents })
+ * ```
+ */
 export class UserError extends Error {
   /** A subclass may set its own; callers always see `UserError`. */
   override readonly name: string = 'UserError'

@@ -13,8 +13,8 @@ import {
 import { TroupeError } from '../errors.ts'
 
 /**
- * The ref of an `actor()` of the app: this node's instance, or the singleton wherever it runs.
- * `where` is an actor's context, a node, a test's node, or the `self` or `task` of an `entity()`.
+ * Returns the ref of an {@link actor} listed in {@link defineApp}: this node's instance, or the cluster's singleton.
+ * `where` is an actor's context, a node, a test's node, or the `self` or `task` of an {@link entity}.
  *
  * @example
  * ```ts
@@ -26,7 +26,7 @@ export function refOf<M>(
   definition: ActorDefinition<M>,
 ): ActorRef<M>
 /**
- * The ref of a sharded actor of the app. Its first message starts it, on the node that has its shard.
+ * Returns the ref of a sharded actor listed in {@link defineApp}. Its first message starts it, on its shard's node.
  *
  * @example
  * ```ts
@@ -39,7 +39,7 @@ export function refOf<M>(
   id: string,
 ): EntityRef<M>
 /**
- * The methods of an `entity()` of the app.
+ * Returns a {@link Handle} with the methods of one {@link entity}.
  *
  * @example
  * ```ts
@@ -56,7 +56,7 @@ export function refOf<Methods, Deps, S extends Shape>(
 ): Handle<Methods>
 // With a callable result, TypeScript would not infer the message type of `request(refOf(…), …)`.
 /**
- * Lists, finds and watches the entities of an `entity()` type of the app.
+ * Lists, finds and watches the entities of an {@link entity} type.
  *
  * @example
  * ```ts

@@ -40,6 +40,7 @@ export interface ActorDefinition<in M> {
 /**
  * Defines an actor that runs on each node, or once in the cluster. It starts after the app's dependencies and before
  * its `setup`. After a failure it restarts with backoff: `create` runs again, and the ref and mailbox stay.
+ * List it in {@link defineApp}, and reach it with {@link refOf}.
  *
  * @example
  * ```ts

@@ -167,6 +167,7 @@ export type CallerOf<E> = {
 /**
  * Defines an application: its actors, entities and settings. Export it as the default of `app.ts`. `troupe dev`
  * runs it on a local cluster, `troupe start` in production, and `testApp` in a test. Only `name` is required.
+ * See {@link App} for the options, and {@link actor} and {@link entity} for the parts.
  *
  * @example
  * ```ts

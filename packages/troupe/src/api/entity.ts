@@ -358,7 +358,8 @@ export interface Entity<Methods = unknown, Deps = unknown, S extends Shape = Sha
 }
 
 /**
- * Defines a type of durable entities with typed methods. Pass it to `defineApp`.
+ * Defines a type of durable entities with typed methods. List it in {@link defineApp}, and call it through
+ * {@link refOf} or a client. A method reports an expected failure with {@link UserError}.
  *
  * @example
  * ```ts
