@@ -1,6 +1,7 @@
 import type { Crdt, Digest, RecordSample, Replica } from './crdt.ts'
 import { CrdtError } from './errors.ts'
 import { ChangeIndex, type Tracked } from './internal/change-index.ts'
+import { compareByContent } from './internal/content.ts'
 import type { IsOld } from './internal/slot-counter.ts'
 import { ReplicaNamesReader, ReplicaNamesWriter } from './internal/stamp-wire.ts'
 import type { ByteReader } from './wire/byte-reader.ts'
@@ -57,6 +58,7 @@ export class BoundedCounter implements Crdt, ReadonlyBoundedCounter {
   }
 
   private constructor(replica: Replica) {
+    compareByContent(this)
     this.#replica = replica.id
   }
 

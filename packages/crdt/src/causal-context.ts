@@ -1,3 +1,4 @@
+import { compareByContent } from './internal/content.ts'
 import { DotRanges, type Range } from './internal/dot-ranges.ts'
 import type { Codec } from './wire/codec.ts'
 import { list, map, string, uint } from './wire/combinators.ts'
@@ -32,6 +33,10 @@ export class CausalContext {
     },
   }
   readonly #known = new Map<string, DotRanges>()
+
+  constructor() {
+    compareByContent(this)
+  }
 
   /** The known numbers of one replica, in order; where one range ends and the next begins is a gap. */
   rangesOf(replica: string): readonly { readonly from: number; readonly to: number }[] {

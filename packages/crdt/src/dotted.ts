@@ -1,6 +1,7 @@
 import type { Crdt, CrdtType, Digest, Digests, RecordSample, Replica } from './crdt.ts'
 import { CrdtError } from './errors.ts'
 import type { Dot } from './internal/author.ts'
+import { compareByContent } from './internal/content.ts'
 import { DotStore } from './internal/dot-store.ts'
 import type { Path } from './internal/dot-wire.ts'
 import type { ByteReader } from './wire/byte-reader.ts'
@@ -17,9 +18,9 @@ export let spentIn: (value: Dotted) => readonly string[]
  */
 export abstract class Dotted implements Crdt {
   abstract readonly typeName: string
-  protected readonly store: DotStore
+  readonly #store: DotStore
   /** The keys under which it stands; none for a value of its own. */
-  protected readonly path: Path
+  readonly #path: Path
   readonly #place: Place | undefined
 
   static {
@@ -28,14 +29,15 @@ export abstract class Dotted implements Crdt {
   }
 
   protected constructor(replica: Replica) {
+    compareByContent(this)
     if (replica instanceof Place) {
       this.#place = replica
-      this.store = replica.store
-      this.path = replica.path
+      this.#store = replica.store
+      this.#path = replica.path
       return
     }
-    this.path = []
-    this.store = new DotStore(replica, {
+    this.#path = []
+    this.#store = new DotStore(replica, {
       accepts: (path, value) => this.accepts(path, 0, value),
       added: (dot) => this.partAt(dot.path, 0).added(dot),
       removed: (dot) => {
@@ -43,6 +45,14 @@ export abstract class Dotted implements Crdt {
         this.tidy(dot.path, 0)
       },
     })
+  }
+
+  protected get store(): DotStore {
+    return this.#store
+  }
+
+  protected get path(): Path {
+    return this.#path
   }
 
   /** The number of the latest change; 0 at first. */

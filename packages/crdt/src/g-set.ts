@@ -34,7 +34,7 @@ export class GSet<E> extends Indexed<Element<E>> implements Crdt, ReadonlyGSet<E
   static readonly typeName = 'GSet'
   readonly #elements = new Map<string, Element<E>>()
   readonly #replica: Replica | undefined
-  protected readonly index: ChangeIndex<Element<E>> = new ChangeIndex(
+  readonly #index: ChangeIndex<Element<E>> = new ChangeIndex(
     (element, hash) => {
       hash.text(element.key)
       return true
@@ -45,6 +45,10 @@ export class GSet<E> extends Indexed<Element<E>> implements Crdt, ReadonlyGSet<E
   private constructor(replica: Replica | undefined) {
     super()
     this.#replica = replica
+  }
+
+  protected get index(): ChangeIndex<Element<E>> {
+    return this.#index
   }
 
   /** A value in which nothing was written yet. */

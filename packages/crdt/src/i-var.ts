@@ -1,6 +1,7 @@
 import { type Crdt, type Digest, type Replica } from './crdt.ts'
 import { CrdtError } from './errors.ts'
 import { GSet } from './g-set.ts'
+import { compareByContent } from './internal/content.ts'
 import { elementKey } from './internal/element-key.ts'
 import type { ByteReader } from './wire/byte-reader.ts'
 import type { ByteWriter } from './wire/byte-writer.ts'
@@ -37,6 +38,7 @@ export class IVar<V> implements Crdt, ReadonlyIVar<V> {
   }
 
   private constructor(replica: Replica | undefined) {
+    compareByContent(this)
     this.#values = GSet.create(replica)
   }
 

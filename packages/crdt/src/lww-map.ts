@@ -62,11 +62,15 @@ export class LWWMap<K extends string, V>
   readonly #replica: Replica
   /** A small map searches its index instead: an app can have hundreds of thousands of them. */
   #tables: Tables<K, V> | undefined
-  protected readonly index: EntryIndex<K, V> = new EntryIndex<K, V>(hashEntry, keyOf)
+  readonly #index: EntryIndex<K, V> = new EntryIndex<K, V>(hashEntry, keyOf)
 
   private constructor(replica: Replica) {
     super()
     this.#replica = replica
+  }
+
+  protected get index(): EntryIndex<K, V> {
+    return this.#index
   }
 
   /** A value in which nothing was written yet; `replica` writes to it. */

@@ -1,5 +1,6 @@
 import { type Crdt, type Digest, type Replica, type Stamp, VALUE_BYTES_MAX } from './crdt.ts'
 import { ChangeIndex, type Tracked } from './internal/change-index.ts'
+import { compareByContent } from './internal/content.ts'
 import { hashBytes } from './internal/hash.ts'
 import { StampReader, StampWriter } from './internal/stamp-wire.ts'
 import {
@@ -48,6 +49,7 @@ export class LWWRegister<V> implements Crdt, ReadonlyLWWRegister<V> {
   }
 
   private constructor(replica: Replica) {
+    compareByContent(this)
     this.#replica = replica
   }
 

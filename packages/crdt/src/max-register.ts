@@ -1,5 +1,6 @@
 import { type Crdt, type Digest, type Replica } from './crdt.ts'
 import { CrdtError } from './errors.ts'
+import { compareByContent } from './internal/content.ts'
 import { EntryHash } from './internal/hash.ts'
 import type { ByteReader } from './wire/byte-reader.ts'
 import type { ByteWriter } from './wire/byte-writer.ts'
@@ -27,6 +28,10 @@ export class MaxRegister implements Crdt, ReadonlyMaxRegister {
   static readonly typeName = 'MaxRegister'
   #value: number | undefined
   #changes = 0
+
+  constructor() {
+    compareByContent(this)
+  }
 
   /** A value in which nothing was written yet. */
   static create(_replica?: Replica): MaxRegister {

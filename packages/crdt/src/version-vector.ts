@@ -1,3 +1,4 @@
+import { compareByContent } from './internal/content.ts'
 import type { Codec } from './wire/codec.ts'
 import { map, string, uint } from './wire/combinators.ts'
 import { malformed } from './wire/wire-error.ts'
@@ -28,6 +29,7 @@ export class VersionVector {
   readonly #steps: ReadonlyMap<string, number>
 
   private constructor(steps: ReadonlyMap<string, number>) {
+    compareByContent(this)
     this.#steps = steps
   }
 

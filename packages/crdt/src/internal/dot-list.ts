@@ -3,7 +3,11 @@ import type { Dot } from './author.ts'
 
 /** A value that holds few live dots: one, unless there were concurrent writes. */
 export abstract class DotList extends Dotted {
-  protected dots: readonly Dot[] = []
+  #dots: readonly Dot[] = []
+
+  protected get dots(): readonly Dot[] {
+    return this.#dots
+  }
 
   protected get isBlank(): boolean {
     return this.dots.length === 0
@@ -29,22 +33,22 @@ export abstract class DotList extends Dotted {
       return
     }
     const dot = this.store.add(this.path, value)
-    this.dots = [...this.dots.filter((each) => !superseded.includes(each)), dot]
+    this.#dots = [...this.dots.filter((each) => !superseded.includes(each)), dot]
     for (const each of superseded) this.#remove(each)
   }
 
   protected wipe(): void {
     const dots = this.dots
-    this.dots = []
+    this.#dots = []
     for (const dot of dots) this.#remove(dot)
   }
 
   protected added(dot: Dot): void {
-    this.dots = [...this.dots, dot]
+    this.#dots = [...this.dots, dot]
   }
 
   protected removed(dot: Dot): void {
-    this.dots = this.dots.filter((each) => each !== dot)
+    this.#dots = this.dots.filter((each) => each !== dot)
     dot.value = null
   }
 

@@ -1,9 +1,14 @@
 import type { Digest, Digests, RecordSample } from '../crdt.ts'
 import type { ChangeIndex, Tracked } from './change-index.ts'
+import { compareByContent } from './content.ts'
 
 /** What every value with many entries says of its index of changes. */
 export abstract class Indexed<T extends Tracked<T>> {
-  protected abstract readonly index: ChangeIndex<T>
+  constructor() {
+    compareByContent(this)
+  }
+
+  protected abstract get index(): ChangeIndex<T>
 
   /** The number of the latest change; 0 at first. */
   get changes(): number {

@@ -36,7 +36,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   /** Many counters have one slot, and a Map would take a fifth of their memory. */
   #slots: Map<string, Slot> | undefined
   #mine: Slot | undefined
-  protected readonly index: ChangeIndex<Slot> = new ChangeIndex<Slot>((slot, hash) => {
+  readonly #index: ChangeIndex<Slot> = new ChangeIndex<Slot>((slot, hash) => {
     const left = this.#left(slot)
     // What has been taken over completely is as good as forgotten.
     if (left.up === 0 && left.down === 0 && this.#transfers?.from(slot.replica).length) return false
@@ -59,6 +59,10 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
     super()
     this.#replica = replica.id
     this.#isSigned = kind === 'GrowsAndShrinks'
+  }
+
+  protected get index(): ChangeIndex<Slot> {
+    return this.#index
   }
 
   /** What all replicas have counted; exact up to 2^53 - 1. */
