@@ -13,6 +13,10 @@ export interface Switches {
   readonly awaitsChildResults: boolean
   /** With `pipelining`, commands wait for each write that may release the stash, however long that stays filled. */
   readonly ordersLongStashes: boolean
+  /** In tests, the options `arbiter`, `strict: 'warnings'`, `disposeDeps` and `delaySockets` are on by default. */
+  readonly enablesTestOptions: boolean
+  /** Under `strict: 'warnings'`, a check or fault that has no effect fails its test. */
+  readonly failsEmptyChecks: boolean
 }
 
 const SWITCHES = new Map<unknown, Switches>([
@@ -24,6 +28,8 @@ const SWITCHES = new Map<unknown, Switches>([
       awaitsOnRecovered: false,
       awaitsChildResults: false,
       ordersLongStashes: false,
+      enablesTestOptions: false,
+      failsEmptyChecks: false,
     },
   ],
   [
@@ -34,6 +40,8 @@ const SWITCHES = new Map<unknown, Switches>([
       awaitsOnRecovered: true,
       awaitsChildResults: true,
       ordersLongStashes: true,
+      enablesTestOptions: true,
+      failsEmptyChecks: true,
     },
   ],
 ])

@@ -184,7 +184,7 @@ export class ActorTestKit implements AsyncDisposable {
     const { occurrences = 1 } = expected
     const isEnough = (): boolean =>
       logged().filter((record) => isMeant(record, expected)).length >= occurrences
-    for (let waitedMs = 0; this.#clock === undefined && !isEnough(); waitedMs += POLL_MS) {
+    for (let waitedMs = 0; !isEnough(); waitedMs += POLL_MS) {
       if (waitedMs >= (this.#waitMs ?? WAIT_MS)) break
       await pause(POLL_MS)
     }

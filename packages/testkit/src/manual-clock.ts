@@ -1,7 +1,9 @@
 import type { Clock, Executor, Platform } from '@troupe/actor'
+import { types } from 'node:util'
 import { AwaitedAsks } from './awaited-asks.ts'
 import { WALL_START_MS } from './cluster/wall-clock.ts'
 import { type Duration, durationMs } from './duration.ts'
+import { warnOfEmptyCheck } from './empty-checks.ts'
 import { TestKitError } from './errors.ts'
 import { HeapTimers } from './heap-timers.ts'
 import { KeyedRandom } from './keyed-random.ts'
@@ -97,6 +99,8 @@ export class ManualClock implements Clock {
 
   /** Lets time pass, in which none of `probes` may get a message, nor may one wait there already. */
   async expectNoMessageFor(duration: Duration, ...probes: readonly Silent[]): Promise<void> {
+    if (probes.length === 0)
+      warnOfEmptyCheck('expectNoMessageFor got no probe; pass the probes after the duration')
     await this.advance(duration)
     for (const probe of probes) await probe.expectNoMessage()
   }
@@ -104,7 +108,11 @@ export class ManualClock implements Clock {
   async #advance(byMs: number, isThere: () => boolean): Promise<boolean> {
     const until = this.#nowMs + byMs
     await this.settle()
-    while (!isThere()) {
+    for (
+      let holds: unknown = isThere();
+      !(types.isPromise(holds) ? await holds : holds);
+      holds = isThere()
+    ) {
       const next = this.timers.nextDeadlineMs()
       if (next === undefined || next > until) {
         this.#moveTo(until)

@@ -1,6 +1,8 @@
 import { type ActorRef, type ActorSystem, Behaviors, reasonOf } from '@troupe/actor'
 import { tracerOf, typeOf, watchable } from '@troupe/actor/spi'
+import { types } from 'node:util'
 import { type Duration, durationMs } from './duration.ts'
+import { type EmptyCheckListener, warnOfEmptyCheck } from './empty-checks.ts'
 import { TestKitError } from './errors.ts'
 import { expectationText } from './expectation-text.ts'
 import type { FailedActors } from './failed-actors.ts'
@@ -38,6 +40,7 @@ interface ProbedCluster {
   explain(error: Error): void
   /** What has happened to the probe's node, if it has gone down. */
   ended(): string | undefined
+  readonly listener: EmptyCheckListener
 }
 
 /**
@@ -140,6 +143,11 @@ export class TestProbe<in out M> {
 
   /** Waits for the next message, and fails unless it equals `expected`. */
   async expectMessage(expected?: M, within?: Duration): Promise<M> {
+    // With `within`, undefined only fills the place of the first argument.
+    if (expected === undefined && within === undefined && arguments.length > 0)
+      this.#warn(
+        'expectMessage(undefined) accepts any message; pass the expected one, or use receiveMessage()',
+      )
     if (expected === undefined) return this.receiveMessage(within)
     const wanted = show(expected)
     const message = await this.#next(wanted, within)
@@ -184,7 +192,8 @@ export class TestProbe<in out M> {
     within?: Duration,
   ): Promise<M> {
     const message = await this.#next(description, within)
-    if (predicate(message)) return message
+    const holds: unknown = predicate(message)
+    if (types.isPromise(holds) ? await holds : holds) return message
     throw this.#unexpected(description, message)
   }
 
@@ -243,9 +252,15 @@ export class TestProbe<in out M> {
     else if (!isThere()) await this.#wakesUp(isThere, limitMs)
     this.#endedInSilence = true
     const message = this.#waiting.shift()
-    if (message === undefined) return
-    this.#taken.push(message)
-    throw this.#unexpected('no message', message)
+    if (message !== undefined) {
+      this.#taken.push(message)
+      throw this.#unexpected('no message', message)
+    }
+    const ended = this.#cluster?.ended()
+    if (ended !== undefined)
+      this.#warn(
+        `expectNoMessage can see no new message, because ${this.ref.path} ended when ${ended}; ${STAYS_UP}`,
+      )
   }
 
   /** Watches `ref` and waits until it has stopped; at once when it already has. */
@@ -274,7 +289,12 @@ export class TestProbe<in out M> {
     const endsAt = this.#nowMs + limitMs
     for (let tries = 1; ; tries++) {
       try {
-        return await assertion()
+        const result = await assertion()
+        if (result === false)
+          this.#warn(
+            'awaitAssert returned false, but it repeats only a function that throws; assert in the function, or use clock.until',
+          )
+        return result
       } catch (cause) {
         const pauseMs = Math.min(everyMs, endsAt - this.#nowMs)
         if (pauseMs <= 0) {
@@ -382,6 +402,10 @@ export class TestProbe<in out M> {
     }
   }
 
+  #warn(problem: string): void {
+    warnOfEmptyCheck(problem, this.#cluster?.listener)
+  }
+
   #wake(): void {
     for (const waker of this.#wakers) waker()
   }
@@ -407,8 +431,7 @@ export class TestProbe<in out M> {
   #failure(wanted: string, instead: string): TestKitError {
     const { path: who } = this.ref
     const ended = this.#cluster?.ended()
-    if (ended !== undefined)
-      instead += `. The probe ended when ${ended}; create it on a node that stays up, with t.nodes[i].createProbe()`
+    if (ended !== undefined) instead += `. The probe ended when ${ended}; ${STAYS_UP}`
     const text = expectationText({
       who,
       wanted,
@@ -443,6 +466,7 @@ export class WatchRequest {
   }
 }
 
+const STAYS_UP = 'create it on a node that stays up, with t.nodes[i].createProbe()'
 const BY_HAND = 'A probe from the constructor does not run virtual time; use node.createProbe().'
 const WAIT_MS = 3_000
 const VIRTUAL_WAIT_MS = 60_000

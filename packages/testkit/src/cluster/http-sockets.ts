@@ -2,7 +2,9 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { ClientRequest, IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import { TestKitError } from '../errors.ts'
-import { pause } from '../real-time.ts'
+import { later, pause } from '../real-time.ts'
+import { CapturedFetches } from './captured-fetches.ts'
+import { statementOf } from './statement-of.ts'
 
 /** A connect or write whose reply is outstanding. Times are real, and counted in polls. */
 interface Exchange {
@@ -12,10 +14,20 @@ interface Exchange {
   totalMs: number
   /** Undefined until the first bytes of the reply. */
   quietMs?: number
-  readonly isNew: boolean
+  /** Whether the connection may still be logging in. */
+  isNew: boolean
+  /** Whether the socket was corked to delay the request. */
+  isHeld?: boolean
   isHttp?: boolean
   response?: IncomingMessage
 }
+
+/** Gets a request that is about to leave, and returns the virtual milliseconds for which it is held, or 0. */
+export type DelayRequest = (request: {
+  readonly socket: object
+  readonly statement: string | undefined
+  readonly isHttp: boolean
+}) => number
 
 /** The ports of accepted connections identify the server side of a mock, also under TLS. */
 const accepted = new Set<string>()
@@ -35,48 +47,96 @@ export class ClientSockets {
   /** The last peer that virtual time has stopped waiting for. */
   unawaited: string | undefined
   readonly stallListeners: (() => void)[] = []
+  /** Set in the random runs of `exploreApp`. */
+  delay: DelayRequest | undefined
   readonly #pending = new Map<Socket, Exchange>()
   readonly #dialled = new WeakSet<Socket>()
   readonly #ignored = new WeakSet<Socket>()
   readonly #waitMs: number
+  readonly #after: (ms: number, happen: () => void) => void
+  readonly #fetches = new CapturedFetches()
+  #isPolling = false
+  /** Whether virtual time may pass the blocked requests, until its next millisecond. */
+  #isYielding = false
+  #interceptions = 0
 
-  constructor(waitMs = 3_000) {
+  /** `after` starts a timer on virtual time. */
+  constructor(after: (ms: number, happen: () => void) => void, waitMs = 3_000) {
+    this.#after = after
     this.#waitMs = waitMs
   }
 
+  /** Whether virtual time has to wait. */
   get hasPending(): boolean {
-    return this.#pending.size > 0
+    return this.#fetches.hasPending || (this.#pending.size > 0 && this.#awaited.length > 0)
+  }
+
+  get #awaited(): (readonly [Socket, Exchange])[] {
+    return [...this.#pending].filter(
+      (each) => !isHeld(...each) && !(this.#isYielding && isBlocked(...each)),
+    )
   }
 
   /** True while a server, possibly in this process, has yet to reply. */
   get isServerBusy(): boolean {
-    return [...this.#pending].some(
-      ([socket, { isHttp, response, quietMs, bytesRead }]) =>
+    if (this.#isPolling && this.#fetches.hasPending) return true
+    return this.#awaited.some(
+      ([socket, exchange]) =>
         !socket.destroyed &&
-        (isHttp ? !response?.complete : quietMs === undefined && socket.bytesRead === bytesRead),
+        (exchange.isHttp ? !exchange.response?.complete : isUnanswered(socket, exchange)),
     )
   }
 
   /** Observes sockets until the result is called. */
   intercept(): () => void {
+    const number = ++this.#interceptions
     const undo = [
+      this.#fetches.intercept(),
       observe('connect', (socket) => {
         this.#dialled.add(socket)
         this.#expectReply(socket, true)
       }),
-      observe('write', (socket) => {
+      observe('write', (socket, bytes) => {
         // Standard output and the pipes of child processes are sockets without a port.
         const isClient = socket.remotePort !== undefined && !accepted.has(portsOf(socket))
-        if (isClient || this.#dialled.has(socket)) this.#expectReply(socket, false)
+        if (isClient || this.#dialled.has(socket)) this.#writing(socket, bytes)
       }),
       listen('http.client.request.start', (message) => this.#markHttp(message)),
       // Despite its name, this is published once the headers have arrived.
       listen('http.client.response.finish', (message) => this.#markHttp(message)),
-      // `HttpRequests` waits for `fetch`.
+      // `HttpRequests` and `CapturedFetches` wait for `fetch`.
       listen('undici:client:connected', ({ socket }) => this.#ignore(socket)),
       listen('undici:client:sendHeaders', ({ socket }) => this.#ignore(socket)),
     ]
-    return () => undo.forEach((each) => each())
+    return () => {
+      for (const each of undo) each()
+      if (this.delay === undefined || this.#pending.size === 0) return
+      // While virtual time stands still, the test itself may wait for a held connection, or for its lock.
+      later(BLOCKED_MS, () => {
+        if (number === this.#interceptions) for (const each of this.#pending) release(...each)
+      })
+    }
+  }
+
+  /** Runs before each write of a client. Only the first write of a request can begin a hold, and the others queue behind it. */
+  #writing(socket: Socket, bytes: unknown): void {
+    const last = this.#pending.get(socket)
+    if (last !== undefined && isHeld(socket, last)) return
+    this.#expectReply(socket, false)
+    const exchange = this.#pending.get(socket)
+    if (this.delay === undefined || exchange === undefined || exchange === last) return
+    const statement = statementOf(bytes)
+    if (statement !== undefined) exchange.isNew = false
+    if (last !== undefined && isUnanswered(socket, last)) return
+    const ms = this.delay({
+      socket,
+      statement,
+      isHttp: typeof bytes === 'string' && REQUEST_LINE.test(bytes),
+    })
+    if (ms === 0) return
+    exchange.isHeld = true
+    socket.cork()
+    this.#after(ms, () => release(socket, exchange))
   }
 
   #expectReply(socket: Socket, isNew: boolean): void {
@@ -107,8 +167,11 @@ export class ClientSockets {
 
   /** Lets a moment of real time pass, and forgets the exchanges that are over. */
   async poll(): Promise<void> {
+    this.#isPolling = true
     await pause(1)
-    for (const [socket, exchange] of this.#pending) {
+    this.#isPolling = false
+    this.#fetches.polled(this.#waitMs, (origin) => this.#warnOf(origin, this.#waitMs))
+    for (const [socket, exchange] of this.#awaited) {
       if (socket.bytesRead !== exchange.bytesRead) exchange.quietMs = 0
       else if (exchange.quietMs !== undefined) exchange.quietMs++
       exchange.bytesRead = socket.bytesRead
@@ -121,6 +184,15 @@ export class ClientSockets {
       )
         this.#giveUp(socket, exchange)
     }
+    if (
+      this.delay === undefined ||
+      this.#isYielding ||
+      !this.#awaited.some((each) => isBlocked(...each))
+    )
+      return
+    // The holder of the lock may need virtual time, for a held request or a timer. So that now passes at the real pace.
+    this.#isYielding = true
+    this.#after(1, () => (this.#isYielding = false))
   }
 
   #giveUp(socket: Socket, { isHttp, totalMs }: Exchange): void {
@@ -133,6 +205,10 @@ export class ClientSockets {
           'during a request, so the server must not stream endlessly or wait for the cluster; stub the client, or pass { real: true } to testApp',
       )
     }
+    this.#warnOf(peer, totalMs)
+  }
+
+  #warnOf(peer: string, totalMs: number): void {
     this.unawaited = `the reply of ${peer}`
     // Not an error: a one-way protocol, such as log shipping, never replies.
     process.emitWarning(
@@ -140,6 +216,31 @@ export class ClientSockets {
       { code: 'TROUPE_SOCKET_NOT_AWAITED' },
     )
   }
+}
+
+function isUnanswered(socket: Socket, { quietMs, bytesRead }: Exchange): boolean {
+  return quietMs === undefined && socket.bytesRead === bytesRead
+}
+
+/** Whether a request has had no reply for so long that it probably waits for a lock. */
+function isBlocked(socket: Socket, exchange: Exchange): boolean {
+  return (
+    exchange.isHttp !== true && exchange.waitedMs > BLOCKED_MS && isUnanswered(socket, exchange)
+  )
+}
+
+/** Ending a socket or an HTTP request uncorks it, which cuts a hold short. */
+function isHeld(socket: Socket, exchange: Exchange): boolean {
+  return exchange.isHeld === true && socket.writableCorked > 0
+}
+
+function release(socket: Socket, exchange: Exchange): void {
+  if (isHeld(socket, exchange)) {
+    // Bytes that have arrived during the hold are not this request's reply.
+    exchange.bytesRead = socket.bytesRead
+    socket.uncork()
+  }
+  exchange.isHeld = false
 }
 
 function isOver(socket: Socket, { isHttp, response, quietMs = 0, isNew }: Exchange): boolean {
@@ -168,14 +269,17 @@ function listen(channel: string, onMessage: (message: ChannelMessage) => void): 
 const observed = new Set<string>()
 
 /** Node.js has no channel for writes, or for `new Socket().connect()`. Only one world observes at a time. */
-function observe(method: 'connect' | 'write', onCall: (socket: Socket) => void): () => void {
+function observe(
+  method: 'connect' | 'write',
+  onCall: (socket: Socket, argument: unknown) => void,
+): () => void {
   if (observed.has(method)) return () => {}
   observed.add(method)
   const { prototype } = Socket
   const real = prototype[method]
   const isInherited = !Object.hasOwn(prototype, method)
   Reflect.set(prototype, method, function (this: Socket, ...args: unknown[]): unknown {
-    onCall(this)
+    onCall(this, args[0])
     return Reflect.apply(real, this, args)
   })
   return () => {
@@ -185,6 +289,8 @@ function observe(method: 'connect' | 'write', onCall: (socket: Socket) => void):
   }
 }
 
+const REQUEST_LINE = /^[A-Z]+ \S+ HTTP\//
+const BLOCKED_MS = 50
 const QUIET_MS = 25
 /** During a login, a driver may hash the password on another thread before it writes again. */
 const LOGIN_QUIET_MS = 250

@@ -15,6 +15,7 @@ import {
 } from '@troupe/actor/spi'
 import { Cluster } from '@troupe/cluster'
 import { isWireValue, sendCheck } from '@troupe/cluster/spi'
+import { warnOfEmptyCheck } from '../empty-checks.ts'
 import { TestKitError } from '../errors.ts'
 import { section } from '../expectation-text.ts'
 import { FailedActors } from '../failed-actors.ts'
@@ -53,6 +54,10 @@ export class MessageLog {
   onMistake: ((actor: string, error: unknown, isRetry?: boolean) => void) | undefined
   /** Gets the log lines that the runtime has marked as mistakes of the app. */
   onWarning: ((mistake: Mistake) => void) | undefined
+  /** Gets the warnings of `warnOfEmptyCheck`. */
+  onEmptyCheck: ((text: string) => void) | undefined
+  /** Set by `endTest`. A later warning fails no test, which could no longer remove it from `errors`. */
+  hasTestEnded = false
   /** Turns on the checks of stored actors and of messages. See `TraceListener`. */
   isStrict = false
   /** Whether the test has held back or dropped a message. */
@@ -84,6 +89,10 @@ export class MessageLog {
   readonly #storedBy = new Map<string, string>()
   readonly #failed = new FailedActors()
   readonly #interceptors = new Set<Interceptor>()
+  /** By the text of each filter of `intercept`: whether it has matched a message, or is awaited. */
+  readonly #filters = new Map<string, boolean>()
+  /** The types of the messages that have left the record. Once it is full, every type counts as evicted. */
+  readonly #evictedTypes = new Set<string>()
   readonly #explained = new WeakSet<Error>()
   /** Oldest first, from `#first` on. */
   #entries: (Entry & { readonly bytes: number })[] = []
@@ -204,7 +213,7 @@ export class MessageLog {
   tools(firstSystem: () => ActorSystem): MessageTools {
     return {
       createProbe: (name) => this.createProbe(firstSystem(), name),
-      messages: (filter = {}) => this.#select(filter).map(receivedOf) as never,
+      messages: (filter = {}) => this.#messages(filter) as never,
       intercept: (filter) => this.#intercept(filter) as never,
       diagram: (given = {}) => {
         const { last = 50, writes = false, ...filter } = typeof given === 'function' ? {} : given
@@ -220,7 +229,31 @@ export class MessageLog {
     const explain = (error: Error): void => this.explain(error)
     const ended = (): string | undefined => this.#ended.get(system)
     this.probes.add(name)
-    return new TestProbe<M>(system, name, { cluster: { explain, ended, wait: this.#virtualWait } })
+    return new TestProbe<M>(system, name, {
+      cluster: { explain, ended, listener: this, wait: this.#virtualWait },
+    })
+  }
+
+  /** Marks the end of the test, and warns of each filter of `intercept` that is still without a match. */
+  endTest(): void {
+    this.hasTestEnded = true
+    for (const [wanted, isUsed] of this.#filters)
+      if (!isUsed)
+        warnOfEmptyCheck(
+          `no message matched intercept(${wanted}), so it held none; check the filter, and await the result`,
+          this,
+        )
+    this.#filters.clear()
+  }
+
+  /** Warns unless the test has a node of this name. */
+  checkNode(name: string): void {
+    const names = new Set(this.nodeNames.values())
+    if (names.size > 0 && !names.has(name))
+      warnOfEmptyCheck(
+        `there is no node ${name}; use one of ${[...names].slice(0, 26).join(', ')}`,
+        this,
+      )
   }
 
   /** If `promise` is an ask that fails, its error gets the report of `explain`. */
@@ -295,13 +328,29 @@ export class MessageLog {
     entries.push({ at: this.now(), order: ++this.#count, traced, bytes })
     this.#bytes += bytes
     while (entries.length - this.#first > ENTRIES_MAX || this.#bytes > BYTES_MAX) {
-      this.#bytes -= entries[this.#first]?.bytes ?? 0
+      const oldest = entries[this.#first] ?? FORGOTTEN
+      this.#bytes -= oldest.bytes
+      if (this.#evictedTypes.size < TYPES_MAX) this.#evictedTypes.add(oldest.traced.type)
       // Frees the message now. The array is shortened less often.
       entries[this.#first++] = FORGOTTEN
     }
     if (this.#first < ENTRIES_MAX) return
     this.#entries = entries.slice(this.#first)
     this.#first = 0
+  }
+
+  #messages(filter: MessageFilter | ((received: ReceivedMessage) => boolean)): ReceivedMessage[] {
+    const found = this.#select(filter).map(receivedOf)
+    if (found.length > 0) return found
+    const { type, node } = typeof filter === 'function' ? ({} as MessageFilter) : filter
+    if (node !== undefined && node !== OUTSIDE_NODE) this.checkNode(node)
+    const evicted = this.#evictedTypes
+    if (type === undefined ? evicted.size > 0 : evicted.has(type) || evicted.size >= TYPES_MAX)
+      warnOfEmptyCheck(
+        'messages() found none, but a test keeps only the latest 10,000 or 64 MB, and an older one may match; filter by type, check earlier, or use a probe',
+        this,
+      )
+    return found
   }
 
   #select(
@@ -325,12 +374,14 @@ export class MessageLog {
       `no message matched intercept(${wanted}) within 60 s`,
     )
     const before = this.#count
+    if (!this.#filters.has(wanted)) this.#filters.set(wanted, false)
     let interceptor: Interceptor
     const caught = new Promise<HeldMessage>((resolve, reject) => {
       interceptor = (traced, held) => {
         try {
           if (!matches(traced)) return false
           this.hasIntercepted = true
+          this.#filters.set(wanted, true)
           resolve(held())
           return this.#interceptors.delete(interceptor)
         } catch (cause) {
@@ -346,6 +397,8 @@ export class MessageLog {
     caught.catch(() => {})
     return new LazyPromise(async () => {
       const isWaiting = this.#interceptors.has(interceptor)
+      // From here on, a missing match is an error.
+      this.#filters.set(wanted, true)
       if (!isWaiting || (await (this.#virtualWait ?? isDoneWithin)(caught, INTERCEPT_MS)))
         return caught
       this.#interceptors.delete(interceptor)
@@ -431,10 +484,14 @@ function receivedOf({ at, traced }: Entry): ReceivedMessage {
   return { at, ...sentOf(traced), outcome: traced.outcome }
 }
 
+/** The node name of the outside system in recorded messages. */
+export const OUTSIDE_NODE = 'test'
+
 /** Counts the running nodes of all tests in this process. */
 let recordedNodes = 0
 const FORGOTTEN = { at: 0, order: 0, traced: {} as TracedMessage, bytes: 0 }
 const ENTRIES_MAX = 10_000
+const TYPES_MAX = 100
 const BYTES_MAX = 64 * 1024 * 1024
 /** After a node has ended, messages to its actors can still be on their way. */
 const CALM_MS = 10_000

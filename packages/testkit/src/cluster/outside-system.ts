@@ -1,12 +1,10 @@
 import { ActorSystem, Behaviors } from '@troupe/actor'
 import { registerWireValue, type WireValue } from '@troupe/cluster/spi'
 import { MemoryDisk } from '../memory-disk.ts'
+import { OUTSIDE_NODE } from './message-log.ts'
 import type { TestCluster } from './test-cluster.ts'
 import { traceLogger } from './trace.ts'
 import { WALL_START_MS, WallClock } from './wall-clock.ts'
-
-/** The node name of the outside system in recorded messages. */
-const OUTSIDE_NODE = 'test'
 
 /**
  * Starts an actor system for a test's probes and asks. It belongs to no node, so it outlives every crash. Its refs

@@ -1,4 +1,6 @@
 import type { Link, LinkHandlers, Listener, Network } from '@troupe/actor'
+import { EMPTY_PARTITION, warnOfEmptyCheck } from '../empty-checks.ts'
+import type { MessageLog } from './message-log.ts'
 import { type NetworkHost, wayOf, Wire, type WireHost } from './wire.ts'
 import { outOfRange } from '@troupe/actor/spi'
 
@@ -29,6 +31,12 @@ export type Undo = () => void
  * Every fault returns how to take it back; `heal()` takes back all of them.
  */
 export class SimulatedNetwork {
+  /** Whether a link that was cut resumes only with its next TCP retransmission. @internal */
+  retransmits: boolean
+  /** Knows the nodes of the test, and gets the warnings about faults that have no effect. @internal */
+  log: MessageLog | undefined
+  /** The names that have got a port. Some are no cluster nodes. */
+  readonly #hosts = new Set<string>()
   readonly #world: NetworkHost
   readonly #host: WireHost
   readonly #listeners = new Map<string, { readonly onLink: (link: Link) => void }>()
@@ -48,11 +56,12 @@ export class SimulatedNetwork {
 
   constructor(world: NetworkHost, retransmits = false) {
     this.#world = world
+    this.retransmits = retransmits
     const random = world.random.fork('network')
     this.#host = {
       world,
       isHeldUp: (way, to) => this.#cuts.has(way) || this.#paused.has(to),
-      losesPackets: (way) => retransmits && this.#cuts.has(way),
+      losesPackets: (way) => this.retransmits && this.#cuts.has(way),
       isRefused: (way) => this.#refused.has(way),
       bytesPerMs: (way, to) => {
         let lowest = Infinity
@@ -91,7 +100,7 @@ export class SimulatedNetwork {
 
   /** Cuts all ways between the groups, in both directions; ways inside a group stay. */
   partition(...groups: readonly (readonly NodeName[])[]): Undo {
-    const names = groups.map((group) => group.map(nameOf))
+    const names = groups.map((group) => group.map((node) => this.#nameOf(node)))
     const text = names.map((group) => group.join()).join(' | ')
     const cuts: string[] = []
     for (const [i, group] of names.entries()) {
@@ -99,6 +108,9 @@ export class SimulatedNetwork {
         for (const a of group) for (const b of other) cuts.push(wayOf(a, b), wayOf(b, a))
       }
     }
+    // A fault plan also draws partitions for a single node.
+    if (cuts.length === 0 && this.log?.nodeNames.size !== 1)
+      warnOfEmptyCheck(EMPTY_PARTITION, this.log)
     return this.#cut(cuts, `partition ${text}`)
   }
 
@@ -106,13 +118,16 @@ export class SimulatedNetwork {
   isolate(node: NodeName, others: readonly NodeName[]): Undo {
     return this.partition(
       [node],
-      others.filter((each) => nameOf(each) !== nameOf(node)),
+      others.filter((each) => this.#nameOf(each) !== this.#nameOf(node)),
     )
   }
 
   /** Cuts the way from `from` to `to`, and leaves the way back alone. */
   cutOneWay(from: NodeName, to: NodeName): Undo {
-    return this.#cut([wayOf(nameOf(from), nameOf(to))], `cut ${nameOf(from)} → ${nameOf(to)}`)
+    return this.#cut(
+      [wayOf(this.#nameOf(from), this.#nameOf(to))],
+      `cut ${this.#nameOf(from)} → ${this.#nameOf(to)}`,
+    )
   }
 
   #cut(cuts: readonly string[], text: string): Undo {
@@ -140,7 +155,7 @@ export class SimulatedNetwork {
    * sends again what was lost. Links that are opened meanwhile are not touched.
    */
   stall(a: NodeName, b: NodeName): Undo {
-    const text = `stall ${nameOf(a)} – ${nameOf(b)}`
+    const text = `stall ${this.#nameOf(a)} – ${this.#nameOf(b)}`
     const wires = this.#between(a, b)
     for (const wire of wires) wire.hold()
     return this.#undoing(text, () => {
@@ -153,8 +168,8 @@ export class SimulatedNetwork {
    * nowhere. It learns that they are broken when the fault is taken back.
    */
   halfOpen(at: NodeName, unaware: NodeName): Undo {
-    const text = `half-open ${nameOf(at)} – ${nameOf(unaware)}`
-    const undos = this.#between(at, unaware).map((wire) => wire.halfOpen(nameOf(at)))
+    const text = `half-open ${this.#nameOf(at)} – ${this.#nameOf(unaware)}`
+    const undos = this.#between(at, unaware).map((wire) => wire.halfOpen(this.#nameOf(at)))
     return this.#undoing(text, () => {
       for (const undo of undos) undo()
     })
@@ -162,7 +177,7 @@ export class SimulatedNetwork {
 
   /** Requests of `from` to connect to `to` are refused; links that are open stay. */
   refuse(from: NodeName, to: NodeName): Undo {
-    const way = wayOf(nameOf(from), nameOf(to))
+    const way = wayOf(this.#nameOf(from), this.#nameOf(to))
     const refused = this.#refused
     refused.add(way)
     return this.#undoing(`refuse ${way}`, () => refused.remove(way))
@@ -170,13 +185,13 @@ export class SimulatedNetwork {
 
   /** Each link between two nodes carries at most so many bytes a second in each direction. */
   limitBandwidth(bytesPerSecond: number, a: NodeName, b: NodeName): Undo {
-    const ways = [wayOf(nameOf(a), nameOf(b)), wayOf(nameOf(b), nameOf(a))]
-    return this.#limit(ways, bytesPerSecond, `limit ${nameOf(a)} – ${nameOf(b)}`)
+    const ways = [wayOf(this.#nameOf(a), this.#nameOf(b)), wayOf(this.#nameOf(b), this.#nameOf(a))]
+    return this.#limit(ways, bytesPerSecond, `limit ${this.#nameOf(a)} – ${this.#nameOf(b)}`)
   }
 
   /** The node takes at most so many bytes a second from each of its links: senders find their buffers full. */
   slowReader(bytesPerSecond: number, node: NodeName): Undo {
-    return this.#limit([nameOf(node)], bytesPerSecond, `slow reader ${nameOf(node)}`)
+    return this.#limit([this.#nameOf(node)], bytesPerSecond, `slow reader ${this.#nameOf(node)}`)
   }
 
   #limit(places: readonly string[], bytesPerSecond: number, text: string): Undo {
@@ -190,8 +205,16 @@ export class SimulatedNetwork {
     })
   }
 
+  #nameOf(node: NodeName): string {
+    if (typeof node !== 'string') return node.name
+    if (!this.#hosts.has(node)) this.log?.checkNode(node)
+    return node
+  }
+
   #between(a: NodeName, b: NodeName): readonly Wire[] {
-    return [...this.#wires].filter((wire) => wire.touches(nameOf(a)) && wire.touches(nameOf(b)))
+    return [...this.#wires].filter(
+      (wire) => wire.touches(this.#nameOf(a)) && wire.touches(this.#nameOf(b)),
+    )
   }
 
   /** Notes a fault that begins; the first call of the result, or `heal()`, ends it. */
@@ -210,7 +233,7 @@ export class SimulatedNetwork {
 
   /** Breaks every link between two nodes, or all links; what was under way on them is lost. */
   breakLinks(a?: NodeName, b?: NodeName): void {
-    const names = [a, b].flatMap((each) => (each === undefined ? [] : [nameOf(each)]))
+    const names = [a, b].flatMap((each) => (each === undefined ? [] : [this.#nameOf(each)]))
     this.#faultCount++
     this.#world.trace.note(`break links ${names.join(' – ')}`)
     for (const wire of this.#wires) {
@@ -229,8 +252,10 @@ export class SimulatedNetwork {
       this.#delay = delay
       return () => {}
     }
-    this.#world.trace.note(`delay ${nameOf(a)} – ${nameOf(b)} ${minMs} + ${meanExtraMs} ms`)
-    const ways = [wayOf(nameOf(a), nameOf(b)), wayOf(nameOf(b), nameOf(a))]
+    this.#world.trace.note(
+      `delay ${this.#nameOf(a)} – ${this.#nameOf(b)} ${minMs} + ${meanExtraMs} ms`,
+    )
+    const ways = [wayOf(this.#nameOf(a), this.#nameOf(b)), wayOf(this.#nameOf(b), this.#nameOf(a))]
     for (const each of ways) this.#slow.set(each, delay)
     return () => {
       for (const each of ways) if (this.#slow.get(each) === delay) this.#slow.delete(each)
@@ -249,7 +274,7 @@ export class SimulatedNetwork {
 
   /** True while frames from `from` to `to` are held up. */
   isCut(from: NodeName, to: NodeName): boolean {
-    return this.#cuts.has(wayOf(nameOf(from), nameOf(to)))
+    return this.#cuts.has(wayOf(this.#nameOf(from), this.#nameOf(to)))
   }
 
   /** Grows with each fault other than a delay. @internal */
@@ -265,6 +290,7 @@ export class SimulatedNetwork {
 
   /** What the processes of one node see; `isUp` tells whether the process still runs. */
   portOf(node: string, isUp: () => boolean): Network {
+    this.#hosts.add(node)
     return {
       listen: (host, port, onLink) => Promise.resolve(this.#listen(host, port, onLink)),
       connect: (host, port, handlers) =>
@@ -326,10 +352,6 @@ class Counted {
     if (count > 0) this.#counts.set(key, count)
     else this.#counts.delete(key)
   }
-}
-
-function nameOf(node: NodeName): string {
-  return typeof node === 'string' ? node : node.name
 }
 
 /** When TCP sends again what nobody has acknowledged; later packets tell it soon what else is missing. */

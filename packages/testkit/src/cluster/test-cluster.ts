@@ -1,6 +1,8 @@
 import type { Random } from '@troupe/actor'
+import { types } from 'node:util'
 import { type Duration, durationMs } from '../duration.ts'
 import { TestKitError } from '../errors.ts'
+import { hasArbiterByDefault } from './default-arbiter.ts'
 import { MemoryRoster, rosters } from './memory-roster.ts'
 import type { MessageTools } from './message-types.ts'
 import type { SimulatedNetwork } from './simulated-network.ts'
@@ -16,7 +18,8 @@ export interface TestClusterOptions extends SimulatedNodeOptions {
   readonly seed?: number
   /**
    * A store in memory is the arbiter, in place of seeds and downing. After a partition, a link stays silent until its
-   * next TCP retransmission. A function decides for each seed. Default false.
+   * next TCP retransmission. A function decides for each seed. With `defaults` it is on, unless `seedNodes` or
+   * `settings` choose another way to join or fail over.
    */
   readonly arbiter?: boolean | ((seed: number) => boolean) | undefined
   /**
@@ -47,7 +50,11 @@ export interface VirtualClock {
   /** Lets time pass: milliseconds, or `'250ms'`, `'10s'`, `'5m'`. */
   advance(duration: Duration): Promise<void>
   /** Runs time until `condition()` is true. After `timeout` (default 60 s) it fails, and names failed actors and the last messages. */
-  until(condition: () => boolean, timeout?: Duration, what?: string): Promise<void>
+  until(
+    condition: () => boolean | Promise<boolean>,
+    timeout?: Duration,
+    what?: string,
+  ): Promise<void>
   /** Resolves when nothing can happen any more without time passing. */
   settle(): Promise<void>
 }
@@ -82,16 +89,12 @@ export class TestCluster implements MessageTools, AsyncDisposable {
   constructor(options: TestClusterOptions = {}) {
     const names = namesOf(options.nodes ?? 3)
     const seed = options.seed ?? 1
-    const hasArbiter =
-      typeof options.arbiter === 'function' ? options.arbiter(seed) : options.arbiter === true
     const world = new World(seed, {
       isTraced: options.isTraced ?? false,
       drawsTurns: options.drawsTurns ?? false,
       virtualGlobals: options.virtualGlobals ?? false,
-      retransmits: hasArbiter,
     })
-    if (hasArbiter) rosters.set(world, new MemoryRoster())
-    const seeds = hasArbiter ? [] : names.slice(0, SEEDS_MAX).map(addressOf)
+    const seeds: string[] = []
     this.world = world
     this.#startWithinMs = durationMs(options.startWithin ?? 0)
     if (options.start !== undefined) this.#starts.push(options.start)
@@ -99,6 +102,11 @@ export class TestCluster implements MessageTools, AsyncDisposable {
     this.nodes = names.map(
       (name) => new SimulatedNode(world, name, seeds, { ...options, start }),
     ) as unknown as Nodes
+    const { arbiter = hasArbiterByDefault(this.nodes, options) } = options
+    if (typeof arbiter === 'function' ? arbiter(seed) : arbiter === true) {
+      rosters.set(world, new MemoryRoster())
+      world.network.retransmits = true
+    } else seeds.push(...names.slice(0, SEEDS_MAX).map(addressOf))
     const tools = world.messages.tools(
       () => (this.nodes.find(({ isRunning }) => isRunning) ?? this.nodes[0]).system,
     )
@@ -181,6 +189,7 @@ export class TestCluster implements MessageTools, AsyncDisposable {
 
   /** Whether all nodes, or those named, run, see each other Up and reachable, and nobody else. */
   isFormed(names?: readonly string[]): boolean {
+    for (const name of names ?? []) this.world.messages.checkNode(name)
     const nodes = this.nodes.filter(({ name }) => names?.includes(name) ?? true)
     return nodes.every((node) => {
       if (!node.isRunning || !node.isStarted) return false
@@ -200,11 +209,17 @@ export class TestCluster implements MessageTools, AsyncDisposable {
     return [...shown, ...(more > 0 ? [`and ${more} more nodes`] : [])].join('; ')
   }
 
-  async #until(condition: () => boolean, timeout: Duration, what: string): Promise<void> {
+  async #until(condition: () => unknown, timeout: Duration, what: string): Promise<void> {
     const start = this.world.now
     const deadline = start + durationMs(timeout)
     await this.world.settle()
-    while (!condition()) {
+    for (;;) {
+      let holds = condition()
+      if (types.isPromise(holds))
+        holds =
+          (await this.world.isDoneWithin(holds, Math.max(deadline - this.world.now, 0))) &&
+          (await holds)
+      if (holds) return
       if (this.world.now >= deadline) {
         const error = new TestKitError(
           'EXPECTATION_FAILED',
@@ -221,6 +236,7 @@ export class TestCluster implements MessageTools, AsyncDisposable {
 
   /** Ends all nodes at once. */
   stop(): void {
+    this.world.messages.endTest()
     for (const node of this.nodes) node.crash()
   }
 

@@ -7,8 +7,9 @@ import { KeyedRandom } from '../keyed-random.ts'
 import { settled } from '../real-time.ts'
 import { HostGuard } from './host-guard.ts'
 import { HttpRequests } from './http-requests.ts'
-import { ClientSockets } from './http-sockets.ts'
+import { ClientSockets, type DelayRequest } from './http-sockets.ts'
 import { MessageLog } from './message-log.ts'
+import { claimProcess } from './process-owner.ts'
 import { RealWork } from './real-work.ts'
 import { SimulatedNetwork } from './simulated-network.ts'
 import {
@@ -46,8 +47,11 @@ export class World implements PlatformHost {
   /** The messages of the app's actors. @internal */
   readonly messages: MessageLog = new MessageLog(
     () => this.#now,
-    (work, timeoutMs) => this.#isDoneWithin(work, timeoutMs),
+    (work, timeoutMs) => this.isDoneWithin(work, timeoutMs),
   )
+  /** Called by `end`, when virtual time has stopped. @internal */
+  onEnd: (() => Promise<void>) | undefined
+  readonly #number = ++worlds
   readonly #turnDraws: Random
   readonly #timers: HeapTimers
   /** Whose timers they are; those of the world itself have no owner. */
@@ -89,6 +93,7 @@ export class World implements PlatformHost {
     this.#timers = new HeapTimers(clock, (task) => this.#asks.started(task, !this.isRunning))
     this.trace = new Trace(clock, options.isTraced ?? false)
     this.network = new SimulatedNetwork(this, options.retransmits)
+    this.network.log = this.messages
     const time = {
       clock: { ...clock, wallMs: () => Math.floor(WALL_START_MS + this.#now) },
       timers: this.#timers,
@@ -103,7 +108,7 @@ export class World implements PlatformHost {
         : undefined
     const globals = this.#globals
     this.#work = globals && new RealWork(() => globals.isOnNode, options.waitMs)
-    this.#sockets = new ClientSockets(options.waitMs)
+    this.#sockets = new ClientSockets((ms, happen) => this.after(ms, happen), options.waitMs)
     this.#guard = new HostGuard(
       (error) => (this.#failure ??= { error }),
       this.#globals,
@@ -143,6 +148,11 @@ export class World implements PlatformHost {
     return this.#sockets.unawaited ?? this.#work?.unawaited
   }
 
+  /** Lets `delay` hold the requests of client sockets. @internal */
+  delayRequests(delay: DelayRequest): void {
+    this.#sockets.delay = delay
+  }
+
   static {
     onStall = (world, listener) => void world.#sockets.stallListeners.push(listener)
   }
@@ -177,6 +187,7 @@ export class World implements PlatformHost {
   async end(): Promise<void> {
     this.#isOver = true
     await this.#driver
+    await this.onEnd?.()
   }
 
   /** Nobody waits for `promise`; if it fails, so does the whole run. */
@@ -192,7 +203,8 @@ export class World implements PlatformHost {
     return this.complete(new Promise<void>((resolve) => this.after(ms, resolve)))
   }
 
-  async #isDoneWithin(work: Promise<unknown>, timeoutMs: number): Promise<boolean> {
+  /** Runs the world until `work` has resolved, or for `timeoutMs`. Resolves with whether it has. @internal */
+  async isDoneWithin(work: Promise<unknown>, timeoutMs: number): Promise<boolean> {
     let timer!: TimerTask
     const isDone = new Promise<boolean>((resolve, reject) => {
       this.#timers.start((timer = timerTask(() => resolve(false))), timeoutMs)
@@ -284,10 +296,14 @@ export class World implements PlatformHost {
   async #driveUntil(isDone: () => boolean, until: number): Promise<boolean> {
     let stopped: () => void = () => {}
     this.#driver = new Promise<void>((resolve) => (stopped = resolve))
-    const release = this.#guard.enter()
-    const restoreFetch = this.#requests.intercept()
-    const restoreSockets = this.#sockets.intercept()
-    const restoreWork = this.#work?.intercept()
+    const release = claimProcess({
+      hasVirtualGlobals: this.#globals !== undefined,
+      number: this.#number,
+      intercept: () => [
+        this.#guard.enter(),
+        ...[this.#requests, this.#sockets, this.#work].flatMap((each) => each?.intercept() ?? []),
+      ],
+    })
     try {
       return await outsideActors(() => this.#drive(isDone, until))
     } catch (error) {
@@ -295,9 +311,6 @@ export class World implements PlatformHost {
       this.#failure ??= { error }
       throw error
     } finally {
-      restoreWork?.()
-      restoreSockets()
-      restoreFetch()
       release()
       this.#driver = undefined
       stopped()
@@ -369,6 +382,8 @@ export class World implements PlatformHost {
     } while (this.#turns.length > 0)
   }
 }
+
+let worlds = 0
 
 function nobodyRunsIt(): TestKitError {
   return new TestKitError(

@@ -20,6 +20,8 @@ export interface Seeds {
 export function seedsOf(env: Readonly<Record<string, string | undefined>>, count: number): Seeds {
   const first = wholeNumber(env, 'TROUPE_SEED')
   const many = wholeNumber(env, 'TROUPE_SEEDS') ?? (first === undefined ? count : 1)
+  if (Number.isNaN(many))
+    throw outOfRange('seeds is NaN, so no seed would run; pass a whole number, or leave it out')
   const seeds = Array.from({ length: many }, (_, i) => (first ?? 1) + i)
   const replay = env['TROUPE_REPLAY']
   return {

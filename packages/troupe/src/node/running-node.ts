@@ -74,6 +74,7 @@ import { AppMetrics } from '../entity/metrics.ts'
 import { Scheduler } from '../entity/work/scheduler.ts'
 import { UnconfirmedWrites } from '../entity/unconfirmed-writes.ts'
 import { WorkLimit } from '../entity/work/work-limit.ts'
+import { type CreatedDep, disposerOf } from './disposer.ts'
 import { MissingRoles } from './missing-roles.ts'
 import { explainTimeouts } from './timeout-hints.ts'
 import { RepairTools } from './repair-tools.ts'
@@ -111,6 +112,8 @@ export interface NodeOptions {
   readonly deps?: object | undefined
   /** Lets a test run the factories, and choose what the app gets in place of each dependency. */
   readonly depViews?: ((node: RunningNode) => DepViews) | undefined
+  /** Lets a test own each disposable dependency. Returns the function that the node calls in place of the disposer. */
+  readonly ownDep?: ((created: CreatedDep) => () => unknown) | undefined
   readonly sharding?: Partial<ShardingSettings> | undefined
   /** Default: the heap of this process, and 10 connections. */
   readonly resources?: Partial<Resources> | undefined
@@ -180,7 +183,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     checkStore(app, options.store, options.mismatchLog ?? cluster.system.log)
     const node = new RunningNode(app, cluster, options)
     appSetups.set(node.system, 'Running')
-    await node.#createDeps(options.deps ?? {}, options.depViews?.(node))
+    await node.#createDeps(options)
     node.#startEntities({ ...app.settings?.sharding, ...options.sharding }, options.allocation)
     node.actors = startActors(node, app.actors ?? [], node.timers)
     const directory = directoryOf(node, app, node.actors)
@@ -394,21 +397,24 @@ export class RunningNode implements AppNode, Environment, Transport {
     return this.stop()
   }
 
-  async #createDeps(replaced: object, views: DepViews | undefined): Promise<void> {
+  async #createDeps({ deps, depViews, ownDep }: NodeOptions): Promise<void> {
+    const [replaced, views] = [deps ?? {}, depViews?.(this)]
     const factories = (this.app.deps ?? {}) as Record<string, (node: NodeContext) => unknown>
     checkNames(replaced, factories, TroupeError)
     depsBySystem.set(this.system, Object.assign(this.deps, replaced))
     for (const [name, create] of Object.entries(factories)) {
       if (Object.hasOwn(replaced, name)) continue
       const created = views?.create(name, this.deps, () => create(this)) ?? create(this)
-      const dep = (await created) as Partial<AsyncDisposable & Disposable> | undefined
+      const dep: unknown = await created
       this.deps[name] = dep
+      const owned =
+        disposerOf(dep) && ownDep?.({ name, dep: dep as object, factory: create, node: this })
       const { coordinatedShutdown: shutdown } = this.system
       shutdown.addTask('before-actor-system-terminate', name, async () => {
-        if ((dep?.[Symbol.asyncDispose] ?? dep?.[Symbol.dispose]) === undefined) return
+        const dispose = owned ?? disposerOf(dep)
+        if (dispose === undefined) return
         await this.taskRuns.whenAbortedHaveReturned()
-        if (dep?.[Symbol.asyncDispose] === undefined) dep?.[Symbol.dispose]?.()
-        else await dep[Symbol.asyncDispose]?.()
+        await dispose()
       })
     }
     if (views !== undefined)

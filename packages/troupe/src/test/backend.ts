@@ -1,6 +1,7 @@
 import type { ActorSystem, Random } from '@troupe/actor'
 import type { MessageLog } from '@troupe/testkit/cluster'
 import type { ClusterSettings } from '@troupe/cluster'
+import { warnOfEmptyCheck } from '@troupe/testkit/spi'
 import { type App, localRoles } from '../api/app.ts'
 import { rolesHeld } from '../api/roles.ts'
 import { portableCluster } from '../api/settings.ts'
@@ -96,6 +97,11 @@ export function namesOf(
 ): string[] {
   if (!Array.isArray(nodes as unknown))
     throw new TroupeError('INVALID_SETTING', `${method} takes an array of nodes, such as ['a']`)
+  if (nodes.length === 0)
+    warnOfEmptyCheck(
+      `${method} got no node, so it has no effect; pass nodes such as ['a']`,
+      backend.messages,
+    )
   return nodes.map((node) => machineNamed(backend, node).name)
 }
 

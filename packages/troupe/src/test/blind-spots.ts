@@ -10,6 +10,8 @@ export class BlindSpots {
   readonly #delayed = new Set<string>()
   /** The calls that were late while a database did not reply. They are not delayed again. */
   readonly blocking: Set<string> = new Set()
+  /** Whether `delaySockets` has seen the requests of a driver. It delays them however the app calls that driver. */
+  hasDriverSockets = false
 
   /** Whether the app has made a call that may hide a transaction. */
   get mayLock(): boolean {
@@ -27,6 +29,7 @@ export class BlindSpots {
 
   /** Emits one warning for each dependency. */
   warn(app: string): void {
+    if (this.hasDriverSockets) return
     for (const [dep, calls] of this.#calls) {
       if (this.#delayed.has(dep)) calls.delete('Chance')
       const reasons = [...calls].map(([kind, path]) => `\`${path}\` ${REASONS[kind]}`).join('. ')

@@ -54,10 +54,15 @@ export interface ExploreOptions<Deps = unknown> extends Omit<ExploreAppOptions<D
    */
   readonly randomRuns?: number
   /**
-   * The random runs also delay query builders, and one dependency's calls of another. Statements inside a transaction
-   * are never delayed. Default false.
+   * The random runs also delay query builders, and one dependency's calls of another. It is for a database in the
+   * process, and delays no statement inside a transaction. Default false.
    */
   readonly deepDeps?: boolean
+  /**
+   * The random runs also hold requests at their sockets for up to 50 ms. That reaches an imported database, and the
+   * statements of a transaction. It is on for an app with `defaults`.
+   */
+  readonly delaySockets?: boolean
 }
 
 /** Throws INVALID_SETTING for a wrong option. Returns the faults to try. */

@@ -153,6 +153,7 @@ class Search {
     const found = await randomRun(firstSeed, number, isSelected, this.#blindSpots, (seed, plan) =>
       runScenario(this.#app, { ...options, seed }, this.#scenario, {
         ...plan,
+        onRequest: options.delaySockets === true ? plan.onRequest : undefined,
         deepDeps: options.deepDeps ?? false,
         record: new TestRecord(options, undefined),
         coverage: this.#coverage,

@@ -3,6 +3,7 @@ import { type AllocationStrategy, leastShards } from '@troupe/sharding'
 import { TestKitError } from '@troupe/testkit'
 import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import {
+  type DelayRequest,
   Excerpt,
   FastForward,
   type FaultPoint,
@@ -40,6 +41,8 @@ export interface RunPlan {
   /** Sees each promise that a dependency returns to a node, and returns the one that the node gets. */
   readonly onCall?: ((call: DepCall) => Promise<unknown>) | undefined
   readonly onMissed?: OnMissed
+  /** Sees each request on a client socket, and returns the milliseconds for which it is held. */
+  readonly onRequest?: ((request: SocketRequest) => number) | undefined
   readonly deepDeps?: boolean
   /** Whether `clock.advance` also skips idle time within a minute. */
   readonly skipsIdleTime?: boolean
@@ -57,6 +60,8 @@ export interface DepCall {
   readonly note: (text: string, isFault: boolean) => void
 }
 
+export type SocketRequest = Parameters<DelayRequest>[0] & Pick<DepCall, 'note'>
+
 export interface RunResult {
   readonly tookMs: number
   /** What the scenario threw, and its text with the failed actors and last messages. */
@@ -70,7 +75,7 @@ export async function runScenario(
   scenario: (t: TestHarness) => unknown,
   plan: RunPlan,
 ): Promise<RunResult> {
-  const { record, delayMs, limitMs, onCall } = plan
+  const { record, delayMs, limitMs, onCall, onRequest } = plan
   const cluster = new TestCluster({ ...clusterOptions(options, app), seed: options.seed ?? 1 })
   const { world } = cluster
   const { messages } = world
@@ -87,6 +92,13 @@ export async function runScenario(
       const missed: OnMissed = (path, kind) => isAppCalling() && plan.onMissed?.(path, kind)
       return new LateDeps(call, missed, plan.deepDeps)
     }
+    let heldUntil = 0
+    if (onRequest !== undefined)
+      world.delayRequests((request) => {
+        const ms = isAppCalling() ? onRequest({ ...request, note }) : 0
+        heldUntil = Math.max(heldUntil, world.now + ms)
+        return ms
+      })
     const placed = {
       ...options,
       allocation: plan.isSpread ? spreadTypes() : undefined,
@@ -164,6 +176,8 @@ export async function runScenario(
       return { tookMs: world.now - startedAt, failure: { cause, text } }
     } finally {
       messages.faults = undefined
+      // A held request would otherwise reach the database during the next run, or leave its transaction open.
+      if (heldUntil > world.now) await backend.sleep(heldUntil - world.now).catch(() => {})
       // The errors that `stop` would throw have been reported, or would hide the scenario's own.
       await t.stop().catch(() => {})
     }

@@ -2,6 +2,7 @@ import type { ActorRef, AskOptions } from '@troupe/actor'
 import { PromiseRef, RUN_TIME, type SystemCore } from '@troupe/actor/spi'
 import { TestKitError } from '@troupe/testkit'
 import type { EntityRef } from '@troupe/sharding'
+import { EMPTY_PARTITION, warnOfEmptyCheck } from '@troupe/testkit/spi'
 import { directories, type Directory } from '../actors/ref-of.ts'
 import { type App, listingsOf } from '../api/app.ts'
 import { durationMs } from '../duration.ts'
@@ -111,6 +112,8 @@ export function harness(
       partition(...groups) {
         const names = groups.map((group) => group.map((node) => machineNamed(backend, node).name))
         if (names.length === 1) names.push(all.filter((name) => !names[0]?.includes(name)))
+        if (names.filter((group) => group.length > 0).length < 2)
+          warnOfEmptyCheck(EMPTY_PARTITION, backend.messages)
         backend.partition(names)
         record.hasFaults = true
         note(`network partition: ${names.map((group) => group.join(' ')).join(' | ')}`)

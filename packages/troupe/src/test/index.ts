@@ -3,10 +3,11 @@
  *
  * @module
  */
-import { checkNames } from '@troupe/actor/spi'
+import { checkNames, switchesOf } from '@troupe/actor/spi'
 import { memoryStore, type PersistenceStore } from '@troupe/persistence'
 import { TestCluster } from '@troupe/testkit/cluster'
 import { checkSimulation, type PlayOptions, type SimulationBody } from '@troupe/testkit/simulator'
+import { allowsArbiter } from '@troupe/testkit/spi'
 import { type App, checkApp, rolesOf } from '../api/app.ts'
 import { checkHolders } from '../api/roles.ts'
 import { type Duration, durationMs } from '../duration.ts'
@@ -63,12 +64,13 @@ export type {
  * @inline
  */
 type WithStrict<Options, Strict> = Omit<Options, 'strict'> & {
-  /** `stop` rejects if `errors` is not empty. For `'all'` and `'warnings'`, see `WithWarnings`. Default false. */
+  /** `stop` rejects if `errors` is not empty. For `'all'` and `'warnings'`, see `WithWarnings`. Default: `'warnings'` with `defaults`, else false. */
   readonly strict?: boolean | 'all' | (Strict extends 'warnings' ? Strict : never)
 }
 
 /**
  * Starts `app` on three nodes, on virtual time unless `real` is set. Resolves when it serves calls.
+ * {@link Harness} lists what a test can do. To search for failures, use {@link exploreApp} or {@link simulateApp}.
  *
  * @example
  * ```ts
@@ -92,7 +94,7 @@ async function start(
   given: TestAppOptions,
   footprint?: Footprint,
 ): Promise<Backend> {
-  const options = withLogger(definition, given)
+  const options = withDefaults(definition, given)
   const { real = false, store = memoryStore() } = options
   if (typeof store === 'string' && !real) {
     throw new TroupeError('INVALID_SETTING', 'a folder or database as store needs { real: true }')
@@ -142,7 +144,17 @@ export interface SimulateAppOptions<Deps = unknown>
 
 /**
  * Runs `scenario` once for each seed, on a new cluster and store. A failing run is shrunk to the faults
- * and operations that matter. The rejection names its seed and a replay file.
+ * and operations that matter. The rejection names its seed and a replay file. For a short exchange, prefer
+ * {@link exploreApp}; for one run, {@link testApp}.
+ *
+ * @example
+ * ```ts
+ * await simulateApp(app, { seeds: 20 }, async (t) => {
+ *   const faults = t.faults({ duration: '30s' })
+ *   expect(await t.client.counter('a', { timeout: '10m' }).add(1)).toBe(1)
+ *   await faults
+ * })
+ * ```
  */
 export async function simulateApp<E, Deps, const Strict = never>(
   app: App<E, Deps>,
@@ -157,7 +169,7 @@ export async function simulateApp<E, Deps, const Strict = never>(
     shrinkRunsMax: true,
     virtualTimeMax: true,
   })
-  const options = withLogger(definition, given)
+  const options = withDefaults(definition, given)
   const { name = app.name, seeds = 20, replays = [], shrinkRunsMax = 60 } = options
   const virtualTimeMax = durationMs(options.virtualTimeMax ?? '1h', 'virtualTimeMax')
   const printed = new Set<string>()
@@ -218,6 +230,7 @@ export async function simulateApp<E, Deps, const Strict = never>(
  * delayed, or its recipient's node crashes. `faults: 'all'` adds races, stale replicas and crashes around store writes,
  * `depth: 2` adds pairs, and `randomRuns` races on dependencies. Resolves with the number of runs with a fault, and with `depth` also of `untried` pairs.
  * Rejects at the first failing run, with its `id` on the error. Assert only what must hold even when a request fails.
+ * The scenario gets the same {@link Harness} as from {@link testApp}. For long workloads, use {@link simulateApp}.
  *
  * @example
  * ```ts
@@ -244,6 +257,7 @@ export async function exploreApp<E, Deps, const Strict = never>(
     runsMax: true,
     randomRuns: true,
     deepDeps: true,
+    delaySockets: true,
   }
   const definition = checked(app, given, { ...names, real: true, store: true })
   const { real, store } = given as TestAppOptions
@@ -252,7 +266,7 @@ export async function exploreApp<E, Deps, const Strict = never>(
       'exploreApp repeats each run exactly, on virtual time and a new store; leave out real and store'
     throw new TroupeError('INVALID_SETTING', message)
   }
-  return await explore(definition, withLogger(definition, given), scenario as never)
+  return await explore(definition, withDefaults(definition, given), scenario as never)
 }
 
 /**
@@ -283,7 +297,8 @@ export async function expectSteady<E, Deps, const Strict = never>(
     throw new TroupeError('INVALID_SETTING', message)
   }
   const footprint = new Footprint()
-  const backend = await start(definition, { ...given, arbiter: given.arbiter ?? true }, footprint)
+  const { arbiter = true } = withDefaults(definition, given)
+  const backend = await start(definition, { ...given, arbiter }, footprint)
   const t = harness(definition, backend)
   const figures = await check
     .run(t, definition, footprint, () => backend.machines.flatMap(({ node }) => node ?? []))
@@ -304,10 +319,24 @@ function addTimeline(report: Error, lines: readonly string[]): void {
   if (stack !== undefined) report.stack = stack.replace(message, () => report.message)
 }
 
-/** Adds the app's logger. Each node applies the other settings of its release. */
-function withLogger<Options extends TestAppOptions>({ settings }: App, options: Options): Options {
+/** Adds the first app's logger and test defaults. Each node applies the other settings of its own release. */
+function withDefaults<Options extends TestAppOptions>(
+  { settings, defaults }: App,
+  options: Options,
+): Options {
   const logger = options.logger ?? settings?.logger
-  return { ...options, ...(logger && { logger }) }
+  return {
+    ...options,
+    ...(logger && { logger }),
+    ...(switchesOf(defaults).enablesTestOptions && {
+      arbiter:
+        options.arbiter ??
+        allowsArbiter({ ...settings?.cluster, arbiter: undefined, ...options.cluster }),
+      strict: options.strict ?? 'warnings',
+      disposeDeps: options.disposeDeps ?? true,
+      delaySockets: (options as ExploreOptions).delaySockets ?? true,
+    }),
+  }
 }
 
 function checked(app: unknown, options: TestAppOptions, names: object): App {
@@ -323,16 +352,18 @@ function checked(app: unknown, options: TestAppOptions, names: object): App {
       cluster: true,
       sharding: true,
       strict: true,
+      disposeDeps: true,
       ...names,
     },
     TroupeError,
   )
-  const { nodes = 3, strict, arbiter = false } = options
-  if (typeof arbiter !== 'boolean')
-    throw new TroupeError(
-      'INVALID_SETTING',
-      `arbiter must be true or false, got ${JSON.stringify(arbiter)}`,
-    )
+  const { nodes = 3, strict, arbiter, disposeDeps, delaySockets } = options as ExploreOptions
+  for (const [name, value] of Object.entries({ arbiter, disposeDeps, delaySockets }))
+    if (value !== undefined && typeof value !== 'boolean')
+      throw new TroupeError(
+        'INVALID_SETTING',
+        `${name} must be true or false, got ${JSON.stringify(value)}`,
+      )
   if (typeof strict === 'string' && strict !== 'all' && strict !== 'warnings')
     globalThis.console.warn(
       `strict: ${JSON.stringify(strict)} has no effect; use true, 'all' or 'warnings'`,

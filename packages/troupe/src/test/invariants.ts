@@ -1,6 +1,7 @@
 import { reasonOf } from '@troupe/actor'
 import { TestKitError } from '@troupe/testkit'
 import type { MessageLog } from '@troupe/testkit/cluster'
+import { warnOfEmptyCheck } from '@troupe/testkit/spi'
 import { TroupeError } from '../errors.ts'
 import { printable } from '../terminal.ts'
 
@@ -43,6 +44,7 @@ export class Invariants {
 
   /** Ends the checks, before the nodes stop. The scenario itself may have changed what they read after the last step. */
   close(): void {
+    this.#messages.endTest()
     this.#run('the last step')
     this.#checks.clear()
   }
@@ -94,6 +96,11 @@ export class Invariants {
         fail(IS_ASYNC)
       } else if (kind === 'always' && result === false) fail('it returned false')
       else if (kind === 'sometimes' && result) {
+        if (Array.isArray(result) && result.length === 0)
+          warnOfEmptyCheck(
+            `t.sometimes('${name}') returned an empty list, which counts as true; return its length`,
+            this.#messages,
+          )
         this.#coverage.set(name, true)
         this.#checks.delete(check)
       }
@@ -101,6 +108,11 @@ export class Invariants {
       // A check that reads the `data` of a node has no result while that node is down.
       if (!(cause instanceof TroupeError && cause.code === 'NODE_STOPPED'))
         fail(reasonOf(cause), { cause })
+      else if (kind === 'always' && this.#messages.hasTestEnded)
+        warnOfEmptyCheck(
+          `t.always('${name}') was skipped until the end, because it reads a node that is down; filter t.nodes by isRunning`,
+          this.#messages,
+        )
     }
   }
 }

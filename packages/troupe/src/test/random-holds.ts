@@ -3,7 +3,7 @@ import { messageText, timerTask } from '@troupe/actor/spi'
 import { type FaultPoint, KeyedRandom, nameOf } from '@troupe/testkit/spi'
 import type { RunningNode } from '../node/running-node.ts'
 import type { BlindSpots } from './blind-spots.ts'
-import type { DepCall, RunPlan } from './explored-run.ts'
+import type { DepCall, RunPlan, SocketRequest } from './explored-run.ts'
 
 interface Hold {
   /** The same in a rerun with fewer holds. */
@@ -28,6 +28,8 @@ export class RandomHolds {
   readonly #counts = new Map<string, number>()
   /** The calls of dependencies so far. */
   readonly #calls: Call[] = []
+  /** Numbers the sockets for the report. */
+  readonly #sockets = new Map<object, number>()
 
   /** With `kept`, only the holds with these keys happen. */
   constructor(seed: number, kept?: ReadonlySet<string>) {
@@ -53,7 +55,7 @@ export class RandomHolds {
   /** A dependency has returned a promise to `node`. `note` adds a line to the report. */
   call({ path, args, result, node, note, stalled }: DepCall, spots: BlindSpots): Promise<unknown> {
     const caller = `${node.tracer?.sender?.name ?? 'the app'} on ${node.name}`
-    const text = `${path}(${args.map(textOf).join(', ')})`
+    const text = `${path}(${path.endsWith('.auth') ? '***' : args.map(textOf).join(', ')})`
     const index = this.#calls.push({ path, text, caller })
     let during: readonly Call[] = []
     const event = (ms: number): string => {
@@ -87,7 +89,18 @@ export class RandomHolds {
     return late
   }
 
-  /** Returns the milliseconds for which the next of these messages or promises is held, or 0. */
+  /** A driver begins a request. Returns the milliseconds for which it is held. */
+  request({ socket, statement, isHttp, note }: SocketRequest, spots: BlindSpots): number {
+    if (!isHttp) spots.hasDriverSockets = true
+    if (!this.#sockets.has(socket)) this.#sockets.set(socket, this.#sockets.size + 1)
+    const name = statement === undefined ? 'a request' : `\`${statement}\``
+    const text = `${name} on connection ${this.#sockets.get(socket)}`
+    const holdMs = this.#hold(name, (ms) => `${text} reached its server ${ms} ms late`)
+    note(`${text} ${holdMs > 0 ? `is held for ${holdMs} ms` : 'is sent'}`, holdMs > 0)
+    return holdMs
+  }
+
+  /** Returns the milliseconds for which the next of these messages, promises or requests is held, or 0. */
   #hold(name: string, event: (ms: number) => string): number {
     const count = (this.#counts.get(name) ?? 0) + 1
     this.#counts.set(name, count)
@@ -115,11 +128,20 @@ function sleepOn(
   })
 }
 
+/** Hides the password of a URL, a field or an SQL literal. A driver's client shows its options when it is printed. */
 function textOf(value: unknown): string {
-  return messageText([value], 200).replace(/^\[ | \]$/g, '')
+  const text = messageText([value], 2_000)
+    .replace(/^\[ | \]$/g, '')
+    .replace(/(:\/\/[^\s/:]*:)\S*@/g, '$1***@')
+    .replace(
+      /(password\w*['"]?[\s:=]+)(?:(['"`])(?:\\.|\2\2|(?!\2).)*\2?|(?<==)[^\s&'"]+)/gi,
+      '$1***',
+    )
+  return text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}…` : text
 }
 
 const CHANCES = [0.2, 0.5, 0.5, 1]
 /** Longer holds add up along a chain of actors, and fail apps that are correct. */
 const HOLD_MS_MAX = 50
+const TEXT_MAX = 200
 const CALLS_MAX = 100

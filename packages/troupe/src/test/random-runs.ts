@@ -13,7 +13,7 @@ export interface RandomFailure {
 
 type Play = (
   seed: number,
-  plan: Pick<RunPlan, 'choose' | 'onCall' | 'onMissed' | 'skipsIdleTime'>,
+  plan: Pick<RunPlan, 'choose' | 'onCall' | 'onMissed' | 'onRequest' | 'skipsIdleTime'>,
 ) => Promise<RunResult>
 
 /** Makes the random run with this number. If it fails, finds the holds that the failure needs. */
@@ -32,6 +32,7 @@ export async function randomRun(
       choose: (point) =>
         point.stage === 'Arriving' && isSelected(point) ? random.message(point) : undefined,
       onCall: hasProxies ? (call) => random.call(call, spots) : undefined,
+      onRequest: (request) => random.request(request, spots),
       onMissed: (path, kind) => spots.missed(path, kind),
     })
     return { failure, holds: random.holds }
@@ -62,6 +63,7 @@ export async function randomRun(
     return { event: `the run had the seed ${seed} and no fault`, advice: CHANCE, failure }
   const more = holds.length > EVENTS_MAX ? [`${holds.length - EVENTS_MAX} more were late`] : []
   const event = [...holds.slice(0, EVENTS_MAX).map((hold) => hold.event()), ...more].join('; then ')
+  if (event.includes(' reached its server ')) return { event, advice: SOCKET, failure }
   return { event, advice: event.includes('` returned to ') ? DEPENDENCY : RACE, failure }
 }
 
@@ -72,5 +74,7 @@ const CHANCE =
 const PROXY =
   'It passes without the proxies, so the app may be correct. Pass a dependency whose async functions call the real one, and leave out deepDeps'
 const RACE = 'This is a race: only the messages of one sender keep their order'
+const SOCKET =
+  'Other requests can reach a server between two statements, also within a transaction. Use one statement, a row lock or a constraint. If the app needs its replies within 50 ms, pass delaySockets: false'
 const DEPENDENCY =
   'This is a race on a dependency: other code runs while a call is awaited, and results arrive in any order. Make the steps one statement or transaction, or check again after the `await`'

@@ -17,6 +17,7 @@ import {
   nodeStopped,
   type Release,
 } from './backend.ts'
+import { OwnedDeps } from './owned-deps.ts'
 import { SlotKeys } from './slot-keys.ts'
 import type { TestRecord } from './test-record.ts'
 import { TestStore } from './test-store.ts'
@@ -35,6 +36,7 @@ export class RealBackend implements Backend {
   readonly hasArbiter: boolean
   readonly roster: MemoryRoster = new MemoryRoster()
   readonly slots: SlotKeys = new SlotKeys()
+  readonly owned: OwnedDeps | undefined
   #delays: ReadonlyMap<string, number> = new Map()
   #offsetMs = 0
   readonly #platform = nodePlatform()
@@ -45,7 +47,9 @@ export class RealBackend implements Backend {
 
   constructor(app: App, opened: PersistenceStore, options: TestAppOptions, record: TestRecord) {
     this.record = record
-    record.watch(this.messages)
+    record.watch(this.messages, app)
+    this.owned =
+      options.disposeDeps === true ? new OwnedDeps((text) => record.advise(text)) : undefined
     this.options = options
     this.hasArbiter = options.arbiter === true
     this.store = new TestStore(opened, this.#platform.random, this.roster)
@@ -122,6 +126,8 @@ export class RealBackend implements Backend {
   async stop(): Promise<void> {
     this.isStopped = true
     await this.starting
+    // On real time, even a crashed node disposes its dependencies.
+    await this.owned?.findShared()
     for (const machine of this.machines) machine.crash()
     await Promise.all(this.machines.map(({ ended }) => ended))
     for (const timer of this.#timers) clearTimeout(timer)
@@ -250,6 +256,7 @@ class RealMachine implements Machine {
         store: backend.store.viewOf(travel, name),
         keyStore: backend.store.keysOf(keys, travel, name),
         ...release,
+        ownDep: backend.owned?.own,
         sharding,
         timeline: backend.record,
       })

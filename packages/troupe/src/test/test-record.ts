@@ -1,8 +1,9 @@
 /** What a test app has run, and the errors that reached no caller. */
 import type { ActorSystem } from '@troupe/actor'
-import { familyOf, type Mistake } from '@troupe/actor/spi'
+import { familyOf, type Mistake, switchesOf } from '@troupe/actor/spi'
 import type { MessageLog } from '@troupe/testkit/cluster'
 import { inspect } from 'node:util'
+import type { App } from '../api/app.ts'
 import { printable, printableLines } from '../terminal.ts'
 import { timelineLines } from '../entity/timeline/text.ts'
 import { Timeline } from '../entity/timeline/timeline.ts'
@@ -67,10 +68,15 @@ export class TestRecord implements TimelineSink {
   }
 
   /** Prints the mistakes of actors. Under `strict: 'all'` it also lists them, once for each actor and text. */
-  watch(messages: MessageLog): void {
+  watch(messages: MessageLog, app: App): void {
+    const { failsEmptyChecks } = switchesOf(app.defaults)
     const listsMistakes = this.#strict === 'all' || this.#strict === 'warnings'
     messages.isStrict = this.listsWarnings
     messages.onWarning = (mistake) => this.#warn(mistake, this.hasFaults || messages.hasIntercepted)
+    messages.onEmptyCheck = (text) => {
+      this.advise(text)
+      if (failsEmptyChecks && !messages.hasTestEnded) this.#list(text, printableLines(text))
+    }
     messages.onMistake = (actor, thrown, isRetry) => {
       if (this.#isClosed) return
       const error = isError(thrown) ? thrown : new Error(textOf(thrown), { cause: thrown })
@@ -115,9 +121,18 @@ export class TestRecord implements TimelineSink {
     if (err !== undefined) details.push(`  ${stackOf(err)}`)
     const report = printableLines([phrase, ...details].join('\n'))
     this.#print(key, report, 'Warning')
+    if (!isExcused) this.#list(key, report, err)
+  }
+
+  /** Prints a warning about the test itself once, or logs it if the test has a logger. */
+  advise(text: string): void {
+    this.#logger?.warn({}, text)
+    this.#print(text, printableLines(text), 'Warning')
+  }
+
+  #list(key: string, report: string, err?: unknown): void {
     const listed = this.#listedWarnings
-    if (!this.listsWarnings || isExcused || listed.has(key) || this.errors.length >= ERRORS_MAX)
-      return
+    if (!this.listsWarnings || listed.has(key) || this.errors.length >= ERRORS_MAX) return
     if (listed.size >= 10 * ERRORS_MAX) listed.clear()
     listed.add(key)
     const error = new Error(report, err === undefined ? {} : { cause: err })

@@ -28,18 +28,23 @@ export interface TestAppOptions<Deps = unknown> {
   /** Uses real time and sockets, so that methods can do I/O. Default false. */
   readonly real?: boolean
   /**
-   * The store decides who survives a partition, as under `troupe start`, and its faults also hit the roster. Default
-   * false: the nodes decide by downing.
+   * The store decides who survives a partition, as under `troupe start`, and its faults also hit the roster. With false,
+   * the nodes decide by downing. It is on for an app with `defaults`, unless its settings have `seeds` or `downing`.
    */
   readonly arbiter?: boolean
   /** Dependencies to use in place of the app's factories. All nodes share them. */
   readonly deps?: Partial<Deps>
+  /**
+   * Calls the disposers of the app's dependencies at the end of each test or run, also for crashed nodes. It spares an
+   * object that a factory returns twice, and those of `deps`. It is on for an app with `defaults`.
+   */
+  readonly disposeDeps?: boolean
   /** A store object, or with `real` also a folder or PostgreSQL URL. Default: a new store in memory. */
   readonly store?: string | PersistenceStore
   /**
    * `stop` rejects if `errors` is not empty. With `'all'`, `errors` also lists the unsupervised exceptions of actors, and
    * the messages to sharded actors and singletons that could not cross a link. For `'warnings'`, see `WithWarnings`.
-   * Default false.
+   * Default: `'warnings'` for an app with `defaults`, and otherwise false.
    */
   readonly strict?: boolean | 'all'
   /** Receives the logs of all nodes. Default: only `errors` are printed. */
@@ -63,7 +68,15 @@ export interface DeployOptions<Deps = unknown> {
   readonly deps?: Partial<Deps>
 }
 
-/** One node of a test cluster. `system`, `cluster`, `data` and `deps` throw while it is down. */
+/**
+ * One node of a {@link Harness}. `system`, `cluster`, `data` and `deps` throw while it is down.
+ *
+ * @example
+ * ```ts
+ * t.nodes[2].crash()
+ * await t.nodes[2].restart()
+ * ```
+ */
 export interface TestNode<E = unknown, Deps = unknown> extends NodeContext {
   /** False after `crash` and `leave`. A node that its cluster downs is restarted automatically. */
   readonly isRunning: boolean
@@ -118,7 +131,11 @@ export type StateOf<Type> =
  */
 export type TypedState<State> = unknown extends State ? unknown : { readonly state: State }
 
-/** An app on a test cluster. `TestHarness` has more members, so that objects written to this type stay valid. */
+/**
+ * Part of the result of `testApp`. It gains no members, so that objects written to this type stay valid.
+ *
+ * @deprecated Use {@link Harness}.
+ */
 export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
   /** Calls through any running node, and moves to another when that one goes down. */
   readonly client: Client<E>
@@ -174,7 +191,11 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
   stop(): Promise<void>
 }
 
-/** Most of `AppHarness`, which has more members, so that objects written to this type stay valid. */
+/**
+ * Part of the result of `testApp`. It gains no members, so that objects written to this type stay valid.
+ *
+ * @deprecated Use {@link Harness}.
+ */
 export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Deps>, MessageTools {
   /** All nodes, including those that are down. */
   readonly nodes: readonly HarnessNode<E, Deps>[] &
@@ -209,7 +230,11 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
   readonly errors: Error[]
 }
 
-/** Most of `ClusterHarness`, which has more members, so that objects written to this type stay valid. */
+/**
+ * Part of the result of `testApp`. It gains no members, so that objects written to this type stay valid.
+ *
+ * @deprecated Use {@link Harness}.
+ */
 export interface AppHarness<E = unknown, Deps = unknown> extends TestHarness<E, Deps> {
   /** All nodes, including those that are down. */
   readonly nodes: readonly AppHarnessNode<E, Deps>[] &
@@ -253,7 +278,11 @@ export interface TestEdge extends Edge {
   heal(): void
 }
 
-/** Most of `Harness`, which has more members, so that objects written to this type stay valid. */
+/**
+ * Part of the result of `testApp`. It gains no members, so that objects written to this type stay valid.
+ *
+ * @deprecated Use {@link Harness}.
+ */
 export interface ClusterHarness<E = unknown, Deps = unknown> extends AppHarness<E, Deps> {
   /** Opens a device: a `troupe/edge` client of the app, which uses no network. */
   openEdge(options?: TestEdgeOptions): Promise<TestEdge>
@@ -333,7 +362,7 @@ export type WithWarnings<Options> = Omit<Options, 'strict'> & {
   /**
    * `stop` rejects if `errors` is not empty. With `'all'`, `errors` also lists the unsupervised exceptions of actors, and
    * messages that could not cross a link. `'warnings'` adds the runtime's warnings about mistakes, such as a replicated
-   * value that was changed in place. Default false.
+   * value that was changed in place. Default: `'warnings'` for an app with `defaults`, and otherwise false.
    */
   readonly strict?: boolean | 'all' | 'warnings'
 }

@@ -8,6 +8,7 @@ import { type NodeOptions, RunningNode } from '../node/running-node.ts'
 import { POLL_MS } from '../entity/work/scheduler.ts'
 import { Timers } from '../timers.ts'
 import { type Backend, clusterSettingsOf, type Machine, type Release } from './backend.ts'
+import { OwnedDeps } from './owned-deps.ts'
 import { SlotKeys } from './slot-keys.ts'
 import { TestRecord } from './test-record.ts'
 import { TestStore } from './test-store.ts'
@@ -20,7 +21,7 @@ export const STORE_TRAVEL_MS = 0.5
 const deployed = new WeakMap<SimulatedNode, Release>()
 
 export function clusterOptions(options: TestAppOptions, app?: App): TestClusterOptions {
-  const { nodes = 3, arbiter, logger } = options
+  const { nodes = 3, arbiter = false, logger } = options
   return {
     nodes,
     arbiter,
@@ -42,6 +43,7 @@ export async function virtualBackend(
     sharding,
     allocation,
     depViews,
+    disposeDeps,
   }: TestAppOptions & Pick<NodeOptions, 'allocation' | 'depViews'>,
   record?: TestRecord,
 ): Promise<Backend> {
@@ -63,7 +65,7 @@ export async function virtualBackend(
   const origin = cluster.nodes[0].wall.at(world.now) - world.now
   const now = (): number => Math.floor(origin + world.now)
   world.messages.now = now
-  record?.watch(world.messages)
+  record?.watch(world.messages, app)
   // These timers do nothing. They keep fastForward from skipping past work that is due.
   // While all nodes are down they rest, so that an outage of days takes no steps.
   const resting = new Map<string, number>()
@@ -75,6 +77,8 @@ export async function virtualBackend(
     })
   store.onDue = hold
   await store.readDueTimes()
+  const owned = disposeDeps === true ? new OwnedDeps((text) => record?.advise(text)) : undefined
+  if (owned !== undefined) world.onEnd = () => owned.disposeAll()
   const started = new WeakMap<object, RunningNode>()
   const releaseOf = (node: SimulatedNode): Release => deployed.get(node) ?? { app, deps }
   await cluster.onStart(async (node) => {
@@ -89,6 +93,7 @@ export async function virtualBackend(
       sharding,
       allocation,
       depViews,
+      ownDep: owned?.own,
       store: store.viewOf(travel, name),
       keyStore: store.keysOf(keys, travel, name),
       timeline: record,
@@ -156,6 +161,7 @@ export async function virtualBackend(
     heal: () => network.heal(),
     async stop() {
       cluster.stop()
+      await owned?.disposeAll()
       await store.close()
     },
   }

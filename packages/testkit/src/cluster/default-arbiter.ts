@@ -1,0 +1,41 @@
+/** Decides whether `defaults` gives a test cluster the arbiter. A default must never cause a refusal. */
+import { switchesOf } from '@troupe/actor/spi'
+import type { ClusterSettings } from '@troupe/cluster'
+import type { SimulatedNode, SimulatedNodeOptions } from './simulated-node.ts'
+
+/** Whether the settings choose no other way to join or fail over, and `clusterSettings` accepts an arbiter with them. */
+export function allowsArbiter({
+  arbiter,
+  seeds,
+  downing,
+  acceptablePauseMs = PAUSE_MS_MIN,
+}: Partial<ClusterSettings> = {}): boolean {
+  return (
+    (arbiter ?? seeds ?? downing) === undefined &&
+    acceptablePauseMs >= PAUSE_MS_MIN &&
+    acceptablePauseMs < Infinity
+  )
+}
+
+/** Whether every node has defaults that include the arbiter, and settings that allow it. No node has started yet. */
+export function hasArbiterByDefault(
+  nodes: readonly SimulatedNode[],
+  { defaults, settings, seedNodes }: SimulatedNodeOptions,
+): boolean {
+  try {
+    return (
+      seedNodes === undefined &&
+      nodes.every(
+        (node) =>
+          switchesOf(typeof defaults === 'function' ? defaults(node) : defaults)
+            .enablesTestOptions &&
+          allowsArbiter(typeof settings === 'function' ? settings(node) : settings),
+      )
+    )
+  } catch {
+    // A function of the options may need a running node. Any other error recurs when that node starts.
+    return false
+  }
+}
+
+const PAUSE_MS_MIN = 2_000

@@ -1,0 +1,33 @@
+/** Decides which of the running worlds intercepts the process's globals, sockets and async work. */
+
+/** A world's claim to the process. */
+export interface Claim {
+  readonly hasVirtualGlobals: boolean
+  /** Higher for a world that was created later. */
+  readonly number: number
+  /** Installs the world's interceptors, and returns the functions that remove them. */
+  intercept(): (() => void)[]
+}
+
+/** Registers a running world, until the result is called. */
+export function claimProcess(claim: Claim): () => void {
+  claims.add(claim)
+  handOver()
+  return () => {
+    claims.delete(claim)
+    handOver()
+  }
+}
+
+/** Prefers the youngest world with virtual globals, because an older one may belong to a test that has timed out. */
+function handOver(): void {
+  const [best] = [...claims].sort(
+    (a, b) => Number(b.hasVirtualGlobals) - Number(a.hasVirtualGlobals) || b.number - a.number,
+  )
+  if (best === owner?.claim) return
+  for (const undo of owner?.undos.toReversed() ?? []) undo()
+  owner = best && { claim: best, undos: best.intercept() }
+}
+
+const claims = new Set<Claim>()
+let owner: { readonly claim: Claim; readonly undos: readonly (() => void)[] } | undefined
