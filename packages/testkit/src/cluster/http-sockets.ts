@@ -55,7 +55,6 @@ export class ClientSockets {
   readonly #waitMs: number
   readonly #after: (ms: number, happen: () => void) => void
   readonly #fetches = new CapturedFetches()
-  #isPolling = false
   /** Whether virtual time may pass the blocked requests, until its next millisecond. */
   #isYielding = false
   #interceptions = 0
@@ -68,7 +67,12 @@ export class ClientSockets {
 
   /** Whether virtual time has to wait. */
   get hasPending(): boolean {
-    return this.#fetches.hasPending || (this.#pending.size > 0 && this.#awaited.length > 0)
+    return this.isFetching || (this.#pending.size > 0 && this.#awaited.length > 0)
+  }
+
+  /** Whether a `fetch` is open, global or captured. */
+  get isFetching(): boolean {
+    return this.#fetches.hasPending
   }
 
   get #awaited(): (readonly [Socket, Exchange])[] {
@@ -79,7 +83,6 @@ export class ClientSockets {
 
   /** True while a server, possibly in this process, has yet to reply. */
   get isServerBusy(): boolean {
-    if (this.#isPolling && this.#fetches.hasPending) return true
     return this.#awaited.some(
       ([socket, exchange]) =>
         !socket.destroyed &&
@@ -167,9 +170,7 @@ export class ClientSockets {
 
   /** Lets a moment of real time pass, and forgets the exchanges that are over. */
   async poll(): Promise<void> {
-    this.#isPolling = true
     await pause(1)
-    this.#isPolling = false
     this.#fetches.polled(this.#waitMs, (origin) => this.#warnOf(origin, this.#waitMs))
     for (const [socket, exchange] of this.#awaited) {
       if (socket.bytesRead !== exchange.bytesRead) exchange.quietMs = 0

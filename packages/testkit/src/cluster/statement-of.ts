@@ -6,7 +6,8 @@ export function statementOf(bytes: unknown): string | undefined {
   const head = ArrayBuffer.isView(bytes)
     ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1', 0, HEAD_MAX)
     : String(bytes).slice(0, HEAD_MAX)
-  if (head.startsWith('B\0')) return 'a prepared statement'
+  // A Bind message runs a prepared statement, and does not repeat its SQL.
+  if (head.startsWith('B\0')) return 'execute'
   const [, sql = '', verb] = QUERY_OR_PARSE.exec(head) ?? []
   if (verb === undefined) return REDIS_COMMAND.exec(head)?.[1]
   const [, table] = TABLE.exec(sql) ?? []

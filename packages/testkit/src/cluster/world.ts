@@ -103,7 +103,8 @@ export class World implements PlatformHost {
         ? new VirtualGlobals(
             time,
             this.random.fork('globals'),
-            () => this.#requests.isWaiting || this.#sockets.isServerBusy,
+            () =>
+              this.#requests.isWaiting || this.#sockets.isServerBusy || this.#sockets.isFetching,
           )
         : undefined
     const globals = this.#globals
@@ -112,7 +113,9 @@ export class World implements PlatformHost {
     this.#guard = new HostGuard(
       (error) => (this.#failure ??= { error }),
       this.#globals,
-      () => this.#requests.isServerBusy || this.#sockets.isServerBusy,
+      () =>
+        (this.#requests.hasPending ? this.#requests.isServerBusy : this.#sockets.isFetching) ||
+        this.#sockets.isServerBusy,
     )
     this.#asks = new AwaitedAsks({
       timers: this.#timers,
