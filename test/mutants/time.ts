@@ -138,8 +138,8 @@ export const timeMutants: readonly Mutant[] = [
   {
     name: 'a receive timeout that a handler sets does not hear of messages',
     file: 'packages/actor/src/cell/around.ts',
-    search: '  surround(cell, onMessage, onSignal)\n}\n\n/** One function for all behaviors',
-    replacement: '  void [onMessage, onSignal]\n}\n\n/** One function for all behaviors',
+    search: '  surround(cell, onMessage, onSignal)\n}\n\n/** Builds the wrapped message handler',
+    replacement: '  void [onMessage, onSignal]\n}\n\n/** Builds the wrapped message handler',
     tests: ['test/actor/receive-timeout'],
   },
 ]

@@ -36,15 +36,13 @@ import { become, runTurn } from './turn.ts'
 import type { LogScope } from './interceptors.ts'
 
 /**
- * One running actor: its mailbox, its behavior, its ref and its context in one object, because a
- * million of them must fit into memory and a message must not chase pointers.
+ * One running actor. Its mailbox, behavior, ref and context share one object, so that a million actors fit in memory
+ * and delivery follows few pointers.
  *
- * The mailbox has two lanes. System messages (`signals`) are all handled before each message of a
- * user: an actor told to stop does not first work through its backlog. The lane of users is one slot
- * (`first`) until two messages wait at once, and from then on a queue.
+ * All system messages (`signals`) are handled before each user message, so a stop does not wait for the backlog. User
+ * messages use a single slot (`first`) until two wait at once, and a queue from then on.
  *
- * Its private methods are private to the compiler only: each instance with real ones carries a mark
- * that it has them, eight bytes in a million actors.
+ * Methods are `private` instead of `#private`, which would add an eight-byte brand to every instance.
  *
  * Invariant: `status` is READY or HELD_READY exactly while the cell is in the dispatcher's queue or running.
  */
@@ -59,7 +57,7 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
   readonly uid: number
   first: unknown = undefined
   queue: MailboxQueue | null = null
-  /** How many Specials are in the lane of users: while 0, none has to be looked for. */
+  /** The number of `Special` entries in the mailbox. At 0, turns skip the `instanceof` check. */
   specials = 0
 
   constructor(dispatcher: Dispatcher, parent: ActorCell | null, name: string, uid: number) {
@@ -75,13 +73,16 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
     this.enqueue(message)
   }
 
-  /** Wraps the message, so that a turn need not look up the others. A cell with its own `tell` does that there. */
+  /**
+   * Wraps a request tracked by `Attempts`, so that plain messages need no lookup. Subclasses that override `tell` wrap
+   * it there.
+   */
   tellAttempt(message: unknown): void {
     if (this.tell !== ActorCell.prototype.tell || this.status === DEAD) this.tell(message)
     else this.enqueueObserved(undefined, message)
   }
 
-  /** Puts a message into the lane of users. */
+  /** Adds a user message to the mailbox. */
   enqueue(message: unknown): void {
     const status = this.status
     if (status === DEAD || message === undefined) {
@@ -116,38 +117,34 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
     }
   }
 
-  /** Puts something into the lane of users that is opened when its turn comes. */
+  /** Queues a runtime entry in order with the user messages. */
   tellSpecial(special: Special): void {
     if (this.status === DEAD) return
     this.specials++
     this.enqueue(special)
   }
 
-  /**
-   * Puts a message into the lane of users together with what an observer sends along. `gate` is asked
-   * when its turn has come.
-   */
+  /** Queues a message with the observer's context, `carried`. `gate` is consulted when the message is dequeued. */
   enqueueObserved(carried: unknown, message: unknown, gate?: Gate): void {
     this.specials++
     this.enqueue(new Special('Observed', gate, message, carried))
   }
 
-  /** Puts what a gate has kept in front of all that waits. */
+  /** Returns an entry that a gate held back to the front of the mailbox. */
   giveBack(kept: Special): void {
     if (this.status === DEAD) {
       if (isTold(kept)) this.system.deadLetters.drop(kept.value, this, 'ActorStopped')
       return
     }
     this.putBack([kept])
-    // Those that were told are counted when they are put back.
+    // `putBack` has already counted wrapped user messages.
     if (!isTold(kept)) this.specials++
     if (this.status !== IDLE) return
     this.status = READY
     this.dispatcher.ready(this)
   }
 
-  // The cell is ref and context in one, so two ways of asking meet here: a ref is asked with
-  // (create, options), a context asks with (target, create, options, onReply, onError).
+  // The cell is both ref and context, so these overloads implement `ActorRef.ask` and `ActorContext.ask`.
   ask<Reply>(create: (replyTo: ActorRef<Reply>) => unknown, options: AskOptions): Promise<Reply>
   ask<T, Reply>(
     target: Askable<T>,
@@ -174,7 +171,7 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
     return undefined
   }
 
-  /** `context.ask` after its checks; the cell of the test kit records it instead. */
+  /** Performs `context.ask` after validation. The test kit overrides this to record the call. */
   protected askOther(
     target: Askable<unknown>,
     create: Create,
@@ -220,7 +217,7 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
     return this.system.restartsByActor.get(this) ?? 0
   }
 
-  /** Cells are found by walking the tree; nothing has to be registered. */
+  /** Marks the cell as published. Lookups walk the actor tree, so no registration is needed. */
   publish(): void {
     if (this.status !== DEAD) this.extra().isPublished = true
   }
@@ -237,21 +234,21 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
     return this.toString()
   }
 
-  /** Puts messages in front of all that wait. */
+  /** Puts messages at the front of the mailbox. */
   putBack(messages: readonly unknown[]): void {
     putBack(this, messages)
   }
 
-  /** Called with an entry that the full mailbox drops. For cells that count their messages. */
+  /** Called with each entry that a full mailbox drops, for subclasses that count messages. */
   overflowed(_entry: unknown): void {}
 
-  // ---- its turns ----
+  // ---- turns ----
 
   run(throughput: number): void {
     runTurn(this, throughput)
   }
 
-  /** A method, because the cell of the test kit notes what comes by. */
+  /** Applies a handler's result. The test kit overrides this to record it. */
   become(next: unknown, message: unknown): boolean {
     return become(this, next, message)
   }
@@ -305,7 +302,7 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
     return this.spawnChild(kindOf(behavior), name, options)
   }
 
-  /** As `spawn`, without the checks that are meant for users. */
+  /** Spawns a child without the turn and name checks of `spawn`. */
   spawnChild(kind: Kind, name?: string, options?: SpawnOptions<never>): ActorCell {
     return spawnChild(this, kind, name, options)
   }
@@ -388,7 +385,7 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
     ))
   }
 
-  /** The form in which a message is stashed. */
+  /** Wraps a message for the stash with its gate and trace context, if any. */
   stashEntry(message: unknown): unknown {
     const { tap } = this.dispatcher
     const gate = this.extras?.gatekeeper?.stashing?.(message)
@@ -463,7 +460,7 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
     system.platform.timers.start(timer, delayMs < 0 ? overdueDelay(this, delayMs, '>= 0') : delayMs)
   }
 
-  /** Calls from callbacks that run outside of the actor's turn would race with it, so they are refused. */
+  /** Throws OUTSIDE_OF_TURN for a call from outside the actor's turn, which would race with its handlers. */
   inTurn(call: string): void {
     if (this.dispatcher.current === this || this.extras?.held === 'Awaiting') return
     throw new ActorError(
@@ -479,13 +476,12 @@ printAsText(ActorCell)
 type Create = (replyTo: ActorRef<unknown>) => unknown
 
 /**
- * The cell of a system that looks at each message. It differs in one method, and is chosen once per
- * system, so that a `tell` in all other systems need not even ask whether somebody looks: asking
- * costs a tenth of it.
+ * The cell class of systems that observe or check every message. A subclass spares all other systems a test in `tell`,
+ * which would cost 10% of its time.
  */
 export class TappedCell extends ActorCell {
   override tell(message: unknown): void {
-    // There is a tap, or there would be no tapped cell.
+    // Only systems with a tap create a `TappedCell`.
     const tap = this.dispatcher.tap as Tap
     if (tap.tracer?.holds(this, message) !== true) tap.tell(this, message)
   }

@@ -1,17 +1,17 @@
-/** Applies the rules of `Attempts` to a message whose turn has come. */
+/** Skips expired or duplicate requests as they are dequeued, according to `Attempts`. */
 import { mailboxSize } from '../mailbox/mailbox.ts'
 import type { ActorCell } from './actor-cell.ts'
 import { isIntercepted } from './cell-extras.ts'
 
 /**
- * The places that a message passes. `Mailbox`: it has been taken from there. `Fence`: the gatekeeper has let it pass.
- * `App`: the app's code gets it next.
+ * The stage of a message: just dequeued (`Mailbox`), past the gatekeeper (`Fence`), or about to reach application code
+ * (`App`).
  */
 type Place = 'Mailbox' | 'Fence' | 'App'
 
 /**
- * True if the actor must not handle `message`. Otherwise the request begins, unless the runtime may still hold it.
- * `carried`: what an observer sent along.
+ * Returns true if the actor must skip `message`. Otherwise marks the request as begun, unless the runtime may still
+ * delay it. `carried` is the observer's context.
  */
 export function skips(cell: ActorCell, message: unknown, place: Place, carried?: unknown): boolean {
   const { attempts, tap } = cell.dispatcher

@@ -8,12 +8,11 @@ import { type Bare, type CellExtras, type InterceptorLayer, isIntercepted } from
 import { NOT_STARTED } from './cell-status.ts'
 
 /**
- * What stands around a behavior: interceptors, and the watch over its silence. The cell runs one
- * function for each message; what stands around is built into that function once, when the behavior
- * becomes the current one, so that actors with nothing around them pay nothing.
+ * Wraps a behavior's handlers in its interceptors and receive timeout. The wrappers are composed into one function when
+ * the behavior is installed, so actors without any pay nothing.
  */
 
-/** An interceptor around what follows; in place of one that is the same. */
+/** Wraps the actor's later behaviors in an interceptor, and replaces an equal one. */
 export function addInterceptor(cell: ActorCell, kind: InterceptedKind): void {
   const extras = cell.extra()
   const layers = extras.layers ?? []
@@ -28,7 +27,7 @@ export function addInterceptor(cell: ActorCell, kind: InterceptedKind): void {
     )
   }
   const layer: InterceptorLayer = { type: 'Interceptor', interceptor, transforms }
-  // An array that grows has room for sixteen more.
+  // A literal avoids the sixteen spare slots of a grown array.
   extras.layers = others.length === 0 ? [layer] : [...others, layer]
 }
 
@@ -36,7 +35,7 @@ function isSame(one: Interceptor<unknown>, other: Interceptor<unknown>): boolean
   return one === other || one.isSame?.(other) === true
 }
 
-/** Makes these the current handlers, with everything that stands around them. */
+/** Installs the handlers, wrapped in the actor's interceptors and receive timeout. */
 export function surround(
   cell: ActorCell,
   onMessage: Handler,
@@ -54,7 +53,7 @@ export function surround(
     extras.onSignal = onSignal
     extras.bare = undefined
   } else if (known !== undefined && known.layers === layers && known.silence === silence) {
-    // The next behavior of many: what stands around it stays as it is.
+    // The wrappers are unchanged, so only the inner handlers need replacing.
     known.onMessage = onMessage
     if (known.onSignal === onSignal) return
     known.onSignal = onSignal
@@ -67,7 +66,7 @@ export function surround(
   }
 }
 
-/** The same handlers again, because what stands around them has changed. */
+/** Rewraps the current handlers after their wrappers have changed. */
 export function surroundAgain(cell: ActorCell): void {
   if (cell.handler === NOT_STARTED) return
   const extras = cell.extra()
@@ -78,7 +77,7 @@ export function surroundAgain(cell: ActorCell): void {
   surround(cell, onMessage, onSignal)
 }
 
-/** One function for all behaviors to come, as long as the same stands around them. */
+/** Builds the wrapped message handler, which later behaviors reuse until the wrappers change. */
 function messagesAround(cell: ActorCell, bare: Bare): Handler {
   let handler = (message: unknown): unknown => bare.onMessage(message, cell)
   for (const interceptor of fromInnermost(cell)) {
@@ -117,7 +116,7 @@ function unhandled(): typeof Behaviors.unhandled {
   return Behaviors.unhandled
 }
 
-/** The interceptors around the current behavior. */
+/** Yields the current behavior's interceptors, innermost first. */
 export function* fromInnermost(cell: ActorCell): Generator<Interceptor<unknown>> {
   const layers = cell.extras?.layers ?? []
   for (let i = layers.length - 1; i >= 0; i--) {
@@ -126,7 +125,7 @@ export function* fromInnermost(cell: ActorCell): Generator<Interceptor<unknown>>
   }
 }
 
-/** Has the cell handle its messages by `handler`, past its gatekeeper if it has one. */
+/** Sets the cell's message handler, behind its gatekeeper if it has one. */
 function handleBy(cell: ActorCell, extras: CellExtras, handler: Handler): void {
   if (extras.gatekeeper === undefined) cell.handler = handler
   else {
@@ -136,8 +135,8 @@ function handleBy(cell: ActorCell, extras: CellExtras, handler: Handler): void {
 }
 
 /**
- * One function for all cells. With one for each, as other interceptors have it, a message to one of thousands of
- * entities needs so much more memory that it no longer comes from the caches.
+ * The handler of all cells with a gatekeeper. A closure per cell, as interceptors use, would cause CPU cache misses
+ * with thousands of entities.
  */
 const pastGatekeeper: Handler = (message, context) => {
   const extras = (context as ActorCell).extras as GatedExtras

@@ -6,7 +6,7 @@ import type { Gate } from '../mailbox/special.ts'
 import type { Signal } from '../signal.ts'
 import type { SupervisorStrategy } from '../supervision.ts'
 
-/** How the runtime sees a behavior. Types of messages are gone here: the compiler has done its part. */
+/** The runtime representation of a behavior, with its message type erased. */
 export type Kind =
   | StartedKind
   | SetupKind
@@ -15,7 +15,7 @@ export type Kind =
   | GatedKind
   | OrElseKind
 
-/** What is left when all factories have run. */
+/** A behavior whose `setup` factories and wrappers have been applied. */
 export type StartedKind =
   | ReceiveKind
   | ResourceKind
@@ -61,7 +61,7 @@ export interface InterceptedKind {
   readonly tag: 'intercepted'
   readonly inner: Kind
   readonly interceptor: Interceptor<unknown>
-  /** It changes the protocol: two of them in one stack would misunderstand each other. */
+  /** Whether the interceptor changes the message type. A behavior may have only one that does. */
   readonly transforms: boolean
 }
 
@@ -86,9 +86,8 @@ export function asBehavior(kind: Kind): Behavior<unknown> {
 }
 
 /**
- * Whether a handler has returned the very message that it was given: `return message satisfies never`, at the
- * end of a `switch`, for one that the compiler does not know, such as that of a newer node. A message that is
- * itself a behavior is one to become.
+ * Returns whether a handler returned its own message, as `return message satisfies never` does for an unknown type,
+ * perhaps from a newer node. A message that is itself a behavior counts as the next behavior instead.
  */
 export function isUnknownMessage(next: unknown, message: unknown): boolean {
   if (next !== message) return false
@@ -109,7 +108,7 @@ const TAGS: Readonly<Record<Kind['tag'], true>> = {
   unhandled: true,
 }
 
-/** Checks what user code handed over; nothing that is not a behavior gets further than this. */
+/** Checks that a value from user code is a behavior, or throws INVALID_BEHAVIOR. */
 export function kindOf(behavior: unknown): Kind {
   if (typeof behavior === 'object' && behavior !== null && 'tag' in behavior)
     return behavior as Kind
@@ -132,23 +131,23 @@ function describe(value: unknown): string {
   return typeof value === 'object' ? 'an object not created by Behaviors' : typeof value
 }
 
-/** Stands outside of everything else around a behavior, and has to do with few of its messages. */
+/** The outermost wrapper of a behavior. It passes most messages through, but can hold some back. */
 export interface Gatekeeper<M> {
-  /** Asked before each message. */
+  /** Returns whether the next message may be handled now. */
   letsPass(context: ActorContext<M>): boolean
-  /** Called with one that does not pass; `receive` hands it over, also later. */
+  /** Takes a message that may not pass. `receive` delivers it, now or later. */
   keep(message: M, context: ActorContext<M>, receive: (message: M) => Next<M>): Next<M>
   /** Called when the actor begins to stop, while it still has its mailbox, stash and timers. */
   stopping?(context: ActorContext<M>): void
   /** Called after `PostStop`, the resources' `close` and `stoppedWith`, each of which may deal with the stash. */
   stopped?(context: ActorContext<M>): void
-  /** Called when the actor stashes a message. Returns the gate that the message keeps, if any. */
+  /** Called when the actor stashes a message. Returns the gate to attach to it, if any. */
   stashing?(message: M): Gate | undefined
   /** Called at each `pipeToSelf` and `context.ask`. */
   piping?(): void
 }
 
-/** A behavior with a gatekeeper, for as long as its actor lives. */
+/** Puts a gatekeeper before `behavior` for the actor's lifetime. */
 export function gated<M>(behavior: Behavior<M>, gatekeeper: Gatekeeper<M>): Behavior<M> {
   const inner = kindOf(behavior)
   return asBehavior({ tag: 'gated', inner, gatekeeper: gatekeeper as never }) as Behavior<M>

@@ -11,10 +11,10 @@ import type { RestartDecision } from '../fault-tolerance/restart-decision.ts'
 import type { Silence } from '../timers/silence.ts'
 import type { Timers } from '../timers/actor-timers.ts'
 
-/** Why an actor takes no messages of users for the moment. */
+/** Why an actor has suspended handling user messages. */
 export type Held = 'Awaiting' | 'Restarting' | 'Stopping'
 
-/** What stands around the current behavior, one `supervise`, `intercept` or `withResource` each. */
+/** One `supervise`, `intercept` or `withResource` wrapper around the current behavior. */
 export type Layer = SupervisionLayer | InterceptorLayer | ResourceLayer
 
 export interface SupervisionLayer {
@@ -23,18 +23,18 @@ export interface SupervisionLayer {
   readonly decision: RestartDecision
   /** Under the default strategy: the head of the mailbox at the last restart. */
   firstEntry?: unknown
-  /** Where a restart begins again. */
+  /** The behavior that a restart installs. */
   readonly initial: Kind
 }
 
 export interface InterceptorLayer {
   readonly type: 'Interceptor'
   readonly interceptor: Interceptor<unknown>
-  /** It changes the protocol. */
+  /** Whether the interceptor changes the message type. */
   readonly transforms: boolean
 }
 
-/** The handlers of the current behavior without what stands around them, and what that is. */
+/** The current behavior's unwrapped handlers, and the wrappers applied to them. */
 export interface Bare {
   onMessage: Handler
   onSignal: SignalHandler | undefined
@@ -42,7 +42,7 @@ export interface Bare {
   readonly silence: Silence | undefined
 }
 
-/** What the runtime and its tools know of a `DurableState` or `EventSourced` behavior. */
+/** The runtime's view of a `DurableState` or `EventSourced` behavior. */
 export interface Persistent {
   /** With `pipelining`: the signal whose handler waits for all writes and runs their callbacks. */
   readonly drainSignal: { readonly type: string } | undefined
@@ -52,42 +52,39 @@ export interface Persistent {
   readonly hasStarted: boolean
   /** Holds the last state that the store has confirmed. Undefined until it is loaded. */
   readonly confirmed: { readonly state: unknown } | undefined
-  /** It loads its state before it handles the next command. */
+  /** Whether the actor must load its state before the next command. */
   readonly mustLoad: boolean
-  /** Undefined while that is not known. */
+  /** Whether the store has state for this actor. Undefined while unknown. */
   readonly isStored: boolean | undefined
 }
 
-/** A ref we watch, and the message that replaces the signal, if any. */
+/** A watched ref, and the message that replaces its termination signal, if any. */
 export interface Watched {
   readonly ref: InternalRef
   readonly message: unknown
   readonly hasMessage: boolean
 }
 
-/**
- * All that most actors never need: made when first needed, so that an idle actor stays small. A
- * million of them is a question of what is NOT in here.
- */
+/** The fields of a cell that most actors never need. They are allocated on first use, to keep idle actors small. */
 export class CellExtras {
-  // First, because entities need them for each message: so they come from memory with the head of the object.
+  // Entities read these fields for every message, so they come first, in the object header's cache line.
   gatekeeper: Gatekeeper<unknown> | undefined = undefined
-  /** What the gatekeeper lets messages through to. */
+  /** The handler behind the gatekeeper. */
   gated: Handler | undefined = undefined
   onSignal: SignalHandler | undefined = undefined
   children: ChildTable | undefined = undefined
-  /** How many nameless children and adapters there were. */
+  /** The counter for generated names of children and adapters. */
   nameless = 0
-  /** By identity of the ref. */
+  /** The watched actors, by ref identity. */
   watching: Map<unknown, Watched> | undefined = undefined
   watchers: Map<unknown, InternalRef> | undefined = undefined
-  /** Outermost first. */
+  /** The behavior's wrappers, outermost first. */
   layers: Layer[] | undefined = undefined
   bare: Bare | undefined = undefined
   /** The receive timeout, if one is set. */
   silence: Silence | undefined = undefined
   held: Held | undefined = undefined
-  /** Number of the current wait: outcomes of earlier ones are ignored. */
+  /** The sequence number of the current suspension. Outcomes of earlier ones are ignored. */
   wait = 0
   /** The message whose async handler is under way. */
   awaited: unknown = undefined
@@ -96,7 +93,7 @@ export class CellExtras {
   /** Messages inherited from an earlier incarnation. A mailbox bound that is set later keeps them. */
   inherited = 0
   waitTimer: TimerTask | undefined = undefined
-  /** The layer whose restart waits for children or a pause. */
+  /** The supervisor whose restart is waiting for children to stop, or for its backoff. */
   restarting: SupervisionLayer | undefined = undefined
   pausing = false
   keepsChildren = false
@@ -107,7 +104,7 @@ export class CellExtras {
   adapters: Set<FunctionRef> | undefined = undefined
   log: Logger | undefined = undefined
   loggerName: string | undefined = undefined
-  /** What `withLogFields` adds for the moment. */
+  /** The fields currently added by `withLogFields`. */
   logFields: object | undefined = undefined
   /** Set by a behavior that keeps its state in a store. */
   persistent: Persistent | undefined = undefined

@@ -1,12 +1,12 @@
 import { ActorError } from '../errors.ts'
 
-/** Not queued; takes messages. */
+/** The cell accepts messages, and is not queued at the dispatcher. */
 export const IDLE = 0
 /** Queued at the dispatcher, or running. */
 export const READY = 1
-/** Takes no messages of users for now (`extras.held` says why); not queued. */
+/** User messages are suspended (see `extras.held`), and the cell is not queued. */
 export const HELD = 2
-/** The same, and queued or running because of a system message. */
+/** User messages are suspended, but the cell is queued or running for a system message. */
 export const HELD_READY = 3
 export const DEAD = 4
 

@@ -1,16 +1,15 @@
 import type { ActorCell } from './actor-cell.ts'
 
 /**
- * The children of one actor by name, in the order in which they were started.
+ * One actor's children by name, in spawn order.
  *
- * They lie in a Map under a number made from their name. With 100,000 children a start takes a fifth
- * less than with the names themselves as keys, probably because a Map compares texts by fetching them
- * from all over the memory. A child whose number is taken lies under its name, so whoever chooses
- * names that meet gains nothing by it.
+ * The map is keyed by a hash of the name. With 100,000 children, that cuts spawn time by a fifth, probably because
+ * comparing string keys causes cache misses. After a collision, the child is keyed by its name, so crafted names cannot
+ * degrade the table.
  */
 export class ChildTable {
   readonly #cells = new Map<number | string, ActorCell>()
-  /** How many lie under their names. */
+  /** The number of children keyed by name after a collision. */
   #named = 0
 
   get size(): number {
@@ -23,7 +22,7 @@ export class ChildTable {
     return this.#named === 0 ? undefined : this.#cells.get(name)
   }
 
-  /** None of them has its name yet. */
+  /** Adds a child, whose name must be unused. */
   add(child: ActorCell): void {
     const number = numberOf(child.name)
     if (this.#cells.has(number)) {
@@ -43,7 +42,7 @@ export class ChildTable {
   }
 }
 
-/** 30 bits: a Map keeps larger numbers in boxes of their own. */
+/** Hashes a name to 30 bits, because V8 boxes larger numbers. */
 function numberOf(name: string): number {
   let number = 0
   for (let i = 0; i < name.length; i++) {

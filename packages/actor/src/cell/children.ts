@@ -16,7 +16,7 @@ import { checkNames } from '../system/unknown-name.ts'
 import type { SpawnOptions } from '../behavior.ts'
 import { logQuietly, tellQuietly } from './lifecycle.ts'
 
-/** Starts a child of `parent`. Its name was checked. */
+/** Starts a child of `parent`. The caller validates the name. */
 export function spawnChild(
   parent: ActorCell,
   kind: Kind,
@@ -43,7 +43,7 @@ export function spawnChild(
     parent,
     () => child.handler === NOT_STARTED && child.restartCount === 0,
   )
-  // What needs nobody else to start is ready at once; the rest runs in the child's own turn.
+  // Installing a plain `receive` runs no user code. Other behaviors start in the child's own turn.
   if (kind.tag === 'receive') child.install(kind)
   else child.tellSystem(new SystemMessage('Start', undefined, kind))
   return child
@@ -65,15 +65,15 @@ function apply(child: ActorCell, options: SpawnOptions<never>): void {
 }
 
 /**
- * Entries that are no message as told count as 0. So does a message on which `priorityOf` fails: it
- * runs in the sender's turn, and the sender must not fail for it.
+ * Extends `priorityOf` to mailbox entries. Runtime entries get priority 0. So does a message for which `priorityOf`
+ * throws, because it runs in the sender's turn, which must not fail.
  */
 function prioritiesBy(
   child: ActorCell,
   priorityOf: (message: unknown) => number,
 ): (entry: unknown) => number {
   return (entry) => {
-    // Whoever tells it to stop after its mailbox means all that waits.
+    // A graceful stop must follow all queued messages.
     if (entry instanceof Special && entry.type === 'Stop') return Infinity
     if (entry instanceof Special && entry.type !== 'Observed') return 0
     const message = untold(entry)

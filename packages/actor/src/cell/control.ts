@@ -9,15 +9,12 @@ import { limitWait } from './lifecycle.ts'
 
 // Control over a running actor for sharding, singletons and persistence, through `spi.ts`.
 
-/** Most messages that wait, for behaviors that know better than whoever spawns them. A bound given there wins. */
+/** Lets a behavior bound its own mailbox. A capacity given at spawn takes precedence. */
 export function limitMailbox(context: ActorContext<never>, capacity: number): void {
   boundMailbox(context as unknown as ActorCell, capacity)
 }
 
-/**
- * How long a handler may keep its promise open from the next one on; undefined: as the system's settings
- * say. Returns what held before.
- */
+/** Sets the timeout of later async handlers, and returns the previous value. Undefined selects the system's setting. */
 export function limitHandlers(
   context: ActorContext<never>,
   timeoutMs: number | undefined,
@@ -28,14 +25,14 @@ export function limitHandlers(
   return before
 }
 
-/** Begins the time anew that the present handler may keep its promise open: something else starts in it. */
+/** Restarts the running async handler's timeout, for when it begins another piece of work. */
 export function renewHandlerLimit(context: ActorContext<never>): void {
   limitWait(context as unknown as ActorCell)
 }
 
 /**
- * Hands the behavior `signal` once everything that came before it is handled. A message would first go
- * through whatever is around the behavior, which knows nothing of it and may make a command of it.
+ * Queues `signal` for the actor behind its current messages. A message would not do, because a wrapper such as
+ * `transformMessages` could turn it into a command.
  */
 export function signalSelf(context: ActorContext<never>, signal: { readonly type: string }): void {
   ;(context as unknown as ActorCell).tellSpecial(new Special('Signal', undefined, signal))
@@ -46,12 +43,12 @@ export function setPersistent(context: ActorContext<never>, persistent: Persiste
   ;(context as unknown as ActorCell).extra().persistent = persistent
 }
 
-/** Stops a local actor once it has handled everything it was told before; `stop` would drop that. `gate` can defer the stop. */
+/** Stops a local actor after its queued messages, which `stop` would drop. `gate` can defer the stop. */
 export function stopAfterMailbox(ref: ActorRef<never>, gate?: Gate): void {
   ;(internal(ref) as ActorCell).tellSpecial(new Special('Stop', gate))
 }
 
-/** The same for an actor that stops by itself when it is told `message`: a full mailbox takes it, too. */
+/** Queues a message, such as a custom stop message, for a local actor even if its mailbox is full. */
 export function tellLast(ref: ActorRef<never>, message: unknown): Special {
   const last = new Special('Last', undefined, message)
   ;(internal(ref) as ActorCell).tellSpecial(last)

@@ -7,11 +7,10 @@ import type { ActorCell } from './actor-cell.ts'
 import type { CellExtras, Watched } from './cell-extras.ts'
 
 /**
- * Who watches whom, and what the watcher hears.
+ * Implements `watch`, `unwatch` and termination signals.
  *
- * The end of a watched actor arrives as a system message and is then put at the back of the lane of
- * users, so that it comes after everything that actor sent before. When its turn comes it counts only
- * if the watch still stands: after `unwatch` nothing is heard.
+ * A termination arrives as a system message, and is then queued behind the user messages, so it follows everything that
+ * the stopped actor sent. It is delivered only if the watch still exists when it is dequeued.
  */
 export function watch(
   cell: ActorCell,
@@ -35,12 +34,15 @@ export function watch(
   ref.tellSystem(new SystemMessage('Watch', cell))
 }
 
-/** Whoever watches again mostly makes the message anew, and a ref that came from another node twice is two objects. */
+/**
+ * Compares messages field by field. A repeated `watchWith` usually builds a new message, and equal remote refs may be
+ * distinct objects.
+ */
 function isSameMessage(a: unknown, b: unknown): boolean {
   if (a === b) return true
   if (!isObject(a) || !isObject(b)) return false
   const names = Object.keys(a)
-  // A Map or a Date has no fields that would tell it from another one.
+  // Maps and Dates have no own keys, so they would all compare equal.
   if (names.length === 0 || names.length !== Object.keys(b).length) return false
   return names.every((name) => isSameValue(a[name], b[name]))
 }
@@ -70,7 +72,7 @@ export function onDeathNotice(cell: ActorCell, ref: InternalRef, detail: unknown
   cell.tellSpecial(new Special('Terminated', watched, signal))
 }
 
-/** The turn of a termination has come. `deliver` hands over the message that stands for it, if there is one. */
+/** Delivers a dequeued termination as a signal, or passes its `watchWith` message to `deliver`. */
 export function deliverTermination(
   cell: ActorCell,
   special: Special,
@@ -95,13 +97,13 @@ export function deliverTermination(
   )
 }
 
-/** A parent hears of every end of its children; whether it also gets a signal is a question of watching. */
+/** Removes a stopped child. The parent gets a signal only if it watches the child. */
 export function childTerminated(cell: ActorCell, ref: InternalRef, detail: unknown): void {
   cell.extras?.children?.delete(ref as ActorCell)
   onDeathNotice(cell, ref, detail)
 }
 
-/** For a cell that has just stopped. Its parent was told before, in its own message. */
+/** Notifies a stopped cell's watchers, except the parent, which has already received `ChildTerminated`. */
 export function notifyWatchers(cell: ActorCell, extras: CellExtras): void {
   for (const watcher of extras.watchers?.values() ?? []) {
     if (watcher !== cell.parent) watcher.tellSystem(new SystemMessage('DeathNotice', cell))

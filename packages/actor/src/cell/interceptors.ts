@@ -3,10 +3,7 @@ import type { ActorRef } from '../actor-ref.ts'
 import { typeOf } from '../dead-letters.ts'
 import type { Interceptor } from '../interceptor.ts'
 
-/**
- * The interceptors that come with the runtime. Those made with the same settings are the same, and
- * of two that are the same the newer one stands.
- */
+/** The built-in interceptors. Two with the same settings are equal, and the newer replaces the older. */
 
 export function monitor(probe: ActorRef<unknown>): Interceptor<unknown> {
   return marked('monitor', probe, {
@@ -35,7 +32,7 @@ export interface LogScope {
   logFields?: object | undefined
 }
 
-/** The fields hold while the behavior runs, and for async handlers until their promise has settled. */
+/** Adds log fields while a handler runs, or until an async handler's promise settles. */
 export function logFields(
   fixed: object,
   perMessage: ((message: unknown) => object) | undefined,
@@ -44,7 +41,7 @@ export function logFields(
     const cell = context as LogScope
     const before = cell.logFields
     const fields = { ...before, ...fixed, ...more }
-    // A handler that nobody waits for any more has nothing to take back.
+    // An abandoned handler must not overwrite a later handler's fields.
     const restore = (): void => {
       if (cell.logFields === fields) cell.logFields = before
     }
@@ -57,7 +54,7 @@ export function logFields(
       else restore()
     }
   }
-  // Closures of one place in the program are the same, so that a behavior may recurse through it.
+  // Compare closures by source text, so that a recursive behavior does not stack interceptors.
   const setting = `${Object.keys(fixed).join()} ${perMessage?.toString()}`
   return marked('logFields', setting, {
     aroundStart: (context, start) => within(context, undefined, start),

@@ -20,11 +20,11 @@ import { ResourceLayer } from './resource.ts'
 import { descendantBacklog, hasWorkingDescendant } from './work.ts'
 
 /**
- * What a behavior means for its cell. The cell itself knows only the handler of messages; here is
- * the rest: factories, supervision, what lies in the mailbox without being a message.
+ * Interprets behaviors for a cell, which itself holds only a message handler: runs factories, adds wrappers, and
+ * processes `Special` mailbox entries.
  */
 
-/** Makes `kind` the current behavior, running factories and adding what stands around it on the way. */
+/** Makes `kind` the current behavior, running its factories and adding its wrappers. */
 export function install(cell: ActorCell, kind: Kind, isRestart = false): void {
   const started = isRestart ? startAgain(cell, kind) : start(cell, kind)
   switch (started.tag) {
@@ -52,7 +52,7 @@ export function install(cell: ActorCell, kind: Kind, isRestart = false): void {
   }
 }
 
-/** Runs factories until something is left that handles messages, or ends. */
+/** Runs factories and adds wrappers until it reaches the innermost behavior. */
 export function start(cell: ActorCell, kind: Kind): StartedKind {
   for (;;) {
     switch (kind.tag) {
@@ -103,7 +103,7 @@ function runSetup(cell: ActorCell, kind: SetupKind): Kind {
   }
 }
 
-/** `same` is a word for the current behavior and none itself: around it nothing would ever begin again. */
+/** Rejects wrapping `same` or `unhandled`, which are only markers and cannot be restarted. */
 function refuseWrapped(cell: ActorCell, { tag }: Kind, call: string): void {
   if (tag !== 'same' && tag !== 'unhandled') return
   throw new ActorError(
@@ -112,7 +112,7 @@ function refuseWrapped(cell: ActorCell, { tag }: Kind, call: string): void {
   )
 }
 
-/** Interceptors around the strategy that decided on a restart stand around this start as well. */
+/** Restarts a behavior inside the `aroundStart` hooks of the interceptors that enclose its supervisor. */
 function startAgain(cell: ActorCell, kind: Kind): StartedKind {
   let begin = (): StartedKind => start(cell, kind)
   for (const interceptor of fromInnermost(cell)) {
@@ -126,7 +126,7 @@ function startAgain(cell: ActorCell, kind: Kind): StartedKind {
   return begin()
 }
 
-/** One of the two behaviors of an `orElse`: what stands around it would stand around the other as well. */
+/** Starts one side of an `orElse`. Rejects wrappers, which would also affect the other side. */
 function half(cell: ActorCell, kind: Kind): StartedKind {
   while (kind.tag === 'setup') kind = runSetup(cell, kind)
   if (kind.tag === 'resource') {
@@ -151,7 +151,7 @@ export function delegate(cell: ActorCell, behavior: Behavior<unknown>, message: 
   return next instanceof Promise ? next.then(keep) : keep(next)
 }
 
-/** The turn of a special has come: what the behavior makes of it. */
+/** Processes a dequeued `Special`, and returns the next behavior. */
 export function open(cell: ActorCell, special: Special): unknown {
   switch (special.type) {
     case 'Timer': {
@@ -215,7 +215,10 @@ function stopNow(cell: ActorCell): unknown {
   return Behaviors.stopped
 }
 
-/** The entries that have waited for writes. An interceptor may swallow the signal, so each waits once for a state. */
+/**
+ * The confirmed state at which each entry last waited for pipelined writes. Entries wait once per state, because an
+ * interceptor may swallow the drain signal.
+ */
 const drainedAt = new WeakMap<Special, unknown>()
 
 function mustDrain({ extras }: ActorCell, special: Special): boolean {
@@ -231,7 +234,10 @@ function drainBefore(cell: ActorCell, special: Special): unknown {
   return onSignal?.(persistent?.drainSignal as Signal, cell) ?? Behaviors.same
 }
 
-/** Stops the actor, unless the callbacks of its writes leave work. A failure is not supervised: a restart would delay the stop. */
+/**
+ * Finishes pipelined writes and stops the actor, unless their callbacks create work. Failures are not supervised,
+ * because a restart would delay the stop.
+ */
 function stopAfterWrites(cell: ActorCell, stop: Special): unknown {
   const drained = (next: unknown): unknown =>
     nextEntry(cell) !== stop || hasWorkingDescendant(cell) ? next : Behaviors.stopped
@@ -247,7 +253,7 @@ function stopAfterWrites(cell: ActorCell, stop: Special): unknown {
   }
 }
 
-/** Hands the behavior the message that came out of `special`. */
+/** Passes the message unwrapped from `special` to the behavior. */
 function deliver(cell: ActorCell, special: Special, message: unknown): unknown {
   special.opened = message
   const { tap, attempts } = cell.dispatcher
@@ -257,13 +263,13 @@ function deliver(cell: ActorCell, special: Special, message: unknown): unknown {
   return tap.handle(cell, message, special)
 }
 
-/** A behavior did not know what to do with a message, or with one that an async handler took. */
+/** Counts, logs and publishes an unhandled message. */
 export function reportUnhandled(cell: ActorCell, message: unknown): void {
   const { system } = cell
   system.unhandled++
   const messageType = typeOf(message)
   const { unhandledTypes } = system
-  // Nodes of a newer release may send what this one does not know: somebody should read which, once.
+  // Newer nodes may send unknown message types, so log each type once at `info`.
   const isNew = unhandledTypes.size < TYPES_NAMED_MAX && !unhandledTypes.has(messageType)
   if (isNew) unhandledTypes.add(messageType)
   logQuietly(cell, isNew ? 'info' : 'debug', { messageType }, 'unhandled message')

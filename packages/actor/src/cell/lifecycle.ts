@@ -19,11 +19,10 @@ import { childTerminated, notifyWatchers, onDeathNotice, unwatchAll } from './de
 import { lastResource } from './resource.ts'
 
 /**
- * How a cell starts, waits, fails, restarts and stops: everything that is rare.
+ * The cold paths of a cell: starting, waiting, failing, restarting and stopping.
  *
- * While it waits for something (a promise, its children, a pause) the lane of users is held; system
- * messages still count, so an actor that waits can be stopped. Whatever was awaited carries the
- * number of the wait, and outcomes of earlier waits are ignored.
+ * While a cell waits for a promise, its children or a backoff, user messages are suspended. System messages are still
+ * handled, so it can be stopped. Each wait has a sequence number, and outcomes of earlier waits are ignored.
  */
 export function handleSystemMessage(cell: ActorCell, message: SystemMessage): void {
   switch (message.type) {
@@ -37,7 +36,7 @@ export function handleSystemMessage(cell: ActorCell, message: SystemMessage): vo
       const watcher = message.ref
       if (watcher === undefined) return
       if (cell.status === DEAD) watcher.tellSystem(new SystemMessage('DeathNotice', cell))
-      // The parent is told of every end anyway: a million watched children need no list for it.
+      // The parent is always notified, so children save the memory of a watcher map.
       else if (watcher !== cell.parent) {
         ;(cell.extra().watchers ??= new Map()).set(watcher.identity, watcher)
       }
@@ -82,7 +81,7 @@ export function handleSystemMessage(cell: ActorCell, message: SystemMessage): vo
 
 // ---- waiting for an async handler ----
 
-/** Takes no message until `work` has settled or its time is up. */
+/** Suspends user messages until `work` settles or times out. */
 export function hold(cell: ActorCell, work: Promise<unknown>, message: unknown): void {
   const wait = beginHold(cell, 'Awaiting')
   cell.extra().awaited = message
@@ -94,7 +93,7 @@ export function hold(cell: ActorCell, work: Promise<unknown>, message: unknown):
   )
 }
 
-/** The handler that the cell waits for has as long as any other, from now on. */
+/** Starts or restarts the timeout of the pending async handler. */
 export function limitWait(cell: ActorCell): void {
   const extras = cell.extra()
   if (extras.held !== 'Awaiting') return
@@ -116,7 +115,7 @@ function handlerTimedOut(cell: ActorCell, timeoutMs: number): ActorError {
   )
 }
 
-/** The handler's time was up, or the actor has stopped or restarted: nobody waits, but somebody may want to know. */
+/** Logs the failure of an async handler that was abandoned after a timeout, stop or restart. */
 function reportLateFailure(cell: ActorCell, error: unknown): void {
   if (error instanceof ActorError && error.code === 'HANDLER_TIMED_OUT') return
   logQuietly(
@@ -131,12 +130,12 @@ export function beginHold(cell: ActorCell, why: 'Awaiting' | 'Restarting' | 'Sto
   const extras = cell.extra()
   endWaitTimer(cell, extras)
   extras.held = why
-  // We are inside a turn, so the cell counts as queued.
+  // This runs inside a turn, so the status must be HELD_READY, not HELD.
   cell.status = HELD_READY
   return ++extras.wait
 }
 
-/** True when `wait` is the current one; the lane of users is open again then. */
+/** Resumes user messages and returns true, if `wait` is the current wait. */
 function endWait(cell: ActorCell, wait: number): boolean {
   const extras = cell.extras
   if (extras === null || extras.held !== 'Awaiting' || extras.wait !== wait) return false
@@ -148,7 +147,7 @@ function release(cell: ActorCell, extras: CellExtras): void {
   endWaitTimer(cell, extras)
   extras.held = undefined
   extras.awaited = undefined
-  // Of a handler whose time was up: its promise may stay open for ever.
+  // A timed-out handler may never settle, so clear its log fields here.
   if (extras.logFields !== undefined) cell.logFields = undefined
   cell.status = READY
 }
@@ -169,8 +168,8 @@ function endWaitTimer(cell: ActorCell, extras: CellExtras): void {
 // ---- failing ----
 
 /**
- * Supervision around what follows. Wrapped again for the same errors, the new one replaces the old
- * one, so that behaviors may recurse; its budget of restarts goes on if the strategy is the same.
+ * Adds a supervisor. It replaces one for the same error class, so that behaviors can recurse, and inherits its restart
+ * count if the strategy is equal.
  */
 export function addLayer(cell: ActorCell, { errorClass, strategy, inner }: SupervisedKind): void {
   const extras = cell.extra()
@@ -187,7 +186,7 @@ export function addLayer(cell: ActorCell, { errorClass, strategy, inner }: Super
   ]
 }
 
-/** A handler threw, or its promise was rejected: the innermost layer of supervision that cares decides. */
+/** Handles a handler's exception or rejection, as the innermost matching supervisor decides. */
 export function fail(cell: ActorCell, error: unknown, message: unknown): void {
   const { system } = cell
   system.failures++
@@ -201,7 +200,7 @@ export function fail(cell: ActorCell, error: unknown, message: unknown): void {
   while (index >= 0 && !matches(layers[index], error)) index--
   const layer = layers[index] as SupervisionLayer | undefined
   const { platform } = system
-  // In a backlog, bad messages follow each other without the quiet time that resets a backoff.
+  // Reset the backoff after progress, because a backlog may never leave the quiet period that normally resets it.
   const first = layer?.firstEntry
   const hasStarted = isStarted(cell) && extras.persistent?.hasStarted !== false
   if (first !== undefined && hasStarted && messageIn(first) !== messageIn(message))
@@ -240,14 +239,14 @@ export function fail(cell: ActorCell, error: unknown, message: unknown): void {
   }
 }
 
-/** Tells those who look on: the log, subscribers of failures, the observer. */
+/** Reports a failure to the log, the event stream and the observer. */
 function report(cell: ActorCell, cause: unknown, message: unknown, decision: Decision): void {
   const { system } = cell
   if (decision.logLevel !== 'off') {
-    // Nobody can tell an actor `undefined`.
+    // `undefined` is never a valid message.
     const messageType = message === undefined ? 'Start' : typeOf(message)
     const fields = { err: cause, messageType, decision: decision.type }
-    // A thousand actors that try again need not each say that the database is away.
+    // Avoid logging a shared failure, such as a database outage, for every restarting actor.
     const told = reportedOf(cause)
     const isNews = told === undefined || (told === 'Restarts' && decision.type !== 'Restart')
     logQuietly(cell, isNews ? decision.logLevel : 'debug', fields, 'actor failed')
@@ -276,7 +275,7 @@ function matches(layer: Layer | undefined, error: unknown): boolean {
   }
 }
 
-/** A message adapter threw. Who handles the signal goes on; otherwise it is a failure like any other. */
+/** Signals that a message adapter threw. Rethrows the error if the behavior leaves the signal unhandled. */
 export function adaptionFailed(cell: ActorCell, adapted: Special, error: unknown): unknown {
   const signal = { type: 'MessageAdaptionFailure', cause: error } as const
   adapted.opened = signal
@@ -306,21 +305,21 @@ function beginRestart(
   extras.restarting = layer
   if (stopChildren) {
     for (const child of extras.children?.values() ?? []) {
-      // The fresh behavior knows nothing of these; their end is waited for, but not reported.
+      // The restarted behavior does not know these children, so it must not receive their `Terminated`.
       extras.watching?.delete(child)
       child.tellSystem(new SystemMessage('Stop'))
     }
   }
   extras.keepsChildren = !stopChildren
   extras.pausing = true
-  // Also without a pause the restart is a step of its own: a start that fails again and again must not recurse.
+  // Restart through a system message even without a delay, so that a repeatedly failing start cannot recurse.
   const due = (): void =>
     cell.tellSystem(new SystemMessage('RestartDue', undefined, undefined, wait))
   if (delayMs > 0) startWaitTimer(cell, delayMs, due)
   else due()
 }
 
-/** Goes on with a stop or restart if nothing has to be waited for any more. */
+/** Continues a stop or restart if it has nothing left to wait for. */
 function goOn(cell: ActorCell): void {
   const extras = cell.extras
   if (extras === null) return
@@ -333,20 +332,21 @@ function goOn(cell: ActorCell): void {
     const layer = extras.restarting
     extras.restarting = undefined
     release(cell, extras)
-    // The fresh behavior knows nothing of what its predecessor put aside; what stands around it keeps the stash.
+    // The restarted behavior does not know about stashed messages, so requeue them. Outer wrappers keep the buffer
+    // itself.
     cell.putBack(extras.stash?.drain() ?? [])
     if (layer?.decision.isDefault) layer.firstEntry = nextEntry(cell)
-    // A failure of the fresh start is a failure like any other: the same layer decides again.
+    // If this start fails too, the same supervisor decides again.
     if (layer !== undefined) cell.install(layer.initial, true)
   }
 }
 
 // ---- stopping ----
 
-/** Children first, then the signal, then its resources. `failure`: why, if the actor failed. */
+/** Stops the actor's children, then signals `PostStop`, then closes its resources. `failure` is the cause, if any. */
 export function beginStop(cell: ActorCell, failure: Failure | undefined): void {
   if (cell.status === DEAD || cell.extras?.held === 'Stopping') return
-  // Nobody to wait for, nobody to tell but the parent: most actors end this way.
+  // Fast path: most actors have no children, watchers or signal handler.
   if (cell.extras === null) {
     end(cell, failure)
     return
@@ -371,7 +371,7 @@ function finishStop(cell: ActorCell, extras: CellExtras): void {
   if (extras.afterwards !== undefined) quietly(cell, 'stopped', extras.afterwards)
   extras.gatekeeper?.stopped?.(cell)
   cell.status = DEAD
-  // Those that the last signal started.
+  // The `PostStop` handler may have started new timers.
   endAllTimers(cell, extras)
   for (const entry of extras.stash?.drain() ?? []) {
     dropEntry(cell, entry, 'ActorStopped')
@@ -383,12 +383,12 @@ function finishStop(cell: ActorCell, extras: CellExtras): void {
   cell.extras = null
 }
 
-/** The very end, of which the parent always hears. */
+/** Marks the cell dead, drains its mailbox and notifies its parent. */
 function end(cell: ActorCell, failure: Failure | undefined): void {
   cell.status = DEAD
   forgetBehavior(cell)
   drainMailbox(cell)
-  // Its last signal may have brought the answer, so only now.
+  // Fail the ask only now, because the `PostStop` handler may have replied.
   if (failure !== undefined) tellAsker(failure.message, cell, 'ActorFailed')
   cell.parent?.tellSystem(new SystemMessage('ChildTerminated', cell, failure))
   cell.system.actorsStopped++
@@ -396,7 +396,7 @@ function end(cell: ActorCell, failure: Failure | undefined): void {
   if (observer !== undefined) tellQuietly(cell, () => observer.stopped?.(cell))
 }
 
-/** Timers and the receive timeout: they belong to the behavior that set them. */
+/** Cancels the timers and the receive timeout, which must not outlive their behavior. */
 function endAllTimers(cell: ActorCell, extras: CellExtras): void {
   endTimers(cell)
   extras.silence?.end()
@@ -413,7 +413,7 @@ function signalQuietly(
   })
 }
 
-/** Runs the last code of a behavior: its failure is logged and changes nothing. */
+/** Runs a behavior's cleanup code, and only logs a failure. */
 function quietly(cell: ActorCell, signal: string, run: () => void): void {
   const failed = (err: unknown): void => {
     logQuietly(cell, 'error', { err, signal }, 'signal handler failed')

@@ -12,8 +12,8 @@ import {
 } from './behavior-kind.ts'
 
 /**
- * Two behaviors as one: what the first leaves unhandled goes to the second. Each of them changes on
- * its own; the pair stops when either stops.
+ * Combines two behaviors: `second` receives whatever `first` leaves unhandled. Each changes independently, and the pair
+ * stops when either stops.
  */
 export function orElse(
   cell: ActorRef<never>,
@@ -26,7 +26,7 @@ export function orElse(
   const one = started(cell, first)
   const other = started(cell, second)
 
-  /** The pair after one of the two has returned `next` for `given`; `same` and `unhandled` change nothing. */
+  /** Returns the pair's next behavior, after one side has returned `next` for the message or signal `given`. */
   const after = (
     next: unknown,
     given: unknown,

@@ -7,8 +7,8 @@ import type { Kind, ResourceKind } from './behavior-kind.ts'
 import type { Layer } from './cell-extras.ts'
 
 /**
- * One resource of `Behaviors.withResource`. It is among the layers of its cell exactly while a stop or
- * restart has to wait for it. Its position there says which supervisors close it: those before it.
+ * One resource of `Behaviors.withResource`. It is in the cell's `layers` exactly while a stop or restart must wait for
+ * it. A restart closes it only if the deciding supervisor is earlier in that list.
  */
 export class ResourceLayer {
   readonly type = 'Resource'
@@ -17,7 +17,7 @@ export class ResourceLayer {
   readonly #timeoutMs: number
   #state: 'Opening' | 'Open' | 'Closing' | 'Ended' = 'Opening'
   #value: unknown
-  /** Set once the resource is no longer wanted. Lets a shutdown continue. */
+  /** Releases the system shutdown that waits for this resource. Set by `close`. */
   #onEnded: (() => void) | undefined
 
   constructor(cell: ActorCell, kind: ResourceKind) {
@@ -26,7 +26,9 @@ export class ResourceLayer {
     this.#timeoutMs = cell.extras?.handlerTimeoutMs ?? cell.system.settings.handlerTimeoutMs
   }
 
-  /** Opens the resource, and ends the cell's wait number `wait` with the behavior or the failure. */
+  /**
+   * Opens the resource, and then resumes the cell with the behavior or the failure. `wait` identifies the suspension.
+   */
   open(wait: number): void {
     const cell = this.#cell
     const opened = (value: unknown): void => {
@@ -60,7 +62,7 @@ export class ResourceLayer {
     })
   }
 
-  /** Calls `failed` at the time limit. A later outcome is still reported. */
+  /** Runs `work`, and calls `failed` if it times out. A later outcome is still reported. */
   #run(name: string, work: () => unknown, succeeded: Callback, failed: Callback): void {
     const { system, path } = this.#cell
     const timer = timerTask(() => {
@@ -98,7 +100,7 @@ export class ResourceLayer {
 
 type Callback = (outcome: unknown) => void
 
-/** The innermost resource of a cell. With `supervisor`, only one inside that layer. */
+/** Returns the cell's innermost resource, considering only those inside `supervisor` if given. */
 export function lastResource({ extras }: ActorCell, supervisor?: Layer): ResourceLayer | undefined {
   const last = extras?.layers?.findLast((each) => each.type === 'Resource' || each === supervisor)
   return last?.type === 'Resource' ? last : undefined

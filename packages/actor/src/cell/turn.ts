@@ -10,8 +10,8 @@ import { install, open, reportUnhandled } from './interpreter.ts'
 import { fail, handleSystemMessage, hold } from './lifecycle.ts'
 
 /**
- * One turn of an actor: at most `throughput` messages, all signals before each of them, and then back
- * into the dispatcher's queue if something is left.
+ * Runs one turn: handles up to `throughput` messages, with all system messages before each, and requeues the cell if
+ * work remains.
  */
 export function runTurn(cell: ActorCell, throughput: number): void {
   let left = throughput
@@ -63,7 +63,7 @@ function endTurn(cell: ActorCell): void {
   }
 }
 
-/** Handles all system messages, oldest first. True when messages of users may follow. */
+/** Handles all system messages, oldest first. Returns whether user messages may follow. */
 function runSignals(cell: ActorCell): boolean {
   while (cell.signals !== null) {
     const oldest = oldestFirst(cell.signals)
@@ -85,7 +85,7 @@ function openSpecial(cell: ActorCell, special: Special): unknown {
   return open(cell, special)
 }
 
-/** Takes up what a handler returned. False when the turn is over: the actor waits, stops or is dead. */
+/** Applies a handler's result. Returns false if the turn must end, because the actor is waiting or stopping. */
 export function become(cell: ActorCell, next: unknown, message: unknown): boolean {
   if (next === SAME) return true
   if (next === UNHANDLED || isUnknownMessage(next, messageIn(message))) {
@@ -102,5 +102,5 @@ export function become(cell: ActorCell, next: unknown, message: unknown): boolea
 
 const SAME = Behaviors.same
 const UNHANDLED = Behaviors.unhandled
-/** What a burst has blown up further is not kept by an idle actor. */
+/** An idle actor shrinks a mailbox that has grown beyond this many slots. */
 const PLACES_KEPT_MAX = 1_024

@@ -1,4 +1,4 @@
-/** Tells a graceful stop which accepted work an actor and its descendants have left. */
+/** Finds the unfinished work of an actor and its descendants, for graceful stops. */
 import { mailboxSize, nextEntry } from '../mailbox/mailbox.ts'
 import { isTold } from '../mailbox/special.ts'
 import type { ActorCell } from './actor-cell.ts'
@@ -31,11 +31,11 @@ export function descendantBacklog(cell: ActorCell): number {
 
 function isWorking(cell: ActorCell): boolean {
   const { extras, parent, system, dispatcher } = cell
-  // The signal may be its start.
+  // A pending system message may be the actor's `Start`.
   if (mailboxSize(cell) > 0 || cell.signals !== null) return true
   if (extras === null) return false
   if (extras.held === 'Awaiting' || extras.persistent?.isWriting === true) return true
-  // The pipe of a routee, or of an actor with a stash, is a job. Another one may be a long poll.
+  // A pending `pipeToSelf` counts as work in a routee or an actor with a stash. Elsewhere it may be a long poll.
   const isJob = extras.stash !== undefined || dispatcher.attempts.relays.has(parent as ActorCell)
   return extras.pendingPipes > 0 && (isJob || system.switches.awaitsChildResults)
 }
