@@ -1,4 +1,4 @@
-/** Pauses that double up to a most. */
+/** A delay that doubles up to a maximum. */
 export class Backoff {
   readonly #minMs: number
   readonly #maxMs: number
@@ -10,7 +10,6 @@ export class Backoff {
     this.#nextMs = minMs
   }
 
-  /** How long to wait this time. */
   get currentMs(): number {
     return this.#nextMs
   }
@@ -19,12 +18,10 @@ export class Backoff {
     return this.#nextMs > this.#minMs
   }
 
-  /** The time was up in vain: the next pause is longer. */
   grow(): void {
     this.#nextMs = Math.min(this.#nextMs * 2, this.#maxMs)
   }
 
-  /** All is well again: the next pause is the shortest. */
   reset(): void {
     this.#nextMs = this.#minMs
   }

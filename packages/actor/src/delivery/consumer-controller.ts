@@ -20,18 +20,18 @@ import type {
 import { type ConsumerControllerSettings, consumerControllerSettings } from './settings.ts'
 
 export interface ConsumerControllerOptions<in out A> {
-  /** What should differ from `defaultConsumerControllerSettings`. */
+  /** Overrides for `defaultConsumerControllerSettings`. */
   readonly settings?: Partial<ConsumerControllerSettings>
-  /** For large messages that come in parts: the codec of the producer's `chunking`. */
+  /** Decodes chunked messages. It must match the codec of the producer's `chunking`. */
   readonly codec?: MessageCodec<A>
 }
 
-/** Makes consumers' controllers. */
+/** Creates consumer controllers. */
 export const ConsumerController: {
   /**
-   * The receiving end of reliable delivery: see docs/delivery.md. Serves one producer at a time.
+   * Creates the receiving end of reliable delivery, which serves one producer at a time. See docs/delivery.md.
    *
-   * Do not have it restarted by supervision: let it stop, and start another one.
+   * Do not restart it through supervision: let it stop, and start another.
    */
   create<A>(options?: ConsumerControllerOptions<A>): Behavior<ConsumerControllerCommand<A>>
 } = {
@@ -62,9 +62,9 @@ class ConsumerDriver<A> {
   readonly #window: ConsumerWindow<A>
   readonly #registering: Backoff
   #consumer: ActorRef<Delivery<A>> | undefined
-  /** Whose messages we get. */
+  /** The current producer's controller. */
   #producer: ActorRef<Request | RegisterConsumer<A>> | undefined
-  /** Whose messages we want; undefined once some have come. */
+  /** The producer to register with. Cleared once its messages arrive. */
   #wanted: ActorRef<RegisterConsumer<A>> | undefined
 
   constructor(
@@ -183,7 +183,7 @@ class ConsumerDriver<A> {
         'message could not be decoded and was dropped. Use the same codec in producer and consumer',
       )
       this.#drop(parts, 'Undecodable')
-      // Sent again it would be no better.
+      // Confirm the message, because a resend would fail to decode too.
       this.#perform(this.#window.confirmed(seqNr, this.#now()))
       return
     }

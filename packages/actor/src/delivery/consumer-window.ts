@@ -3,61 +3,59 @@ import type { Request, Sequenced } from './messages.ts'
 import type { ConsumerControllerSettings } from './settings.ts'
 
 export type ConsumerEffect<A> =
-  /** Hand this message, in one or many parts, to the consumer; `confirmed` says when it is done. */
+  /** Deliver the message made of `parts`, and call `confirmed` when the consumer confirms it. */
   | { readonly type: 'Deliver'; readonly parts: readonly Sequenced<A>[] }
-  /** From now on `producer` of this message is whom requests go to. */
+  /** Send future requests to this message's `producer`. */
   | { readonly type: 'Follow'; readonly message: Sequenced<A> }
-  /** To the producer that is followed. */
+  /** Send this request to the current producer. */
   | Request
   /** Ask the producer of this message to begin a session. */
   | { readonly type: 'Register'; readonly message: Sequenced<A> }
-  /** A message that reaches nobody: what is here of it. */
+  /** Report the received parts of an undeliverable message. */
   | {
       readonly type: 'Drop'
       readonly parts: readonly Sequenced<A>[]
       readonly reason: ConsumerDrop
     }
-  /** Call `tick` after this time, instead of whenever was said before. */
+  /** Call `tick` after `delayMs`, replacing any pending tick. */
   | { readonly type: 'TickIn'; readonly delayMs: number }
 
 export type ConsumerDrop = 'MessageTooLarge' | 'PartLost' | 'ProducerChanged'
 
 /**
- * The consumer's side of one stream of messages: takes them in order, once, hands over one at a time,
- * and tells the producer what it has, wants and lacks.
+ * The consumer's side of one message stream. It accepts messages in order and once, delivers one at a time, and sends
+ * the producer confirmations, demand and resend requests.
  *
- * It follows one incarnation of one producer. Another one takes its place with a first message: if it
- * is a successor (the same producer's id), if it was invited, or if nobody is followed. Those that were
- * left do not come back, however late what they sent arrives; unless they are invited again, and then
- * with a new session.
+ * It follows one producer incarnation. Another can take over with an `isFirst` message if it has the same producer id,
+ * if the consumer invited it, or if there is no current producer. Late messages from former incarnations are ignored,
+ * unless those are invited again and begin a new session.
  *
- * Invariants: `#confirmed` <= `#received`; everything in between is delivered, waits, or is being put
- * together; of each message exactly one becomes `Deliver` or `Drop`, except for a delivery that is repeated
- * to a consumer that has started again.
+ * Invariants: `#confirmed` <= `#received`, and every message between them is delivered, waiting or being reassembled.
+ * Each message yields exactly one `Deliver` or `Drop`, except for redelivery to a restarted consumer.
  */
 export class ConsumerWindow<A> {
   readonly #settings: ConsumerControllerSettings
   readonly #backoff: Backoff
-  /** Incarnations that were followed before, and up to which session; oldest first. */
+  /** The last session of each former producer incarnation, oldest first. */
   readonly #left = new Map<string, number>()
   #followed: Sequenced<A> | undefined
   #session = 0
   #received = 0
   #confirmed = 0
   #requested = 0
-  /** What the producer was last told that is confirmed. */
+  /** The last `confirmedSeqNr` sent to the producer. */
   #saidConfirmed = 0
-  /** Of one message that is not complete. */
+  /** The chunks of the message being reassembled. */
   #parts: Sequenced<A>[] = []
-  /** The rest of the message that is being received reaches nobody. */
+  /** Whether the current message's remaining chunks are discarded. */
   #isSkipping = false
   /** Complete messages that wait for the consumer. */
   #waiting: Complete<A>[] = []
   #delivered: Complete<A> | undefined
   #isStarted = false
-  /** The highest number that has arrived; above `#received` when something is missing. */
+  /** The highest sequence number seen. It exceeds `#received` after a gap. */
   #seen = 0
-  /** What is missing up to here was asked for: once is enough, however many messages lie behind a gap. */
+  /** The sequence number up to which a resend was requested, so that each gap causes only one request. */
   #askedUpTo = 0
   #progressAt = 0
   #registeredAt = -Infinity
@@ -67,19 +65,19 @@ export class ConsumerWindow<A> {
     this.#backoff = new Backoff(settings.resendIntervalMinMs, settings.resendIntervalMaxMs)
   }
 
-  /** Messages that are here and not confirmed. */
+  /** The number of complete, unconfirmed messages. */
   get size(): number {
     return this.#waiting.length + (this.#delivered === undefined ? 0 : 1)
   }
 
-  /** The consumer is there; if it has started again, it gets again what it had not confirmed. */
+  /** Starts delivering. A restarted consumer receives its unconfirmed message again. */
   started(): ConsumerEffect<A>[] {
     this.#isStarted = true
     const again = this.#delivered
     return again === undefined ? this.#deliverNext([]) : [{ type: 'Deliver', parts: again.parts }]
   }
 
-  /** `isInvited`: the consumer wants messages of the producer that sent this one. */
+  /** Handles an incoming message. `isInvited` means that the consumer is registering with its producer. */
   received(message: Sequenced<A>, now: number, isInvited: boolean): ConsumerEffect<A>[] {
     const effects: ConsumerEffect<A>[] = []
     if (this.#followed?.incarnation !== message.incarnation) {
@@ -88,14 +86,14 @@ export class ConsumerWindow<A> {
       this.#follow(message, now, effects)
     } else if (message.session > this.#session) {
       this.#session = message.session
-      // Others, or we in an earlier life, have confirmed what lies before the first of a session.
+      // A previous consumer has confirmed everything before a session's first message.
       if (message.isFirst && message.seqNr > this.#received + 1) this.#jumpTo(message.seqNr - 1)
     }
     this.#take(message, now, effects)
     return this.#deliverNext(effects)
   }
 
-  /** The consumer is done with the delivery of this number. */
+  /** Handles the consumer's confirmation of `seqNr`. */
   confirmed(seqNr: number, now: number): ConsumerEffect<A>[] {
     const delivered = this.#delivered
     if (delivered === undefined || delivered.last.seqNr !== seqNr) return []
@@ -106,12 +104,12 @@ export class ConsumerWindow<A> {
     return this.#deliverNext(effects)
   }
 
-  /** The time of `TickIn` is over. */
+  /** Handles the `TickIn` timer. */
   tick(now: number): ConsumerEffect<A>[] {
     if (this.#followed === undefined) return []
     const waitMs = this.#progressAt + this.#backoff.currentMs - now
     if (waitMs > 0) return [{ type: 'TickIn', delayMs: waitMs }]
-    // While the consumer works and nothing is missing, silence means nothing.
+    // A busy consumer with no gaps expects no new messages, so needs no resend.
     const isBusy = this.size > 0 && this.#seen <= this.#received
     const effects: ConsumerEffect<A>[] = []
     if (isBusy) {
@@ -126,14 +124,14 @@ export class ConsumerWindow<A> {
     return effects
   }
 
-  /** The producer's controller has stopped: there is nobody to ask. What is here is still delivered. */
+  /** Handles the termination of the producer's controller. Complete buffered messages are still delivered. */
   producerLost(): ConsumerEffect<A>[] {
     const effects = this.#dropParts('PartLost', [])
     this.#leave()
     return effects
   }
 
-  // ---- whom to follow ----
+  // ---- choosing the producer ----
 
   #mayFollow(message: Sequenced<A>, isInvited: boolean): boolean {
     const left = this.#left.get(message.incarnation)
@@ -143,7 +141,7 @@ export class ConsumerWindow<A> {
     )
   }
 
-  /** A message out of the middle, from somebody who takes us for our own predecessor. */
+  /** Requests a new session from a producer that is still sending its previous consumer's stream. */
   #register(message: Sequenced<A>, now: number): ConsumerEffect<A>[] {
     if (now - this.#registeredAt < this.#settings.resendIntervalMinMs) return []
     this.#registeredAt = now
@@ -151,8 +149,8 @@ export class ConsumerWindow<A> {
   }
 
   #follow(message: Sequenced<A>, now: number, effects: ConsumerEffect<A>[]): void {
-    // A successor knows what became of the messages of its predecessor: sent again from a durable
-    // queue, or given to another worker. To deliver them from here would double them.
+    // A restarted producer resends its predecessor's messages from a durable queue, or gives them to another worker.
+    // Delivering the buffered copies would duplicate them.
     this.#waiting = this.#waiting.filter(({ parts, last }) => {
       if (last.producerId !== message.producerId) return true
       if (parts.length > 0) effects.push({ type: 'Drop', parts, reason: 'ProducerChanged' })
@@ -188,7 +186,7 @@ export class ConsumerWindow<A> {
     this.#askedUpTo = seqNr
   }
 
-  // ---- what arrives ----
+  // ---- receiving ----
 
   #take(message: Sequenced<A>, now: number, effects: ConsumerEffect<A>[]): void {
     const { seqNr, isFirst } = message
@@ -204,11 +202,11 @@ export class ConsumerWindow<A> {
       this.#request(this.#received + 1, effects)
       this.#askedUpTo = this.#requested
     }
-    // Whoever sends a first message wants to hear that it has come, also if it came before.
+    // The producer repeats a session's first message until acknowledged, so acknowledge duplicates too.
     if (isFirst) this.#request(0, effects)
   }
 
-  /** Something went on: from now on it is a short while until the producer is asked again. */
+  /** Records progress, and resets the resend interval to its minimum. */
   #progress(now: number, effects: ConsumerEffect<A>[]): void {
     this.#progressAt = now
     if (!this.#backoff.isLong) return
@@ -222,7 +220,7 @@ export class ConsumerWindow<A> {
     const isWhole = message.type === 'SequencedMessage'
     const index = isWhole ? 0 : message.index
     if (index === 0) {
-      // Only without resending: the end of the message before was lost.
+      // Leftover chunks mean that the previous message's end was lost, which requires `onlyFlowControl`.
       this.#dropParts('PartLost', effects)
       this.#isSkipping = false
     } else if (index !== this.#parts.length && !this.#isSkipping) {
@@ -239,7 +237,7 @@ export class ConsumerWindow<A> {
     this.#isSkipping = false
   }
 
-  /** What came of the current message reaches nobody, nor does what is still to come of it. */
+  /** Drops the current message, including its future chunks. */
   #skip(reason: ConsumerDrop, effects: ConsumerEffect<A>[]): void {
     this.#dropParts(reason, effects)
     this.#isSkipping = true
@@ -251,7 +249,7 @@ export class ConsumerWindow<A> {
     return effects
   }
 
-  // ---- the consumer, and what the producer hears ----
+  // ---- delivering and requesting ----
 
   #deliverNext(effects: ConsumerEffect<A>[]): ConsumerEffect<A>[] {
     while (this.#isStarted && this.#delivered === undefined) {
@@ -266,13 +264,13 @@ export class ConsumerWindow<A> {
   }
 
   #done({ last }: Complete<A>, effects: ConsumerEffect<A>[]): void {
-    // Of a message whose producer was left nobody wants to know any more.
+    // A former producer's messages need no confirmation.
     const isOurs = last.incarnation === this.#followed?.incarnation
     if (isOurs) this.#confirmed = Math.max(this.#confirmed, last.seqNr)
     if (!this.#askForMore(effects) && isOurs && last.ack) this.#request(0, effects)
   }
 
-  /** Asks for more when half of the window is used up. */
+  /** Requests more messages once half of the window is used. */
   #askForMore(effects: ConsumerEffect<A>[]): boolean {
     const { flowControlWindow } = this.#settings
     if (this.#requested - this.#base > flowControlWindow / 2) return false
@@ -281,8 +279,8 @@ export class ConsumerWindow<A> {
   }
 
   /**
-   * The window opens in front of this. While all that is here is the beginning of one large message,
-   * its parts do not count, or a message larger than the window would never be complete.
+   * The sequence number at which the window starts. If only an incomplete message is buffered, its chunks are excluded,
+   * so that a message larger than the window can complete.
    */
   get #base(): number {
     return this.size === 0 ? this.#received : this.#confirmed
@@ -306,10 +304,10 @@ export class ConsumerWindow<A> {
 }
 
 interface Complete<A> {
-  /** None when they were dropped; then the message is confirmed without being delivered. */
+  /** Empty if the message was dropped. It is then confirmed without being delivered. */
   readonly parts: readonly Sequenced<A>[]
   readonly last: Sequenced<A>
 }
 
-/** More lives of one producer than its messages can be late. */
+/** How many former producer incarnations are remembered: more than a delayed message can outlast. */
 const LEFT_MAX = 16

@@ -5,22 +5,18 @@ import { contentOf, type MessageCodec, requireBytes } from './message-codec.ts'
 import type { Entry } from './producer-window.ts'
 import { encodeRecord, QueueState, readLog, type StoredEntry } from './queue-log.ts'
 
-/** Where and how a durable queue is kept. */
+/** Options for `DiskProducerQueue`. */
 export interface DiskProducerQueueOptions {
-  /**
-   * From this length on, in bytes, the log is written anew when less than half of it is of any use.
-   * Default 1 MiB.
-   */
+  /** The size in bytes above which the log is compacted, once less than half of it is live. Default 1 MiB. */
   readonly compactBytes?: number
 }
 
 /**
- * A durable queue in one file of a disk: a log of what was sent and what was confirmed. What waits
- * while the disk works is written together, so that a slow disk costs waiting and not throughput.
+ * A durable queue that logs sent and confirmed messages to one file. Writes are batched, so a slow disk costs latency,
+ * not throughput. Unconfirmed messages are also kept in memory. Use one queue per file, and one controller per queue.
  *
- * What is unconfirmed is also kept in memory. One queue per file, and one controller per queue. Of a
- * crash in the middle of a write nothing is left that was not acknowledged; a file that is damaged
- * otherwise is refused with QUEUE_DAMAGED and left as it is.
+ * A record torn by a crash was never acknowledged, and is discarded. Other damage throws QUEUE_DAMAGED, and leaves the
+ * file unchanged.
  */
 export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
   readonly #disk: Disk
@@ -31,12 +27,12 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
   #logBytes = 0
   #isLoaded = false
   #hasWarnedOfCodec = false
-  /** A write has failed: what is at the end of the file is not known until the file is written anew. */
+  /** Whether a write may have left a partial record, so that the file must be rewritten. */
   #isTailUnknown = false
   #pending: Batch = emptyBatch()
   #last: Promise<unknown> = Promise.resolve()
 
-  /** `file`: its path on the disk. `codec`: for the messages; `jsonCodec()` for plain data. */
+  /** Creates a queue at the path `file`. For plain data, pass `jsonCodec()` as `codec`. */
   constructor(
     disk: Disk,
     file: string,
@@ -56,7 +52,7 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
       this.#state = state
       this.#logBytes = bytes.length
       this.#isTailUnknown = false
-      // Decoded first: a file that is refused must not have been changed.
+      // Decode before repairing, so that a rejected file stays unchanged.
       const unconfirmed = state.snapshot().sent.map((entry) => this.#decoded(entry))
       if (tornBytes > 0) await this.#writeAnew()
       this.#isLoaded = true
@@ -94,7 +90,7 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
     })
   }
 
-  /** Adds to what the next write will say, and resolves when it has said it. */
+  /** Adds to the next batch, and resolves when it is written. */
   #store(add: (batch: Batch) => void): Promise<void> {
     const batch = this.#pending
     add(batch)
@@ -116,7 +112,7 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
     const record = { isSnapshot: false, currentSeqNr: last, sent, confirmed }
     const bytes = encodeRecord(record)
     const length = this.#logBytes + bytes.length
-    // From here on the memory is ahead of the file; if the write fails, the next one makes up for it.
+    // Memory is now ahead of the file. If this write fails, the next one rewrites the file.
     this.#state.apply(record)
     const isWaste = length > this.#compactBytes && length > 2 * this.#state.liveBytes
     if (this.#isTailUnknown || isWaste) return this.#writeAnew()

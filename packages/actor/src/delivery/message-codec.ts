@@ -4,15 +4,15 @@ import type { Payload } from './producer-window.ts'
 
 /** Turns messages into bytes and back. Both throw when they cannot. */
 export interface MessageCodec<in out A> {
-  /** The bytes of `message`. They are read before the next call, so a codec may use its buffer again. */
+  /** Encodes `message`. The bytes are read before the next call, so a codec may reuse its buffer. */
   encode(message: A): Uint8Array
-  /** The message of these bytes. */
+  /** Decodes a message. */
   decode(bytes: Uint8Array): A
 }
 
 /**
- * JSON, for plain data. Rejects what JSON would change: refs, dates, maps, bytes, NaN. A class instance
- * becomes its `toJSON()` or a plain object of its own fields. Fields that are undefined are left out.
+ * Creates a JSON codec for plain data. It rejects values that JSON would change: refs, dates, maps, bytes, NaN. A class
+ * instance becomes its `toJSON()` or a plain object of its own fields. Undefined fields are omitted.
  */
 export function jsonCodec<A>(): MessageCodec<A> {
   return {
@@ -25,7 +25,10 @@ export function jsonCodec<A>(): MessageCodec<A> {
   }
 }
 
-/** The bytes in text, in a `DataView` or in the `{ bytes, version }` of a persistence codec. Otherwise undefined. */
+/**
+ * Extracts the bytes of a string, a `DataView` or a persistence codec's `{ bytes, version }`. Otherwise returns
+ * undefined.
+ */
 export function contentOf(encoded: unknown): Uint8Array | undefined {
   if (typeof encoded === 'string') return new TextEncoder().encode(encoded)
   if (encoded instanceof DataView)
@@ -34,7 +37,10 @@ export function contentOf(encoded: unknown): Uint8Array | undefined {
   return hasBytes ? requireBytes(encoded.bytes) : undefined
 }
 
-/** Refuses what `new Uint8Array` would turn into no bytes: text, or the `{ bytes, version }` of a persistence codec. */
+/**
+ * Converts a codec's result to bytes. Rejects strings and `{ bytes, version }` objects, whose content `new Uint8Array`
+ * would lose.
+ */
 export function requireBytes(encoded: unknown): Uint8Array {
   if (encoded instanceof Uint8Array) return encoded
   const isObject = typeof encoded === 'object' && encoded !== null
@@ -46,15 +52,15 @@ export function requireBytes(encoded: unknown): Uint8Array {
   throw wrongType('the codec did not return bytes; use jsonCodec of troupe/actor/delivery')
 }
 
-/** How a producer's controller cuts large messages. */
+/** Settings for splitting large messages into chunks. */
 export interface Chunking<in out A> {
-  /** Most bytes in one part. A message that is no larger travels as it is. */
+  /** The maximum chunk size, in bytes. Messages that fit are sent whole. */
   readonly bytesMax: number
-  /** The consumer's controller needs the same one. */
+  /** Encodes messages. The consumer's controller needs the same codec. */
   readonly codec: MessageCodec<A>
 }
 
-/** The message as it travels: in one piece, or in parts. */
+/** Returns the message whole, or as chunks if it exceeds `chunking.bytesMax`. */
 export function payloadsOf<A>(message: A, chunking: Chunking<A> | undefined): Payload<A>[] {
   const whole: Payload<A>[] = [{ type: 'Whole', message }]
   if (chunking === undefined) return whole
@@ -69,12 +75,12 @@ export function payloadsOf<A>(message: A, chunking: Chunking<A> | undefined): Pa
     type: 'Chunk',
     index,
     isLast: index === count - 1,
-    // A copy: the parts outlive each other, and a codec may use its buffer again.
+    // Copy, because chunks have different lifetimes and the codec may reuse its buffer.
     bytes: new Uint8Array(bytes.subarray(index * bytesMax, (index + 1) * bytesMax)),
   }))
 }
 
-/** The bytes of all parts of one message. */
+/** Concatenates a message's chunks. */
 export function joined(parts: readonly Uint8Array[]): Uint8Array {
   const bytes = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0))
   let at = 0

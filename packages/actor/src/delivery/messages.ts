@@ -10,18 +10,18 @@ import type { Send } from './producer-window.ts'
 export interface RequestNext<in out A> {
   readonly type: 'RequestNext'
   readonly producerId: string
-  /** The last number given to a message. */
+  /** The last sequence number assigned. */
   readonly currentSeqNr: number
   /** All messages up to this number are confirmed; 0: none yet. */
   readonly confirmedSeqNr: number
   readonly sendNextTo: ActorRef<A>
-  /** The same with a receipt. */
+  /** Like `sendNextTo`, but replies with a confirmation. */
   readonly askNextTo: ActorRef<MessageWithConfirmation<A>>
 }
 
 /**
- * A message whose producer wants a receipt: the number of the message, once the consumer has
- * confirmed it; with a durable queue once it is stored. None comes for a message that was lost.
+ * A message whose sequence number is sent to `replyTo` once the consumer confirms it or, with a durable queue, once it
+ * is stored. A lost message gets no reply.
  */
 export interface MessageWithConfirmation<out A> {
   readonly type: 'MessageWithConfirmation'
@@ -31,51 +31,51 @@ export interface MessageWithConfirmation<out A> {
 
 // ---- between a consumer and its controller ----
 
-/** One message. The next one comes after `Confirmed` was sent to `confirmTo`. */
+/** A message for the consumer. The next follows once it sends `Confirmed` to `confirmTo`. */
 export interface Delivery<out A> {
   readonly type: 'Delivery'
   readonly message: A
   readonly producerId: string
-  /** Counted by the producer from 1; rises from one delivery to the next, not always by one. */
+  /** The producer's sequence number, from 1. It increases with each delivery, possibly with gaps. */
   readonly seqNr: number
   readonly confirmTo: ActorRef<Confirmed>
 }
 
-/** The consumer is done with the delivery of this number. For any other number it does nothing. */
+/** Confirms that the consumer has processed the current delivery. Any other `seqNr` is ignored. */
 export interface Confirmed {
   readonly type: 'Confirmed'
   readonly seqNr: number
 }
 
-// ---- between controllers, also of different nodes ----
+// ---- between controllers, possibly on different nodes ----
 
 /**
- * What a consumer's controller understands. `Start` and `RegisterToProducer` are for applications,
- * the rest is said by producers' controllers.
+ * The messages of a consumer controller. Applications send `Start` and `RegisterToProducer`; producer controllers send
+ * the rest.
  */
 export type ConsumerControllerCommand<A> =
   /**
-   * Deliver to this actor. Also from a consumer that has started again: it gets again what it had not
-   * confirmed. The controller stops when its consumer does.
+   * Starts delivery to `deliverTo`. A restarted consumer sends this again, and receives its unconfirmed message again.
+   * The controller stops when its consumer does.
    */
   | { readonly type: 'Start'; readonly deliverTo: ActorRef<Delivery<A>> }
-  /** Ask this producer's controller for messages, until some come. */
+  /** Registers with a producer controller, retrying until its messages arrive. */
   | { readonly type: 'RegisterToProducer'; readonly producer: ActorRef<RegisterConsumer<A>> }
   | Sequenced<A>
 
-/** To a producer's controller: send to this consumer from now on. */
+/** Makes a producer controller send to `consumer` from now on. */
 export interface RegisterConsumer<in out A> {
   readonly type: 'RegisterConsumer'
   readonly consumer: ActorRef<ConsumerControllerCommand<A>>
 }
 
-/** A message on its way. */
+/** A whole message in transit between controllers. */
 export interface SequencedMessage<in out A> extends Numbered<A> {
   readonly type: 'SequencedMessage'
   readonly message: A
 }
 
-/** A part of the bytes of a message that is too large to travel in one piece. */
+/** One chunk of a message that is too large to send whole. */
 export interface SequencedChunk<in out A> extends Numbered<A> {
   readonly type: 'SequencedChunk'
   /** 0 for the first part of the message. */
@@ -86,25 +86,25 @@ export interface SequencedChunk<in out A> extends Numbered<A> {
 
 interface Numbered<in out A> {
   readonly producerId: string
-  /** Names one life of the producer's controller: numbers start again with each. */
+  /** Identifies one run of the producer controller. Sequence numbers are comparable only within it. */
   readonly incarnation: string
-  /** Counts the consumers that this incarnation has served. */
+  /** Increases whenever a consumer registers or is lost. */
   readonly session: number
-  /** From 1. */
+  /** Starts at 1. */
   readonly seqNr: number
-  /** The first of its session: here a consumer that knows nothing begins. */
+  /** Whether this is the session's first message, at which a new consumer starts. */
   readonly isFirst: boolean
-  /** The producer wants to know soon that it is confirmed. */
+  /** Whether the producer wants this message's confirmation immediately. */
   readonly ack: boolean
   readonly producer: ActorRef<Request | RegisterConsumer<A>>
 }
 
-/** A message on its way, whole or in parts. */
+/** A message or chunk in transit between controllers. */
 export type Sequenced<A> = SequencedMessage<A> | SequencedChunk<A>
 
 /**
- * What a consumer's controller has, wants and lacks. It always says all of it, so that one of these
- * makes up for any number of lost ones.
+ * A consumer controller's confirmations, demand and resend request. Each `Request` carries the full state, so it
+ * replaces any lost ones.
  */
 export interface Request {
   readonly type: 'Request'
@@ -116,18 +116,18 @@ export interface Request {
   readonly requestUpToSeqNr: number
   /** Messages from this number on have to be sent again; 0: none. */
   readonly resendFromSeqNr: number
-  /** Nothing has to be kept for sending it again. */
+  /** Whether the producer may discard sent messages, because none is resent. */
   readonly onlyFlowControl: boolean
 }
 
-/** Who sends. */
+/** Identifies the sending controller. */
 export interface Origin<in out A> {
   readonly producerId: string
   readonly incarnation: string
   readonly producer: ActorRef<Request | RegisterConsumer<A>>
 }
 
-/** The message in which an entry travels. */
+/** Builds the wire message for an entry. */
 export function sequenced<A>(
   { entry: { seqNr, ack, payload }, session, isFirst }: Send<A>,
   { producerId, incarnation, producer }: Origin<A>,

@@ -19,23 +19,24 @@ import {
 import { type Payload, type ProducerEffect, ProducerWindow } from './producer-window.ts'
 import { producerControllerSettings } from './settings.ts'
 
-/** What a producer's controller understands. Applications say `Start` and `RegisterConsumer`. */
+/** The messages of a producer controller. Applications send `Start` and `RegisterConsumer`. */
 export type ProducerControllerCommand<A> =
-  /** Ask this actor for messages, one `RequestNext` at a time. The controller stops when it does. */
+  /**
+   * Starts requesting messages from `producer`, one `RequestNext` at a time. The controller stops when `producer` does.
+   */
   | { readonly type: 'Start'; readonly producer: ActorRef<RequestNext<A>> }
   | RegisterConsumer<A>
   | Request
 
-/** Makes producers' controllers. */
+/** Creates producer controllers. */
 export const ProducerController: {
   /**
-   * The sending end of reliable delivery to one consumer: see docs/delivery.md. `producerId` names
-   * the stream for the consumer; use it nowhere else. With a durable queue, keep it over restarts.
-   * Without one, use a new id for each controller: it numbers its messages from 1 again, and a consumer
-   * that deduplicates by `producerId` and `seqNr` would discard them.
+   * Creates the sending end of reliable delivery to one consumer; see docs/delivery.md. `producerId` must uniquely
+   * identify the stream. With a durable queue, keep it across restarts. Without one, use a new id for each controller:
+   * numbering restarts at 1, so a consumer that deduplicates by `producerId` and `seqNr` would discard the messages.
    *
-   * Do not have it restarted by supervision: let it stop, and start another one. When it stops without
-   * a durable queue, every message that is not confirmed becomes a dead letter (Unconfirmed).
+   * Do not restart the controller through supervision: let it stop, and start another. If it stops without a durable
+   * queue, unconfirmed messages become dead letters (Unconfirmed).
    */
   create<A>(
     producerId: string,
@@ -70,7 +71,7 @@ class PointToPointDriver<A> extends ProducerDriver<
         this.perform(this.machine?.registered())
         return Behaviors.same
       case 'Request':
-        // Meant for an earlier life under the same ref, whose numbers are not ours.
+        // Ignore requests for an earlier incarnation, whose sequence numbers are unrelated.
         if (message.incarnation === this.#incarnation) {
           this.perform(this.machine?.request(message))
         }

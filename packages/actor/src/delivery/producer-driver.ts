@@ -21,31 +21,31 @@ import { QueueClient, type QueueEvent } from './queue-client.ts'
 import type { ProducerControllerSettings } from './settings.ts'
 import { ValueAudit } from '../telemetry/value-audit.ts'
 
-/** How a producer's controller works. */
+/** Options for a producer controller. */
 export interface ProducerControllerOptions<in out A> {
-  /** What should differ from `defaultProducerControllerSettings`. */
+  /** Overrides for `defaultProducerControllerSettings`. */
   readonly settings?: Partial<ProducerControllerSettings>
-  /** Keeps unconfirmed messages over the end of the controller. Default: they end with it. */
+  /** Preserves unconfirmed messages when the controller stops. Default: they are lost. */
   readonly durableQueue?: DurableProducerQueue<A>
   /** Cuts large messages into parts. Default: each message travels in one piece. */
   readonly chunking?: Chunking<A>
 }
 
-/** Their names: a misspelled queue would keep nothing. */
+/** The valid option names. A misspelled `durableQueue` would otherwise silently disable storage. */
 export const PRODUCER_OPTIONS: Readonly<Record<keyof ProducerControllerOptions<never>, true>> = {
   settings: true,
   durableQueue: true,
   chunking: true,
 }
 
-/** A message of the producer, as a message of its controller. */
+/** Wraps a producer's message for the controller's mailbox. */
 interface Accept<A> {
   readonly type: 'Accept'
   readonly message: A
   readonly replyTo: ActorRef<number> | undefined
 }
 
-/** The messages that `ProducerDriver` handles for both protocols. */
+/** The messages common to point-to-point and work-pulling controllers. */
 export type DriverMessage<A> =
   | { readonly type: 'Start'; readonly producer: ActorRef<RequestNext<A>> }
   | Accept<A>
@@ -65,8 +65,8 @@ interface Machine<A, Effect> {
 type Context<A, Own> = ActorContext<Own | DriverMessage<A> | Request | RegisterConsumer<A>>
 
 /**
- * A controller's side towards its producer and its durable queue: requests messages, stores them and
- * sends receipts. A subclass adds the side towards consumers, whose messages are `Own`.
+ * The base of both producer controllers. It requests messages from the producer, stores them and sends receipts.
+ * Subclasses communicate with consumers through messages of type `Own`.
  */
 export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect>> {
   protected readonly context: Context<A, Own>
@@ -79,7 +79,7 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
   readonly #durableQueue: DurableProducerQueue<A> | undefined
   readonly #sendNextTo: ActorRef<A>
   readonly #askNextTo: ActorRef<MessageWithConfirmation<A>>
-  /** Who waits for which number, lowest first. */
+  /** The refs that await a confirmation, by ascending sequence number. */
   readonly #receipts = new Map<number, ActorRef<number>>()
   /** The trace in which each buffered message was accepted. */
   readonly #traces = new WeakMap<Payload<A>, unknown>()
@@ -111,7 +111,7 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
   protected abstract restore(state: DurableState<A>): void
   protected abstract handle(message: Own): Behavior<Own | DriverMessage<A>>
   protected abstract perform(effects?: readonly Effect[]): void
-  /** A watched actor other than the producer has stopped. */
+  /** Handles the termination of a watched actor other than the producer. */
   protected abstract terminated(ref: ActorRef<never>): void
   protected abstract unconfirmed(): readonly Payload<A>[]
 
@@ -190,17 +190,17 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
     })
   }
 
-  /** Drops a message that was not requested or cannot be encoded. */
+  /** Accepts a producer's message, or drops it if it is unrequested or cannot be encoded. */
   #accept({ message, replyTo }: Accept<A>): void {
     const { machine } = this
     if (machine?.isAsked !== true) return this.#drop(message, 'NotRequested')
     const payloads = this.#payloadsOf(message, replyTo)
-    // The producer has used up its turn for nothing: it gets another one.
+    // The dropped message used up the producer's `RequestNext`, so send another.
     if (payloads === undefined) this.requestNext()
     const carried = captureCarried(this.context.system, this.context.self, message)
     if (payloads === undefined) return
     if (carried !== undefined) for (const payload of payloads) this.#traces.set(payload, carried)
-    // With a durable queue the receipt comes from there.
+    // With a durable queue, storing triggers the receipt, so no consumer acknowledgment is needed.
     const effects = machine.accept(payloads, replyTo !== undefined && this.queue === undefined)
     if (replyTo !== undefined) this.#receipts.set(machine.currentSeqNr, replyTo)
     this.perform(effects)
@@ -252,7 +252,7 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
     this.#receipts.delete(seqNr)
   }
 
-  /** Receipts for all up to this number; with `isEach` false for this one only, and none for the others. */
+  /** Sends the receipts up to `toSeqNr`. Unless `isEach`, sends only that of `toSeqNr`, and discards earlier ones. */
   protected receiptsUpTo(toSeqNr: number, isEach: boolean): void {
     for (const seqNr of this.#receipts.keys()) {
       if (seqNr > toSeqNr) break
@@ -261,12 +261,12 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
     }
   }
 
-  /** The outcome for this number is unknown: the waiting caller gets no reply. */
+  /** Discards the receipt of a message whose outcome is unknown. Its sender gets no reply. */
   protected forget(seqNr: number): void {
     this.#receipts.delete(seqNr)
   }
 
-  /** Reports what is lost with a controller that stops. */
+  /** Reports a stopping controller's unconfirmed messages as dead letters. */
   #dropUnconfirmed(): void {
     for (const payload of this.unconfirmed()) {
       if (payload.type === 'Whole') this.#drop(payload.message, 'Unconfirmed')

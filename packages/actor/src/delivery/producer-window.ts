@@ -1,6 +1,6 @@
 import { assert } from '../errors.ts'
 
-/** What travels under one number: a message, or a part of a large one. */
+/** A whole message, or one chunk of a large message. */
 export type Payload<A> =
   | { readonly type: 'Whole'; readonly message: A }
   | {
@@ -10,13 +10,13 @@ export type Payload<A> =
       readonly bytes: Uint8Array
     }
 
-/** What a number stands for; with a durable queue this is what is stored. */
+/** A numbered payload, as a durable queue stores it. */
 export interface Entry<A> {
-  /** From 1, without gaps. */
+  /** The sequence number, consecutive from 1. */
   readonly seqNr: number
   /** The message, or one part of it. */
   readonly payload: Payload<A>
-  /** The producer wants to know soon that it is confirmed. */
+  /** Whether the producer wants this entry's confirmation immediately. */
   readonly ack: boolean
 }
 
@@ -29,13 +29,13 @@ export interface Send<A> {
 
 export type ProducerEffect<A> =
   | Send<A>
-  /** The producer may hand over one message. */
+  /** Request one message from the producer. */
   | { readonly type: 'RequestNext' }
-  /** To be made durable; `stored` says when it is. */
+  /** Store the entries durably, and then call `stored`. */
   | { readonly type: 'Store'; readonly entries: readonly Entry<A>[] }
   /**
-   * The consumer has confirmed these. With `isEach` false only the last of them for certain: others
-   * may have been lost on the way.
+   * The consumer has confirmed this range. Unless `isEach`, only `toSeqNr` certainly arrived, and earlier messages may
+   * be lost.
    */
   | {
       readonly type: 'Confirmed'
@@ -51,7 +51,7 @@ export interface ProducerWindowSettings {
   readonly bufferMax: number
 }
 
-/** What a consumer has, wants and lacks: the numbers of its `Request`. */
+/** The flow control fields of a consumer's `Request`. */
 export interface Demand {
   readonly session: number
   readonly confirmedSeqNr: number
@@ -60,25 +60,24 @@ export interface Demand {
   readonly onlyFlowControl: boolean
 }
 
-/** Where a durable queue left off. */
+/** The state restored from a durable queue. */
 export interface Restored<A> {
-  /** The last number that was given to a message; 0: none yet. */
+  /** The last sequence number assigned, or 0. */
   readonly currentSeqNr: number
-  /** Without gaps, up to `currentSeqNr`. */
+  /** The unconfirmed entries, in order. Except with work pulling, they are consecutive up to `currentSeqNr`. */
   readonly unconfirmed: readonly Entry<A>[]
 }
 
 /**
- * The producer's side of one stream of messages: numbers them, keeps them until they are confirmed,
- * and sends no further than the consumer allows.
+ * The producer's side of one message stream. It numbers messages, keeps them until they are confirmed, and sends only
+ * as many as the consumer requests.
  *
- * A consumer that registers begins a session. Of a new session only the first unconfirmed message is
- * sent, marked as the first and again and again, until the consumer says what it wants: then the
- * consumer is known to be there and to know where it is. Whatever consumers say in the words of an
- * older session is ignored.
+ * Each consumer registration begins a session. Only the first unconfirmed message is sent, repeatedly and marked
+ * `isFirst`, until the consumer's `Request` shows that it is alive and knows its position. Requests from older sessions
+ * are ignored.
  *
- * Invariants: `#entries` are the messages from `#heldFrom` to `#last`, without gaps;
- * `#confirmed` <= `#sent` <= `#last`; a number once given always means the same message.
+ * Invariants: `#entries` holds `#heldFrom` to `#last`, without gaps; `#confirmed` <= `#sent` <= `#last`; sequence
+ * numbers are never reused.
  */
 export class ProducerWindow<A> {
   readonly #settings: ProducerWindowSettings
@@ -90,17 +89,17 @@ export class ProducerWindow<A> {
   #confirmed = 0
   #session = 0
   #isConnected = false
-  /** The consumer has said something in this session. */
+  /** Whether the consumer has sent a `Request` in this session. */
   #isHeard = false
   #isResendingFirst = false
   #onlyFlowControl = false
-  /** Sent in this session up to here; what was to be sent again counts as unsent. */
+  /** The last sequence number sent in this session. A resend request rewinds it. */
   #sent = 0
   #requested = 0
   #isStarted = false
   #isAsked = false
 
-  /** `isDurable`: messages are sent when they are `stored`, not before. */
+  /** If `isDurable`, messages are sent only after `stored`. */
   constructor(settings: ProducerWindowSettings, isDurable = false, restored?: Restored<A>) {
     this.#settings = settings
     this.#isDurable = isDurable
@@ -120,46 +119,43 @@ export class ProducerWindow<A> {
     return this.#confirmed
   }
 
-  /** Kept because they are not confirmed, or not sent yet; oldest first. */
+  /** The unconfirmed and unsent entries, oldest first. */
   get unconfirmed(): readonly Entry<A>[] {
     return this.#entries
   }
 
-  /** The producer is there, for the first time or again. */
+  /** Handles the producer's start or restart. */
   started(): ProducerEffect<A>[] {
     this.#isStarted = true
     this.#isAsked = false
     return this.#demand([])
   }
 
-  /** A consumer is there, another one or the same one again. */
+  /** Begins a session for a new or returning consumer. */
   registered(): ProducerEffect<A>[] {
     this.#session++
     this.#isConnected = true
     this.#isHeard = false
     this.#onlyFlowControl = false
     this.#sent = this.#heldFrom - 1
-    // What the last consumer lost and nobody keeps is over.
+    // Messages discarded under `onlyFlowControl` cannot be resent, so count them as confirmed.
     this.#confirmed = this.#sent
     this.#requested = this.#heldFrom
     return this.#demand(this.#pump([]))
   }
 
-  /** The consumer is gone for good; the messages wait for the next one. */
+  /** Ends the session of a terminated consumer. Messages wait for the next consumer. */
   consumerLost(): void {
     this.#session++
     this.#isConnected = false
   }
 
-  /** The producer was asked for a message and has not handed it over yet. */
+  /** Whether a `RequestNext` to the producer is outstanding. */
   get isAsked(): boolean {
     return this.#isAsked
   }
 
-  /**
-   * Takes the one message that was asked for, in one or many parts. `ack`: the producer waits for its
-   * confirmation.
-   */
+  /** Accepts the requested message, whole or in chunks. `ack` means that the producer awaits its confirmation. */
   accept(payloads: readonly Payload<A>[], ack: boolean): ProducerEffect<A>[] {
     assert(this.#isAsked, 'the message was sent without demand')
     this.#isAsked = false
@@ -175,13 +171,13 @@ export class ProducerWindow<A> {
     return this.#demand([{ type: 'Store', entries }])
   }
 
-  /** These are durable now. */
+  /** Marks entries as durable, so they can be sent. */
   stored(entries: readonly Entry<A>[]): ProducerEffect<A>[] {
     for (const { seqNr } of entries) this.#unstored.delete(seqNr)
     return this.#pump([])
   }
 
-  /** What a consumer has, wants and lacks. What makes no sense is ignored: it came from elsewhere, or late. */
+  /** Applies a consumer's confirmations, demand and resend request. Ignores stale or invalid requests. */
   request(demand: Demand): ProducerEffect<A>[] {
     const { session, confirmedSeqNr, requestUpToSeqNr, resendFromSeqNr } = demand
     if (session !== this.#session || !this.#isConnected) return []
@@ -197,7 +193,7 @@ export class ProducerWindow<A> {
     return this.#demand(this.#pump(effects))
   }
 
-  /** The time of `ResendFirstIn` is over. */
+  /** Handles the `ResendFirstIn` timer. */
   resendFirst(): ProducerEffect<A>[] {
     this.#isResendingFirst = false
     const first = this.#entries[0]
@@ -227,12 +223,12 @@ export class ProducerWindow<A> {
 
   #resendFrom(from: number, requestUpTo: number): void {
     if (this.#onlyFlowControl) {
-      // What the consumer lacks is lost, and must not take room in the window for ever.
+      // Lost messages are never resent, so they must not keep occupying the window.
       this.#requested = Math.max(this.#requested, this.#sent + Math.max(0, requestUpTo - from + 1))
     } else if (from <= this.#sent) this.#sent = Math.max(this.#confirmed, from - 1)
   }
 
-  /** Sends what may be sent and was not yet. */
+  /** Sends unsent entries, as far as demand allows. */
   #pump(effects: ProducerEffect<A>[]): ProducerEffect<A>[] {
     if (!this.#isConnected) return effects
     while (this.#sent < this.#last && this.#sent < this.#requested) {

@@ -5,19 +5,18 @@ import type { DurableProducerQueue, DurableState } from './durable-producer-queu
 import type { Entry } from './producer-window.ts'
 import type { ProducerControllerSettings } from './settings.ts'
 
-/** How long and how often to ask a queue. */
 type QueueSettings = Pick<ProducerControllerSettings, 'queueTimeoutMs' | 'queueAttempts'>
 
-/** What comes of questions to a durable queue, as messages of the controller that asked. */
+/** The outcomes of durable queue calls, as messages to the controller. */
 export type QueueEvent<A> =
   | { readonly type: 'Loaded'; readonly state: DurableState<A> }
   | { readonly type: 'Stored'; readonly entries: readonly Entry<A>[] }
-  /** To be handed to `confirmationsStored`. */
+  /** The controller must call `confirmationsStored`. */
   | { readonly type: 'ConfirmationsStored' }
-  /** To be thrown. */
+  /** The controller must throw `cause`. */
   | { readonly type: 'QueueFailed'; readonly cause: unknown }
 
-/** A controller's way to its durable queue: patient, and in order where order matters. */
+/** Calls a controller's durable queue with timeouts and retries, and stores confirmations in order. */
 export class QueueClient<A> {
   readonly #context: ActorContext<QueueEvent<A>>
   readonly #queue: DurableProducerQueue<A>
@@ -50,7 +49,7 @@ export class QueueClient<A> {
     )
   }
 
-  /** One write at a time, so that what is stored has no gaps whatever happens in between. */
+  /** Stores confirmations one batch at a time, so that a failure cannot leave gaps. */
   storeConfirmed(seqNrs: readonly number[]): void {
     for (const seqNr of seqNrs) this.#unstored.push(seqNr)
     if (this.#isStoring || this.#unstored.length === 0) return
@@ -68,7 +67,7 @@ export class QueueClient<A> {
     this.storeConfirmed([])
   }
 
-  /** The controller stops: nothing is tried again, the queue may belong to the next one soon. */
+  /** Ends retries when the controller stops, because its successor may take over the queue. */
   end(): void {
     this.#isOver = true
   }
@@ -91,7 +90,7 @@ export class QueueClient<A> {
       try {
         return await within(platform, timeoutMs, work)
       } catch (error) {
-        // Of a queue that knows better: to try again would not help.
+        // An `ActorError` marks a permanent failure, which a retry cannot fix.
         if (error instanceof ActorError) throw error
         cause = error
       }

@@ -9,21 +9,21 @@ export interface StoredEntry {
   readonly bytes: Uint8Array
 }
 
-/** One step of the log. What it says is there as a whole or not at all. */
+/** One atomic record of the log. */
 export interface LogRecord {
-  /** Nothing that was said before counts any more. */
+  /** Whether this record replaces all earlier ones. */
   readonly isSnapshot: boolean
-  /** The last number ever given. */
+  /** The highest sequence number assigned. */
   readonly currentSeqNr: number
   readonly sent: readonly StoredEntry[]
   readonly confirmed: readonly number[]
 }
 
-/** What a log amounts to. */
+/** The state built by replaying a log. */
 export class QueueState {
   readonly unconfirmed: Map<number, StoredEntry> = new Map()
   currentSeqNr = 0
-  /** How long a snapshot would be, about. */
+  /** The approximate size of a snapshot, in bytes. */
   liveBytes = 0
 
   apply({ isSnapshot, currentSeqNr, sent, confirmed }: LogRecord): void {
@@ -58,8 +58,8 @@ export class QueueState {
 }
 
 /**
- * A record as bytes: a mark, the length of the body, its checksum (CRC-32, ISO 3309), the body.
- * Numbers are big-endian.
+ * Encodes a record as a magic number, the body's length, its checksum (CRC-32, ISO 3309) and the body. Numbers are
+ * big-endian.
  */
 export function encodeRecord({ isSnapshot, currentSeqNr, sent, confirmed }: LogRecord): Uint8Array {
   const length = sent.reduce((sum, entry) => sum + sizeOf(entry), 17 + 8 * confirmed.length)
@@ -94,10 +94,9 @@ export function encodeRecord({ isSnapshot, currentSeqNr, sent, confirmed }: LogR
   return bytes
 }
 
-/** What `readLog` found. */
 export interface ReadLog {
   readonly state: QueueState
-  /** Bytes at the end that a crash has left of a record that nobody was told of; to be cut off. */
+  /** The length of an unacknowledged final record that a crash left incomplete. It must be truncated. */
   readonly tornBytes: number
 }
 
@@ -130,7 +129,7 @@ export function readLog(bytes: Uint8Array, file: string): ReadLog {
   return { state, tornBytes: 0 }
 }
 
-/** A crash leaves the beginning of a record; a power cut may also leave sectors of it as zeros. */
+/** Detects an interrupted append: a crash truncates the record, and a power cut may also zero its sectors. */
 function isTornAppend(bytes: Uint8Array, start: number): boolean {
   const tail = bytes.subarray(start)
   // A file that starts with a snapshot was written by an atomic replace.
@@ -171,7 +170,7 @@ function recordAt(
   return { record: decodeBody(bytes, view, body), end }
 }
 
-/** The checksum was right, so this is what `encodeRecord` wrote. */
+/** Decodes a record body without validation, because its checksum has matched. */
 function decodeBody(bytes: Uint8Array, view: DataView, start: number): LogRecord {
   let at = start
   const u8 = (): number => view.getUint8(at++)
@@ -204,7 +203,7 @@ function sizeOf({ bytes }: StoredEntry): number {
   return ENTRY_HEAD_BYTES + bytes.length
 }
 
-/** `TPQ1` */
+/** The magic number: `TPQ1` in ASCII. */
 const MARK = 0x54505131
 const HEAD_BYTES = 12
 const ENTRY_HEAD_BYTES = 17

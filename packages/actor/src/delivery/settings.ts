@@ -1,24 +1,21 @@
 import { ActorError } from '../errors.ts'
 
-/** Settings of a producer's controller; what cannot work is refused (INVALID_SETTING). */
+/** Settings of a producer controller. Invalid values throw INVALID_SETTING. */
 export interface ProducerControllerSettings {
-  /**
-   * How often the first message to a consumer is sent again until something is heard of the consumer,
-   * in milliseconds.
-   */
+  /** The interval at which a session's first message is resent until the consumer responds, in milliseconds. */
   readonly resendFirstMs: number
   /**
-   * Most messages that a consumer may have sent to it ahead, whatever window it asks for. Also the
-   * most parts of one large message; a larger one is dropped (MessageTooLarge).
+   * The maximum number of messages that a consumer can request ahead, whatever its window. It also limits the chunks
+   * per message; larger messages are dropped (MessageTooLarge).
    */
   readonly bufferMax: number
-  /** How long the durable queue may take for one request before it is asked again, in milliseconds. */
+  /** The timeout after which a durable queue call is retried, in milliseconds. */
   readonly queueTimeoutMs: number
-  /** How often the durable queue is asked before the controller fails with QUEUE_FAILED. */
+  /** The number of attempts per durable queue call before the controller fails with QUEUE_FAILED. */
   readonly queueAttempts: number
 }
 
-/** What holds unless the options of the controller say otherwise. */
+/** The default settings of a producer controller. */
 export const defaultProducerControllerSettings: ProducerControllerSettings = {
   resendFirstMs: 1_000,
   bufferMax: 1_000,
@@ -26,24 +23,24 @@ export const defaultProducerControllerSettings: ProducerControllerSettings = {
   queueAttempts: 10,
 }
 
-/** Settings of a consumer's controller; what cannot work is refused (INVALID_SETTING). */
+/** Settings of a consumer controller. Invalid values throw INVALID_SETTING. */
 export interface ConsumerControllerSettings {
-  /** Most messages on their way or waiting here ahead of the consumer. */
+  /** The maximum number of messages in flight or buffered for the consumer. */
   readonly flowControlWindow: number
-  /** How long to wait for the next message before the producer is asked again, in milliseconds; doubles each time. */
+  /** How long to wait for a message before requesting a resend, in milliseconds. It doubles each time. */
   readonly resendIntervalMinMs: number
-  /** The longest of these pauses, in milliseconds. */
+  /** The maximum interval between resend requests, in milliseconds. */
   readonly resendIntervalMaxMs: number
   /**
-   * Lost messages stay lost; the producer keeps nothing for sending it again. For messages that are
-   * worth nothing when late. Not together with large messages in parts.
+   * Disables resending, so the producer retains no sent messages. Use it for messages that are useless when late. Do
+   * not combine it with chunking.
    */
   readonly onlyFlowControl: boolean
-  /** Most messages kept, and most parts of one message. */
+  /** The maximum number of buffered messages, and of chunks per message. */
   readonly bufferMax: number
 }
 
-/** What holds unless the options of the controller say otherwise. */
+/** The default settings of a consumer controller. */
 export const defaultConsumerControllerSettings: ConsumerControllerSettings = {
   flowControlWindow: 50,
   resendIntervalMinMs: 2_000,
@@ -52,7 +49,7 @@ export const defaultConsumerControllerSettings: ConsumerControllerSettings = {
   bufferMax: 1_000,
 }
 
-/** Fills in defaults and refuses what cannot work. */
+/** Applies defaults and validates the settings. */
 export function producerControllerSettings(
   overrides: Partial<ProducerControllerSettings> = {},
 ): ProducerControllerSettings {
@@ -64,7 +61,7 @@ export function producerControllerSettings(
   return settings
 }
 
-/** Fills in defaults and refuses what cannot work. */
+/** Applies defaults and validates the settings. */
 export function consumerControllerSettings(
   overrides: Partial<ConsumerControllerSettings> = {},
 ): ConsumerControllerSettings {

@@ -10,9 +10,9 @@ import {
   type Send,
 } from './producer-window.ts'
 
-/** One message for whoever has time. */
+/** A job: one message for any available worker. */
 export interface Work<A> {
-  /** Of its last part. Among all works of the producer, not among those of one worker. */
+  /** The last chunk's sequence number, counted per producer, not per worker. */
   readonly seqNr: number
   readonly payloads: readonly Payload<A>[]
 }
@@ -22,33 +22,33 @@ export type WorkEffect<A> =
   | { readonly type: 'ResendFirstIn'; readonly worker: string; readonly delayMs: number }
   | { readonly type: 'RequestNext' }
   | { readonly type: 'Store'; readonly entries: readonly Entry<A>[] }
-  /** A worker is done with it; with `isCertain` false it may have been lost on the way. */
+  /** A worker has confirmed the job. Unless `isCertain`, it may have been lost in transit. */
   | { readonly type: 'Done'; readonly work: Work<A>; readonly isCertain: boolean }
 
 /**
- * Gives works to workers that ask for them: one stream to each worker, and a queue for what nobody
- * has. What a lost worker had not confirmed goes back to the queue, in the order in which it came, and
- * to the next that ask. So each work is done at least once; which of two comes first is not promised.
+ * Distributes jobs to workers on demand, with one stream per worker and a queue of unassigned jobs. A lost worker's
+ * unconfirmed jobs return to the queue in their original order. Each job is thus processed at least once, in no
+ * guaranteed order.
  *
- * The producer is asked for more only when more workers wait than works do, so the queue never holds
- * more than lost workers have left behind, and one message that was asked for before they were lost.
+ * Another job is requested only when ready workers outnumber queued jobs. The queue is therefore bounded by the jobs of
+ * lost workers, plus one requested before the loss.
  */
 export class WorkDistribution<A> {
   readonly #settings: ProducerWindowSettings
   readonly #isDurable: boolean
   readonly #workers = new Map<string, Worker<A>>()
-  /** Workers that would take one more, in the order in which they said so. */
+  /** The workers with demand for another job, longest waiting first. */
   readonly #ready: string[] = []
   readonly #unstored = new Set<number>()
-  /** In the queue or in the hands of workers, oldest first. */
+  /** All unconfirmed jobs, queued or assigned, oldest first. */
   readonly #undone = new Map<number, Work<A>>()
-  /** What no worker has, oldest first. */
+  /** The unassigned jobs, oldest first. */
   #queue: Work<A>[]
   #last: number
   #isStarted = false
   #isAsked = false
 
-  /** `isDurable`: works are given away when they are `stored`, not before. */
+  /** If `isDurable`, jobs are assigned only after `stored`. */
   constructor(settings: ProducerWindowSettings, isDurable = false, restored?: Restored<A>) {
     this.#settings = settings
     this.#isDurable = isDurable
@@ -61,30 +61,30 @@ export class WorkDistribution<A> {
     return this.#last
   }
 
-  /** All works up to this number are done. */
+  /** The sequence number up to which all jobs are confirmed. */
   get confirmedSeqNr(): number {
     for (const { seqNr, payloads } of this.#undone.values()) return seqNr - payloads.length
     return this.#last
   }
 
-  /** How many works no worker has. */
+  /** The number of unassigned jobs. */
   get waiting(): number {
     return this.#queue.length
   }
 
-  /** What is not done, oldest first. */
+  /** The unconfirmed jobs, oldest first. */
   get unconfirmed(): readonly Work<A>[] {
     return [...this.#undone.values()]
   }
 
-  /** The producer is there, for the first time or again. */
+  /** Handles the producer's start or restart. */
   started(): WorkEffect<A>[] {
     this.#isStarted = true
     this.#isAsked = false
     return this.#distribute([])
   }
 
-  /** `worker`: a name that no other worker has, ever. */
+  /** Adds a worker. Its name must never be reused. */
   workerAdded(worker: string): WorkEffect<A>[] {
     const window = new ProducerWindow<A>(this.#settings)
     this.#workers.set(worker, { window, inHand: [] })
@@ -92,7 +92,7 @@ export class WorkDistribution<A> {
     return this.#perform(worker, window.registered())
   }
 
-  /** A worker that has forgotten us wants to begin again. */
+  /** Begins a new session for a worker that has registered again. */
   workerRegistered(worker: string): WorkEffect<A>[] {
     return this.#perform(worker, this.#workers.get(worker)?.window.registered())
   }
@@ -107,12 +107,12 @@ export class WorkDistribution<A> {
     return this.#distribute([])
   }
 
-  /** The producer was asked for a message and has not handed it over yet. */
+  /** Whether a `RequestNext` to the producer is outstanding. */
   get isAsked(): boolean {
     return this.#isAsked
   }
 
-  /** Takes the one message that was asked for, in one or many parts. */
+  /** Accepts the requested message, whole or in chunks. */
   accept(payloads: readonly Payload<A>[]): WorkEffect<A>[] {
     assert(this.#isAsked, 'the message was sent without demand')
     this.#isAsked = false
@@ -127,7 +127,7 @@ export class WorkDistribution<A> {
     return this.#distribute([{ type: 'Store', entries }])
   }
 
-  /** These are durable now. */
+  /** Marks entries as durable, so they can be assigned. */
   stored(entries: readonly Entry<A>[]): WorkEffect<A>[] {
     for (const { seqNr } of entries) this.#unstored.delete(seqNr)
     return this.#distribute([])
@@ -137,7 +137,7 @@ export class WorkDistribution<A> {
     return this.#perform(worker, this.#workers.get(worker)?.window.request(demand))
   }
 
-  /** The time of `ResendFirstIn` is over. */
+  /** Handles the `ResendFirstIn` timer. */
   resendFirst(worker: string): WorkEffect<A>[] {
     return this.#perform(worker, this.#workers.get(worker)?.window.resendFirst())
   }
@@ -164,7 +164,7 @@ export class WorkDistribution<A> {
           this.#confirmed(worker, effect, into)
           break
         case 'Store':
-          // Only windows that are durable store anything.
+          // Never emitted, because workers' windows are not durable.
           break
         default:
           effect satisfies never
@@ -209,7 +209,7 @@ export class WorkDistribution<A> {
 
 interface Worker<A> {
   readonly window: ProducerWindow<A>
-  /** What it has not confirmed, in the order in which it got it, with the numbers of its own stream. */
+  /** The worker's unconfirmed jobs in assignment order, with their sequence numbers in its stream. */
   readonly inHand: { readonly work: Work<A>; readonly seqNr: number }[]
 }
 
@@ -217,7 +217,7 @@ function inOrder<A>(works: readonly Work<A>[]): Work<A>[] {
   return works.toSorted((a, b) => a.seqNr - b.seqNr)
 }
 
-/** Puts the parts of each message together again. */
+/** Groups restored entries into one job per message. */
 function worksOf<A>(entries: readonly Entry<A>[]): Work<A>[] {
   const works: Work<A>[] = []
   let payloads: Payload<A>[] = []

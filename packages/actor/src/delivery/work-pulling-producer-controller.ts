@@ -23,46 +23,48 @@ import type { Payload } from './producer-window.ts'
 import { producerControllerSettings } from './settings.ts'
 import { WorkDistribution, type WorkEffect } from './work-distribution.ts'
 
-/** What a work-pulling producer's controller understands. */
+/** The messages of a work-pulling producer controller. */
 export type WorkPullingCommand<A> =
-  /** Ask this actor for messages, one `RequestNext` at a time. The controller stops when it does. */
+  /**
+   * Starts requesting messages from `producer`, one `RequestNext` at a time. The controller stops when `producer` does.
+   */
   | { readonly type: 'Start'; readonly producer: ActorRef<RequestNext<A>> }
   | { readonly type: 'GetWorkerStats'; readonly replyTo: ActorRef<WorkerStats> }
   | RegisterConsumer<A>
   | Request
 
-/** How things stand at the moment. */
+/** The reply to `GetWorkerStats`. */
 export interface WorkerStats {
   readonly type: 'WorkerStats'
   readonly workers: number
-  /** Messages that no worker has. */
+  /** The number of unassigned messages. */
   readonly waiting: number
-  /** Messages that are not confirmed, those that wait included. */
+  /** The number of unconfirmed messages, including unassigned ones. */
   readonly unconfirmed: number
 }
 
 /**
- * The consumer controllers of the workers: found with the receptionist under a key, or told by
- * somebody who knows. That one gets the address to tell, each time that they change, all that are there.
+ * Locates the workers' consumer controllers: either a receptionist key, or a function that sends `listener` the full
+ * list whenever it changes.
  */
 export type WorkerSource<A> =
   | ServiceKey<ConsumerControllerCommand<A>>
   | ((listener: ActorRef<Workers<A>>) => void)
 
-/** All workers that are there. */
+/** The full list of current workers. */
 export interface Workers<in out A> {
   readonly type: 'Workers'
   readonly workers: readonly ActorRef<ConsumerControllerCommand<A>>[]
 }
 
-/** Makes controllers of producers whose messages any worker may take. */
+/** Creates producer controllers that distribute messages among workers. */
 export const WorkPullingProducerController: {
   /**
-   * The sending end of reliable delivery to whichever worker has time: see docs/delivery.md. Each
-   * worker serves one such producer at a time.
+   * Creates the sending end of reliable delivery to any available worker; see docs/delivery.md. Each worker serves one
+   * producer at a time.
    *
-   * Do not have it restarted by supervision: let it stop, and start another one. When it stops without
-   * a durable queue, every message that is not confirmed becomes a dead letter (Unconfirmed).
+   * Do not restart the controller through supervision: let it stop, and start another. If it stops without a durable
+   * queue, unconfirmed messages become dead letters (Unconfirmed).
    */
   create<A>(
     producerId: string,
@@ -98,7 +100,7 @@ function subscribe<A>(context: ActorContext<Message<A>>, workers: WorkerSource<A
     return
   }
   const listener = context.messageAdapter<Listing<ConsumerControllerCommand<A>>>(
-    // Also those that cannot be reached at the moment: what they have is not given to others yet.
+    // Include unreachable workers, so that their jobs are not reassigned yet.
     ({ allServiceInstances }) => ({ type: 'Workers', workers: allServiceInstances }),
   )
   Receptionist.get(context.system).subscribe(workers, listener)
@@ -110,7 +112,7 @@ class WorkPullingDriver<A> extends ProducerDriver<
   WorkEffect<A>,
   WorkDistribution<A>
 > {
-  /** Each worker under the incarnation of its stream, which is how it calls us. */
+  /** The workers, by the stream incarnation that their requests carry. */
   readonly #workers = new Map<string, WorkerRef<A>>()
   readonly #incarnations = new Map<unknown, string>()
 
@@ -158,7 +160,7 @@ class WorkPullingDriver<A> extends ProducerDriver<
     }
   }
 
-  /** What it had goes to others. */
+  /** Removes a worker, and reassigns its unconfirmed jobs. */
   protected terminated(ref: ActorRef<never>): void {
     const incarnation = this.#incarnations.get(internal(ref).identity)
     if (incarnation === undefined) return
@@ -168,7 +170,7 @@ class WorkPullingDriver<A> extends ProducerDriver<
     this.perform(this.machine?.workerLost(incarnation))
   }
 
-  // ---- works ----
+  // ---- jobs ----
 
   protected perform(effects: readonly WorkEffect<A>[] = []): void {
     const { timers } = this.context
