@@ -1,13 +1,13 @@
 import { outOfRange } from '../errors.ts'
 
-/** How a pause grows. */
+/** Exponential backoff settings. */
 export interface Backoff {
   readonly minMs: number
   readonly maxMs: number
   readonly randomFactor?: number
 }
 
-/** The pause after so many earlier ones; `random`: a number in [0, 1). */
+/** Returns the delay that follows `earlier` previous delays. `random` is in [0, 1). */
 export function backoffMs(
   { minMs, maxMs, randomFactor = 0.2 }: Backoff,
   earlier: number,
@@ -16,7 +16,7 @@ export function backoffMs(
   return Math.min(maxMs, minMs * 2 ** earlier) * (1 + random * randomFactor)
 }
 
-/** Throws a RangeError for a pause that cannot be. */
+/** Throws a RangeError for invalid backoff settings. */
 export function checkBackoff({ minMs, maxMs, randomFactor = 0 }: Backoff): void {
   checkLeast('minMs', minMs, 1)
   checkLeast('maxMs', maxMs, minMs)

@@ -1,31 +1,30 @@
-/** What a breaker does with calls: all pass, none, or a single one to see how it goes. */
+/** A breaker admits all calls (`Closed`), none (`Open`), or one trial (`HalfOpen`). */
 export type BreakerState = 'Closed' | 'Open' | 'HalfOpen'
 
 export interface BreakerLimits {
-  /** Failures in a row that open it. */
+  /** The number of consecutive failures that opens the breaker. */
   readonly maxFailures: number
-  /** How long it stays open the first time. */
+  /** How long the breaker initially stays open. */
   readonly resetTimeoutMs: number
-  /** By how much longer each time when the trial fails again; 1: not. */
+  /** Multiplies the reset timeout after each failed trial. 1 disables backoff. */
   readonly backoffFactor: number
-  /** The longest that backing off makes it. */
+  /** The maximum reset timeout, before jitter. */
   readonly maxResetTimeoutMs: number
-  /** Adds up to this share of the time at random. */
+  /** The maximum added jitter, as a fraction of the timeout. */
   readonly randomFactor: number
 }
 
 /**
- * Decides which calls of something unreliable may pass. After `maxFailures` in a row it opens, and
- * nothing passes until the reset time is over; then it is half open: a single trial passes, whose
- * success closes it, and whose failure opens it again, for longer if it backs off.
+ * The circuit breaker's state machine. After `maxFailures` consecutive failures it opens, and rejects calls until the
+ * reset timeout. It is then half open, and admits one trial: success closes it, and failure reopens it, for longer if
+ * backoff is set.
  *
- * A permit is good for the state in which it was given: what a call from before brings when the
- * breaker has opened, or is trying, changes nothing. Source: Nygard, Release It!
+ * A permit is valid until the next state change, after which its call's outcome is ignored. Source: Nygard, Release It!
  */
 export class BreakerMachine {
   readonly #limits: BreakerLimits
   #state: BreakerState = 'Closed'
-  /** Counts changes of state; what a permit was given for. */
+  /** Counts state changes, and serves as the current permit. */
   #epoch = 0
   #failures = 0
   /** The trial of a half open breaker is under way. */
@@ -37,27 +36,27 @@ export class BreakerMachine {
     this.#limits = limits
   }
 
-  /** An open breaker whose time is over is half open, also before the trial. */
+  /** Returns the state. An open breaker past its reset timeout is half open, even before the trial. */
   stateAt(now: number): BreakerState {
     return this.#state === 'Open' && now >= this.#openUntil ? 'HalfOpen' : this.#state
   }
 
-  /** Failures in a row so far, or that opened it. */
+  /** The number of consecutive failures. */
   get failures(): number {
     return this.#failures
   }
 
-  /** How often it has opened since it was closed. */
+  /** How often the breaker has opened since it was last closed. */
   get openings(): number {
     return this.#openings
   }
 
-  /** How long nothing passes, in milliseconds; 0 unless it is open. */
+  /** Returns how many milliseconds the breaker stays open, or 0. */
   remainingMs(now: number): number {
     return this.#state === 'Open' ? Math.max(0, this.#openUntil - now) : 0
   }
 
-  /** A permit for one call; undefined when it may not pass. */
+  /** Returns a permit for one call, or undefined to reject it. */
   begin(now: number): number | undefined {
     this.advance(now)
     if (this.#state === 'Open' || this.#isTrying) return undefined
@@ -65,14 +64,14 @@ export class BreakerMachine {
     return this.#epoch
   }
 
-  /** Half opens it when the time has come. True when it has just done so. */
+  /** Enters `HalfOpen` if the reset timeout has passed. Returns whether the state changed. */
   advance(now: number): boolean {
     if (this.#state !== 'Open' || now < this.#openUntil) return false
     this.#become('HalfOpen')
     return true
   }
 
-  /** The permit of whoever reports an outcome without having asked before it called. */
+  /** The permit for callers that report an outcome without calling `begin`. */
   get current(): number {
     return this.#epoch
   }
@@ -85,7 +84,7 @@ export class BreakerMachine {
     this.#become('Closed')
   }
 
-  /** `chance`: a number in [0, 1). */
+  /** Records a failure. `chance` is random, in [0, 1). */
   failed(permit: number, now: number, chance: number): void {
     if (permit !== this.#epoch || this.#state === 'Open') return
     this.#failures++

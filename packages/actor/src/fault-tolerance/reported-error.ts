@@ -1,19 +1,19 @@
 const reported = Symbol('reported')
 
 /**
- * What the log tells of a failure already, once for all actors that it hits: why those fail that try again, or
- * also enough of those that it ends.
+ * Which actor failures need no log line, because their shared cause is already logged: those that lead to restarts, or
+ * all.
  */
 export type Reported = 'Restarts' | 'All'
 
-/** Says so of `error`. */
+/** Marks `error` as already logged. */
 export function markReported(error: unknown, what: Reported): void {
   if (error instanceof Error) {
     Reflect.defineProperty(error, reported, { value: what, configurable: true })
   }
 }
 
-/** What was said of `error`, or of its cause. */
+/** Returns the `markReported` value of `error` or its cause. */
 export function reportedOf(error: unknown): Reported | undefined {
   if (!(error instanceof Error)) return undefined
   return markOf(error) ?? markOf(error.cause)

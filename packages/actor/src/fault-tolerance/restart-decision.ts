@@ -1,7 +1,7 @@
 import type { FailureLogLevel, SupervisorStrategy } from '../supervision.ts'
 import { backoffMs } from './backoff.ts'
 
-/** What to do, and how loudly to say so. */
+/** A supervisor's action, and the failure's log level. */
 export type Decision = { readonly logLevel: FailureLogLevel } & (
   | { readonly type: 'Resume' }
   | { readonly type: 'Stop' }
@@ -9,10 +9,10 @@ export type Decision = { readonly logLevel: FailureLogLevel } & (
 )
 
 /**
- * Decides what becomes of an actor that failed, from its strategy and how often it failed lately.
+ * Decides whether a failed actor resumes, restarts or stops, from its strategy and recent failures.
  *
- * Pure: time and chance come in as arguments. One instance per supervised layer of one actor, so
- * that the budget of restarts is the actor's own and never shared with its siblings.
+ * Time and randomness are arguments. Each supervisor of each actor has its own instance, so siblings never share a
+ * restart limit.
  */
 export class RestartDecision {
   readonly #strategy: SupervisorStrategy
@@ -29,29 +29,29 @@ export class RestartDecision {
     return 'isDefault' in this.#strategy
   }
 
-  /** Whether it restarts after pauses, and never gives up. */
+  /** Whether the strategy restarts with backoff and without limit. */
   get isPatient(): boolean {
     return this.#strategy.type === 'Backoff' && this.#strategy.limit === undefined
   }
 
-  /** The actor has handled a message since its restart, so its next failure is not one in a row. */
+  /** Resets the restart count, because the actor has handled a message since its restart. */
   recovered(): void {
     this.#restarts = 0
   }
 
-  /** False for the default strategy, and for one that has given up. */
+  /** Returns whether the user chose this outcome: false for the default strategy, or one that has given up. */
   isChosen({ type }: Decision): boolean {
     return !this.isDefault && (type !== 'Stop' || this.#strategy.type === 'Stop')
   }
 
-  /** True when it was made for the same strategy, or for one with the same settings. */
+  /** Returns whether `strategy` has the same settings as this instance's. */
   isFor(strategy: SupervisorStrategy): boolean {
     return JSON.stringify(this.#strategy) === JSON.stringify(strategy)
   }
 
   /**
-   * `starting`: the failure came before the actor was running. Resuming has nothing to resume then,
-   * and an unlimited restart would loop for ever, so both stop; limited and delayed restarts try on.
+   * Decides on a failure. If the actor was still `starting`, it cannot resume, and unlimited immediate restarts would
+   * loop forever, so both strategies stop it. Limited and delayed restarts still apply.
    */
   failed(now: number, random: number, starting: boolean): Decision {
     const strategy = this.#strategy
