@@ -29,7 +29,7 @@ export class Backlogs {
 
   /** Called after each turn that began with at least `BACKLOG_MIN` queued messages. */
   turnEnded(cell: ActorCell, handled: number): void {
-    // An actor that keeps running has many turns, so a few rounds suffice to find it. That keeps bursts cheap.
+    // A busy actor runs in many rounds, so sampling every 13th finds it, and keeps bursts cheap.
     if (this.#windows.size === 0 && cell.status === READY && cell.dispatcher.rounds % 13 !== 0)
       return
     const size = cell.queue?.size ?? 0

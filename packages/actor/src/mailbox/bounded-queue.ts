@@ -3,10 +3,10 @@ import type { SpawnOptions } from '../behavior.ts'
 import type { MailboxQueue } from './ring.ts'
 
 /**
- * Holds no more than so many messages, and hands those that do not fit to `drop`. What the runtime
- * puts among them always fits: an actor that did not hear of a termination would wait for ever.
+ * A mailbox queue that passes messages beyond its capacity to `drop`. Runtime entries always fit, because an actor that
+ * missed a termination could wait forever.
  *
- * A queue of its own, so that mailboxes without a bound need not ask whether they have one.
+ * A separate class spares unbounded mailboxes the capacity check.
  */
 export class BoundedQueue implements MailboxQueue {
   readonly #queue: MailboxQueue
@@ -61,10 +61,10 @@ export class BoundedQueue implements MailboxQueue {
     const kept: unknown[] = []
     let oldest = this.#queue.take()
     for (; oldest instanceof OwnResult; oldest = this.#queue.take()) kept.push(oldest)
-    // What the runtime needs stays where it was.
+    // Runtime entries are never dropped or reordered.
     if (!isTold(oldest)) kept.push(oldest)
     while (kept.length > 0) this.#queue.pushFront(kept.pop())
-    // With only results queued, the new message is kept, and is the next one to be dropped.
+    // If only `OwnResult` entries are queued, the new message is accepted, and is the next to be dropped.
     if (oldest !== undefined && isTold(oldest)) this.#drop(oldest)
     return isTold(oldest)
   }

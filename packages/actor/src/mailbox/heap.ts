@@ -48,7 +48,7 @@ export class Heap<T> {
     return at
   }
 
-  /** The same, downwards. */
+  /** Moves the hole down until `node` fits, and returns its index. */
   #sink(at: number, node: Node<T>): number {
     const nodes = this.#nodes
     for (let child = 2 * at + 1; child < nodes.length; child = 2 * at + 1) {

@@ -4,24 +4,22 @@ import { Ring } from './ring.ts'
 import { type Gate, isTold, observedAmong, Special, untold } from './special.ts'
 
 /**
- * What is rarely done with the mailbox of a cell. What is done for each message stands in the cell
- * itself, and so do the places where messages lie: a mailbox is no object of its own, because a
- * million actors would pay for a million more.
+ * Infrequent mailbox operations. The per-message code and the storage are in `ActorCell`, which saves one object per
+ * actor.
  */
 
-/** How many messages of users wait. */
+/** Counts the queued entries, excluding system messages. */
 export function mailboxSize({ first, queue }: ActorCell): number {
   return (queue === null ? 0 : queue.size) + (first === undefined ? 0 : 1)
 }
 
-/** The entry that the cell handles next, if there is one. */
+/** Returns the next entry, if any, without removing it. */
 export function nextEntry({ first, queue }: ActorCell): unknown {
   return first !== undefined ? first : queue?.peek()
 }
 
 /**
- * Holds no more than `capacity` messages from now on, unless whoever started the actor has set a bound.
- * Of those that came before, the newest are dropped if there are more.
+ * Limits the mailbox to `capacity` messages, unless it already has a bound. If it holds more, the newest are dropped.
  */
 export function boundMailbox(cell: ActorCell, capacity: number): void {
   if (cell.queue instanceof BoundedQueue) return
@@ -37,7 +35,7 @@ export function boundMailbox(cell: ActorCell, capacity: number): void {
   }
 }
 
-/** The mailbox is full, and this is what does not fit. */
+/** Drops an entry that does not fit in the mailbox. */
 export function dropFull(cell: ActorCell, entry: unknown): void {
   if (entry instanceof Special) cell.specials--
   cell.overflowed(entry)
@@ -51,7 +49,7 @@ export function dropEntry(cell: ActorCell, entry: unknown, reason: string): void
   else cell.system.deadLetters.drop(untold(entry), cell, reason)
 }
 
-/** Puts messages in front of all that wait. */
+/** Puts messages at the front of the mailbox. */
 export function putBack(cell: ActorCell, messages: readonly unknown[]): void {
   if (messages.length === 0) return
   const queue = (cell.queue ??= new Ring())
@@ -61,7 +59,7 @@ export function putBack(cell: ActorCell, messages: readonly unknown[]): void {
   cell.specials += observedAmong(messages)
 }
 
-/** By the first entry that a handler has unstashed: how many it has unstashed so far. */
+/** How many entries a handler has unstashed so far, keyed by the first of them. */
 const unstashed = new WeakMap<object, number>()
 
 /** Puts stashed entries at the front of the mailbox, behind those that the same handler has unstashed. */
@@ -78,7 +76,10 @@ export function unstash(cell: ActorCell, entries: readonly unknown[]): void {
   else unstashed.delete(first as object)
 }
 
-/** For a cell that is about to stop: removes the messages that have `gate` from its stash and mailbox, oldest first. */
+/**
+ * Removes and returns the messages with this `gate` from a stopping cell's mailbox, and optionally its stash, oldest
+ * first.
+ */
 export function takeGated(cell: ActorCell, gate: Gate, withStash: boolean): Special[] {
   const entries = withStash ? [...(cell.extras?.stash?.drainUnvisited() ?? [])] : []
   if (cell.first !== undefined) entries.push(cell.first)
@@ -90,10 +91,10 @@ export function takeGated(cell: ActorCell, gate: Gate, withStash: boolean): Spec
   return entries.filter(isGated)
 }
 
-/** Empties the lane of users; what nobody will handle becomes dead letters. */
+/** Empties the mailbox, and reports its user messages as dead letters. */
 export function drainMailbox(cell: ActorCell): void {
   for (;;) {
-    // Not `??`: null is a message.
+    // `??` would skip null, which is a valid message.
     const message = cell.first !== undefined ? cell.first : cell.queue?.take()
     cell.first = undefined
     if (message === undefined) break

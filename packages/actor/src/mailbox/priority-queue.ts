@@ -1,16 +1,11 @@
 import { Heap } from './heap.ts'
 import type { MailboxQueue } from './ring.ts'
 
-/**
- * A queue that hands out what matters most first, and of equal things the one that came first. Takes
- * the place of the ring in a mailbox with priorities.
- *
- * What is put back in front comes before everything else.
- */
+/** A mailbox queue ordered by priority, and then by arrival. Entries from `pushFront` precede all others. */
 export class PriorityQueue implements MailboxQueue {
   readonly #priorityOf: (entry: unknown) => number
   readonly #heap = new Heap<unknown>()
-  /** What was put back, last one first out. */
+  /** The stack of entries from `pushFront`. */
   readonly #front: unknown[] = []
 
   /** `priorityOf`: lower numbers come out first. */
@@ -34,7 +29,6 @@ export class PriorityQueue implements MailboxQueue {
     this.#front.push(entry)
   }
 
-  /** What comes next; undefined when there is nothing. */
   take(): unknown {
     if (this.#front.length > 0) return this.#front.pop()
     return this.#heap.removeAt(0)
@@ -44,6 +38,6 @@ export class PriorityQueue implements MailboxQueue {
     return this.#front.length > 0 ? this.#front.at(-1) : this.#heap.first
   }
 
-  /** An array gives back by itself what it does not need. */
+  /** Does nothing, because arrays release unused memory automatically. */
   shrink(): void {}
 }

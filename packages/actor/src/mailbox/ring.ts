@@ -1,24 +1,22 @@
-/** Where the messages of users wait once there is more than one. `undefined` cannot be an entry. */
+/** Holds an actor's user messages once more than one is waiting. `undefined` cannot be an entry. */
 export interface MailboxQueue {
   readonly size: number
-  /** How many places there are: what the queue costs, however empty it is. */
+  /** The number of allocated slots, including empty ones. */
   readonly places: number
   push(entry: unknown): void
-  /** Puts `entry` in front of all others. */
   pushFront(entry: unknown): void
-  /** The next entry; undefined when there is none. */
+  /** Removes and returns the next entry, or undefined. */
   take(): unknown
   /** Returns the next entry without removing it. */
   peek(): unknown
-  /** Gives back the memory of a burst. Called while it is empty. */
+  /** Releases memory after a burst. The queue must be empty. */
   shrink(): void
 }
 
 /**
- * A queue in a circle of places that grows by doubling: nothing is allocated or moved per entry.
- * `undefined` cannot be an entry.
+ * A ring buffer that grows by doubling, with no allocation or copying per entry. `undefined` cannot be an entry.
  *
- * Invariant: at least one place stays free, so that `#head === #tail` means empty.
+ * Invariant: at least one slot stays free, so `#head === #tail` means empty.
  */
 export class Ring implements MailboxQueue {
   #places: unknown[] = slots(PLACES_MIN)
@@ -34,7 +32,6 @@ export class Ring implements MailboxQueue {
     return this.#head === this.#tail
   }
 
-  /** How many places there are: what the queue costs, however empty it is. */
   get places(): number {
     return this.#mask + 1
   }
@@ -46,14 +43,12 @@ export class Ring implements MailboxQueue {
     if (this.#tail === this.#head) this.#grow()
   }
 
-  /** Puts `entry` in front of all others. */
   pushFront(entry: unknown): void {
     this.#head = (this.#head - 1) & this.#mask
     this.#places[this.#head] = entry
     if (this.#tail === this.#head) this.#grow()
   }
 
-  /** The oldest entry; undefined when there is none. */
   take(): unknown {
     const head = this.#head
     if (head === this.#tail) return undefined
@@ -73,7 +68,7 @@ export class Ring implements MailboxQueue {
     this.#head = this.#tail = 0
   }
 
-  /** Called with every place taken. */
+  /** Doubles the buffer, which must be full. */
   #grow(): void {
     const old = this.#places
     const size = old.length
@@ -87,11 +82,11 @@ export class Ring implements MailboxQueue {
 }
 
 /**
- * Empty places, known to be of one size from the start and filled at once: many times faster than `Array.from`,
- * which calls a function for each place, and than setting `length`, which is a call into the engine.
+ * Allocates `count` empty slots. This is many times faster than `Array.from`, which calls a function per slot, or
+ * setting `length`, which calls into the engine.
  */
 export function slots(count: number): unknown[] {
-  // oxlint-disable-next-line unicorn/no-new-array -- no other way says the size beforehand
+  // oxlint-disable-next-line unicorn/no-new-array -- only the constructor preallocates
   return new Array<unknown>(count).fill(undefined)
 }
 

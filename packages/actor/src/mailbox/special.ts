@@ -1,9 +1,8 @@
 import type { ActorRef } from '../actor-ref.ts'
 
 /**
- * `Stop` ends the actor after everything that came before it. `Observed` is a message of a user with
- * what an observer sent along. `Signal` is one that a behavior sends itself, `Last` a message that has
- * to arrive even if the mailbox is full.
+ * `Stop` stops the actor after all earlier entries. `Observed` is a user message with an observer's context. `Signal`
+ * is a signal from the actor to itself. `Last` is a message that bypasses the mailbox's capacity.
  */
 export type SpecialType =
   | 'Timer'
@@ -15,25 +14,22 @@ export type SpecialType =
   | 'Last'
   | 'Stop'
 
-/** Decides anew, when the turn of a message has come, whether it may be handled. */
+/** Decides whether a message may be handled, at the moment it is dequeued. */
 export interface Gate {
-  /** True when it keeps the message for now: it gives it back to its cell later, or drops it. */
+  /** Returns true to withhold the message. The gate later requeues or drops it. */
   keeps(message: Special, cell: ActorRef<unknown>): boolean
 }
 
-/**
- * What lies in a mailbox among the messages of users without being one: it has to wait its turn
- * there, and is opened when the turn comes.
- */
+/** A runtime mailbox entry, such as a timer or wrapped message, that is processed in order with user messages. */
 export class Special {
   readonly type: SpecialType
-  /** The timer; the watched ref; the function that makes our message; the gate, if there is one. */
+  /** Depending on `type`: the timer, watch, adapter function or optional gate. */
   subject: unknown
-  /** The signal; the foreign value; the message. */
+  /** Depending on `type`: the signal, value to adapt, or message. */
   readonly value: unknown
-  /** What an observer sent along. */
+  /** The observer's context, such as a trace. */
   readonly carried: unknown
-  /** The message that came out when it was opened, for those who report on it. */
+  /** The message that this entry delivered, kept for error reports. */
   opened: unknown = undefined
 
   constructor(type: SpecialType, subject?: unknown, value?: unknown, carried?: unknown) {
@@ -47,22 +43,21 @@ export class Special {
 /** The outcome of a `pipeToSelf` or `context.ask`. A full mailbox takes it, because the actor waits for it. */
 export class OwnResult extends Special {}
 
-/** The message that came out of `taken`, which may be one or contain one. */
+/** Returns the message that a processed mailbox entry delivered. */
 export function messageIn(taken: unknown): unknown {
   return taken instanceof Special ? taken.opened : taken
 }
 
-/** True for what somebody told the actor; false for what the runtime put among it. */
+/** Returns true for a user message, even if wrapped, and false for a runtime entry. */
 export function isTold(entry: unknown): boolean {
   return !(entry instanceof Special) || entry.type === 'Observed' || entry.type === 'Adapted'
 }
 
-/** What was told, as the sender told it. */
+/** Unwraps an entry to the message as sent. */
 export function untold(entry: unknown): unknown {
   return entry instanceof Special ? entry.value : entry
 }
 
-/** How many of them came from a stash with what an observer sent along. */
 export function observedAmong(entries: readonly unknown[]): number {
   let count = 0
   for (const entry of entries) {
