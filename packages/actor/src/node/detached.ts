@@ -3,8 +3,8 @@ import { AsyncResource } from 'node:async_hooks'
 /** An empty async context. */
 const root = new AsyncResource('Troupe', { requireManualDestroy: true })
 
-// If a request imported this module, `root` has inherited its stores. Node.js has no call that leaves
-// all of them, so they are cleared on this object. Under other names, the import's context remains.
+// If a request imported this module, `root` has inherited its `AsyncLocalStorage` stores. No API exits all stores, so
+// clear Node's internal symbols. If Node.js renames them, the importer's context remains.
 for (const key of Object.getOwnPropertySymbols(root)) {
   if (key.description === 'kResourceStore' || key.description === 'context_frame')
     Reflect.set(root, key, undefined)

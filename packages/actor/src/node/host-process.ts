@@ -1,21 +1,19 @@
 import type { ActorSystem } from '../actor-system.ts'
 
 /**
- * Takes `system` down in order when its process is told to end: by a supervisor (SIGTERM), by Ctrl-C
- * (SIGINT), or because its terminal was closed (SIGHUP). Without it Node.js ends the process at once,
- * which is a crash for everybody who talks to it. The reason of the shutdown is the name of the signal;
- * the log says when it begins, and when it is over.
+ * Shuts `system` down gracefully on SIGTERM, SIGINT (Ctrl-C) or SIGHUP (a closed terminal). Otherwise Node.js exits
+ * immediately, which peers see as a crash. The signal's name is the shutdown reason, and the shutdown's start and end
+ * are logged. Signals often arrive twice, from the terminal and from the shell or npm, so another Ctrl-C forces an exit
+ * only after one second.
  *
- * Signals often come twice, from the terminal and from the shell or npm; who is impatient presses Ctrl-C
- * again after a second. The process ends by itself when nothing keeps it open; the log says what does, five
- * seconds after the end of the system. When nobody wanted that end, because the guardian has failed or the
- * cluster has written the node off, the exit code is 1, and what is open then holds the process up no longer:
- * whatever looks after it should start it again.
+ * The process exits once no handles are open. Those still open five seconds after termination are logged. If the
+ * guardian failed or the node was downed, the exit code is 1, and the process then exits despite open handles, so that
+ * its supervisor can restart it.
  *
- * What is written to a terminal or pipe that was closed is lost from then on, instead of ending the
- * process in the middle of its shutdown. So it is with a program that waits for what will not come any more,
- * like `await cluster.whenUp(…)` at its top level: it is logged, and the process ends in order, with exit code 0.
- * Returns how to undo all this.
+ * Output to a closed terminal or pipe is discarded instead of crashing the process. An uncaught error that the shutdown
+ * causes, as in a top-level `await cluster.whenUp(…)`, is only logged, and the exit code stays 0.
+ *
+ * Returns a function that removes these handlers.
  */
 export function terminateOnSignals(system: ActorSystem): () => void {
   const { clock } = system.platform
@@ -42,7 +40,7 @@ export function terminateOnSignals(system: ActorSystem): () => void {
       return
     }
     process.off('uncaughtException', uncaught)
-    // Somebody else takes care of it, or Node.js does what it always does.
+    // Leave the error to other listeners, or rethrow it for Node's default handling.
     if (process.listenerCount('uncaughtException') > 0) return
     process.nextTick(() => {
       throw error
@@ -55,7 +53,7 @@ export function terminateOnSignals(system: ActorSystem): () => void {
     const { isFailure } = system.coordinatedShutdown
     if (isFailure) process.exitCode ||= 1
     if (isUndone) return
-    // It does not keep the process open itself.
+    // This timer must not keep the process alive.
     lingering = setTimeout(() => {
       system.log.error({ open: openResources(), isKilled: isFailure }, LINGERS)
       if (isFailure) process.exit()
@@ -72,7 +70,7 @@ export function terminateOnSignals(system: ActorSystem): () => void {
   }
 }
 
-/** What keeps the process open, and how many of each: `{ TCPServerWrap: 1 }`. */
+/** Counts the handles that keep the process alive, by type: `{ TCPServerWrap: 1 }`. */
 function openResources(): Readonly<Record<string, number>> {
   const counts: Record<string, number> = {}
   for (const name of process.getActiveResourcesInfo()) counts[name] = (counts[name] ?? 0) + 1
@@ -84,7 +82,7 @@ function ignoreClosed(error: NodeJS.ErrnoException): void {
 }
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
-/** Codes of errors that say no more, while the system ends, than that it does. */
+/** Error codes that are expected during a shutdown. */
 const ENDED_BY_SHUTDOWN: ReadonlySet<unknown> = new Set([
   'ACTOR_STOPPING',
   'CLUSTER_SHUT_DOWN',
@@ -96,5 +94,5 @@ const ENDED_BY_SHUTDOWN: ReadonlySet<unknown> = new Set([
 const IMPATIENT_AFTER_MS = 1_000
 const LINGER_MS = 5_000
 const LINGERS = 'actor system terminated but the process is still running; close the open handles'
-/** What shells expect of a process that Ctrl-C has ended. */
+/** The conventional exit code after Ctrl-C. */
 const INTERRUPTED = 130

@@ -3,80 +3,81 @@ import { ActorError } from '../errors.ts'
 import { timerTask, type TimerTask } from '../platform.ts'
 import { checkNames } from '../system/unknown-name.ts'
 
-/** A server of `node:http` or `node:https`, as far as we need it; frameworks hand out theirs. */
+/**
+ * The part of a `node:http` or `node:https` server that `closeWithSystem` uses. Frameworks expose their underlying
+ * server.
+ */
 export interface HttpServer {
-  /** Whether it takes connections. */
+  /** Whether the server accepts connections. */
   readonly listening: boolean
-  /** Takes no further connections; calls back when none is left. */
+  /** Stops accepting connections, and calls back when all have closed. */
   close(callback: () => void): unknown
-  /** Ends those that wait for a next request. */
+  /** Closes idle keep-alive connections. */
   closeIdleConnections(): void
-  /** Ends all. */
+  /** Closes all connections. */
   closeAllConnections(): void
-  /** Hears of requests before those who answer them. */
+  /** Adds a request listener before the existing ones. */
   prependListener(
     event: 'request',
     listener: (request: unknown, response: HttpResponse) => void,
   ): unknown
-  /** Hears of connections that become something else, a WebSocket mostly. */
+  /** Adds a listener for protocol upgrades, usually to WebSocket. */
   prependListener(
     event: 'upgrade',
     listener: (request: UpgradeRequest, socket: UpgradedSocket) => void,
   ): unknown
-  /** Hears of listeners before they are added. */
+  /** Calls `listener` before any listener is added. */
   on(event: 'newListener', listener: (event: string | symbol) => void): unknown
-  /** How many there are. */
+  /** Counts the upgrade listeners. */
   listenerCount(event: 'upgrade'): number
 }
 
-/** What a connection asks to become. */
+/** An HTTP upgrade request. */
 export interface UpgradeRequest {
-  /** `upgrade` names it. */
+  /** The headers. `upgrade` names the requested protocol. */
   readonly headers: { readonly upgrade?: string | undefined }
 }
 
-/** A connection that is none of the server any more. */
+/** An upgraded connection, which the HTTP server no longer manages. */
 export interface UpgradedSocket {
   /** Sends bytes. */
   write(bytes: Uint8Array): unknown
-  /** Cuts it off. */
+  /** Closes the socket immediately. */
   destroy(): unknown
-  /** When it has ended. */
+  /** Calls `listener` when the socket closes. */
   once(event: 'close', listener: () => void): unknown
 }
 
-/** An answer that is being written. */
+/** An HTTP response in progress. */
 export interface HttpResponse {
   /** Whether it is too late for `setHeader`. */
   readonly headersSent: boolean
   /** Adds a header. */
   setHeader(name: string, value: string): unknown
-  /** `close`: when it was sent, or its client has gone. */
+  /** Calls `listener` when the response is sent or the client disconnects. */
   once(event: 'close', listener: () => void): unknown
 }
 
-/** How a server goes down with its system. */
+/** Options for `closeWithSystem`. */
 export interface CloseWithSystemOptions {
   /**
-   * For how long it goes on taking connections and requests, in milliseconds, while `GET /ready` says 503
-   * already: as long as those who send requests need to notice. Default 5,000, which is also how long Node.js
-   * keeps an idle connection open. 0: not at all, for tests. Ctrl-C (SIGINT) does not wait for it either, nor
-   * does a node that its cluster has written off: what it would answer may be outdated.
+   * How long the server keeps accepting connections and requests while `GET /ready` already returns 503, in
+   * milliseconds. Allow enough time for load balancers to notice. Default 5,000, which matches Node's keep-alive
+   * timeout. Use 0 in tests. Ctrl-C (SIGINT) skips this wait, as does a downed node, whose responses could be stale.
    */
   readonly drainMs?: number
 }
 
 /**
- * Has `server` go down with `system`, in order, before entities move and actors stop. For `drainMs` it answers
- * as ever, but ends each connection with its next answer, so that clients open another one, elsewhere. Then it
- * takes no further connections, ends idle ones and answers the requests that it has. WebSockets are told to go
- * away then (1001), of whatever library they are. What is still open when the time of the phase
- * `service-requests-done` is nearly up is cut off.
+ * Closes `server` gracefully when `system` shuts down, before entities move and actors stop. For `drainMs` it keeps
+ * serving, but closes each connection after its next response, so that clients reconnect elsewhere. Then it stops
+ * listening, closes idle connections, finishes pending requests, and sends close code 1001 to WebSockets of any
+ * library. Remaining connections are destroyed shortly before the `service-requests-done` phase times out.
  *
- * Closing a server at once resets clients that are just about to use their connection again; and
- * `server.close()` alone waits for as long as clients keep using the connections they have.
+ * Closing immediately would reset clients that are about to reuse a connection, and `server.close()` alone waits for as
+ * long as clients keep using theirs.
  *
- * Throws INVALID_SETTING when `drainMs` is no time.
+ * Throws INVALID_SETTING if `drainMs` is negative or not finite.
  */
 export function closeWithSystem(
   system: ActorSystem,
@@ -105,7 +106,7 @@ export function closeWithSystem(
   coordinatedShutdown.addTask('service-unbind', 'take no more requests', async ({ reason }) => {
     isGoing = true
     for (const response of open) isLast(response)
-    // Somebody at a terminal sends the requests himself, and waits for his prompt.
+    // Ctrl-C comes from a developer's terminal, with no load balancer to wait for.
     const isAtOnce = reason === 'SIGINT' || coordinatedShutdown.isFailure
     if (server.listening && drainMs > 0 && !isAtOnce) {
       await new Promise<void>((resolve) => void startTimer(system, drainMs, resolve))
@@ -131,8 +132,8 @@ export function closeWithSystem(
 }
 
 /**
- * The connections of `server` that have become something else, and what. It knows them no more, and yet waits
- * for their end. We listen only if others do: a request to upgrade that nobody hears is answered as any.
+ * Tracks upgraded sockets and their protocols, because the server waits for them but cannot close them. Listens only if
+ * other upgrade listeners exist: without any, Node.js treats an upgrade as an ordinary request.
  */
 function upgradedSockets(server: HttpServer): ReadonlyMap<UpgradedSocket, string | undefined> {
   const sockets = new Map<UpgradedSocket, string | undefined>()
@@ -152,7 +153,7 @@ function upgradedSockets(server: HttpServer): ReadonlyMap<UpgradedSocket, string
   return sockets
 }
 
-/** Its connection ends with it. */
+/** Closes the connection after this response. */
 function isLast(response: HttpResponse): void {
   if (!response.headersSent) response.setHeader('connection', 'close')
 }
@@ -163,10 +164,12 @@ function startTimer({ platform }: ActorSystem, delayMs: number, fire: () => void
   return timer
 }
 
-/** The frame that closes a WebSocket with code 1001. Its library answers the client's, and ends the connection. */
+/**
+ * A WebSocket close frame with code 1001. The WebSocket library handles the client's reply, and ends the connection.
+ */
 const GOING_AWAY = Uint8Array.of(0x88, 2, 1_001 >> 8, 1_001 & 0xff)
 const DRAIN_MS = 5_000
-/** What the phase has for closing the port. */
+/** The time allowed beyond `drainMs` for closing the port. */
 const MARGIN_MS = 1_000
-/** Which part of its phase requests may take. */
+/** The fraction of the phase's timeout that pending requests may use. */
 const PATIENCE = 0.9

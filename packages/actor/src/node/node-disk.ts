@@ -2,10 +2,10 @@ import { mkdir, open, readFile, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Disk } from '../platform.ts'
 
-/** Files under one folder of the host, made durable before anything is acknowledged. */
+/** Stores files in one host folder. Writes are synced to disk before they resolve. */
 export class NodeDisk implements Disk {
   readonly #folder: string
-  /** Writes happen one after the other, so that two writes to one file cannot cross. */
+  /** The latest operation. Operations run in sequence, so writes to one file cannot interleave. */
   #last: Promise<unknown> = Promise.resolve()
 
   constructor(folder: string) {
@@ -77,13 +77,13 @@ async function writeThrough(path: string, mode: 'a' | 'w', content: Uint8Array):
   }
 }
 
-/** A rename is durable once the folder is; hosts that cannot sync folders do it by themselves. */
+/** Syncs a folder, which makes a rename or new file in it durable. */
 async function syncFolder(folder: string): Promise<void> {
   const handle = await open(folder, 'r')
   try {
     await handle.sync()
   } catch {
-    // Not supported here, nothing to make up for.
+    // Some hosts cannot sync folders, and persist their entries by themselves.
   } finally {
     await handle.close()
   }

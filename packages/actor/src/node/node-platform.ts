@@ -5,13 +5,13 @@ import type { Clock, Executor, Platform } from '../platform.ts'
 import { Xoshiro128 } from './random.ts'
 import { detached } from './detached.ts'
 
-/** What can be chosen of the real world. */
+/** Options for `nodePlatform`. */
 export interface NodePlatformOptions {
   /** The folder for the system's files. Default: `./troupe-data`; made when something is first written. */
   readonly folder?: string
 }
 
-/** The real world: this process on this machine. The only place that touches the globals of time and chance. */
+/** Creates the production platform, which uses this process's real clock, timers, random numbers and disk. */
 export function nodePlatform(options: NodePlatformOptions = {}): Platform {
   return {
     clock: nodeClock,
@@ -27,7 +27,7 @@ const nodeClock: Clock = {
   wallMs: () => Date.now(),
 }
 
-// Looked up at call time, so that a test which replaces the host's timers replaces ours.
+// Look up the globals on each call, so that a test's fake timers take effect.
 const hostTimer: HostTimer = (delayMs, fire) => {
   const timer = detached(() => globalThis.setTimeout(fire, delayMs))
   return () => globalThis.clearTimeout(timer)
@@ -35,11 +35,11 @@ const hostTimer: HostTimer = (delayMs, fire) => {
 
 const resolved = Promise.resolve()
 
-/** One turn serves many requests, so it runs in the async context of none of them. */
+/** Runs the dispatcher outside any request's async context, because one run serves many requests. */
 class NodeExecutor implements Executor {
   /**
-   * Only to be kept. V8 forgets the layout of objects of which none is alive at a major collection,
-   * and with that of Immediates it would throw away the code of the dispatcher each time.
+   * Keeps one `Immediate` alive. Otherwise each major garbage collection would discard its hidden class, and deoptimize
+   * the dispatcher.
    */
   readonly specimen: unknown = globalThis.setImmediate(() => {})
 

@@ -1,17 +1,19 @@
-/** The old generation of V8's heap. The process ends when that is full, whatever room the young generation has. */
+/**
+ * Measures the old generation of V8's heap. The process crashes when it is full, even if the young generation has room.
+ */
 import { totalmem } from 'node:os'
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8'
 import { resourceLimits } from 'node:worker_threads'
 
-/** What decides how V8 divides its heap. */
+/** The inputs that determine how V8 divides its heap. */
 export interface HeapOptions {
-  /** Of both generations together. V8 reports no other limit. */
+  /** The combined limit of both generations, which is the only limit that V8 reports. */
   readonly limitBytes: number
   /** `NODE_OPTIONS`, followed by the flags of the command. */
   readonly flags: string
   readonly nodeMajor: number
   readonly machineBytes: number
-  /** Set in a worker thread. */
+  /** The old generation's limit in MB, if this is a worker thread. */
   readonly workerOldMb?: number | undefined
 }
 
@@ -32,7 +34,10 @@ export function oldGenerationLimit(options: HeapOptions = optionsOfProcess()): n
   return Math.floor(Math.max(limitBytes - youngBytes, limitBytes / 4))
 }
 
-/** Counts whole pages, as V8's limit does. They include the garbage since the last full collection. */
+/**
+ * Returns the old generation's size in bytes. Like V8's limit, it counts whole pages, including garbage since the last
+ * full collection.
+ */
 export function oldGenerationUsed(): number {
   let bytes = 0
   for (const space of getHeapSpaceStatistics())

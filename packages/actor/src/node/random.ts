@@ -1,12 +1,12 @@
 import { customRandom, urlAlphabet } from 'nanoid'
 import type { Random } from '../platform.ts'
 
-/** Fills ids and keys with bytes nobody can guess; a simulation passes its own. */
+/** Returns unpredictable bytes for ids and keys. A simulation supplies a seeded source. */
 export type Bytes = (count: number) => Uint8Array
 
 /**
- * Fast draws from xoshiro128** (Blackman and Vigna 2018), with bytes and ids from another, stronger
- * source. Not for secrets, except `bytes` and `id`.
+ * Generates fast random numbers with xoshiro128** (Blackman and Vigna 2018). Only `bytes` and `id`, which use a
+ * stronger source, are suitable for secrets.
  */
 export class Xoshiro128 implements Random {
   readonly #bytes: Bytes
