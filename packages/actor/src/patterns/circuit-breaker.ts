@@ -6,17 +6,17 @@ import { timerTask, type TimerTask } from '../platform.ts'
 
 /** When a circuit breaker opens, and for how long. */
 export interface CircuitBreakerSettings {
-  /** Failures in a row that open it, >= 1. */
+  /** The number of consecutive failures that opens the breaker, >= 1. */
   readonly maxFailures: number
   /** How long a call may take, in milliseconds, > 0; a longer one is a failure. */
   readonly callTimeoutMs: number
-  /** How long it stays open before a call is tried, in milliseconds, > 0. */
+  /** How long the breaker stays open before a trial call, in milliseconds, > 0. */
   readonly resetTimeoutMs: number
-  /** Multiplies that time whenever the tried call fails as well, >= 1. Default 1: always the same. */
+  /** Multiplies the reset timeout after each failed trial, >= 1. Default 1: no backoff. */
   readonly backoffFactor?: number
-  /** The longest time that backing off leads to, in milliseconds. Default: an hour. */
+  /** The maximum reset timeout after backoff, in milliseconds. Default: an hour, or `resetTimeoutMs` if longer. */
   readonly maxResetTimeoutMs?: number
-  /** Adds up to this share of the time at random, so that many callers do not return at once. Default 0. */
+  /** The maximum jitter, as a fraction of the reset timeout, which spreads out callers' retries. Default 0. */
   readonly randomFactor?: number
   /** Whether an error counts as a failure of the service. Default: every error. Others count as success. */
   readonly isFailure?: (error: unknown) => boolean
@@ -24,26 +24,26 @@ export interface CircuitBreakerSettings {
   readonly isRepeat?: (error: unknown) => boolean
 }
 
-/** What a circuit breaker does with calls: all pass; none; a single one to see how it goes. */
+/** A circuit breaker admits all calls (`Closed`), none (`Open`), or one trial call (`HalfOpen`). */
 export type CircuitState = 'Closed' | 'Open' | 'HalfOpen'
 
-/** What a call through a circuit breaker is given. */
+/** The argument of the function passed to `CircuitBreaker.call`. */
 export interface CircuitCall {
-  /** Aborted when the time of the call is up: hand it to what the call waits for. Costs nothing until it is read. */
+  /** Aborts when the call times out. Pass it to the awaited operation. It is created on first access. */
   readonly signal: AbortSignal
 }
 
-/** What a circuit breaker has counted. */
+/** A circuit breaker's counters. */
 export interface CircuitBreakerMetrics {
-  /** Calls that ended well, or with an error that is no failure of the service. */
+  /** Calls that succeeded, or threw an error for which `isFailure` is false. */
   readonly succeeded: number
-  /** Calls that failed, without those that took too long. */
+  /** Calls that failed, excluding timeouts. */
   readonly failed: number
   /** Calls that took longer than `callTimeoutMs`. */
   readonly timedOut: number
-  /** Calls that were not let through. */
+  /** Calls rejected with CIRCUIT_OPEN. */
   readonly refused: number
-  /** How often it has opened. */
+  /** How often the breaker has opened. */
   readonly opened: number
 }
 
@@ -54,25 +54,25 @@ export type CircuitBreakerEvent =
       readonly name: string
       /** How many calls in a row had failed. */
       readonly failures: number
-      /** For how long it is open, in milliseconds. */
+      /** How long the breaker stays open, in milliseconds. */
       readonly resetMs: number
     }
   | { readonly type: 'CircuitHalfOpened'; readonly name: string }
   | { readonly type: 'CircuitClosed'; readonly name: string }
 
-/** Every change of every circuit breaker, on `system.eventStream`. */
+/** The event kind for circuit breakers' state changes on `system.eventStream`. */
 export const CircuitBreakerEvents: EventKind<CircuitBreakerEvent> = eventKind('CircuitBreaker')
 
 /**
- * Stands before a service that may fail: when it does so `maxFailures` times in a row, further calls
- * are refused at once (CIRCUIT_OPEN) instead of waiting for it and keeping it from recovering. After
- * `resetTimeoutMs` a single call is tried; if it succeeds everything passes again.
+ * Guards calls to an unreliable service. After `maxFailures` consecutive failures, further calls fail immediately
+ * (CIRCUIT_OPEN), so callers do not wait and the service can recover. After `resetTimeoutMs`, one trial call is
+ * admitted, and its success closes the breaker.
  *
- * Make one per service and share it. It may be used inside and outside of actors; in an actor bring
- * the outcome back with `context.pipeToSelf(breaker.call(…), …)`.
+ * Create one per service and share it, inside or outside actors. In an actor, receive the outcome with
+ * `context.pipeToSelf(breaker.call(…), …)`.
  */
 export class CircuitBreaker {
-  /** In events, logs and metrics. */
+  /** The breaker's name in events, logs and metrics. */
   readonly name: string
   readonly #system: ActorSystem
   readonly #machine: BreakerMachine
@@ -81,7 +81,7 @@ export class CircuitBreaker {
   readonly #isRepeat: (error: unknown) => boolean
   readonly #counts = { succeeded: 0, failed: 0, timedOut: 0, refused: 0, opened: 0 }
 
-  /** INVALID_SETTING when a setting is out of range. */
+  /** Creates a closed breaker. Throws INVALID_SETTING if a setting is out of range. */
   constructor(system: ActorSystem, name: string, settings: CircuitBreakerSettings) {
     this.name = name
     this.#system = system
@@ -91,26 +91,25 @@ export class CircuitBreaker {
     this.#isRepeat = settings.isRepeat ?? (() => false)
   }
 
-  /** What it does with the next call. */
+  /** The current state, which applies to the next call. */
   get state(): CircuitState {
     return this.#machine.stateAt(this.#now())
   }
 
-  /** How long calls are refused from now on, in milliseconds; 0 unless it is open. */
+  /** How much longer the breaker stays open, in milliseconds, or 0. */
   get remainingMs(): number {
     return this.#machine.remainingMs(this.#now())
   }
 
-  /** Counted since it was made. */
+  /** The breaker's counters since its creation. */
   get metrics(): CircuitBreakerMetrics {
     return { ...this.#counts }
   }
 
   /**
-   * Runs `work` and resolves with what it brings, unless the breaker is open. Rejects with
-   * CIRCUIT_OPEN when the call is refused, with CIRCUIT_CALL_TIMED_OUT when it takes too long, and
-   * otherwise with what `work` threw. What `work` brings after its time is ignored; its `signal` is
-   * aborted then.
+   * Runs `work` and resolves with its result. Rejects with CIRCUIT_OPEN if the breaker refuses the call, with
+   * CIRCUIT_CALL_TIMED_OUT after `callTimeoutMs`, or with the error of `work`. A timeout aborts the call's `signal`,
+   * and any later outcome is ignored.
    */
   call<T>(work: (call: CircuitCall) => Promise<T> | T): Promise<T> {
     this.#advance()
@@ -144,7 +143,7 @@ export class CircuitBreaker {
   #run<T>(permit: number, work: (call: CircuitCall) => Promise<T> | T): Promise<T> {
     const { timers } = this.#system.platform
     return new Promise((resolve, reject) => {
-      // Making a signal costs more than everything else here together.
+      // Create the signal lazily, because it costs more than the rest of the call.
       let controller: AbortController | undefined
       const call = new LazyCall(() => {
         controller ??= new AbortController()
@@ -190,7 +189,7 @@ export class CircuitBreaker {
     })
   }
 
-  /** A judge that throws has not cleared the error of being a failure. */
+  /** Applies `isFailure`. If that throws, the error counts as a failure. */
   #judge(error: unknown): boolean {
     try {
       return onRejection(this.#isFailure(error), () => {})
@@ -219,7 +218,7 @@ export class CircuitBreaker {
     const { log, eventStream } = this.#system
     const { type, name: circuit } = event
     if (type === 'CircuitOpened') {
-      // That a trial has failed as well is no news.
+      // Warn on the first opening only, not after each failed trial.
       const level = this.#machine.openings === 1 ? 'warn' : 'debug'
       log[level]({ circuit, failures: event.failures, resetMs: event.resetMs }, 'circuit opened')
     } else if (type === 'CircuitClosed') log.info({ circuit }, 'circuit closed')
@@ -251,7 +250,10 @@ export class CircuitBreaker {
   }
 }
 
-/** `signal` is an own property, so that it can be spread. One getter for all: one per call doubles its cost. */
+/**
+ * Exposes `signal` as a lazy own property, so that it survives spreading. The getter is shared, because one per
+ * instance doubles a call's cost.
+ */
 class LazyCall implements CircuitCall {
   static readonly #property: PropertyDescriptor = {
     enumerable: true,

@@ -1,4 +1,4 @@
-/** What a subscriber has had: all numbers up to `last`, except those from `gapFrom` to before `gapTo`. */
+/** The publications that a subscriber has received: all numbers up to `last`, except the range [`gapFrom`, `gapTo`). */
 interface Progress {
   last: number
   gapFrom: number
@@ -6,8 +6,8 @@ interface Progress {
 }
 
 /**
- * Lets each numbered publication pass once for each subscriber, although several nodes report that subscriber.
- * Each node reports in order, but a node with a new subscription can be ahead of the others. A pure machine.
+ * Deduplicates numbered publications per subscriber, because several nodes may report the same subscriber. Each node
+ * reports in order, but one with a new subscription can be ahead of the others. It performs no I/O.
  */
 export class PublicationFilter {
   readonly #progress = new Map<string, Progress>()

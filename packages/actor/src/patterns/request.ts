@@ -3,9 +3,9 @@ import type { ActorRef, AskOptions } from '../actor-ref.ts'
 import { wrongType } from '../errors.ts'
 import { askInAttempts } from './retry.ts'
 
-/** How long a request waits, and how often it is sent. */
+/** Timeout and retry options for `request`. */
 export interface RequestOptions extends Partial<AskOptions> {
-  /** Most attempts, the first one included: a whole number >= 1. Default 1. Each has its own `timeoutMs`. */
+  /** The maximum number of attempts, including the first: an integer >= 1. Default 1. Each has its own `timeoutMs`. */
   readonly attempts?: number | undefined
   /**
    * With false, a timeout ends the request, so that retries cannot overload a slow target. A known loss, such as a
@@ -14,14 +14,17 @@ export interface RequestOptions extends Partial<AskOptions> {
   readonly retryTimeouts?: boolean | undefined
 }
 
-/** The messages of `M` that have a `replyTo`, without it. Each field also accepts `Other`. */
+/** The messages of `M` that have a `replyTo`, with that field removed. Each remaining field also accepts `Other`. */
 type Requests<M, Other = never> = M extends unknown
   ? 'replyTo' extends keyof M
     ? { [K in keyof M as Exclude<K, 'replyTo'>]: M[K] | Other }
     : never
   : never
 
-/** The messages of `M` that `Sent` can stand for. Only primitives decide: its arrays are inferred as readonly. */
+/**
+ * The messages of `M` that match `Sent`. Only primitive fields are compared, because arrays in `Sent` are inferred as
+ * readonly.
+ */
 type Matching<M, Sent> = M extends unknown ? (Sent extends Requests<M, object> ? M : never) : never
 
 /** Infers `Sent`, but checks the argument against the declared messages, so that a misspelled field is an error. */
@@ -34,18 +37,20 @@ type Checked<M, Sent> = [Requests<M>] extends [never]
 type ReplyTo<M> = M extends { readonly replyTo?: ActorRef<infer R> | undefined } ? R : unknown
 
 /**
- * Sends an actor a copy of `message` with `replyTo` filled in, and resolves with the reply. The reply's
- * type is inferred from the message's `replyTo`; a message without one does not compile.
+ * Sends an actor a copy of `message` with `replyTo` filled in, and resolves with the reply. The reply's type is
+ * inferred from the message's `replyTo`; a message without one does not compile. To receive the reply as a message, use
+ * {@link ActorContext.ask}.
  *
- * Rejects as `ref.ask` does: with ASK_TIMED_OUT after `timeoutMs` (default 10 s), or sooner if the
- * message is known to be lost. With `attempts`, it sends the message again after a timeout or a failed
- * delivery, at most once per `timeoutMs`. The handler may then run more than once, but repeats that
- * wait in the mailbox get the reply to the first attempt, and do not run. For steady traffic, add
- * `retryTimeouts: false`.
+ * Rejects as {@link ActorRef.ask} does: with ASK_TIMED_OUT after `timeoutMs` (default 10 s), or sooner if the message
+ * is known to be lost. With `attempts`, it resends the message after a timeout or a failed delivery, at most once per
+ * `timeoutMs`. The handler may then run more than once, but retries that wait in the mailbox get the reply to the first
+ * attempt, and do not run. For steady traffic, add `retryTimeouts: false`.
  *
  * @example
+ * ```ts
  * type Command = { type: 'GetBalance'; currency: string; replyTo: ActorRef<number> }
  * const balance = await request(account, { type: 'GetBalance', currency: 'EUR' }) // number
+ * ```
  */
 export function request<M, const Sent extends Requests<M, object>>(
   ref: Askable<M>,

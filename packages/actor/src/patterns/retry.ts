@@ -9,19 +9,22 @@ import type { SystemCore } from '../system/system-core.ts'
 import { checkNames } from '../system/unknown-name.ts'
 import type { SystemTimer } from '../timers/system-timer.ts'
 
-/** How often something is tried, and how long the pauses between are. */
+/** The attempt limit and backoff of `retry`. */
 export interface RetryOptions {
-  /** Most attempts, the first one included: a whole number >= 1. */
+  /** The maximum number of attempts, including the first: an integer >= 1. */
   readonly attempts: number
   /** Pause before the second attempt, in milliseconds, >= 1. Doubles with each further one. */
   readonly minMs: number
   /** Longest pause, in milliseconds, >= `minMs`. */
   readonly maxMs: number
-  /** Adds up to this share of the pause at random, so that many callers do not return at once. Default 0.2. */
+  /** The maximum jitter, as a fraction of the pause, which spreads out callers' retries. Default 0.2. */
   readonly randomFactor?: number
-  /** Whether it may help to try again after this error. Default: after every one. */
+  /** Returns whether to retry after this error. Default: always. */
   readonly shouldRetry?: (error: unknown) => boolean
-  /** Ends a pause, and the whole with its reason. An attempt ends by it only if `work` listens to it, too. */
+  /**
+   * Aborts the retries, rejecting with the signal's reason. A running attempt is interrupted only if `work` also uses
+   * the signal.
+   */
   readonly signal?: AbortSignal
 }
 
@@ -87,11 +90,11 @@ const OPTIONS: Readonly<Record<keyof RetryOptions, true>> = {
   signal: true,
 }
 
-/** How often a question is asked. */
+/** Options for `askAgain`. */
 export interface AskAgainOptions extends AskOptions {
   /** How long each attempt waits for the reply, in milliseconds, > 0. By default, the next one begins no sooner. */
   readonly timeoutMs: number
-  /** Most attempts, the first one included: a whole number >= 1. */
+  /** The maximum number of attempts, including the first: an integer >= 1. */
   readonly attempts: number
   /**
    * With false, a timeout ends the request, so that retries cannot overload a slow target. A known loss, such as a
@@ -101,21 +104,20 @@ export interface AskAgainOptions extends AskOptions {
 }
 
 /**
- * Asks `target`, and asks again when no reply came in time: for entities, whose node may just have died
- * or is giving them away. The first reply to the latest attempt counts. Each attempt sends what `create`
- * makes, and any number of them may have been handled, so it has to be a question that can be repeated:
- * give it a name that its receiver remembers. A question that fails sooner, because a node is gone, a router
- * knows nobody yet, too many others wait for an entity or singleton, or an entity cannot start, is asked again
- * when that attempt would have been over.
+ * Asks `target`, and retries if no reply arrives in time, as when an entity moves or its node crashes. Resolves with
+ * the first reply to the latest attempt. Each attempt calls `create`, and several may be handled, so the request must
+ * be idempotent, for example through an id that the receiver remembers. If an attempt fails early (a lost node, a
+ * router without routees, a full entity or singleton buffer, or an entity that cannot start), the retry waits until it
+ * would have timed out.
  *
- * If the other fields of the messages are equal primitives, repeats that wait in the mailbox get the reply to an
- * earlier attempt, and do not run.
+ * If the messages' other fields are equal primitives, retries that wait in the mailbox get an earlier attempt's reply,
+ * and do not run.
  *
- * `create` says what comes back: `askAgain(account, (replyTo: ActorRef<Balance>) => …, …)`.
+ * Declare the reply type in `create`: `askAgain(account, (replyTo: ActorRef<Balance>) => …, …)`.
  *
- * Rejects with ASK_TIMED_OUT, OUTCOME_UNKNOWN, NOT_DELIVERED or NO_ROUTEES after the last attempt, and at once with
- * any other failure, such as MAILBOX_FULL: an overloaded actor is not asked again. If the last attempt was dropped and
- * an earlier one may have run, the code is OUTCOME_UNKNOWN.
+ * Rejects with ASK_TIMED_OUT, OUTCOME_UNKNOWN, NOT_DELIVERED or NO_ROUTEES after the last attempt, and immediately with
+ * any other failure, such as MAILBOX_FULL, to spare an overloaded actor. If the last attempt was dropped and an earlier
+ * one may have run, the code is OUTCOME_UNKNOWN.
  */
 export function askAgain<const T, Reply = never>(
   target: Askable<T>,
@@ -133,7 +135,10 @@ export function askAgain<const T, Reply = never>(
   })
 }
 
-/** The names and values of the fields besides `replyTo`. Undefined if one could change after it is sent, or be hidden. */
+/**
+ * Returns the names and values of the fields other than `replyTo`, or undefined if the message could hold mutable or
+ * hidden data.
+ */
 function primitivesOf(message: unknown, replyTo: unknown): readonly unknown[] | undefined {
   if (message === replyTo) return []
   if (!(message instanceof Object) || message.constructor !== Object) return undefined
@@ -147,7 +152,7 @@ function primitivesOf(message: unknown, replyTo: unknown): readonly unknown[] | 
   return fields
 }
 
-/** Does the work of `askAgain`. `isRepeat` is called with each message, and says whether it equals the previous one. */
+/** Implements `askAgain`. `isRepeat` is called with each message, and returns whether it equals the previous one. */
 export function askInAttempts<T, Reply>(
   target: Askable<T>,
   create: (replyTo: ActorRef<Reply>) => T,
@@ -205,14 +210,14 @@ export function askInAttempts<T, Reply>(
   })
 }
 
-/** The `ask` of a test's ref runs virtual time. Its method of this name does so between attempts. */
+/** Names the method by which a test's ref advances virtual time between attempts, as its `ask` does during them. */
 export const RUN_TIME: unique symbol = Symbol('runTime')
 
 interface RunsTime {
   [RUN_TIME]?(until: Promise<void>): Promise<void>
 }
 
-/** It may be over by the next attempt. */
+/** Returns whether the error is transient, so that another attempt may succeed. */
 function isPassing(error: unknown): error is ActorError {
   return error instanceof ActorError && PASSING.has(error.code)
 }
@@ -222,7 +227,7 @@ function isUncertain({ code }: ActorError): boolean {
 }
 
 const LOSS_INTERVAL_MS = 1_000
-/** The least pause after a loss. Asks to a removed node fail just before sharding stops routing to it. */
+/** The minimum pause after a lost message. Asks to a removed node fail just before sharding stops routing to it. */
 const REROUTE_MS = 100
 /** The codes from which a caller may conclude that its request has had no effect. */
 const DROPPED: ReadonlySet<string> = new Set([
@@ -239,8 +244,8 @@ const PASSING: ReadonlySet<string> = new Set([
 ])
 
 /**
- * Does `work` until it succeeds, at most `attempts` times; `goesOn` decides after each failure but the
- * last, and may take its time. Rejects with what the latest attempt threw.
+ * Calls `work` until it succeeds, at most `attempts` times. Before each retry, awaits `goesOn`, and stops if it is
+ * false. Rejects with the last attempt's error.
  */
 export async function repeat<T>(
   attempts: number,

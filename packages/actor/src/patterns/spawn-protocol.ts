@@ -6,8 +6,8 @@ import { Behaviors } from '../behaviors.ts'
 import { reasonOf } from '../errors.ts'
 
 /**
- * Asks for an actor to be started. The types of `behavior` and `replyTo` belong together, which this
- * type cannot say: make it with `SpawnProtocol.spawn`.
+ * A request to start an actor. Create it with `SpawnProtocol.spawn`, which checks that the types of `behavior` and
+ * `replyTo` match.
  */
 export interface SpawnCommand {
   readonly type: 'Spawn'
@@ -17,25 +17,26 @@ export interface SpawnCommand {
   readonly replyTo: ActorRef<never>
 }
 
-/** How an actor is started on request. */
+/** Options for `SpawnProtocol.spawn`. */
 export interface SpawnRequest<in M> {
-  /** Its name; if that is taken, `name-1`, `name-2`, … Default: a generated one. */
+  /** The actor's name. If it is taken, `name-1`, `name-2`, … is used. Default: a generated name. */
   readonly name?: string
-  /** How it is run. */
+  /** The actor's mailbox and timeout options. */
   readonly options?: SpawnOptions<M>
 }
 
 /**
- * A guardian that starts actors for whoever asks: for programs that are mostly not actors, and want
- * to start some from outside. An application of actors has a guardian of its own instead.
+ * A guardian that spawns actors on request, for programs that start actors from ordinary code. An application built of
+ * actors defines its own guardian instead.
  */
 export const SpawnProtocol: {
   /**
-   * Starts a child for each `Spawn`, and replies with its ref. It does not watch them and does not stop
-   * with them. A request that is not valid is refused: a dead letter (SpawnRefused), and a warning that says why.
+   * Creates the behavior, which starts a child for each `Spawn` and replies with its ref. It does not watch the
+   * children or stop with them. An invalid request becomes a dead letter (SpawnRefused), and the reason is logged as a
+   * warning.
    */
   create(): Behavior<SpawnCommand>
-  /** The message. Throws INVALID_NAME for a name that no actor may have. */
+  /** Creates a `Spawn` message. Throws INVALID_NAME for an invalid actor name. */
   spawn<M>(
     behavior: Behavior<M>,
     replyTo: ActorRef<ActorRef<M>>,
@@ -73,7 +74,7 @@ export const SpawnProtocol: {
     ),
 }
 
-/** One bad request must not take down the guardian, and with it the system. */
+/** Spawns the requested actor. Catches errors, so that a bad request cannot stop the guardian and its system. */
 function start(message: SpawnCommand, context: ActorContext<SpawnCommand>): void {
   const { behavior, name, options, replyTo } = message
   let child: ActorRef<never>
@@ -87,7 +88,7 @@ function start(message: SpawnCommand, context: ActorContext<SpawnCommand>): void
   ;(replyTo as ActorRef<ActorRef<never>>).tell(child)
 }
 
-/** Names of actors that still stop are taken as well. */
+/** Returns `name`, with a numeric suffix if a running or stopping child already has it. */
 function freeName(name: string, context: ActorContext<never>): string {
   if (context.child(name) === undefined) return name
   for (let count = 1; ; count++) {

@@ -3,21 +3,21 @@ import type { ActorRef, AskOptions } from '../actor-ref.ts'
 import { ActorError, reasonOf } from '../errors.ts'
 
 /**
- * The answer to a question that may be refused: a value, or the reason why there is none. Plain data
- * that crosses to other nodes as it is; of an error only the text goes along, never a stack or a cause.
+ * A reply that holds either a value or an error message. It is plain data, so it can cross nodes. An error's stack and
+ * cause are never included.
  *
- * `askWithStatus` turns a refusal into a rejection. Inside an actor, either tell the two apart in
- * `onReply` of `context.ask`, or use `context.pipeToSelf(askWithStatus(…), onValue, onError)`.
+ * `askWithStatus` turns an error reply into a rejection. Inside an actor, check `type` in the `onReply` of
+ * `context.ask`, or use `context.pipeToSelf(askWithStatus(…), onValue, onError)`.
  */
 export type StatusReply<T> =
   | { readonly type: 'Success'; readonly value: T }
   | { readonly type: 'Error'; readonly text: string }
 
-/** Makes the two kinds of answers. */
+/** Creates success and error replies. */
 export const StatusReply: {
-  /** The question is answered with `value`. */
+  /** Creates a successful reply with `value`. */
   success<T>(value: T): StatusReply<T>
-  /** The question is refused; the asker sees `reason`, of an error its message. */
+  /** Creates an error reply from a string or an error's message. */
   error(reason: string | Error): StatusReply<never>
 } = {
   success: (value) => ({ type: 'Success', value }),
@@ -25,9 +25,8 @@ export const StatusReply: {
 }
 
 /**
- * Asks for a `StatusReply`: resolves with its value, and rejects with STATUS_ERROR and the text when
- * the target refuses. Otherwise as `ask` of a ref: ASK_TIMED_OUT, TARGET_TERMINATED, or the reason of
- * the signal.
+ * Asks for a `StatusReply`, and resolves with its value. An error reply rejects with STATUS_ERROR and its text. Other
+ * failures are those of `ActorRef.ask`, such as ASK_TIMED_OUT, TARGET_TERMINATED or the signal's abort reason.
  */
 export async function askWithStatus<const T, Value = never>(
   target: Askable<T>,

@@ -8,15 +8,18 @@ import { internal, isSharded } from '../refs/internal-ref.ts'
 import { predecessorsOf } from '../refs/succession.ts'
 import { PublicationFilter } from './publication-filter.ts'
 
-/** What a topic understands. */
+/** The messages of a topic actor. */
 export type TopicCommand<M> =
   /** Sends `message` to every subscriber of the topic, at most once each. */
   | { readonly type: 'Publish'; readonly message: M }
-  /** From now on `subscriber` gets what is published; nothing of before. Doing it again changes nothing. Ends with the subscriber; for a sharded actor's ref, with this instance of the topic. */
+  /**
+   * Subscribes to future messages. Idempotent. The subscription ends when the subscriber stops or, for a sharded
+   * actor's ref, when this topic instance stops.
+   */
   | { readonly type: 'Subscribe'; readonly subscriber: ActorRef<M> }
-  /** Afterwards `subscriber` gets nothing of this topic any more. */
+  /** Ends the subscription of `subscriber`. */
   | { readonly type: 'Unsubscribe'; readonly subscriber: ActorRef<M> }
-  /** For tests and operators: who would hear of a message now. */
+  /** Requests the current subscriber and instance counts, for tests and operators. */
   | { readonly type: 'GetTopicStats'; readonly replyTo: ActorRef<TopicStats> }
 
 /** The reply to GetTopicStats. */
@@ -24,22 +27,23 @@ export interface TopicStats {
   readonly type: 'TopicStats'
   /** Subscribers at this instance. */
   readonly localSubscribers: number
-  /** Instances of the topic that have subscribers, as far as this one knows; itself included once that is known to all. */
+  /** The number of known topic instances with subscribers. It includes this one once the receptionist lists it. */
   readonly topicInstances: number
 }
 
 /**
- * Publish and subscribe, by name. All topic actors of one name are instances of one topic: what one
- * of them is told to publish reaches the subscribers of all. Start one per name on each node.
+ * Publish and subscribe by name. Topic actors with the same name form one topic: a message published at any instance
+ * reaches the subscribers of all. Start one per name on each node.
  */
 export const Topic: {
   /**
-   * The actor of a topic. `name`: not empty (INVALID_NAME); all instances must carry the same type of messages.
+   * Creates a topic actor's behavior. `name` must not be empty (INVALID_NAME), and all its instances must use the same
+   * message type.
    *
-   * Best effort: nothing is kept for those who subscribe later, an instance that has just got its
-   * first subscriber may not be known to the others yet, and what nobody hears is only counted
-   * (`system.deadLetters.suppressed`, NoSubscribers). Messages published before the first listing of
-   * instances wait, 10,000 of them (further ones: dead letter, StashFull).
+   * Delivery is best effort: nothing is kept for later subscribers, and an instance's first subscriber misses remote
+   * messages until the other instances discover it. Messages without subscribers are only counted
+   * (`system.deadLetters.suppressed`, NoSubscribers). Until the first listing of instances, up to 10,000 messages are
+   * buffered, and further ones become dead letters (StashFull).
    */
   create<M>(name: string): Behavior<TopicCommand<M>>
 } = {
@@ -56,14 +60,14 @@ type InstanceCommand<M> =
   | ShardedSubscribers<M>
   | { readonly type: 'Sweep' }
 
-/** From another instance to us: for our subscribers only. An instance of an earlier release sends no `origin`. */
+/** A publication from another instance, for this instance's subscribers only. Older releases send no `origin`. */
 type MessagePublished<M> = {
   readonly type: 'MessagePublished'
   readonly message: M
   readonly origin?: Origin<M>
 }
 
-/** The instance that has published a message, the restarts of its actor until then, and the message's number. */
+/** The publishing instance, its restart count, and the message's sequence number. */
 type Origin<M> = readonly [ActorRef<ShardedSubscribers<M>>, number, number]
 
 /**
@@ -84,16 +88,15 @@ type InstancesChanged<M> = {
 }
 
 /**
- * One actor of a topic. It is registered with the receptionist only while it has subscribers, so that
- * nothing is sent to nodes where nobody listens. Its own subscribers it serves itself, at once,
- * whether or not the receptionist has heard of it.
+ * One instance of a topic. It is registered with the receptionist only while it has subscribers, so that other nodes
+ * send it nothing unnecessary. It delivers to its own subscribers directly, even before that registration completes.
  */
 class TopicInstance<M> {
   readonly #context: ActorContext<InstanceCommand<M>>
   readonly #key: ServiceKey<MessagePublished<M>>
   readonly #receptionist: Receptionist
   readonly #listings: ActorRef<Listing<MessagePublished<M>>>
-  /** By identity. */
+  /** The unsharded subscribers, by ref identity. */
   readonly #subscribers = new Map<unknown, ActorRef<M>>()
   /** The subscribers that are sharded actors, by path. */
   readonly #sharded = new Map<string, ActorRef<M>>()
@@ -130,7 +133,7 @@ class TopicInstance<M> {
     )
   }
 
-  /** `publish`: what to do with such a message; `listed`: what comes after a listing. */
+  /** Builds the behavior. `publish` handles `Publish`, and `listed` returns the next behavior after a listing. */
   #behavior(
     publish: (message: Extract<TopicCommand<M>, { readonly type: 'Publish' }>) => void,
     listed: () => Behavior<InstanceCommand<M>> = () => Behaviors.same,
@@ -195,7 +198,7 @@ class TopicInstance<M> {
 
   #deliver({ message, origin }: MessagePublished<M>): void {
     const { self, system } = this.#context
-    // Who publishes does not know whether anybody listens, and need not.
+    // Publishing without subscribers is normal, so it is not logged.
     if (this.#count === 0) system.deadLetters.suppress(message, self, 'NoSubscribers')
     for (const subscriber of this.#subscribers.values()) subscriber.tell(message)
     if (this.#sharded.size === 0) return
@@ -230,7 +233,10 @@ class TopicInstance<M> {
     for (const old of predecessorsOf(subscriber, this.#subscribers.values())) this.#unsubscribe(old)
   }
 
-  /** A sharded actor may have subscribed on other nodes before it moved. */
+  /**
+   * Unsubscribes locally and, for a sharded actor, at all instances, because it may have subscribed elsewhere before
+   * moving.
+   */
   #unsubscribeEverywhere(message: { subscriber: ActorRef<M>; isForwarded?: true }): void {
     const { subscriber, isForwarded } = message
     this.#unsubscribe(subscriber)
@@ -251,7 +257,7 @@ class TopicInstance<M> {
     if (wasThere && this.#count === 0) this.#receptionist.deregister(this.#key, this.#context.self)
   }
 
-  /** The fresh behavior begins without subscribers, and with an adapter of its own. */
+  /** Ends all subscriptions before a restart, which begins without subscribers and with a new listing adapter. */
   #forgetAll(): void {
     for (const each of [...this.#subscribers.values(), ...this.#sharded.values()])
       this.#unsubscribe(each)
@@ -260,9 +266,9 @@ class TopicInstance<M> {
 }
 
 const STASHED_MAX = 10_000
-/** Keeps a reply far below the largest message, also with the longest ids. */
+/** Keeps a `ShardedSubscribers` reply far below the message size limit, even with the longest ids. */
 const REPLY_SUBSCRIBERS_MAX = 100
 const SWEEP_MS = 60_000
 
-/** By the actor of a topic instance: the number of its subscribers. */
+/** Maps each topic actor to a function that counts its subscribers. */
 export const topicSubscribers: WeakMap<object, () => number> = new WeakMap()
