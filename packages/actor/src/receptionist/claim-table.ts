@@ -1,11 +1,14 @@
-/** A subscription by name, and the time at which a node made or ended it. */
+/** A subscription's name, and the time at which a node created or ended it. */
 export type Claim = readonly [name: string, at: number]
 
-/** The subscriptions of sharded actors on one node. Of two nodes that claim one, the later keeps it. A pure machine. */
+/**
+ * Tracks the sharded actors' subscriptions that this node holds. If two nodes claim the same subscription, the later
+ * claim wins. It performs no I/O.
+ */
 export class ClaimTable {
   readonly #self: string
   readonly #held = new Map<string, { readonly at: number; readonly end: () => void }>()
-  /** Never behind a claim that this node has seen, whatever the clocks say. */
+  /** The highest claim timestamp seen. New claims exceed it, despite clock skew. */
   #latest = 0
 
   constructor(self: string) {
@@ -16,7 +19,10 @@ export class ClaimTable {
     return Array.from(this.#held, ([name, { at }]) => [name, at])
   }
 
-  /** Without `end`, the subscription has ended here, and the claim only ends it on the other nodes. */
+  /**
+   * Claims a subscription, and calls `end` if another node takes it over. Without `end`, the claim cancels the
+   * subscription on all nodes.
+   */
   claim(name: string, now: number, end?: () => void): Claim {
     const at = (this.#latest = Math.max(now, this.#latest + 0.001))
     if (end === undefined) this.#held.delete(name)

@@ -5,9 +5,9 @@ import { type Claim, ClaimTable } from './claim-table.ts'
 import { type Listing, ReceptionistCommand, ServiceKey } from './messages.ts'
 
 /**
- * Says that the sharded actor `subscriber` has subscribed to `subject` on this node, or without `end`, that it has
- * unsubscribed. Other nodes then end their subscription of it. `end` is called, outside of the publisher's turn, when
- * another node has made a later claim.
+ * Announces that the sharded actor `subscriber` has subscribed to `subject` on this node or, without `end`, has
+ * unsubscribed. Other nodes then drop their copy of the subscription. `end` is called, outside the publisher's turn,
+ * when another node makes a later claim.
  */
 export type Claimer = (subject: string, subscriber: ActorRef<never>, end?: () => void) => void
 
@@ -23,7 +23,7 @@ export function startClaims(
 ): Claimer {
   const table = new ClaimTable(system.uid)
   const unsent: Claim[] = []
-  /** Undefined until the first listing. */
+  /** The other nodes' claim actors. Undefined until the first listing. */
   let peers: readonly ActorRef<Claims>[] | undefined
   const send = (to: readonly ActorRef<Claims>[], all: readonly Claim[]): void => {
     for (let i = 0; i < all.length; i += CLAIMS_PER_MESSAGE) {
@@ -48,7 +48,7 @@ export function startClaims(
       return Behaviors.same
     },
   )
-  // The prefix hides it from tests and tools, and no `actor()` can have this name.
+  // The `troupe-` prefix hides this actor from tests and tools, and no `actor()` can use it.
   const actor = system.systemActorOf(behavior, 'troupe-subscription-claims')
   receptionist.tell(ReceptionistCommand.register(CLAIMERS, actor))
   receptionist.tell(ReceptionistCommand.subscribe(CLAIMERS, actor))

@@ -3,24 +3,24 @@ import { ActorError } from '../errors.ts'
 
 declare const madeByServiceKey: unique symbol
 
-/** Any key, whatever its protocol. */
+/** A `ServiceKey` of any message type. */
 export interface AnyServiceKey {
   /** Keys of the same name are the same key. */
   readonly name: string
 }
 
 /**
- * Names a service: what its actors understand, and what they are found by. Two keys of the same name
- * are the same key; that they name the same protocol is up to you, so make each key once and import it.
+ * The key under which actors that accept `M` are registered and found. Keys are compared by name only, so define each
+ * once and import it, to keep its message type consistent.
  */
 export interface ServiceKey<in out M> extends AnyServiceKey {
-  /** Carries the type; has no value. @internal */
+  /** A type brand without a runtime value. @internal */
   readonly [madeByServiceKey]: (message: M) => M
 }
 
-/** Makes keys. */
+/** Creates service keys. */
 export const ServiceKey: {
-  /** `name`: any text but the empty one (INVALID_NAME). */
+  /** Creates a key. An empty `name` throws INVALID_NAME. */
   create<M>(name: string): ServiceKey<M>
 } = {
   create: <M>(name: string) => {
@@ -29,26 +29,26 @@ export const ServiceKey: {
   },
 }
 
-/** Who serves a key, in no particular order. */
+/** The actors registered under a key, unordered. */
 export interface Listing<in out M> {
   readonly type: 'Listing'
   readonly key: ServiceKey<M>
-  /** Those on reachable nodes: whom to send to. */
+  /** The actors on reachable nodes. Send to these. */
   readonly serviceInstances: readonly ActorRef<M>[]
-  /** Also those on nodes that are unreachable at the moment. */
+  /** All registered actors, including those on unreachable nodes. */
   readonly allServiceInstances: readonly ActorRef<M>[]
-  /** False when this listing differs from the one before only in who is reachable. */
+  /** False if only reachability has changed since the previous listing. */
   readonly servicesWereAddedOrRemoved: boolean
 }
 
-/** The service is registered. */
+/** Confirms a service's registration. */
 export interface Registered<in out M> {
   readonly type: 'Registered'
   readonly key: ServiceKey<M>
   readonly service: ActorRef<M>
 }
 
-/** The service is not registered any more. */
+/** Confirms that a service is no longer registered. */
 export interface Deregistered<in out M> {
   readonly type: 'Deregistered'
   readonly key: ServiceKey<M>
@@ -56,8 +56,8 @@ export interface Deregistered<in out M> {
 }
 
 /**
- * What the receptionist understands. The types of key, service and replies belong together, which a
- * union cannot say: make these with the functions of `ReceptionistCommand`.
+ * The receptionist's messages. Create them with the `ReceptionistCommand` functions, which check that the types of key,
+ * service and reply match.
  */
 export type ReceptionistCommand = RegistrationCommand | FindCommand | SubscriptionCommand
 
@@ -80,25 +80,28 @@ interface SubscriptionCommand {
   readonly subscriber: ActorRef<never>
 }
 
-/** Makes commands whose parts fit: for `context.ask`, and for tests. The methods of `Receptionist` send the same ones. */
+/**
+ * Creates type-checked receptionist commands, for `context.ask` and tests. The methods of `Receptionist` send the same
+ * commands.
+ */
 export const ReceptionistCommand: {
-  /** As `Receptionist.register`. */
+  /** Creates the command of `Receptionist.register`. */
   register<M>(
     key: ServiceKey<M>,
     service: ActorRef<M>,
     replyTo?: ActorRef<Registered<M>>,
   ): ReceptionistCommand
-  /** As `Receptionist.deregister`. */
+  /** Creates the command of `Receptionist.deregister`. */
   deregister<M>(
     key: ServiceKey<M>,
     service: ActorRef<M>,
     replyTo?: ActorRef<Deregistered<M>>,
   ): ReceptionistCommand
-  /** Asks for one Listing: who is registered now. */
+  /** Creates a request for the current `Listing`. */
   find<M>(key: ServiceKey<M>, replyTo: ActorRef<Listing<M>>): ReceptionistCommand
-  /** As `Receptionist.subscribe`. */
+  /** Creates the command of `Receptionist.subscribe`. */
   subscribe<M>(key: ServiceKey<M>, subscriber: ActorRef<Listing<M>>): ReceptionistCommand
-  /** As `Receptionist.unsubscribe`. */
+  /** Creates the command of `Receptionist.unsubscribe`. */
   unsubscribe<M>(key: ServiceKey<M>, subscriber: ActorRef<Listing<M>>): ReceptionistCommand
 } = {
   register: (key, service, replyTo) => ({ type: 'Register', key, service, replyTo }),

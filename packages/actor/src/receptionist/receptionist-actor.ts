@@ -9,18 +9,18 @@ import type { Claimer } from './claims.ts'
 import type { Listing, ReceptionistCommand } from './messages.ts'
 import { type Change, type RemoteInstance, ServiceRegistry } from './service-registry.ts'
 
-/** What the package that joins the receptionists of several nodes tells the one of this node. */
+/** The messages that the cluster sends to the local receptionist. */
 export type LinkCommand =
-  /** `observer` hears all local services, now and whenever they change. One observer at most; a new one replaces it. */
+  /** Sends `observer` all local services, now and after each change. It replaces any previous observer. */
   | { readonly type: 'Link'; readonly observer: ActorRef<LocalServices> }
-  /** These serve `name` on other nodes: all of them, each time. */
+  /** The complete list of remote actors registered under `name`. */
   | {
       readonly type: 'RemoteServices'
       readonly name: string
       readonly instances: readonly RemoteInstance[]
     }
 
-/** These serve `name` on this node: all of them, each time. */
+/** The complete list of local actors registered under `name`. */
 export interface LocalServices {
   readonly type: 'LocalServices'
   readonly name: string
@@ -28,8 +28,8 @@ export interface LocalServices {
 }
 
 /**
- * The receptionist of one system. It outlives mistakes in what it is sent: everybody needs it. When
- * the link to other nodes ends, their services are forgotten.
+ * Creates the receptionist's behavior. It resumes after a malformed message, because the whole system depends on it.
+ * When the cluster's observer stops, remote services are removed.
  */
 export function receptionistActor(claim: Claimer): Behavior<ReceptionistCommand | LinkCommand> {
   const behavior = Behaviors.setup<ReceptionistCommand | LinkCommand>((context) => {
@@ -49,7 +49,7 @@ export function receptionistActor(claim: Claimer): Behavior<ReceptionistCommand 
   return Behaviors.supervise(behavior).onFailure(SupervisorStrategy.resume)
 }
 
-/** Gives the registry what comes in, and tells those concerned what it made of it. */
+/** Applies commands to the registry, and sends the resulting replies and listings. */
 class Driver {
   readonly #context: ActorContext<ReceptionistCommand | LinkCommand>
   readonly #registry = new ServiceRegistry()
@@ -110,7 +110,7 @@ class Driver {
     const isNew = registry.subscribe(name, subscriber)
     if (isSharded(subscriber)) {
       this.#claim(`service ${name}`, subscriber, () => registry.unsubscribe(name, subscriber))
-      // A listing starts the actor, which subscribes again. Another listing could start it again, without end.
+      // A listing starts the sharded actor, which subscribes again. Replying with another listing could loop forever.
       if (!isNew) return
     } else this.#context.watch(subscriber)
     tell(subscriber, registry.listing(name, true))
@@ -178,7 +178,7 @@ type Reply =
   | Listing<never>
   | { readonly type: 'Registered' | 'Deregistered'; readonly key: object; readonly service: object }
 
-/** Whoever made the command saw to it that its parts fit. */
+/** Sends a reply. The cast is safe, because the command's types were checked when it was created. */
 function tell(ref: ActorRef<never> | undefined, reply: Reply): void {
   ;(ref as ActorRef<Reply> | undefined)?.tell(reply)
 }

@@ -8,21 +8,21 @@ export interface RemoteInstance {
   readonly isReachable: boolean
 }
 
-/** What a change means for those who subscribed: other instances, or the same ones with others reachable. */
+/** How a listing has changed: not at all, only in reachability, or in its instances. */
 export type Change = 'Nothing' | 'Reachability' | 'Instances'
 
 /**
- * Who serves what, and who wants to know: the state of one receptionist. Names nothing twice, and
- * keeps nothing of what is neither registered nor subscribed: it is bounded by the actors alive.
+ * One receptionist's services and subscribers. It holds no duplicates and deletes unused entries, so its size is
+ * bounded by the live actors.
  *
- * Invariant: a ref stands in `#names` under exactly the names where it is a service or a subscriber.
+ * Invariant: `#names` maps a ref to exactly the names for which it is a service or subscriber.
  */
 export class ServiceRegistry {
   readonly #entries = new Map<string, Entry>()
-  /** By identity of the ref. */
+  /** The names that each ref serves or subscribes to, by ref identity. */
   readonly #names = new Map<unknown, Set<string>>()
 
-  /** False when it was registered before. */
+  /** Returns false if `ref` was already registered. */
   register(name: string, ref: ActorRef<never>): boolean {
     const entry = this.#entry(name)
     const { identity } = internal(ref)
@@ -33,7 +33,7 @@ export class ServiceRegistry {
     return true
   }
 
-  /** False when it was not registered. */
+  /** Returns false if `ref` was not registered. */
   deregister(name: string, ref: ActorRef<never>): boolean {
     const entry = this.#entries.get(name)
     const { identity } = internal(ref)
@@ -43,7 +43,7 @@ export class ServiceRegistry {
     return true
   }
 
-  /** False when it was subscribed before. */
+  /** Returns false if `subscriber` was already subscribed. */
   subscribe(name: string, subscriber: ActorRef<never>): boolean {
     const { identity } = internal(subscriber)
     const { subscribers } = this.#entry(name)
@@ -57,7 +57,7 @@ export class ServiceRegistry {
     if (entry?.subscribers.delete(identity) === true) this.#disuse(identity, name, entry)
   }
 
-  /** The actor has stopped. Returns the names of the services that it no longer serves. */
+  /** Removes a stopped actor, and returns the names under which it was registered. */
   remove(ref: ActorRef<never>): readonly string[] {
     const { identity } = internal(ref)
     const names = [...(this.#names.get(identity) ?? [])]
@@ -71,7 +71,7 @@ export class ServiceRegistry {
     return this.#names.has(internal(ref).identity)
   }
 
-  /** From now on these are the instances of other nodes. */
+  /** Replaces the remote instances of `name`, and returns the kind of change. */
   replaceRemote(name: string, instances: readonly RemoteInstance[]): Change {
     const entry = this.#entry(name)
     const before = new Map(entry.remote.map((each) => [internal(each.ref).identity, each]))
@@ -88,7 +88,10 @@ export class ServiceRegistry {
     return change
   }
 
-  /** `changed`: whether instances came or went since the last one. Listings between two changes share their lists. */
+  /**
+   * Builds a listing. `changed` means that instances were added or removed. Listings share their arrays until the next
+   * change.
+   */
   listing(name: string, changed: boolean): Listing<never> {
     const { reachable, all } = (this.#entries.get(name) ?? EMPTY).lists()
     return {
@@ -108,7 +111,7 @@ export class ServiceRegistry {
     return [...(this.#entries.get(name)?.local.values() ?? [])]
   }
 
-  /** Every name that somebody serves or wants to know about. */
+  /** Returns every name that has a service or subscriber. */
   names(): readonly string[] {
     return [...this.#entries.keys()]
   }
@@ -138,7 +141,7 @@ export class ServiceRegistry {
   }
 }
 
-/** One service. */
+/** The instances and subscribers of one key. */
 class Entry {
   readonly local = new Map<unknown, ActorRef<never>>()
   readonly subscribers = new Map<unknown, ActorRef<never>>()
