@@ -3,7 +3,7 @@ import { ActorError } from '../errors.ts'
 const VALID_NAME =
   /^(?:[A-Za-z0-9\-_.*+:@&=,!~';]|%[0-9A-Fa-f]{2})(?:[A-Za-z0-9\-_.*$+:@&=,!~';]|%[0-9A-Fa-f]{2})*$/
 
-/** Refuses names that could not stand in a path. Names starting with `$` are given by the runtime. */
+/** Throws INVALID_NAME unless `name` is a valid path segment. A leading `$` is reserved for the runtime. */
 export function checkName(name: string): void {
   if (VALID_NAME.test(name)) return
   throw new ActorError(
@@ -12,7 +12,7 @@ export function checkName(name: string): void {
   )
 }
 
-/** Turns any text, an entity id say, into a valid name; different texts get different names. */
+/** Escapes any string, such as an entity id, into a valid actor name. Different strings get different names. */
 export function nameFor(text: string): string {
   if (VALID_NAME.test(text) && !text.includes('%')) return text
   let name = ''
@@ -20,13 +20,13 @@ export function nameFor(text: string): string {
     const char = String.fromCharCode(byte)
     name += /[A-Za-z0-9\-_.]/.test(char) ? char : `%${byte.toString(16).padStart(2, '0')}`
   }
-  // No text has this byte: UTF-8 never uses it.
+  // `%ff` cannot collide with another name, because UTF-8 never uses that byte.
   return name === '' ? '%ff' : name
 }
 
 const LETTERS = 'abcdefghijklmnopqrstuvwxyz0123456789'
 
-/** The name of the `count`-th nameless child: `$a`, `$b`, …, `$9`, `$ba`, … */
+/** Returns the name of the `count`-th anonymous child: `$a`, `$b`, …, `$9`, `$ba`, … */
 export function generatedName(count: number): string {
   let name = ''
   let rest = count

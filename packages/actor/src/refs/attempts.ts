@@ -3,15 +3,15 @@ import type { Clock } from '../platform.ts'
 import { internal } from './internal-ref.ts'
 import { Undelivered } from './undelivered.ts'
 
-/** What travels with an attempt from node to node. */
+/** The metadata sent with an ask's attempt to another node. */
 export type AttemptTerms = readonly [
-  /** The same in all attempts of a request. Empty for an ask that is not repeated. */
+  /** The id shared by all attempts of a request. Empty for an ask without retries. */
   request: string,
   /** Counts the request's attempts from 1. */
   number: number,
-  /** What is left of `startWithinMs`; Infinity without it. */
+  /** The remainder of `startWithinMs`, or Infinity if unset. */
   leftMs: number,
-  /** Another attempt's reply has served this one. */
+  /** Whether the reply to another attempt has already satisfied this one. */
   isAnswered: boolean,
 ]
 
@@ -21,17 +21,17 @@ export interface ReplyRef extends ActorRef<unknown> {
   readonly isTerminated: boolean
 }
 
-/** Why a behavior does not get a message. */
+/** Why a queued request is skipped. */
 export type SkipReason = 'Expired' | 'AlreadyAnswered'
 
-/** One message of an ask that has `attempts` or `startWithinMs`, on one node. */
+/** One node's record of a message from an ask with `attempts` or `startWithinMs`. */
 export class Attempt {
-  /** `Gone`: it has left the node, was dropped, or has been given to several actors. */
+  /** `Gone` means that the message left the node, was dropped, or was broadcast. */
   state: 'Waiting' | 'Begun' | 'Skipped' | 'Gone' = 'Waiting'
   isAnswered: boolean
-  /** Once begun: its reply serves the request's waiting repeats up to this number. */
+  /** The highest number of a waiting retry that this attempt's reply also satisfies. Set when handling begins. */
   servesUpTo = 0
-  /** For a waiting repeat: those of its request. Only they keep the set alive. */
+  /** The waiting retries of the same request. These fields are the set's only strong references. */
   repeats: Set<Attempt> | undefined = undefined
   readonly request: string
   readonly number: number
@@ -54,24 +54,30 @@ export class Attempt {
 }
 
 /**
- * The attempts on one node that no behavior has seen yet, and the two rules that keep them from adding to a backlog:
- * an attempt past its `startWithinMs` expires, and the reply to an attempt also serves its waiting repeats.
+ * Tracks the ask attempts that are queued on this node. Two rules keep them from adding to a backlog: an attempt past
+ * its `startWithinMs` expires, and a reply also satisfies the request's waiting retries.
  *
  * Invariants:
  * - Only a `Waiting` attempt is skipped, so a message that the app stashes or forwards always runs.
- * - An attempt is answered only by the reply to another attempt of its request.
- * - All is held weakly, through the message. Nothing remembers a reply, so a repeat that arrives after it runs.
+ * - An attempt is satisfied only by the reply to another attempt of its request.
+ * - All state is held weakly, through the message. Replies are not cached, so a retry that arrives later runs.
  */
 export class Attempts {
-  /** While it is 0, messages are not looked up. One that is lost unnoticed stays counted, which costs only that lookup. */
+  /**
+   * The number of waiting attempts. At 0, messages need no lookup. A silently lost attempt stays counted, which costs
+   * only that lookup.
+   */
   waiting = 0
   expired = 0
   skippedRepeats = 0
-  /** Routers and proxies. They pass a request on without beginning it. */
+  /** Routers and proxies, which forward a request without marking it as begun. */
   readonly relays: WeakSet<object> = new WeakSet()
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #byMessage = new WeakMap<object, Attempt>()
-  /** By request. A first attempt is listed only behind a router, so a healthy node has few entries. */
+  /**
+   * The waiting retries, by request id. First attempts are included only behind a router, so a healthy node has few
+   * entries.
+   */
   readonly #repeats = new Map<string, WeakRef<Set<Attempt>>>()
   readonly #lost = new FinalizationRegistry<string>((request) => {
     if (this.#repeatsOf(request) === undefined) this.#repeats.delete(request)
@@ -81,12 +87,12 @@ export class Attempts {
     this.#clock = clock
   }
 
-  /** How many requests have waiting repeats. */
+  /** The number of requests with waiting retries. */
   get repeated(): number {
     return this.#repeats.size
   }
 
-  /** `message` was created on this node, or has arrived here. It is ignored if its reply ref is nested. */
+  /** Starts tracking a new or received message. Ignores it if its reply ref is nested below the top level. */
   add(message: unknown, replyTo: ReplyRef, terms: AttemptTerms): void {
     if (!isRequestOf(message, replyTo)) return
     const leftMs = terms[2]
@@ -107,7 +113,7 @@ export class Attempts {
     attempt.repeats = repeats.add(attempt)
   }
 
-  /** The attempt that `message` is, if it is waiting. */
+  /** Returns the attempt for `message`, if it is still waiting. */
   of(message: unknown): Attempt | undefined {
     if (this.waiting === 0) return undefined
     const attempt = this.#byMessage.get(message as object)
@@ -121,7 +127,7 @@ export class Attempts {
     else ref.tellAttempt(message)
   }
 
-  /** The same for a router. Another routee may reply to a repeat first, and that reply then serves this message. */
+  /** Sends a router's message. If another routee replies to a retry first, that reply also satisfies this message. */
   route<M>(routee: ActorRef<M>, message: M): void {
     const attempt = this.of(message)
     if (attempt === undefined) return routee.tell(message)
@@ -130,20 +136,20 @@ export class Attempts {
     this.tell(routee, message)
   }
 
-  /** `copy` is delivered in place of `message`. */
+  /** Tracks `copy`, which is delivered in place of `message`, as the same attempt. */
   copied(message: unknown, copy: unknown): void {
     const attempt = this.of(message)
     if (attempt !== undefined && isRequestOf(copy, attempt.replyTo))
       this.#byMessage.set(copy, attempt)
   }
 
-  /** From now on, `message` is an ordinary message on this node. */
+  /** Stops tracking `message` on this node. */
   forget(message: unknown): void {
     const attempt = this.of(message)
     if (attempt !== undefined) this.#end(attempt, 'Gone')
   }
 
-  /** A repeat that a test holds has not arrived, so no reply serves it. It can still expire. */
+  /** Treats a retry that a test has intercepted as not yet arrived, so no reply satisfies it. It can still expire. */
   held(message: unknown): void {
     const attempt = this.of(message)
     if (attempt !== undefined) this.#unlist(attempt)
@@ -153,7 +159,7 @@ export class Attempts {
     return [attempt.request, attempt.number, this.#leftMs(attempt), attempt.isAnswered]
   }
 
-  /** At the attempt's turn: ends it if it must not run, and returns why. */
+  /** Ends a dequeued attempt if it must not run, and returns the reason. */
   skip(attempt: Attempt): SkipReason | undefined {
     if (!attempt.isAnswered && this.#leftMs(attempt) >= 0) return undefined
     this.#end(attempt, 'Skipped')
@@ -166,7 +172,10 @@ export class Attempts {
     return 'Expired'
   }
 
-  /** Without a backlog, a repeat that arrives during the handler runs: it may do better than a slow failure. */
+  /**
+   * Marks an attempt as begun. Unless the actor has a backlog, retries that arrive from now on still run, because this
+   * attempt may be failing slowly.
+   */
   begin(attempt: Attempt, hasBacklog: boolean): void {
     this.#end(attempt, 'Begun')
     if (hasBacklog) attempt.servesUpTo = Infinity
@@ -175,11 +184,13 @@ export class Attempts {
         attempt.servesUpTo = Math.max(attempt.servesUpTo, number)
   }
 
-  /** The repeats get the reply now, because by their own turn they would have timed out too. */
+  /**
+   * Passes a reply to the request's waiting retries immediately, because they would time out before reaching the actor.
+   */
   replied(attempt: Attempt, reply: unknown): void {
     const { request, servesUpTo } = attempt
     attempt.replyTo.attempt = undefined
-    // The runtime has replied in place of a behavior, as to `EntityRef.start`.
+    // The runtime replied instead of a behavior, as it does for `EntityRef.start`.
     if (attempt.state === 'Waiting' && !attempt.isAnswered) this.#end(attempt, 'Gone')
     const repeats = this.#repeatsOf(request)
     if (repeats === undefined || isFailure(reply)) return
@@ -226,7 +237,7 @@ function isRequestOf(message: unknown, replyTo: ReplyRef): message is object {
   )
 }
 
-/** An `Error` or a `StatusReply.error`. As after a throw, a repeat may do better. */
+/** Detects an `Error` or `StatusReply.error`. Such a reply does not satisfy retries, which may still succeed. */
 function isFailure(reply: unknown): boolean {
   return reply instanceof Error || (reply as { readonly type?: unknown } | null)?.type === 'Error'
 }

@@ -5,7 +5,7 @@ import { type InternalRef, type LocalRef, SystemMessage } from './internal-ref.t
 import { PromiseRef } from './promise-ref.ts'
 import { TempRef } from './temp-ref.ts'
 
-/** The address behind a message adapter: what it gets is turned into a message of its owner, in the owner's turn. */
+/** The ref of a message adapter. Its messages are converted and handled in the owning actor's turn. */
 export class FunctionRef extends TempRef implements LocalRef {
   readonly #owner: ActorCell
   readonly #name: string
@@ -59,12 +59,12 @@ export class FunctionRef extends TempRef implements LocalRef {
     }
   }
 
-  /** The owner keeps those whose end somebody waits for; the others end with it by themselves. */
+  /** Registers a watched or published adapter for cleanup when its owner stops. Other adapters need none. */
   #register(): void {
     ;(this.#owner.extra().adapters ??= new Set()).add(this)
   }
 
-  /** The owner has stopped. */
+  /** Unpublishes the adapter and notifies its watchers, after the owner has stopped. */
   terminate(): void {
     if (this.#published) this.#owner.system.unpublish(this.#tempName)
     for (const watcher of this.#watchers?.values() ?? []) {

@@ -2,62 +2,56 @@ import type { ActorRef } from '../actor-ref.ts'
 import { ActorError } from '../errors.ts'
 import type { Gate } from '../mailbox/special.ts'
 
-/**
- * What every ref of ours can do beyond what users see. Refs come in kinds (a cell, the address of an
- * ask, a message adapter, a remote ref), and the runtime treats them all alike through this.
- */
+/** The internal interface shared by all kinds of refs: cells, reply refs, message adapters and remote refs. */
 export interface InternalRef extends ActorRef<unknown> {
-  /** Equal for refs to the same incarnation: the ref itself when local, a text when remote. */
+  /** A key that is equal for refs to the same incarnation: the ref itself if local, or a string if remote. */
   readonly identity: unknown
   readonly isLocal: boolean
   /** True once the actor is known to have stopped; never true before. */
   readonly isTerminated: boolean
-  /** True of the address of a question, here or on another node. */
+  /** True for an ask's reply ref, local or remote. */
   readonly isQuestion?: boolean
   /** How often a local actor, or the owner of a local adapter, has restarted. */
   readonly restartCount?: number
   /** The type of the message that caused a local actor's last restart. Unset after a backoff without a limit. */
   readonly failedOn?: string | undefined
-  /** For a local adapter: the adapters of its owner that are watched or published. */
+  /** The watched or published adapters with the same owner. Set only on local adapters. */
   readonly watchedSiblings?: Iterable<InternalRef>
-  /** Decides when what this actor has said may be handled; its end must not come before that. */
+  /** Can delay messages from this actor. Its termination signal passes the same gate, so cannot overtake them. */
   readonly gate?: Gate | undefined
-  /** Hands over a message of the runtime itself; these overtake messages of users. */
+  /** Sends a system message, which overtakes user messages. */
   tellSystem(message: SystemMessage): void
-  /**
-   * As `tell`, for what never leaves the process and so need not survive a codec. Only refs of
-   * systems that check their messages have it.
-   */
+  /** Sends a message that never leaves the process, bypassing `messageCheck`. If absent, use `tell`. */
   tellUnchecked?(message: unknown): void
-  /** As `tell`, for a message that is a waiting `Attempt`. Only a cell has it. */
+  /** Sends a message that is tracked as a waiting `Attempt`. Only cells implement this. */
   tellAttempt?(message: unknown): void
 }
 
-/** A ref of this process, which other nodes can be told about. */
+/** A ref in this process, which can be sent to other nodes. */
 export interface LocalRef extends InternalRef {
   readonly isLocal: true
   /** 0 for refs that are not actors. */
   readonly uid: number
-  /** Makes sure that other nodes can reach it under its path. Most refs never leave the process. */
+  /** Makes the ref reachable by path from other nodes. Most refs never need this. */
   publish(): void
-  /** True once it was told to others: what never left the process cannot be reached from outside. */
+  /** Whether `publish` was called. Other nodes cannot reach an unpublished ref. */
   readonly isPublished: boolean
 }
 
-/** The inner side of a ref. A system used as a ref stands for its guardian. */
+/** Returns a ref's internal interface. For an actor system, returns its guardian. */
 export function internal(ref: ActorRef<never>): InternalRef {
   return (
     (ref as { readonly guardianRef?: InternalRef }).guardianRef ?? (ref as unknown as InternalRef)
   )
 }
 
-/** True of a sharded actor's ref. It outlives each instance of the actor, so it has no end to watch. */
+/** Detects a sharded actor's ref, which outlives each incarnation and so cannot be watched. */
 export function isSharded(ref: ActorRef<never>): boolean {
   const inner = internal(ref)
   return inner.tellSystem === undefined && typeof inner.identity === 'string'
 }
 
-/** As `internal`, for a ref that is about to be watched. */
+/** Returns a ref's internal interface, or throws NOT_WATCHABLE if it cannot be watched. */
 export function watchable(ref: ActorRef<never>): InternalRef {
   if (typeof internal(ref).tellSystem === 'function') return internal(ref)
   throw new ActorError(
@@ -67,26 +61,26 @@ export function watchable(ref: ActorRef<never>): InternalRef {
 }
 
 export type SystemMessageType =
-  /** Run the initial behavior: `detail` is its kind. */
+  /** Installs the initial behavior, which is in `detail`. */
   | 'Start'
   | 'Stop'
   /** `ref` wants to know when this actor stops. */
   | 'Watch'
   | 'Unwatch'
-  /** `ref`, which we watched, has stopped; `detail` is a Failure or undefined. */
+  /** The watched actor `ref` has stopped; `detail` is a Failure or undefined. */
   | 'DeathNotice'
-  /** `ref`, our child, has stopped; `detail` is a Failure or undefined. */
+  /** The child `ref` has stopped; `detail` is a Failure or undefined. */
   | 'ChildTerminated'
-  /** An async handler finished with `detail`, in the wait number `wait`. */
+  /** An async handler resolved with `detail`. `wait` identifies the suspension. */
   | 'Settled'
-  /** An async handler was rejected with `detail`, or its time was up. */
+  /** An async handler rejected or timed out, with the error `detail`. */
   | 'SettledWithError'
-  /** The pause before a restart is over. */
+  /** The backoff before a restart has elapsed. */
   | 'RestartDue'
   /** A stop or restart no longer has to wait for a resource. */
   | 'ResourceEnded'
 
-/** A message of the runtime to one of its cells; a link in the cell's signal lane as well. */
+/** A control message to a cell. It is also a node of the cell's `signals` list. */
 export class SystemMessage {
   readonly type: SystemMessageType
   readonly ref: InternalRef | undefined
@@ -102,12 +96,12 @@ export class SystemMessage {
   }
 }
 
-/** Why a child stopped; tells "failed with undefined" from "did not fail". */
+/** Wraps the cause of an actor's failure, so that a thrown `undefined` differs from a normal stop. */
 export class Failure {
   readonly cause: unknown
-  /** What it failed at; undefined when it was no message. */
+  /** The message being handled, if any. */
   readonly message: unknown
-  /** A supervisor chose the stop, or gave up. */
+  /** Whether a supervisor chose to stop the actor, or gave up restarting it. */
   readonly isSupervised: boolean
   constructor(cause: unknown, message?: unknown, isSupervised = false) {
     this.cause = cause
@@ -116,7 +110,7 @@ export class Failure {
   }
 }
 
-/** Turns a lane round: new messages are linked in front of older ones. */
+/** Reverses a list of system messages, which is built newest first. */
 export function oldestFirst(newest: SystemMessage): SystemMessage {
   let oldest = newest
   let rest = newest.next
@@ -130,10 +124,7 @@ export function oldestFirst(newest: SystemMessage): SystemMessage {
   return oldest
 }
 
-/**
- * Lets instances of `refClass` print as their text instead of the whole world that hangs on them:
- * Node asks for a method of this name before it prints an object.
- */
+/** Makes Node's `inspect` print instances of `refClass` as a short string, instead of their whole object graph. */
 export function printAsText(refClass: { readonly prototype: { toString(): string } }): void {
   Object.defineProperty(refClass.prototype, Symbol.for('nodejs.util.inspect.custom'), {
     value(this: { toString(): string }): string {

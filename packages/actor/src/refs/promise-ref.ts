@@ -19,45 +19,44 @@ import {
 import { Undelivered } from './undelivered.ts'
 
 export interface OwnAskOptions extends AskOptions {
-  /** The stack holds no application code, so it is not worth recording. */
+  /** Skips recording the call site, for asks whose stack holds no application code. */
   readonly omitsCallSite?: boolean
   /** The system that sends the message, if the reply ref belongs to another. */
   readonly sentBy?: SystemCore
 }
 
 /**
- * The address of one question. It is the reply ref, the pending record and its own timer in one
- * object, and it is registered under a path only if it leaves the process.
+ * The reply ref of one ask, which also holds its state and acts as its timer. It is registered under a path only if it
+ * leaves the process.
  *
- * Settles exactly once: with the first reply, when the time is up, or when the asker's signal aborts
- * it. What comes later is a dead letter (LateReply).
+ * It settles exactly once: on the first reply, a failure such as a timeout, or an abort. Later replies are dead letters
+ * (LateReply).
  *
- * Its private members are private to the compiler only: real ones are added one by one to each
- * instance, and there is a new one for every ask.
+ * Members are `private`, because `#private` ones are added to each instance one by one, which would slow every ask.
  */
 export class PromiseRef implements LocalRef, SystemTimer, Question {
   deadlineMs = 0
   previous: TimerTask | null = null
   next: TimerTask | null = null
   slot = -1
-  /** What most asks never need. */
+  /** Lazily allocated fields that most asks never need. */
   rare: Rare | null = null
   readonly system: SystemCore
   readonly target: ActorRef<never>
   private readonly timeoutMs: number
   private question: unknown = undefined
   private site: Error | undefined = undefined
-  /** The actor that asks, if that is known, and the number of the wait in which its handler would await the reply. */
+  /** The asking actor, if known. With `askerWait`, which identifies its handler's suspension, it detects deadlocks. */
   private asker: ActorCell | null = null
   private askerWait = 0
-  /** False once it has settled. */
+  /** False once the ask has settled. */
   isOpen = true
   /**
-   * Of its own promise, if it needs one. There is no function to reject: resolving with a rejected promise
-   * does it.
+   * Resolves the ask's own promise, if it has one. Failures resolve it with a rejected promise, so no `reject` is
+   * stored.
    */
   private resolve: ((outcome: unknown) => void) | null = null
-  /** What it has settled with, when it had no promise yet. */
+  /** The result, if the ask settled before it had a promise. */
   private outcome: unknown = undefined
 
   private constructor(system: SystemCore, target: ActorRef<never>, timeoutMs: number) {
@@ -88,7 +87,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     if (omitsCallSite !== true) ref.site = system.callSites.capture(system.platform.clock)
     const promise = (system.dispatcher.startFor(ref) ?? ref.promise()) as Promise<Reply>
     try {
-      // Before the message is made: whoever makes it may answer already, or abort.
+      // Attach the signal first, because `create` may already reply or abort.
       if (signal !== undefined) abortBy(signal, ref)
       const message = create(ref)
       ref.question = message
@@ -113,7 +112,10 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     return isTarget && asker.extras.awaited !== this.question
   }
 
-  /** Calls `listener` with the reply in its sender's turn, ahead of the promise. A failure goes only to the promise. */
+  /**
+   * Calls `listener` synchronously when the reply is sent, before the promise resolves. Failures go only to the
+   * promise.
+   */
   onReply(listener: (reply: unknown) => void): void {
     if (this.isOpen) (this.rare ??= new Rare()).onReply = listener
   }
@@ -143,10 +145,9 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     ;(this.rare ??= new Rare()).attempt = attempt
   }
 
-  /** A promise of its own, and the time it has. */
+  /** Creates the ask's own promise, and starts its timeout. */
   private promise(): Promise<unknown> {
-    // All that the promise's function does is to hand out `resolve`. So the engine can do without it, and
-    // without the object in which it would share its variables with the rest.
+    // The executor only exposes `resolve`, so V8 can optimize away the closure and its context.
     let resolve!: (outcome: unknown) => void
     const promise = new Promise<unknown>((settle) => (resolve = settle))
     this.resolve = resolve
@@ -155,7 +156,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
   }
 
   takeOutcome(): unknown {
-    // Whatever waits for longer is found among the timers when its system ends.
+    // Termination finds pending asks through their timers, and this ask has none yet.
     if (this.system.isTerminated) this.systemEnded()
     if (this.isOpen) return this.promise()
     const { outcome } = this
@@ -179,7 +180,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     else this.tellTapped(tap, message)
   }
 
-  /** Apart from `tell`, so that V8 inlines that. */
+  /** Checks and traces a reply. It is separate so that V8 can inline `tell`. */
   private tellTapped(tap: Tap, message: unknown): void {
     const reply = tap.checked(this, message)
     if (reply === undefined && message !== undefined) return
@@ -189,8 +190,8 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
   }
 
   /**
-   * The question has not reached somebody. That ends the ask only if it was the one who was asked: others
-   * it was forwarded to may be several, and one of them may answer.
+   * Handles a failed delivery. A drop ends the ask only if it concerns the original target, because a forwarded request
+   * may have other recipients that reply.
    */
   private undelivered(notice: Undelivered): void {
     const { target, question } = this
@@ -215,11 +216,11 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     }
     const { localPath, actorPath } = this.whereabouts
     const isAboutTarget = path === target.path || path === localPath || path === actorPath
-    // It gets another node soon. Until then, who asks again at once would hear the same at once, for ever.
+    // An entity or singleton soon moves to another node. Failing fast until then would make immediate retries spin.
     const isNodeGone = reason === 'NodeRemoved' || reason === 'NodeRestarted'
-    // A request that a timeout would end must learn of the loss, and pauses by itself.
+    // With `retryTimeouts: false`, the caller must see the loss to retry, and adds its own delay.
     if (isNodeGone && actorPath !== undefined && this.rare?.retriesTimeouts !== false) return
-    // A node that refuses what is in it does not say for whom it was, and others would say the same.
+    // A node that rejects a message's content does not name the recipient, and other nodes would reject it too.
     const isUnread = reason === 'InvalidMessage' || reason === 'UnknownMessageType'
     if (!isAboutTarget && !isUnread) {
       ;(this.rare ??= new Rare()).undelivered = notice
@@ -230,13 +231,13 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
 
   private failAfterIo(error: ActorError): void {
     const { executor } = this.system.platform
-    // Who asks again at once, and again, must not keep out what would make an end to that: it comes from I/O.
+    // Reject after I/O, so that a tight retry loop cannot starve the I/O that would fix the failure.
     this.settle(
       rejectionWith(this.site, error, new Promise((resolve) => executor.afterIo(resolve))),
     )
   }
 
-  /** Fails if `isLost` holds for the node of its target: nobody knows whether that has had the question. */
+  /** Fails the ask with OUTCOME_UNKNOWN if `isLost` matches the target's node. */
   endIf(isLost: (node: NodeName) => boolean): void {
     const { target, question } = this
     const { node } = this.whereabouts
@@ -280,7 +281,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     return withoutStack('ASK_TIMED_OUT', text)
   }
 
-  /** Ends the wait with a reply, or with a promise for one; a second time nothing happens. */
+  /** Settles the ask with a reply or a thenable. Later calls do nothing. */
   settle(outcome: unknown): void {
     if (!this.isOpen) return
     this.isOpen = false
@@ -378,7 +379,7 @@ const LOST_REPLIES = new Map<string, { readonly code: ActorErrorCode; readonly t
   ],
 ])
 
-/** For asks that leave the process, are watched, can be aborted, repeat, expire, or were passed on in vain. */
+/** Extra state for asks that are remote, watched, abortable, retried, expiring, or lost after forwarding. */
 class Rare {
   request = ''
   number = 1
@@ -388,7 +389,7 @@ class Rare {
   watchers: Map<unknown, InternalRef> | undefined = undefined
   stopListening: (() => void) | undefined = undefined
   onReply: ((reply: unknown) => void) | undefined = undefined
-  /** Of somebody to whom the question was passed on. */
+  /** The notice that a forwarded copy was dropped, for the timeout's error message. */
   undelivered: Undelivered | undefined = undefined
 }
 
@@ -398,20 +399,20 @@ export interface NodeName {
   readonly uid: string
 }
 
-/** What is known of some targets besides their path. */
+/** Optional location details of an ask's target. */
 export interface Whereabouts {
-  /** Of what is on another node: which one. */
+  /** The node of a remote target. */
   readonly node?: NodeName | undefined
-  /** Of an actor on another node: its path there. */
+  /** A remote actor's path on its own node. */
   readonly localPath?: string
-  /** Of an entity or singleton: the path of its actor, whose end is not the end of it. */
+  /** The actor path of an entity or singleton, which outlives that actor. */
   readonly actorPath?: string
 }
 
 function abortBy(signal: AbortSignal, ref: PromiseRef): void {
   const abort = (): void => {
     const rejected = Promise.reject(signal.reason)
-    // The asker's promise may adopt it only in a later turn, and until then it would count as unhandled.
+    // The ask's promise may adopt this rejection only later, so prevent an unhandled rejection meanwhile.
     rejected.catch(() => {})
     ref.settle(rejected)
   }
@@ -420,7 +421,7 @@ function abortBy(signal: AbortSignal, ref: PromiseRef): void {
 }
 
 function endRare(system: SystemCore, ref: PromiseRef, rare: Rare, outcome: unknown): void {
-  // Each failure is a thenable.
+  // Failures are always thenables, so this passes only replies.
   if (rare.onReply && typeof (outcome as PromiseLike<unknown> | null)?.then !== 'function')
     rare.onReply(outcome)
   rare.onReply = undefined
@@ -456,8 +457,8 @@ function outcomeUnknown({ path }: ActorRef<never>, question: unknown): ActorErro
 }
 
 /**
- * Why the target will not answer: what became of the question, by the reason of its dead letter. `returns`: its next
- * message is for another actor.
+ * Builds an ask's error from the dead letter's reason. `returns` means that the target is an entity or singleton, which
+ * starts again.
  */
 function undeliveredError(
   { path }: ActorRef<never>,
@@ -510,7 +511,9 @@ function undeliveredError(
   return withoutStack('NOT_DELIVERED', `${type} was not delivered to ${path} (${reason})`)
 }
 
-/** `rejectionWith` adds the stack: here it would show the timer or socket that ended the ask. */
+/**
+ * Creates an error without a stack, which would only show a timer or socket. `rejectionWith` adds the caller's stack.
+ */
 function withoutStack(code: ActorErrorCode, text: string, options?: ErrorOptions): ActorError {
   const { stackTraceLimit } = Error
   Error.stackTraceLimit = 0
@@ -544,5 +547,5 @@ function rejectionWith(
   }
 }
 
-/** By actor system: returns the known reason why the recipient with this path cannot reply, for an ask's timeout. */
+/** Each system's function that explains why the actor at a path cannot reply, for timeout errors. */
 export const timeoutHints: WeakMap<object, (path: string) => string | undefined> = new WeakMap()

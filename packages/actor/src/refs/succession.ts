@@ -1,8 +1,8 @@
 /**
  * Lets a publisher replace the subscription of a `setup` that has restarted.
  *
- * The name of an adapter from a supervised `setup` says how many supervisors surround that setup, and how
- * often the actor had restarted. So a publisher keeps no state for this, and may be on another node.
+ * The name of an adapter from a supervised `setup` encodes the number of enclosing supervisors and the actor's restart
+ * count. The publisher therefore needs no state, and may be on another node.
  */
 import type { ActorRef } from '../actor-ref.ts'
 import { internal } from './internal-ref.ts'
@@ -12,8 +12,8 @@ export function adapterName(number: number, depth: number, restarts: number): st
 }
 
 /**
- * The watched adapters that earlier runs of the setup of `subscriber` created. The caller ends their
- * subscriptions to the same subject, if they have any. For a remote subscriber, `known` is searched.
+ * Returns the watched adapters from earlier runs of the `setup` that created `subscriber`. The caller ends their
+ * subscriptions to the same subject. For a remote subscriber, searches `known`.
  */
 export function predecessorsOf(
   subscriber: ActorRef<never>,

@@ -29,7 +29,7 @@ printAsText(TempRef)
 
 const NAME = 'ignore'
 
-/** The address of nobody: for messages that ask for a reply which nobody wants. It never stops. */
+/** A ref that discards all messages, for unwanted replies. It never terminates. */
 export class IgnoreRef extends TempRef implements LocalRef {
   readonly isTerminated = false
   readonly path: string = `/temp/${NAME}`
@@ -63,8 +63,7 @@ export class IgnoreRef extends TempRef implements LocalRef {
 }
 
 /**
- * Watches one actor, here or on another node, on behalf of code that is not an actor. Understands
- * nothing but the end it waits for.
+ * Watches one local or remote actor on behalf of code that is not an actor. It ignores everything but the termination.
  */
 export class TerminationListener extends TempRef implements LocalRef {
   readonly isTerminated = false
@@ -72,7 +71,7 @@ export class TerminationListener extends TempRef implements LocalRef {
   readonly path: string
   readonly #onTermination: () => void
 
-  /** `purpose` tells the listeners apart that watch the same actor of another node. */
+  /** `purpose` distinguishes listeners that watch the same remote actor. */
   constructor(onTermination: () => void, purpose = 'listener') {
     super()
     this.#onTermination = onTermination
@@ -85,7 +84,7 @@ export class TerminationListener extends TempRef implements LocalRef {
 
   tell(): void {}
 
-  /** The end of the watched actor is told by its node, not sent to this path. */
+  /** Does nothing, because remote terminations are not delivered by path. */
   publish(): void {}
 
   ask<Reply>(_create: (replyTo: ActorRef<Reply>) => unknown, _options: AskOptions): Promise<Reply> {

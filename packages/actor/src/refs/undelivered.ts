@@ -2,13 +2,13 @@ import type { ActorRef } from '../actor-ref.ts'
 import { internal, type InternalRef } from './internal-ref.ts'
 
 /**
- * Tells an asker that the question has reached nobody, so that the ask need not wait until its time is
- * up. It goes to the address of the question, as a reply would, and crosses links as one.
+ * A notice that an ask's request was not delivered, so that the ask can fail before its timeout. It is sent to the
+ * reply ref like a reply, also between nodes.
  */
 export class Undelivered {
-  /** Who did not get the question; without the address of the node. */
+  /** The intended recipient's path, without the node address. */
   readonly path: string
-  /** Why, as for the dead letter that the question became; ActorFailed if it was handled, and became none. */
+  /** The dead letter's reason, or `ActorFailed` if the actor failed while handling the request. */
   readonly reason: string
   /** If present, the ask fails with this code and message, whichever actor it was sent to. */
   readonly failure: AskFailure | undefined
@@ -20,7 +20,7 @@ export class Undelivered {
   }
 }
 
-/** Why an ask will get no reply. Any error with a code is one. */
+/** The reason why an ask gets no reply. Any error with a `code` fits this type. */
 export interface AskFailure {
   /** Becomes the `code` of the caller's error. */
   readonly code: string
@@ -42,21 +42,18 @@ export function failAsk(request: unknown, failure: AskFailure): void {
   }
 }
 
-/**
- * `message` was dropped, or `recipient` failed at it: if it is a question whose receiver will never
- * answer it, its asker hears of it.
- */
+/** Notifies the ask that sent `message`, if the drop or failure means that `recipient` will never reply. */
 export function tellAsker(message: unknown, recipient: ActorRef<never>, reason: string): void {
   const isFinal = GONE.has(reason) && internal(recipient).isTerminated
   if (!isFinal && !REFUSED.has(reason)) return
   try {
     addressIn(message)?.tell(new Undelivered(recipient.path, reason))
   } catch {
-    // A message may be anything, also something that throws when it is looked at.
+    // Inspecting a user's message can throw, for example in a getter.
   }
 }
 
-/** Whom to answer: a question has the address among its own fields. */
+/** Finds an ask's reply ref among the message's top-level fields. */
 export function addressIn(message: unknown): ActorRef<Undelivered> | undefined {
   if (typeof message !== 'object' || message === null || ArrayBuffer.isView(message))
     return undefined
@@ -74,7 +71,7 @@ function isQuestion(value: unknown): value is InternalRef {
   return value.isQuestion === true && 'tellSystem' in value
 }
 
-/** Whoever is there, this message does not get to him. */
+/** Drop reasons that fail an ask even if its recipient is alive. */
 const REFUSED: ReadonlySet<string> = new Set([
   'EntityTypeNotStarted',
   'InvalidMessage',
@@ -98,5 +95,5 @@ const REFUSED: ReadonlySet<string> = new Set([
   'UnknownMessageType',
 ])
 const GONE: ReadonlySet<string> = new Set(['ActorFailed', 'ActorStopped', 'NoSuchActor'])
-/** What is dropped for lack of room must not cost much more. */
+/** Limits the search for a reply ref, so that dropping messages under overload stays cheap. */
 const FIELDS_MAX = 32
