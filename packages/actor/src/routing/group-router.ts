@@ -8,9 +8,9 @@ import { checkNames } from '../system/unknown-name.ts'
 import { Routees } from './routees.ts'
 import { RoutingStrategy } from './routing-strategy.ts'
 
-/** What a group may do otherwise. */
+/** Options for `Routers.group`. */
 export interface GroupRouterOptions<in M> {
-  /** Who gets a message. Default: random. */
+  /** Selects each message's routee. Default: random. */
   readonly strategy?: RoutingStrategy<M>
   /** Messages for which this is true go to every routee instead of one. Default: none. */
   readonly broadcast?: (message: M) => boolean
@@ -18,7 +18,7 @@ export interface GroupRouterOptions<in M> {
   readonly preferLocalRoutees?: boolean
 }
 
-/** See `Routers.group`. */
+/** Implements `Routers.group`. */
 export function groupRouter<M>(key: ServiceKey<M>, options: GroupRouterOptions<M>): Behavior<M> {
   checkNames(options, { strategy: true, broadcast: true, preferLocalRoutees: true })
   const { strategy = RoutingStrategy.random(), broadcast, preferLocalRoutees = false } = options
@@ -27,12 +27,12 @@ export function groupRouter<M>(key: ServiceKey<M>, options: GroupRouterOptions<M
     const receptionist = ReceptionistCore.of(context.system)
     const routees = new Routees(context, strategy, broadcast)
     const stash = context.stash(STASHED_MAX)
-    /** A listing nobody was routed by yet: of a burst of them only the last costs more than this. */
+    /** The latest unapplied listing. Applying it lazily makes a burst of listings cost one update. */
     let fresh: Listing<M> | undefined
     const listings = context.messageAdapter<Listing<M>>((listing) => new ListingChanged(listing))
     receptionist.subscribe(key, listings)
     const onSignal: OnSignal<M | ListingChanged<M>> = (signal) => {
-      // The fresh behavior has an adapter of its own.
+      // The restarted behavior subscribes with a new adapter.
       if (signal.type === 'PreRestart') receptionist.unsubscribe(key, listings)
       return Behaviors.unhandled
     }
@@ -63,7 +63,7 @@ export function groupRouter<M>(key: ServiceKey<M>, options: GroupRouterOptions<M
   })
 }
 
-/** Reachable ones if there are any: otherwise trying is better than failing for certain. */
+/** Selects the routees. If none is reachable, uses unreachable ones, which might still receive the message. */
 function usable<M>(listing: Listing<M>, preferLocal: boolean): readonly ActorRef<M>[] {
   const { serviceInstances, allServiceInstances } = listing
   const reachable = serviceInstances.length > 0 ? serviceInstances : allServiceInstances
@@ -72,7 +72,7 @@ function usable<M>(listing: Listing<M>, preferLocal: boolean): readonly ActorRef
   return local.length > 0 ? local : reachable
 }
 
-/** From the receptionist; a class, because messages of users may look like anything. */
+/** Wraps a listing in a class, so that no user message can be mistaken for it. */
 class ListingChanged<in out M> {
   readonly listing: Listing<M>
   constructor(listing: Listing<M>) {

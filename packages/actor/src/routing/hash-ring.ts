@@ -1,19 +1,20 @@
 import { outOfRange } from '../errors.ts'
 
 /**
- * Consistent hashing (Karger et al. 1997): a circle of 32-bit numbers on which every owner has
- * `virtualNodes` points. A hash belongs to the owner of the first point at or after it, so when an
- * owner comes or goes only the hashes in front of its points change hands.
+ * A consistent hash ring (Karger et al. 1997) of 32-bit numbers, with `virtualNodes` points per owner. A hash belongs
+ * to the owner of the first point at or after it, so adding or removing an owner moves only that owner's hashes.
  *
- * The same names give the same ring everywhere, whatever their order.
+ * The same names give the same ring everywhere, in any order.
  */
 export class HashRing {
-  /** Point and rank in one number, sorted: the point in the upper 32 bits, the owner's rank by name below. */
+  /** The sorted points, each with its hash in the upper 32 bits and its owner's alphabetical rank below. */
   readonly #points: Float64Array
-  /** The place, in the names as they were given, of each rank. */
+  /** Maps each owner's alphabetical rank to its index in `names`. */
   readonly #places: readonly number[]
 
-  /** `names`: 1 to 1,048,576 owners. `virtualNodes` >= 1: more of them share more evenly and take 8 bytes each. */
+  /**
+   * Builds a ring of 1 to 1,048,576 owners. More `virtualNodes` (>= 1) spread hashes more evenly, at 8 bytes per point.
+   */
   constructor(names: readonly string[], virtualNodes: number) {
     if (names.length < 1 || names.length > OWNERS_MAX) {
       throw outOfRange(`a hash ring takes 1 to ${OWNERS_MAX} owners, got ${names.length}`)
@@ -32,7 +33,7 @@ export class HashRing {
     this.#points.sort()
   }
 
-  /** The place of the owner of `hash`, a whole number of 32 bits. */
+  /** Returns the index in `names` of the owner of a 32-bit `hash`. */
   find(hash: number): number {
     const points = this.#points
     const wanted = hash * OWNERS_MAX
@@ -49,9 +50,9 @@ export class HashRing {
 }
 
 /**
- * 32 bits of a text: FNV-1a (Fowler, Noll, Vo) over its UTF-16 code units, finished as MurmurHash3
- * is (Appleby, public domain), because FNV alone leaves similar texts close to each other. The same
- * on every node and in every version: rings of different nodes have to agree. Not for adversaries.
+ * Hashes a string to 32 bits with FNV-1a (Fowler, Noll, Vo) over its UTF-16 code units. MurmurHash3's finalizer
+ * (Appleby, public domain) follows, because FNV alone clusters similar strings. The result must never change, because
+ * all nodes' rings must agree. It does not resist crafted collisions.
  */
 export function hashOf(text: string): number {
   let hash = FNV_START
@@ -59,7 +60,7 @@ export function hashOf(text: string): number {
   return mixed(hash ^ text.length)
 }
 
-/** The `i`-th point of an owner: steps of the golden ratio, mixed. */
+/** Derives an owner's `i`-th point by adding golden-ratio increments to its hash and mixing. */
 function virtualNode(hash: number, i: number): number {
   return mixed((hash + Math.imul(i, GOLDEN)) | 0)
 }
@@ -73,5 +74,5 @@ function mixed(word: number): number {
 const FNV_START = 0x811c9dc5
 const FNV_PRIME = 0x01000193
 const GOLDEN = 0x9e3779b9
-/** 20 bits: with 32 of the hash a point still is a whole number that a double holds exactly. */
+/** A 20-bit rank and a 32-bit hash fit exactly in a double. */
 const OWNERS_MAX = 2 ** 20

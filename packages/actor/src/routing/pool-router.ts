@@ -6,17 +6,17 @@ import { checkNames } from '../system/unknown-name.ts'
 import { Routees } from './routees.ts'
 import { RoutingStrategy } from './routing-strategy.ts'
 
-/** What a pool may do otherwise. */
+/** Options for `Routers.pool`. */
 export interface PoolRouterOptions<in M> {
-  /** Who gets a message. Default: round robin. */
+  /** Selects each message's routee. Default: round robin. */
   readonly strategy?: RoutingStrategy<M>
   /** Messages for which this is true go to every routee instead of one. Default: none. */
   readonly broadcast?: (message: M) => boolean
-  /** How each routee is run: with what mailbox, say. */
+  /** Each routee's spawn options, such as its mailbox capacity. */
   readonly routeeOptions?: SpawnOptions<M>
 }
 
-/** See `Routers.pool`. */
+/** Implements `Routers.pool`. */
 export function poolRouter<M>(
   size: number,
   behavior: Behavior<M>,

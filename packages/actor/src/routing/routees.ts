@@ -5,12 +5,12 @@ import type { Attempts } from '../refs/attempts.ts'
 import { compareRoutees, RoundRobinLogic, type Routee, type RoutingLogic } from './routing-logic.ts'
 import type { RoutingStrategy } from './routing-strategy.ts'
 
-/** The routees of one router, and who of them gets a message. */
+/** Holds one router's routees, and forwards messages to them. */
 export class Routees<in out M> {
   readonly #logic: RoutingLogic<M>
   readonly #attempts: Attempts
   readonly #broadcast: ((message: M) => boolean) | undefined
-  /** In the order of `compareRoutees`; `#names` has the same one. */
+  /** The routees, sorted by `compareRoutees` and parallel to `#names`. */
   #refs: readonly ActorRef<M>[] = []
   #names: readonly Routee[] = []
 
@@ -20,7 +20,7 @@ export class Routees<in out M> {
     broadcast: ((message: M) => boolean) | undefined,
   ) {
     const { path } = context.self
-    // In a simulation the draws depend on the seed and on this router alone.
+    // Fork the generator, so that simulated choices depend only on the seed and this router.
     this.#logic = strategy.create(() => context.system.platform.random.fork(`router ${path}`))
     this.#broadcast = broadcast
     this.#attempts = (context.self as ActorCell).dispatcher.attempts
@@ -31,7 +31,7 @@ export class Routees<in out M> {
     return this.#refs.length
   }
 
-  /** From now on it is these. `nodeAddress`: how other nodes know ours; empty when there are none. */
+  /** Replaces the routees. `nodeAddress` is this node's cluster address, or empty without a cluster. */
   replace(refs: readonly ActorRef<M>[], nodeAddress: string): void {
     const routees = refs.map((ref) => ({ ref, ...placeOf(ref.path, nodeAddress) }))
     routees.sort(compareRoutees)
@@ -51,7 +51,7 @@ export class Routees<in out M> {
     if (this.#names.length > 0) this.#logic.update(this.#names)
   }
 
-  /** Hands `message` on, to one or to all. There must be a routee. */
+  /** Forwards `message` to one routee, or broadcasts it. There must be a routee. */
   tell(message: M): void {
     const refs = this.#refs
     if (this.#broadcast !== undefined && this.#broadcast(message)) {
@@ -62,8 +62,8 @@ export class Routees<in out M> {
   }
 
   /**
-   * A repeat of a request that still waits takes no turn of a round robin. With three attempts and three routees,
-   * each routee would otherwise get every request, and all would run the same one side by side.
+   * Selects a routee's index. A retry of a request that is still queued does not advance the round robin. Otherwise,
+   * with three attempts and three routees, all routees would run every request concurrently.
    */
   #select(message: M): number {
     const others = (this.#attempts.of(message)?.repeats?.size ?? 0) - 1
@@ -74,7 +74,7 @@ export class Routees<in out M> {
   }
 }
 
-/** Takes a ref's path apart: `troupe://host:port/user/a`, or `/user/a` when it lives here. */
+/** Splits `troupe://host:port/user/a`, or a local `/user/a`, into address and path. */
 function placeOf(path: string, nodeAddress: string): Routee {
   const scheme = path.indexOf('://')
   if (scheme < 0) return { path, address: nodeAddress }

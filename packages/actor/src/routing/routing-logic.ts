@@ -3,36 +3,33 @@ import { HashRing, hashOf } from './hash-ring.ts'
 
 /** The name of a routee: the same on every node of a cluster. */
 export interface Routee {
-  /** Without the node's address: `/user/worker`. */
+  /** The actor's path without the node address, such as `/user/worker`. */
   readonly path: string
-  /** The node it lives on, `host:port`; empty when there is only one. */
+  /** The address of the actor's node, `host:port`. Empty for a pool, or without a cluster. */
   readonly address: string
 }
 
 /**
- * How one router chooses. Knows routees by name and place only, so it can be tested without actors.
- * Make your own by implementing this and `RoutingStrategy`.
+ * Selects routees for one router. It sees only their names and indexes, so it can be tested without actors. For custom
+ * routing, implement this and `RoutingStrategy`.
  */
 export interface RoutingLogic<in M> {
-  /**
-   * From now on these are the routees, at least one, in the order of `compareRoutees`. Called again
-   * whenever one comes or goes.
-   */
+  /** Replaces the routees whenever they change. The list is never empty, and is sorted by path and then address. */
   update(routees: readonly Routee[]): void
-  /** The place of the routee that gets `message`. Called for every message: cheap, without allocating. */
+  /** Returns the index of the routee for `message`. It runs for every message, so should be cheap and not allocate. */
   select(message: M): number
 }
 
 /**
- * The order of routees that all nodes agree on. The path comes first, so that neighbours in it live
- * on different nodes where services are named alike.
+ * Orders routees identically on all nodes. Sorting by path first makes consecutive routees alternate between nodes that
+ * use the same names.
  */
 export function compareRoutees(a: Routee, b: Routee): number {
   if (a.path !== b.path) return a.path < b.path ? -1 : 1
   return a.address === b.address ? 0 : a.address < b.address ? -1 : 1
 }
 
-/** One after the other. Whoever was next stays next when others come or go; in its place comes its successor. */
+/** Selects routees in turn. When they change, the next routee stays next, or its successor if it was removed. */
 export class RoundRobinLogic implements RoutingLogic<unknown> {
   #routees: readonly Routee[] = []
   #next = 0
@@ -52,13 +49,13 @@ export class RoundRobinLogic implements RoutingLogic<unknown> {
     return chosen
   }
 
-  /** The routee whose turn is `turns` after the next one's. It takes no turn. */
+  /** Returns the index `turns` places after the next routee, without advancing. */
   peek(turns: number): number {
     return (this.#next + turns) % this.#routees.length
   }
 }
 
-/** Any of them, each equally likely, whoever was chosen before. */
+/** Selects a routee uniformly at random, independently for each message. */
 export class RandomLogic implements RoutingLogic<unknown> {
   readonly #random: Random
   #count = 0
@@ -77,14 +74,14 @@ export class RandomLogic implements RoutingLogic<unknown> {
 }
 
 /**
- * Messages with the same key go to the same routee, as long as it is there; when one comes or goes,
- * only the keys that it gains or loses move. Logarithmic in the number of routees.
+ * Sends messages with the same key to the same routee. Adding or removing a routee moves only its own keys. Selection
+ * is logarithmic in the number of routees.
  */
 export class ConsistentHashingLogic<in M> implements RoutingLogic<M> {
   readonly #keyOf: (message: M) => string
   readonly #virtualNodes: number
   #routees: readonly Routee[] = []
-  /** Made when the next message needs it: a burst of changes costs one ring, not one each. */
+  /** Built lazily, so that a burst of changes causes only one rebuild. */
   #ring: HashRing | undefined
 
   constructor(keyOf: (message: M) => string, virtualNodes: number) {

@@ -7,30 +7,33 @@ import {
   type RoutingLogic,
 } from './routing-logic.ts'
 
-/** How a router chooses who gets a message. A value: each router that is given it chooses for itself. */
+/** Defines how a router selects routees. Routers can share a strategy, because each creates its own logic. */
 export interface RoutingStrategy<in M> {
-  /** The logic of one router. `random` gives it chance of its own, from the platform. */
+  /** Creates one router's logic. `random` returns an independent generator from the platform. */
   create(random: () => Random): RoutingLogic<M>
 }
 
 /** How `RoutingStrategy.consistentHashing` spreads keys. */
 export interface ConsistentHashingOptions {
   /**
-   * Points per routee on the ring, 1 to 10,000. Default 128: the busiest routee gets about a fifth
-   * more than its share. More share more evenly, and take longer when a routee comes or goes.
+   * Points per routee on the hash ring, 1 to 10,000. Default 128, at which the busiest routee gets about a fifth more
+   * than average. More points spread keys more evenly, but slow down routee changes.
    */
   readonly virtualNodes?: number
 }
 
 /** The strategies for `Routers.pool` and `Routers.group`. */
 export const RoutingStrategy: {
-  /** One routee after the other. Default of pools. */
+  /** Selects routees in turn. The default for pools. */
   roundRobin(): RoutingStrategy<unknown>
-  /** Any routee, each equally likely. Default of groups: many routers that all start with the same one would flood it. */
+  /**
+   * Selects routees uniformly at random. The default for groups, because many round-robin routers would all flood the
+   * same first routee.
+   */
   random(): RoutingStrategy<unknown>
   /**
-   * The same key, the same routee, and on every node of a cluster the same: as long as the routees
-   * are the same, and for most keys when one comes or goes. `keyOf` must not throw.
+   * Sends messages with the same key to the same routee, from every node. When a routee is added or removed, most keys
+   * keep theirs. `keyOf` must not throw.
    */
   consistentHashing<M>(
     keyOf: (message: M) => string,
