@@ -1,15 +1,15 @@
 import { type EventKind, eventKind } from '../event-stream.ts'
 
 /**
- * A store has refused an actor, because it knows an owner with a higher epoch. For whoever gives epochs
- * out: they may have to go on from there.
+ * A store has rejected an actor, because it knows an owner with a higher epoch. The component that assigns epochs may
+ * need to continue above that one.
  */
 export interface EpochRefused {
   readonly type: 'EpochRefused'
-  /** Of the actor that was refused. */
+  /** The rejected actor's path. */
   readonly path: string
   readonly epoch: number
-  /** The one that the store knows. */
+  /** The higher epoch in the store. */
   readonly newer: number
 }
 

@@ -1,7 +1,7 @@
 /**
- * The first part of `value` that JSON would change or drop, as a sentence that starts with its path from
- * `name`; undefined if there is none. An undefined property counts as absent, and -0 as 0. With
- * `allowsInstances`, a class instance may lose its class, as it does in a message.
+ * Describes the first part of `value` that JSON would change or drop, starting with its path from `name`, or returns
+ * undefined. An undefined property counts as absent, and -0 as 0. With `allowsInstances`, an instance may lose its
+ * class, as it does in a message.
  */
 export function jsonProblem(
   value: unknown,
@@ -14,7 +14,10 @@ export function jsonProblem(
   return undefined
 }
 
-/** Calls `accepted` with each value that passes the check while `encode` runs: codecs have no logger. */
+/**
+ * Calls `accepted` with each value that passes `jsonProblem` while `encode` runs. Codecs have no logger, so this lets
+ * their caller log warnings.
+ */
 export function observeJson<T>(accepted: (value: unknown) => void, encode: () => T): T {
   const outer = observer
   observer = accepted
@@ -34,7 +37,7 @@ export function isPlainJsonObject(value: object): boolean {
   return Object.getPrototypeOf(prototype) === null && Object.hasOwn(prototype, 'isPrototypeOf')
 }
 
-/** The path is built on the way back, so that a valid value costs no strings. */
+/** Finds the first problem. Its path is built as the recursion unwinds, so valid values allocate no strings. */
 function problemIn(value: unknown, depth: number, allowsInstances: boolean): string | undefined {
   if (typeof value === 'string' || typeof value === 'boolean' || value === null) return undefined
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : lossy(`is ${value}`)

@@ -14,13 +14,13 @@ export function checkLmdbFile(path: string): void {
 }
 
 /**
- * `checkLmdbFile` in short steps. The first covers all but the named tables, so that LMDB can open the file.
- * Commits may run during the other steps if the caller holds a read transaction on the checked commit.
+ * Runs `checkLmdbFile` in short steps. The first checks everything except the named tables, so that LMDB can open the
+ * file. Commits may run during later steps if the caller holds a read transaction on the checked commit.
  */
 export function* lmdbCheckSteps(path: string): Generator<void, void> {
   const stats = statSync(path, { throwIfNoEntry: false })
   if (stats?.isDirectory() === true) throw new Error('it is a directory; set path to a file')
-  // The layout is that of 64-bit little-endian builds.
+  // Only the file layout of 64-bit little-endian builds can be checked.
   if (!stats?.size || endianness() !== 'LE' || !process.arch.endsWith('64')) return
   // Opening for writing reports missing permissions. Nothing is written.
   const file = openSync(path, 'r+')

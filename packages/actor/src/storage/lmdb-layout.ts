@@ -2,7 +2,7 @@
 
 /** A B-tree of an LMDB file. */
 export interface LmdbTree {
-  /** Negative if it is empty. */
+  /** The root's page number. Negative for an empty tree. */
   readonly root: number
   readonly entries: number
 }
@@ -18,10 +18,10 @@ export interface Header {
 
 export const HEADER_BYTES = 160
 export const TREE_BYTES = 48
-/** The bytes before the content of a page. */
+/** The size of a page's header. */
 export const PAGE_HEAD_BYTES = 24
 
-/** Whether `bytes` have the marks of a header page. The copy that `overlappingSync` writes has none. */
+/** Checks a header page's flag, magic number and version. The header copy that `overlappingSync` writes lacks them. */
 export function isHeader(bytes: Buffer): boolean {
   const isMarked = (bytes.readUInt16LE(PAGE.flags) & META_PAGE) !== 0
   return (
@@ -59,11 +59,11 @@ export function isTreePage(page: Buffer, number: number): boolean {
 
 export const isLeafPage = (page: Buffer): boolean => (page.readUInt16LE(PAGE.flags) & LEAF) !== 0
 export const countOf = (page: Buffer): number => page.readUInt16LE(PAGE.lower) >> 1
-/** The offset of an entry of a page. The functions below take it as `node`. */
+/** Returns an entry's offset in its page. The functions below take it as `node`. */
 export const nodeAt = (page: Buffer, index: number): number =>
   PAGE_HEAD_BYTES + page.readUInt16LE(PAGE_HEAD_BYTES + index * 2)
 export const keyStart = (node: number): number => node + NODE.bytes
-/** In a leaf, the value or the number of its first overflow page starts here. */
+/** Returns the offset after the key, where a leaf stores the value or its first overflow page's number. */
 export const keyEnd = (page: Buffer, node: number): number =>
   keyStart(node) + page.readUInt16LE(node + NODE.keyBytes)
 export const childOf = (branch: Buffer, node: number): number => branch.readUIntLE(node, 6)

@@ -22,7 +22,7 @@ export class LmdbPages {
     this.#file = openSync(path, 'r')
   }
 
-  /** The main tree of the latest commit. */
+  /** Returns the main tree of the latest commit. */
   latest(): lmdb.LmdbTree {
     return mainOf(this.#headers())
   }
@@ -43,7 +43,7 @@ export class LmdbPages {
     throw new Error(`${this.#path} changes too fast to be read; try again under less load`)
   }
 
-  /** The named trees in `main`. */
+  /** Returns the named trees in `main`. */
   tables(main: lmdb.LmdbTree): ReadonlyMap<string, lmdb.LmdbTree> {
     const tables = new Map<string, lmdb.LmdbTree>()
     for (const cursor = this.cursor(main); cursor.key !== undefined; cursor.next()) {
@@ -54,7 +54,7 @@ export class LmdbPages {
     return tables
   }
 
-  /** Starts at the first key that is not below `from` in the order of bytes. */
+  /** Opens a cursor at the first key >= `from`, in byte order. */
   cursor(tree: lmdb.LmdbTree | undefined, from?: Buffer): Cursor {
     return new Cursor(this, tree?.root ?? -1, from)
   }
@@ -71,7 +71,7 @@ export class LmdbPages {
     return page
   }
 
-  /** A value that has pages of its own. */
+  /** Reads a large value from its overflow pages. */
   overflow(number: number, length: number): Buffer {
     const position = number * this.#pageBytes + lmdb.PAGE_HEAD_BYTES
     if (number < 0 || position + length > fstatSync(this.#file).size) throw this.damaged()
@@ -86,7 +86,7 @@ export class LmdbPages {
     closeSync(this.#file)
   }
 
-  /** Both header pages, or nothing for a file that is being created. */
+  /** Reads both headers. Returns an empty buffer for a file that is being created. */
   #headers(): Buffer {
     if (this.#pageBytes === 0 && fstatSync(this.#file).size === 0) return Buffer.alloc(0)
     const first = this.#read(0, lmdb.HEADER_BYTES)
@@ -108,10 +108,10 @@ export class LmdbPages {
 
 /** A position in a tree. Keys and values stay valid after it has moved. */
 export class Cursor {
-  /** Undefined after the last entry. */
+  /** The current key. Undefined after the last entry. */
   key: Buffer | undefined
   readonly #pages: LmdbPages
-  /** From the root to the leaf. */
+  /** The position in each page, from the root to the leaf. */
   readonly #path: { readonly page: Buffer; index: number }[] = []
 
   constructor(pages: LmdbPages, root: number, from: Buffer | undefined) {
@@ -148,7 +148,7 @@ export class Cursor {
     for (let number = top; this.#path.length < DEPTH_MAX;) {
       const page = this.#pages.page(number)
       const isLeaf = lmdb.isLeafPage(page)
-      // The first key of a branch is empty. Its child holds what is below the second.
+      // A branch's first key is empty, and its child holds all keys below the second key.
       let low = isLeaf ? 0 : 1
       for (let high = from === undefined ? low : lmdb.countOf(page); low < high;) {
         const middle = (low + high) >> 1

@@ -8,8 +8,8 @@ export type PostgresClientClass = new (config: object) => {
 }
 
 /**
- * A subclass of `pg.Client` that connects to `url`, and knows two parameters that the driver does not:
- * `password_file=FILE` and `sslrootcert=system`. Throws if they contradict the rest of the URL.
+ * Creates a subclass of `pg.Client` that connects to `url`, and supports two extra parameters: `password_file=FILE` and
+ * `sslrootcert=system`. Throws if they contradict the rest of the URL.
  */
 export function postgresClientClass<Class extends PostgresClientClass>(
   Client: Class,
@@ -21,7 +21,7 @@ export function postgresClientClass<Class extends PostgresClientClass>(
       super({ ...config, connectionString })
     }
 
-    // Not the driver's `password` function: a URL overrides it, and if it throws, the connection stays open.
+    // The driver's `password` callback is unsuitable: a URL overrides it, and if it throws, the connection stays open.
     override connect(callback?: (error: Error) => void): unknown {
       try {
         if (passwordFile) this.password = readPassword(passwordFile)
@@ -36,7 +36,10 @@ export function postgresClientClass<Class extends PostgresClientClass>(
   } as PostgresClientClass as Class
 }
 
-/** The rest of the URL keeps its spelling, because the driver accepts more than `URL` does. */
+/**
+ * Handles the extra parameters without normalizing the rest of the URL, because the driver accepts more than `URL`
+ * does.
+ */
 function parse(url: string): {
   readonly connectionString: string
   readonly passwordFile: string | undefined
@@ -48,7 +51,7 @@ function parse(url: string): {
     sslrootcert,
     sslmode,
   } = Object.fromEntries(new URLSearchParams(query))
-  // Up to release 0.7.0, `system` was a file name like any other.
+  // An existing file named `system` takes precedence, for compatibility with releases up to 0.7.0.
   if (sslrootcert !== 'system' || (existsSync(sslrootcert) && statSync(sslrootcert).isFile()))
     return { connectionString: url, passwordFile }
   // Anyone can get a certificate from a public authority, so only the host name identifies the server.
@@ -59,7 +62,10 @@ function parse(url: string): {
   return { connectionString: `${address}?${query}&sslrootcert=&sslmode=verify-full`, passwordFile }
 }
 
-/** Synchronous, like the driver's reading of certificates, so that a login does not wait for the thread pool. */
+/**
+ * Reads the password synchronously, as the driver reads certificates, so that a login does not wait for the thread
+ * pool.
+ */
 function readPassword(file: string): string {
   const stats = statSync(file)
   // A pipe could block the thread, and cannot be read twice.

@@ -37,7 +37,7 @@ interface Options {
 }
 
 interface Driver {
-  /** `pg.Pool`: this package does not load the driver. */
+  /** The `pg.Pool` class, passed in because this package does not load the driver. */
   readonly Pool: new (config: object) => OwnPool
   readonly Client: PostgresClientClass
   readonly applicationName: string
@@ -57,7 +57,7 @@ export class PostgresDatabase {
   #closing: Promise<void> | undefined
   /** Host, database and schema, without credentials. */
   readonly place: string
-  /** The limit of one statement, including the wait for a connection. */
+  /** The timeout of one statement, including the wait for a connection. */
   timeoutMs = 10_000
 
   constructor(options: Options, driver: Driver) {
@@ -94,7 +94,7 @@ export class PostgresDatabase {
     const latest = layout.migrations.length
     if (version === latest && role === undefined) {
       const block = layout.tuning && tuningBlock(layout.tuning, this.#schema, this.#quoted)
-      // The store works without it, and the next start tries again.
+      // Tuning is optional, and the next start tries again.
       if (block) await this.#send(`do $tuning$${block} $tuning$`, [], this.timeoutMs).catch(ignore)
       return
     }
@@ -117,7 +117,7 @@ export class PostgresDatabase {
       versionTable,
     ])
     if (found?.read_only === 'on') {
-      // A new connection may reach the new primary, and a failed statement closes this one.
+      // Fail a statement on purpose to close this read-only connection, because a new one may reach the new primary.
       await this.query('do $$ begin raise read_only_sql_transaction; end $$')
     }
     const [latest] =
@@ -173,14 +173,15 @@ export class PostgresDatabase {
     values: unknown[],
     lockTimeoutMs: number = this.timeoutMs,
   ): Promise<Row[]> {
-    // An argument is evaluated even if the function returns no row, and released functions stay as they are.
+    // DURABLE_COMMIT goes in an argument, because released functions cannot change, and arguments are evaluated even if
+    // no row is returned.
     const first = 'case when DURABLE_COMMIT is not null then $1::int end'
     const list = [first, ...values.map((_, i) => `$${i + 2}`)].join()
     const timeout = Math.min(Math.ceil(lockTimeoutMs), INT_MAX)
     return this.query(`select * from SCHEMA.${name}(${list})`, [timeout, ...values])
   }
 
-  /** Closes its own connections. The application's pool stays open. */
+  /** Closes the store's own pool. An application's pool stays open. */
   close(): Promise<void> {
     return (this.#closing ??= this.#own?.end() ?? Promise.resolve())
   }
@@ -193,7 +194,7 @@ export class PostgresDatabase {
     const connecting = this.#pool()
       .connect()
       .catch((error: unknown) => {
-        // The pool's own timer has the same fault.
+        // A process pause also triggers the pool's connection timeout, so retry once.
         if (graces > 0 && (graces < GRACES_MAX || wasPaused())) return this.#pool().connect()
         throw error
       })
@@ -227,7 +228,7 @@ export class PostgresDatabase {
     } catch (error) {
       if (client === undefined) void connecting.then((late) => late.release(), ignore)
       else {
-        // Any other failure may have left it busy, inside a script's transaction, or connected to a standby.
+        // Other errors may leave the connection busy, inside a script's transaction, or connected to a standby.
         const isReusable = values.length > 0 && /^(22|23|40|54|55P03)/.test(codeOf(error))
         if (isReusable) client.off('error', ignore)
         client.release(!isReusable)
@@ -261,7 +262,7 @@ export class PostgresDatabase {
   }
 }
 
-/** Host, port and database; undefined if `url` cannot be split so that the password is surely left out. */
+/** Returns the host, port and database, or undefined if the password cannot be safely separated from them. */
 function addressOf(url: unknown): string | undefined {
   if (typeof url !== 'string') return undefined
   // The driver's short form: a socket directory and a database.
@@ -275,7 +276,10 @@ function addressOf(url: unknown): string | undefined {
   return (searchParams.get('host') ?? host) + pathname
 }
 
-/** A new error without a cause: those of the driver may hold row values, or the client and its password. */
+/**
+ * Builds an error with advice. It omits the cause, because driver errors may hold row values, or the client and its
+ * password.
+ */
 function explained(error: unknown, prefix = ''): Error {
   const code = codeOf(error)
   const fact =

@@ -4,7 +4,10 @@ export interface PostgresLayout {
   readonly versionTable: string
   /** PL/pgSQL statements; the first leads to version 1. A released migration never changes. */
   readonly migrations: readonly string[]
-  /** Statements that only save time. They drop `index`, and run while it exists, if the role and the locks allow it. */
+  /**
+   * Optional statements that improve performance and drop `index`. They are attempted while `index` exists, if
+   * privileges and locks allow.
+   */
   readonly tuning?: { readonly index: string; readonly statements: string }
   /** The privileges that the store needs on each table. The oldest table comes first. */
   readonly tables: Readonly<Record<string, readonly string[]>>
@@ -30,8 +33,8 @@ export function quotedName(setting: string, name: string, Invalid: SettingError)
 }
 
 /**
- * An idempotent script that brings `schema` to the latest version, and grants `role` what the store needs.
- * Sent as one message, it holds no lock while the server waits for the client: a lost node blocks no other.
+ * Builds an idempotent script that migrates `schema` to the latest version, and grants `role` the store's privileges.
+ * It is sent as one message, so it never holds a lock while waiting for the client, and a lost node blocks no other.
  */
 export function postgresMigrationSql(
   { versionTable, migrations, tables, tuning }: PostgresLayout,
@@ -92,7 +95,7 @@ ${grants}commit;
 `
 }
 
-/** A PL/pgSQL block. Running nodes queue behind it while it waits for a lock, so it gives up soon. */
+/** Builds the PL/pgSQL block for `tuning`. Its lock timeout is short, because running nodes queue behind it. */
 export function tuningBlock(
   { index, statements }: NonNullable<PostgresLayout['tuning']>,
   schema: string,
@@ -134,7 +137,7 @@ export function postgresFunction(
     end $function$`
 }
 
-/** The names of the functions that `postgresFunction` defines in `migrations`. */
+/** Lists the functions that `postgresFunction` defines in `migrations`. */
 export function functionsOf(migrations: readonly string[]): readonly string[] {
   return migrations.join().match(/\w+(?=\(lock_timeout_ms int)/g) ?? []
 }
