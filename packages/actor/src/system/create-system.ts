@@ -10,16 +10,37 @@ import { SystemCore } from './system-core.ts'
 import { checkNames } from './unknown-name.ts'
 import { warnOfMixedInstalls } from './mixed-installs.ts'
 
-// At load, because a program may take only behaviors from the second copy.
+// Check at import, because a program may use a second copy of the package without creating a system from it.
 warnOfMixedInstalls()
 
 // A type and a value can share an exported name only if one file declares both.
-/** A tree of actors in one process, and the ref of its guardian. It terminates when the guardian stops. */
+/**
+ * A tree of actors in one process, and the {@link ActorRef} of its root actor, the guardian. It terminates when the
+ * guardian stops.
+ */
 export interface ActorSystem<in M = never> extends ActorSystemBase<M> {}
 
-/** Starts systems. */
+/**
+ * Starts actor systems. A system runs a guardian {@link Behavior}, which starts other actors with
+ * {@link ActorContext.spawn}.
+ *
+ * @example
+ * ```ts
+ * const system = ActorSystem.create(greeter, 'hello')
+ * const greeting = await request(system, { name: 'Ann' })
+ * await system.terminate()
+ * ```
+ */
 export const ActorSystem: {
-  /** Starts a system whose guardian is `guardian`. `name`: letters, digits, `-` and `_`. */
+  /**
+   * Starts a system with `guardian` as its root actor. For `name`, use letters, digits, `-` and `_`. See
+   * {@link ActorSystemOptions}.
+   *
+   * @example
+   * ```ts
+   * const system = ActorSystem.create(greeter, 'hello', { defaults: '0.9' })
+   * ```
+   */
   create<M>(guardian: Behavior<M>, name: string, options?: ActorSystemOptions): ActorSystem<M>
 } = {
   create: (guardian, name, options = {}) => {

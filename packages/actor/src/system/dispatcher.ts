@@ -4,45 +4,43 @@ import { Attempts } from '../refs/attempts.ts'
 import type { SystemCore } from './system-core.ts'
 import type { Tap } from './tap.ts'
 
-/** What a dispatcher runs. */
+/** The dispatcher's view of an actor. */
 export interface Runnable {
   readonly parent?: unknown
   run(throughput: number): void
 }
 
-/** What somebody waits for who has asked an actor. */
+/** The dispatcher's view of a pending ask. */
 export interface Question {
-  /** False once it is answered, or has ended in another way. */
+  /** False once the ask has settled. */
   readonly isOpen: boolean
-  /** Hands over how it has ended, or a promise for that. */
+  /** Returns the ask's outcome, or a promise of it. */
   takeOutcome(): unknown
 }
 
 /**
  * Decides which actor runs next, and for how long.
  *
- * Actors with work wait in a queue. Each runs for at most `throughput` messages and then goes to the
- * back: no actor starves another. After `budgetMs` the rest waits until sockets and timers of the
- * host had their chance: actors do not starve the world.
+ * Actors with work wait in a queue. Each handles at most `throughput` messages per turn, and then goes to the back, so
+ * none starves another. A run of turns yields to I/O and timers after `budgetMs`.
  *
- * Idle to busy goes through a microtask (46 ns), going on after the budget through the executor's
- * `afterIo` (a microtask there would never let I/O in). Actors and promises that wake each other up in
- * turn are never idle, and yet each of their turns is short: so the budget also counts from start to
- * start, looked at every few of them.
+ * An idle dispatcher wakes in a microtask (46 ns). After spending its budget, it continues through `afterIo`, because a
+ * microtask would starve I/O. Actors and promises that keep waking each other produce endless short runs, so the budget
+ * also applies across runs, and is checked every few starts.
  *
- * One reading of the clock costs as much as five messages. So each run reads it after every message at first, and
- * lengthens that stride while messages are cheap. A turn that is longer than the stride runs in slices. If the budget
- * ends between two slices, the turn resumes after I/O. Once handlers have been slow for `BURST_MS`, each slow turn that
- * others wait for halves the later ones. A shorter burst keeps full turns, so that it ends ahead of a later stop.
+ * Reading the clock costs as much as five messages. Each run first reads it after every message, and lengthens that
+ * interval, the stride, while messages are cheap. A turn longer than the stride runs in slices. If the budget ends
+ * between slices, the turn resumes after I/O. Once handlers have been slow for `BURST_MS`, each slow turn that delays
+ * other actors halves the turn length. Shorter bursts keep full turns, so that they finish before a later stop.
  *
- * When slow runs are frequent, I/O gets several turns of the event loop after each, for at most as long. Node.js
- * accepts one connection in each turn, so requests would otherwise wait in the kernel, where nothing can refuse them.
- * The next run may then take as long as the I/O did, so that new requests do not starve those that were admitted.
+ * When slow runs are frequent, each is followed by several event loop iterations, for at most the run's duration.
+ * Node.js accepts one connection per iteration, so requests would otherwise wait in the kernel, where they cannot be
+ * rejected. The next run may take as long as that I/O did, so that new requests do not starve admitted ones.
  *
- * While handlers are slow or the queue is long, the actors of the runtime wait in a queue of their own, and each gets a
- * full turn before every other actor, under the same budget. Otherwise an overloaded node would miss its heartbeats and
- * lose its lease. Such an actor may already be queued when the handlers ahead of it turn out to be slow. So
- * during a backlog it is promoted to the urgent queue. That happens between runs, at most every `PROMOTE_MS`.
+ * While handlers are slow or the queue is long, system actors use an urgent queue. Each gets a full turn before every
+ * ordinary actor, under the same budget. Otherwise an overloaded node would miss heartbeats and lose its node lease.
+ * System actors already queued behind slow handlers are promoted to the urgent queue between runs, at most every
+ * `PROMOTE_MS`.
  */
 export class Dispatcher {
   readonly system: SystemCore
@@ -50,59 +48,68 @@ export class Dispatcher {
   current: Runnable | null = null
   /** Messages handled by all actors of the system so far. */
   processed = 0
-  /** How many times it has begun to run actors: between two of them the process may have slept. */
+  /** The number of dispatcher runs so far. The process may have slept between two runs. */
   rounds = 0
-  /** The most messages that ever waited for one actor when its turn came. */
+  /** The largest mailbox size seen at the start of a turn. */
   mailboxHighWater = 0
-  /** Where messages pass in a system that looks at each of them. */
+  /** Intercepts every message, if the system has an observer or `messageCheck`. */
   tap: Tap | null = null
   /** Kept here because a sharded actor reads it for each message. */
   readonly attempts: Attempts
-  /** The `actor()`s of an app. They overtake like the actors of the runtime, but slow handlers shorten their turns. */
+  /** An app's `actor()`s. They use the urgent queue like system actors, but slow handlers shorten their turns. */
   readonly appActors: WeakSet<Runnable> = new WeakSet()
 
   readonly #clock: Clock
   readonly #executor: Executor
   readonly #throughput: number
   readonly #budgetMs: number
-  /** The clock stands still during turns. Test kits count readings to detect a loop, so it keeps the longest stride. */
+  /**
+   * Whether the clock is virtual, and stands still during turns. It is then read as rarely as possible, because test
+   * kits count readings to detect loops.
+   */
   #isVirtual: boolean
   readonly #queue = new Ring()
   readonly #urgent = new Ring()
-  /** How many urgent actors run before the next other one. Negative: not counted yet. */
+  /** How many urgent actors run before the next ordinary actor. Negative if not yet counted. */
   #urgentLeft = -1
   #isArmed = false
-  /** How many starts there are between two readings of the clock, and how many are left. */
+  /** The wake-ups left until the next clock reading. `#startStride` is the full interval. */
   #startsLeft = 1
   #startStride = 1
   #startsReadAt = -Infinity
-  /** When I/O certainly had its chance. */
+  /** When the dispatcher last resumed after I/O. */
   #ioAt = -Infinity
-  /** How long the run at `#ioAt` took, if it was slow, and the turns of the event loop since. */
+  /** The duration of the run at `#ioAt` if it was slow. `#polls` counts the event loop iterations since. */
   #slowRunMs = 0
   #polls = 0
-  /** Rises with each slow run, and falls with each fast one. A few slow runs delay no message. */
+  /**
+   * A load score that rises with slow runs and falls with fast ones. Below `STRAIN_MIN`, messages never wait for extra
+   * I/O polling.
+   */
   #strain = 0
-  /** Actors were still waiting after that run. Otherwise the time since may have been idle. */
+  /** Whether actors were still queued after the run at `#ioAt`. If not, the time since may have been idle. */
   #hasLeftWork = false
-  /** When to promote the waiting actors of the runtime, if the backlog lasts until then. */
+  /** When to move queued system actors to the urgent queue, if the backlog lasts. */
   #promoteAt = 0
-  /** How many messages are handled between two readings of the clock, and how many of them by one actor. */
+  /** The number of messages between clock readings. `#turn` is the current message limit per turn. */
   #stride = 1
   #turn: number
-  /** The actor that is between two slices of its turn, and how many messages that turn has left. */
+  /** The actor whose turn is interrupted for a clock reading. `#rest` is the turn's remaining message count. */
   #paused: Runnable | null = null
   #rest = 0
   /** How long handlers have been slow, at most twice `BURST_MS`. Fast ones reduce it. */
   #slowMs = 0
-  /** Until it reaches `BURST_MS`, I/O interrupts no turn. Short tests rely on that, while their handlers are cold. */
+  /**
+   * The total time spent in slow handlers. Below `BURST_MS`, I/O never interrupts a turn, which short tests with
+   * unoptimized handlers rely on.
+   */
   #slowTotalMs = 0
   #isTurnSlow = false
-  /** The question that has started the next turn. */
+  /** The ask that scheduled the next run through `startFor`. */
   #question: Question | undefined = undefined
   /**
-   * Whether a question gets the turn it starts for itself. False when the last one was not answered in it, or
-   * others had to wait: that costs more than it saves. Tried again after I/O.
+   * Whether `startFor` may use its fast path. It is disabled until after I/O if the last ask got no immediate reply or
+   * left other work queued, because it then costs more than it saves.
    */
   #areQuestionsAlone = true
   readonly #drain = (): void => this.#run(this.#budgetMs)
@@ -122,14 +129,17 @@ export class Dispatcher {
     this.#run(Math.max(this.#budgetMs, shareMs))
     this.#hasLeftWork = this.#isArmed
     const tookMs = this.#clock.monotonicMs() - now
-    // A coarse clock only seemed to stand still.
+    // A coarse real clock can be mistaken for a virtual one at construction.
     if (tookMs > 0) this.#isVirtual = false
     const isSlow = tookMs >= SLOW_MS
     this.#strain = Math.min(Math.max(this.#strain + (isSlow ? 1 : -0.25), 0), 2 * STRAIN_MIN)
     this.#slowRunMs = isSlow && this.#strain >= STRAIN_MIN ? tookMs : 0
     this.#polls = 0
   }
-  /** One message only, because who gets the first answer goes on first. */
+  /**
+   * Runs the fast path of `startFor`. It handles only one message, so that callers resume in the order of their
+   * replies.
+   */
   readonly #answer = (): unknown => {
     this.rounds++
     const question = this.#question as Question
@@ -140,7 +150,7 @@ export class Dispatcher {
       try {
         actor.run(1)
       } catch (error) {
-        // A fault of the runtime, and none of whoever asks.
+        // This is a runtime bug, so throw it separately instead of failing the ask.
         this.#executor.soon(() => {
           throw error
         })
@@ -170,7 +180,7 @@ export class Dispatcher {
     this.#isVirtual = clock.monotonicMs() === clock.monotonicMs()
   }
 
-  /** Queues an actor that has work. The actor sees to it that it is queued at most once. */
+  /** Queues an actor that has work. The caller ensures that it is not already queued. */
   ready(actor: Runnable): void {
     if (this.#rest > 0 && actor === this.current) this.#paused = actor
     else if (!this.#queue.isEmpty && this.#isUrgent(actor)) this.#urgent.push(actor)
@@ -183,9 +193,9 @@ export class Dispatcher {
   }
 
   /**
-   * Starts a turn for a question that is about to be sent, and returns the promise of its outcome. An
-   * idle system is woken by a promise anyway, and most actors answer at once: so the question needs neither
-   * a promise of its own nor a timer. Undefined: it does need them.
+   * Wakes an idle dispatcher for an ask that is about to be sent, and returns a promise of its outcome. Waking needs a
+   * promise anyway, and most actors reply immediately, so the ask saves its own promise and timer. Returns undefined if
+   * this fast path does not apply.
    */
   startFor(question: Question): Promise<unknown> | undefined {
     const executor = this.#executor
@@ -211,7 +221,10 @@ export class Dispatcher {
     return actor.parent === this.system.systemGuardian && this.#executor.choose === undefined
   }
 
-  /** Searches only the front: when more than `QUEUE_LONG` actors wait, `ready` already uses the urgent queue. */
+  /**
+   * Moves queued system actors to the urgent queue. Searches only the front, because beyond `QUEUE_LONG`, `ready` has
+   * already done so.
+   */
   #promote(now: number): void {
     this.#promoteAt = now + PROMOTE_MS
     const others: Runnable[] = []
@@ -223,7 +236,7 @@ export class Dispatcher {
     while (others.length > 0) this.#queue.pushFront(others.pop())
   }
 
-  /** Starts the next turn: one for each urgent actor, then one for another actor, and so on. */
+  /** Picks the next actor: every urgent actor, then one ordinary actor, and so on. */
   #next(): Runnable | undefined {
     if (this.#executor.choose !== undefined) this.#putChosenFirst()
     if (this.#urgentLeft < 0 || this.#queue.isEmpty) this.#urgentLeft = this.#urgent.size
@@ -249,7 +262,7 @@ export class Dispatcher {
 
   #run(budgetMs: number): void {
     this.rounds++
-    // Short turns never read the clock: the first reading is where the budget begins.
+    // The budget begins at the first clock reading, so short runs need none.
     let readAt = -1
     let endsAt = Infinity
     let left = (this.#stride = this.#isVirtual ? STRIDE_MAX : 1)
@@ -267,7 +280,7 @@ export class Dispatcher {
         actor.run(slice)
         // A turn always counts, also if it only handled signals and timers.
         left -= Math.max(this.processed - before, leastCount)
-        // Nothing to decide when nobody waits: an ask after an ask does not read the clock here.
+        // Skip the clock if no actor is waiting, which keeps sequential asks cheap.
         if (left > 0 || (this.#paused === null && this.#queue.isEmpty && this.#urgent.isEmpty))
           continue
         const now = this.#clock.monotonicMs()
@@ -283,8 +296,7 @@ export class Dispatcher {
         }
       }
     } catch (error) {
-      // Actors handle what their behaviors throw; this is a fault of the runtime, or of its logger.
-      // The others go on.
+      // Cells catch their behaviors' errors, so this is a bug in the runtime or logger. Keep the other actors running.
       this.current = null
       this.#executor.afterIo(this.#drainAfterIo)
       throw error
@@ -294,14 +306,14 @@ export class Dispatcher {
     this.#isArmed = false
   }
 
-  /** Those in front of the chosen one go to the back, in order. */
+  /** Rotates the queue until the actor chosen by the executor is first. */
   #putChosenFirst(): void {
     const { size } = this.#queue
     const place = size > 1 ? (this.#executor.choose?.(size) ?? 0) : 0
     for (let i = 0; i < place; i++) this.#queue.push(this.#queue.take())
   }
 
-  /** `tookMs`: the time between the last two readings of the clock. */
+  /** Adjusts the stride and turn length. `tookMs` is the time between the last two clock readings. */
   #adapt(tookMs: number, isBudgetSpent: boolean): void {
     if (tookMs > this.#budgetMs || (isBudgetSpent && this.#paused !== null)) {
       this.#stride = 1
@@ -321,7 +333,7 @@ export class Dispatcher {
   }
 }
 
-/** The most messages, and the most turns, between two readings of the clock. */
+/** The maximum number of messages between clock readings. `TURNS_MAX` limits the turns likewise. */
 const STRIDE_MAX = 128
 const TURNS_MAX = 32
 const BURST_MS = 100

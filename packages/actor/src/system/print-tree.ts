@@ -4,15 +4,15 @@ import { DEAD, IDLE, NOT_STARTED } from '../cell/cell-status.ts'
 import { mailboxSize } from '../mailbox/mailbox.ts'
 
 const ACTORS_MAX = 1_000
-/** Most children of one actor, the oldest. */
+/** Only this many of an actor's oldest children are printed. */
 const CHILDREN_MAX = 20
 
 /**
- * The actors from `root` down, one a line, oldest children first: its name, what it is doing, how
- * many messages wait for it, how many it has put aside, how many children it has.
+ * Renders the tree below `root`, one actor per line, oldest children first. Each line has the name, state, and numbers
+ * of queued messages, stashed messages and children.
  *
- * Never more than `ACTORS_MAX`, so it may be called in a process with a million actors. Actors
- * near the root are printed first when not all can be: what is cut off is said where it was.
+ * At most `ACTORS_MAX` actors are printed, so it is safe with a million actors. Those near the root take precedence,
+ * and omissions are marked.
  */
 export function printTree(root: ActorCell): string {
   const shown = chosen(root)
@@ -21,10 +21,10 @@ export function printTree(root: ActorCell): string {
   return lines.join('\n')
 }
 
-/** The children to be printed of each actor to be printed; level by level, until there are enough. */
+/** Selects the actors to print, breadth first, and maps each to its selected children. */
 function chosen(root: ActorCell): Map<ActorCell, ActorCell[]> {
   const shown = new Map<ActorCell, ActorCell[]>([[root, []]])
-  // A map can be added to while it is walked: the walk comes to what was added.
+  // Iterating a Map also visits the entries added meanwhile.
   for (const [cell, children] of shown) {
     for (const child of cell.extras?.children?.values() ?? []) {
       if (children.length >= CHILDREN_MAX || shown.size >= ACTORS_MAX) break

@@ -36,11 +36,10 @@ interface Parts {
 }
 
 /**
- * The system as its own cells see it.
+ * The implementation of `ActorSystem`.
  *
- * The tree: a nameless root with two children, `user` (the guardian) and `system` (for packages).
- * The guardian's end takes the system down; `/system` is stopped last, so that cluster and
- * replicator serve the applications to the end.
+ * A nameless root actor has two children: `user` (the guardian) and `system` (for packages). When the guardian stops,
+ * the system terminates. `/system` stops last, so that the cluster and replicator outlive the application's actors.
  */
 export class SystemCore implements ActorSystem<unknown> {
   readonly name: string
@@ -49,7 +48,7 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly settings: ActorSettings
   readonly switches: Switches
   readonly log: Logger
-  /** For warnings that each actor or message could repeat. */
+  /** A rate-limited log, for warnings that each actor or message could repeat. */
   readonly sparingLog: SparingLog
   readonly deadLetters: DeadLetters
   readonly eventStream: EventStream
@@ -58,22 +57,22 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly observer: Observer | undefined
   readonly ignoreRef: IgnoreRef = new IgnoreRef((name, ref) => this.publish(name, ref))
   readonly dispatcher: Dispatcher
-  /** Actors that pass on all they get to one other actor, and where that is: who asks them asks that one. */
+  /** The location of each proxy's destination, which asks to the proxy treat as their real target. */
   readonly standIns: Map<ActorRef<never>, Whereabouts> = new Map()
-  /** By an actor's path: a second address for it, with uid 0. Singletons have one. */
+  /** Alternative refs with uid 0, by actor path. Singletons have one. */
   readonly inlets: Map<string, LocalRef> = new Map()
   actorsStopped = 0
   failures = 0
   restarts = 0
-  /** Has only the actors that have restarted, so that the others need no field for it. */
+  /** The restart count of each restarted actor. The map saves a field in all other actors. */
   readonly restartsByActor: WeakMap<object, number> = new WeakMap()
-  /** For the same actors: the type of the message that caused the last restart. */
+  /** The type of the message that caused each actor's last restart. */
   readonly failedOnByActor: WeakMap<object, string> = new WeakMap()
   /** The actor whose `setup` is running. */
   inSetup: ActorCell | undefined = undefined
   readonly backlogs: Backlogs
   unhandled = 0
-  /** Types of unhandled messages that the log has named. */
+  /** The unhandled message types that were already logged. */
   readonly unhandledTypes: Set<string> = new Set()
   asksTimedOut = 0
   readonly failingAsks: FailingAsks
@@ -179,7 +178,7 @@ export class SystemCore implements ActorSystem<unknown> {
     return this.coordinatedShutdown.run(reason)
   }
 
-  /** Where messages pass that reach no cell, in a system that looks at each of them. */
+  /** The dispatcher's tap, for refs that are not cells. Null without an observer or `messageCheck`. */
   get tap(): Tap | null {
     return this.dispatcher.tap
   }
@@ -202,23 +201,23 @@ export class SystemCore implements ActorSystem<unknown> {
     return this.#guardian.path
   }
 
-  /** What the system stands for when it is used as a ref. */
+  /** The actor that receives messages sent to the system. */
   get guardianRef(): ActorCell {
     return this.#guardian
   }
 
-  // ---- what packages need ----
+  // ---- for other packages ----
 
   systemActorOf<T>(behavior: Behavior<T>, name: string, options?: SpawnOptions<T>): ActorRef<T> {
     return this.systemGuardian.spawnChild(kindOf(behavior), name, options)
   }
 
-  /** Starts an actor under the guardian from outside: for the test kit. Applications tell their guardian. */
+  /** Starts an actor under the guardian, for the test kit. Applications message their guardian instead. */
   userActorOf<T>(behavior: Behavior<T>, name?: string, options?: SpawnOptions<T>): ActorRef<T> {
     return this.#guardian.spawnChild(kindOf(behavior), name, options)
   }
 
-  /** If `create` throws, the next call tries again. */
+  /** Returns the extension, creating it on first use. If `create` throws, the next call retries. */
   extension<T>(extension: Extension<T>): T {
     const { name } = extension
     const known = this.#extensions.get(name)
@@ -232,7 +231,7 @@ export class SystemCore implements ActorSystem<unknown> {
     this.#extensions.set(name, BEING_MADE)
     try {
       const made = extension.create(this)
-      // Its making may have registered an instance; that one is known to others already.
+      // If `create` registered an instance, keep it, because other code may already use it.
       if (this.#extensions.get(name) === BEING_MADE) this.#extensions.set(name, made)
       return this.#extensions.get(name) as T
     } finally {
@@ -262,13 +261,13 @@ export class SystemCore implements ActorSystem<unknown> {
     return printTree(this.#root)
   }
 
-  /** A new cell of the kind that this system needs. */
+  /** Creates a cell, which is a `TappedCell` if the system has a tap. */
   newCell(parent: ActorCell | null, name: string): ActorCell {
     const Cell = this.dispatcher.tap === null ? ActorCell : TappedCell
     return new Cell(this.dispatcher, parent, name, this.nextUid())
   }
 
-  /** The incarnation numbers of cells; never given twice. */
+  /** Returns a new, unique incarnation number for a cell. */
   nextUid(): number {
     return ++this.#uids
   }
@@ -286,14 +285,14 @@ export class SystemCore implements ActorSystem<unknown> {
     this.#published.delete(name)
   }
 
-  /** Ends the open asks whose targets are on another node that can answer no more. */
+  /** Fails the pending asks whose targets are on a lost node. */
   endAsks(isLost: (node: NodeName) => boolean): void {
     for (const ref of this.#published.values()) if (ref instanceof PromiseRef) ref.endIf(isLost)
   }
 
-  /** The running actor (or published ref) at `path`; undefined when there is none. */
+  /** Returns the running actor or published ref at `path`, if any. */
   find(path: string): LocalRef | undefined {
-    // Each answer to a question from another node comes here.
+    // Fast path, taken by every reply from another node.
     if (path.startsWith(PUBLISHED)) return this.#published.get(path.slice(PUBLISHED.length))
     const [, top, ...rest] = path.split('/')
     let cell = this.#root.child(top ?? '') as ActorCell | undefined

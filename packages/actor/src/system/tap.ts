@@ -13,18 +13,18 @@ import { attached } from '../node/detached.ts'
 import type { SystemCore } from './system-core.ts'
 import { wrongType, onRejection } from '../errors.ts'
 
-/** Replaces a message by what a round trip through a codec makes of it; throws when it does not survive. */
+/** Returns a message after a round trip through a codec. Throws if it is not serializable. */
 export type MessageCheck = (message: unknown) => unknown
 
 /**
- * Where every message passes on its way to a mailbox in a system that is observed or checks its
- * messages. Other systems have none, and cells that do not ask for one (see `TappedCell`).
+ * Intercepts every message on its way to a mailbox, in a system with an observer or `messageCheck`. Other systems have
+ * no tap, and their cells never check for one (see `TappedCell`).
  */
 export class Tap {
   readonly #system: SystemCore
   readonly #observer: Observer | undefined
   readonly #check: MessageCheck | undefined
-  /** Set during `withCarried`. */
+  /** The context that `withCarried` currently attaches to outgoing messages. */
   forwarding: { readonly carried: unknown } | undefined = undefined
   /** Set in tests and under `troupe dev`. */
   tracer: MessageTracer | undefined = undefined
@@ -37,11 +37,11 @@ export class Tap {
 
   tell(cell: ActorCell, message: unknown): void {
     const checked = this.checked(cell, message)
-    // What is left of a message that did not survive has been reported; nothing told is still to be.
+    // A failed check is already reported. An undefined message continues, so that `enqueue` reports it.
     if (checked !== undefined || message === undefined) this.deliver(cell, checked)
   }
 
-  /** Without a check. */
+  /** Delivers a message without `messageCheck`. */
   deliver(cell: ActorCell, message: unknown): void {
     const carried = message === undefined ? undefined : this.told(cell, message)
     const isHandled = message !== undefined && cell.status !== DEAD
@@ -55,7 +55,7 @@ export class Tap {
     return this.#observer?.handling !== undefined || this.tracer?.follows(cell, carried) === true
   }
 
-  /** What travels with a message to `recipient`: the observer's context, and the sender if there is a tracer. */
+  /** Returns the context to attach to a message: the observer's, plus the sender if there is a tracer. */
   told(
     recipient: ActorRef<never>,
     message: unknown,
@@ -67,14 +67,14 @@ export class Tap {
     return sender === undefined ? carried : new Traced(sender, carried)
   }
 
-  /** Like `told`, for a message to an adapter. The tracer reports it as it was sent. */
+  /** Returns the context for a message to an adapter, including the unconverted message for the tracer. */
   toldAdapter(adapter: ActorRef<never>, original: unknown): unknown {
     const carried = this.told(adapter, original)
     if (this.tracer === undefined) return carried
     return Object.assign(new Traced(this.sender, untraced(carried)), { original })
   }
 
-  /** Like `told`, for a message that `cell` stashes. */
+  /** Returns the context for a message that `cell` stashes. */
   stashed(cell: ActorCell, message: unknown): unknown {
     const carried = this.told(cell, message)
     return this.tracer?.stashed(message, carried) ?? carried
@@ -93,7 +93,7 @@ export class Tap {
     })
   }
 
-  /** The sender of a message that is told or forwarded now. */
+  /** The sender of the message currently being sent or forwarded. */
   get sender(): Sender | undefined {
     if (this.forwarding === undefined) return this.tracer?.sender
     const { carried } = this.forwarding
@@ -106,13 +106,13 @@ export class Tap {
         this.#report(recipient, error),
       )
     } catch (error) {
-      // The sender has nothing to do with it, and `tell` never throws.
+      // An observer's error must not reach the sender, because `tell` never throws.
       this.#report(recipient, error)
       return undefined
     }
   }
 
-  /** The form of `carried` that is sent to another node. */
+  /** Converts an observer's context to the headers sent to another node. */
   toHeaders(carried: unknown): unknown {
     if (carried === undefined || this.#observer?.toHeaders === undefined) return carried
     try {
@@ -127,9 +127,9 @@ export class Tap {
     this.#system.log.error({ actor: recipient.path, err: error }, 'observer failed')
   }
 
-  /** The message after the check; undefined when it did not survive, which has been reported then. */
+  /** Applies `messageCheck`. If it fails, reports a dead letter and returns undefined. */
   checked(recipient: ActorRef<never>, message: unknown): unknown {
-    // The runtime's own actors may be told what never leaves the process.
+    // System actors are exempt, because they may receive messages that never leave the process.
     if (message === undefined || this.#check === undefined) return message
     if (recipient.path.startsWith('/system')) return message
     try {
@@ -147,25 +147,27 @@ export class Tap {
     }
   }
 
-  /** What stands for `message` in the stash of `cell` and, later, in its mailbox. */
+  /** Builds the stash entry for `message`, with the observer's context if needed. */
   entryOf(cell: ActorCell, message: unknown): unknown {
     if (!this.#isWrapped(cell, undefined)) return message
     return new Special('Observed', undefined, message, this.stashed(cell, message))
   }
 
-  /** Makes a dead letter of an entry of a mailbox or stash. The tracer sees its sender, and not the running actor. */
+  /**
+   * Reports a mailbox or stash entry as a dead letter, attributed to its original sender instead of the running actor.
+   */
   drop(cell: ActorCell, { value, carried }: Special, reason: string): void {
     const drop = (): void => this.#system.deadLetters.drop(value, cell, reason)
     if (this.tracer === undefined) drop()
     else withCarried(this.#system, carried, drop)
   }
 
-  /** Tells the tracer of a request that `cell` does not handle. It is no dead letter. */
+  /** Reports a skipped request to the tracer, without counting a dead letter. */
   skipped(cell: ActorCell, message: unknown, carried: unknown, reason: string): void {
     withCarried(this.#system, carried, () => this.tracer?.skipped(cell, message, reason))
   }
 
-  /** Lets `cell` handle a message whose turn has come. */
+  /** Runs the cell's handler inside the observer and tracer. */
   handle(cell: ActorCell, message: unknown, { type, carried }: Special): unknown {
     if (this.tracer === undefined) return this.#observe(cell, message, carried)
     const run = (): unknown => this.#observe(cell, message, untraced(carried))
@@ -205,7 +207,7 @@ export function tracerOf(system: ActorSystem): MessageTracer | undefined {
   return (system as SystemCore).tap?.tracer
 }
 
-/** The sender's observer context (its trace), to be stored with a message that is buffered outside a mailbox. */
+/** Captures the sender's observer context (its trace), for a message that is buffered outside a mailbox. */
 export function captureCarried(
   system: ActorSystem,
   recipient: ActorRef<never>,
@@ -214,7 +216,7 @@ export function captureCarried(
   return (system as SystemCore).tap?.told(recipient, message)
 }
 
-/** Messages sent synchronously by `send` carry `carried` (none if undefined) instead of the current context. */
+/** Runs `send`, attaching the context `carried` (none if undefined) to the messages that it sends synchronously. */
 export function withCarried<T>(system: ActorSystem, carried: unknown, send: () => T): T {
   const { tap } = system as SystemCore
   if (tap === null) return send()
@@ -227,7 +229,7 @@ export function withCarried<T>(system: ActorSystem, carried: unknown, send: () =
   }
 }
 
-/** The current observer context as headers that can be stored, if it has any and they are small. */
+/** Returns the current observer context as storable headers, omitting those that exceed the size limit. */
 export function traceOf(
   actor: ActorRef<never>,
   message: unknown,
@@ -244,7 +246,9 @@ export function traceOf(
   return fitting.length > 0 ? Object.fromEntries(fitting) : undefined
 }
 
-/** Runs `work` as the observer's handling of `message`, which was told to `actor` with `carried`. */
+/**
+ * Runs `work` inside the observer's `handling` hook, as if `actor` were handling `message` with the context `carried`.
+ */
 export function handleObserved(
   actor: ActorRef<never>,
   message: unknown,

@@ -1,6 +1,6 @@
 import { ActorError } from '../errors.ts'
 
-/** Refuses options that do not exist, with the error of the package that takes them. */
+/** Throws INVALID_SETTING for an unknown option. `Refusal` is the calling package's error class. */
 export function checkNames(
   options: object,
   known: object,
@@ -12,8 +12,8 @@ export function checkNames(
 }
 
 /**
- * For a setting or an option that does not exist: the sentence that refuses it, with the one that was
- * probably meant. Ignored, it would leave a default where somebody wanted something else.
+ * Builds the error message for an unknown option, suggesting the closest name. Ignoring a misspelling would silently
+ * keep the default.
  */
 export function unknownName(name: string, known: object): string {
   const names = Object.keys(known)
@@ -26,7 +26,7 @@ export function unknownName(name: string, known: object): string {
   return `there is no setting ${name}; ${hint}`
 }
 
-/** How many letters have to be put in, left out or replaced to make `to` of `from` (Levenshtein 1965). */
+/** Returns the edit distance between two strings (Levenshtein 1965). */
 function distance(from: string, to: string): number {
   let row = Array.from({ length: to.length + 1 }, (_, column) => column)
   for (let i = 1; i <= from.length; i++) {
