@@ -1,10 +1,10 @@
 import type { ActorRef } from '../actor-ref.ts'
 import { type EventKind, eventKind } from '../event-stream.ts'
 
-/** What supervision made of a failure. */
+/** A supervisor's response to a failure. */
 export type FailureDecision = 'Resume' | 'Stop' | 'Restart'
 
-/** An actor has failed. Published for each failure, whoever watches or not; parents see restarts here. */
+/** Published for every actor failure, whether or not the actor is watched. Parents can use it to observe restarts. */
 export interface ActorFailed {
   readonly type: 'ActorFailed'
   readonly ref: ActorRef<never>
@@ -12,5 +12,5 @@ export interface ActorFailed {
   readonly decision: FailureDecision
 }
 
-/** Subscribe to it on `system.eventStream`. */
+/** The event kind for actor failures on `system.eventStream`. */
 export const ActorFailedEvents: EventKind<ActorFailed> = eventKind('ActorFailed')

@@ -2,25 +2,28 @@
 import { unescape } from 'node:querystring'
 import type { ActorRef } from '../actor-ref.ts'
 
-/** `TYPE/ID` for a sharded entity, the name of an `actor()`, and otherwise the path below the guardian. Undefined for the runtime's own actors. */
+/**
+ * Returns `TYPE/ID` for a sharded entity, the name of an `actor()`, or else the path below the guardian. Returns
+ * undefined for the runtime's own actors.
+ */
 export function actorName(ref: ActorRef<never>): string | undefined {
   let name = names.get(ref)
   if (name === undefined) names.set(ref, (name = nameOfPath(ref.path) ?? ''))
   return name === '' ? undefined : name
 }
 
-/** A singleton's proxy belongs to the runtime, but passes on the messages of the app. */
+/** Detects a singleton's proxy, a runtime actor that forwards the app's messages. */
 export function isProxy({ path }: ActorRef<never>): boolean {
   return path.startsWith('/system/singleton-proxy-')
 }
 
-/** The part of a name before its first `/`: the type of an entity, or a top-level actor. */
+/** Returns the part of a name before its first `/`: an entity type or top-level actor. */
 export function familyOf(name: string): string {
   const slash = name.indexOf('/')
   return slash < 0 ? name : name.slice(0, slash)
 }
 
-/** Whether a top-level actor or singleton of this name would be taken for one of the runtime. */
+/** Returns whether a top-level actor or singleton with this name would be mistaken for a runtime actor. */
 export function isRuntimeName(name: string, isSingleton: boolean): boolean {
   return name === 'user' || RUNTIME.test(name) || (isSingleton && /^(?:proxy|daemon)-/.test(name))
 }

@@ -6,17 +6,17 @@ import { actorName, familyOf } from './actor-names.ts'
 /**
  * Warns, at most once a minute, when most of a node's asks to one type of actor time out or expire.
  *
- * Replies are counted only during a sample, which starts after ten failures within a minute, so that they cost a
- * healthy node nothing. The asks themselves end a sample, so it needs no timer.
+ * Replies are counted only during a sampling period, which starts after ten failures within a minute, so a healthy node
+ * pays nothing. The period's end is checked as asks finish, so it needs no timer.
  */
 export class FailingAsks {
-  /** By type, while a sample is taken. */
+  /** The ask outcomes by actor type. Null outside a sampling period. */
   sample: Map<string, Outcomes> | null = null
-  /** Types that report their own overload. */
+  /** Actor types that are ignored, because they report their own overload. */
   readonly ignored: Set<string> = new Set()
   readonly #log: Logger
   readonly #clock: Pick<Clock, 'monotonicMs'>
-  /** When the sample began, or else the count of `#failures`. */
+  /** When the current sampling period, or the counting of `#failures`, began. */
   #since = -Infinity
   #failures = 0
   #warnedAt = -Infinity
@@ -26,7 +26,7 @@ export class FailingAsks {
     this.#clock = clock
   }
 
-  /** A reply needs to be reported only while there is a `sample`. */
+  /** Records an ask's outcome. Callers may omit replies while `sample` is null. */
   ended(target: ActorRef<never>, outcome: keyof Outcomes): void {
     const type = typeOfTarget(target)
     if (type === undefined || this.ignored.has(type)) return
@@ -74,7 +74,7 @@ function failed({ timedOut, expired }: Outcomes): number {
   return timedOut + expired
 }
 
-/** A sharded type, a singleton, or a top-level actor with its children. Undefined for the runtime's own actors. */
+/** Returns the name of the target's sharded type, singleton or top-level ancestor, or undefined for a runtime actor. */
 function typeOfTarget(
   target: ActorRef<never> & { readonly typeName?: string },
 ): string | undefined {

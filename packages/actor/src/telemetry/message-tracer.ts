@@ -15,21 +15,21 @@ import {
 
 type Ref = ActorRef<never>
 
-/** What a tracer needs of its system. */
+/** The parts of an actor system that a tracer uses. */
 export interface TracerHost {
-  /** A test keeps the message from its mailbox. */
+  /** Called when a test withholds a message from its mailbox. */
   held(message: unknown): void
   readonly uid: string
   readonly dispatcher: { readonly current: unknown }
-  /** What would travel with a message that is sent now. */
+  /** Returns the context for a message sent now. */
   told(recipient: Ref, message: unknown): unknown
-  /** The sender in that, without a call of the observer. */
+  /** Returns the current sender, without calling the observer. */
   sender(): Sender | undefined
   withCarried(carried: unknown, send: () => void): void
   isUnhandled(next: unknown, message: unknown): boolean
 }
 
-/** The code of `actor` that is running, and the message that it handles. */
+/** The running actor, and the message that it is handling. */
 interface Scope {
   readonly actor: unknown
   readonly sender: Sender | undefined
@@ -43,27 +43,33 @@ interface Scope {
 export class MessageTracer {
   readonly node: string
   readonly listener: TraceListener
-  /** By `entity()` type. The runtime runs their actors, so only the calls in their messages are reported. */
+  /**
+   * Extracts the calls from messages, by `entity()` type. Only the calls are reported, because the messages are
+   * internal.
+   */
   readonly callTypes: Map<string, CallsIn> = new Map()
-  /** In a simulation, senders travel beside the frames of a link, whose bytes must not change. */
+  /** Whether this is a simulation, which passes senders outside link frames to keep the frames' bytes unchanged. */
   isSimulated = false
-  /** A pool router watches its routees, but does not handle their failures. */
+  /** The pool routers. They watch their routees, but do not handle their failures. */
   readonly pools: WeakSet<Ref> = new WeakSet()
-  /** For a sharded actor that replaces a failed one: whether it only has the messages of a failed start. */
+  /**
+   * Maps a sharded actor that replaces a failed one to a check of whether all its messages are left over from a failed
+   * start.
+   */
   readonly retries: WeakMap<Ref, () => boolean> = new WeakMap()
   readonly #host: TracerHost
-  /** By reply address or message adapter: the actor that receives its messages. */
+  /** The actor that owns each reply ref or message adapter. */
   readonly #owners = new WeakMap<
     Ref,
     { readonly owner: Sender; readonly asked?: string | undefined }
   >()
-  /** By reply address: the caller and the target of an `entity()` call. */
+  /** The caller and target of each `entity()` call, by reply ref. */
   readonly #calls = new WeakMap<Ref, { readonly owner: Sender; readonly asked: string }>()
   /** The replies that were reported, which `context.ask` may pass on unchanged. */
   readonly #replies = new WeakMap<object, TracedMessage>()
-  /** By actor, while its handler runs. Unlike a scope, it always outlasts an `await`. */
+  /** The sender record of each actor whose handler is running. Unlike a `Scope`, it always survives an `await`. */
   readonly #handling = new WeakMap<Ref, Sender>()
-  /** By child: its parent, with the message that it was handling at the spawn. */
+  /** Maps each child to its parent and the message that caused the spawn. */
   readonly #spawns = new WeakMap<Ref, { readonly by: Sender; readonly isStarting: () => boolean }>()
   #count = 0
 
@@ -73,7 +79,7 @@ export class MessageTracer {
     this.listener = listener
   }
 
-  /** Undefined outside the actors of the app. */
+  /** The running actor, as a sender. Undefined outside the app's actors. */
   get sender(): Sender | undefined {
     const actor = this.#host.dispatcher.current as Ref | null
     const scope = currentScope()
@@ -84,7 +90,7 @@ export class MessageTracer {
     return spawn?.isStarting() ? { ...spawn.by, name } : { name, node: this.node }
   }
 
-  /** What `child` sends while `isStarting` belongs to the flow of the message that `parent` is handling. */
+  /** Attributes the messages that `child` sends while starting to the message that `parent` is handling. */
   spawned(child: Ref, parent: Ref, isStarting: () => boolean): void {
     const by = this.sender
     if (by?.cause !== undefined && by.name === actorName(parent))
@@ -96,7 +102,7 @@ export class MessageTracer {
     return carried instanceof Traced || this.#behaviorName(actor) !== undefined
   }
 
-  /** Runs the handler of `actor` for a message. `isOwn`: the message comes from one of its timers. */
+  /** Runs and traces the handler of `actor`. `isOwn` means that the message comes from its own timer. */
   handle(
     actor: Ref,
     message: unknown,
@@ -143,7 +149,10 @@ export class MessageTracer {
     }
   }
 
-  /** The message that `actor` is handling changes its state. Call the result once the store has confirmed that. */
+  /**
+   * Returns a callback that attributes a state change to the actor's current message. Call it once the store confirms
+   * the write.
+   */
   storing(actor: Ref): ((state: unknown) => void) | undefined {
     const sender = this.#handling.get(actor)
     return sender && ((state) => this.listener.stored?.(sender, state))
@@ -159,7 +168,9 @@ export class MessageTracer {
     return runIn({ actor: null, sender }, run)
   }
 
-  /** What travels with a message that `actor` stashes. The one that it is handling keeps its sender and its record. */
+  /**
+   * Returns the context for a stashed message. The message being handled keeps its original sender and trace record.
+   */
   stashed(message: unknown, carried: unknown): unknown {
     const traced = currentScope()?.traced
     if (!(carried instanceof Traced) || traced === undefined || traced.message !== message)
@@ -167,7 +178,7 @@ export class MessageTracer {
     return Object.assign(new Traced(traced.sender, carried.carried), { stashed: traced })
   }
 
-  /** The running actor has created a message adapter, or the reply address of an ask to `target`. */
+  /** Records the running actor as the owner of a new adapter, or of the reply ref of an ask to `target`. */
   created(ref: Ref, target?: Ref): void {
     const owner = this.sender
     if (owner === undefined) return
@@ -178,7 +189,7 @@ export class MessageTracer {
       this.#calls.set(ref, { owner, asked: actorName(target) as string })
   }
 
-  /** `actor` has thrown, and no supervisor of the app handles that. A parent that watches it gets a signal. */
+  /** Reports a failure that no app supervisor handles, unless a watching parent receives it as a signal. */
   failed(actor: Ref, error: unknown, watchingParent?: Ref): void {
     const name = this.#behaviorName(actor)
     const isHandled =
@@ -192,12 +203,12 @@ export class MessageTracer {
     if (name !== undefined) this.listener.passivated?.(name, reason)
   }
 
-  /** The runtime will reply to this ask, and not the actor that was asked. */
+  /** Excludes an ask's reply from tracing, because the runtime sends it instead of the target actor. */
   ignoreReply(ref: Ref): void {
     this.#owners.delete(ref)
   }
 
-  /** Reports the reply to an actor's ask, which has no handler. */
+  /** Reports the reply to an actor's ask, which does not pass through `handle`. */
   replied(ref: Ref, reply: unknown): void {
     if (!this.#owners.has(ref)) return
     for (const traced of this.#arriving(ref, reply)) {
@@ -206,7 +217,7 @@ export class MessageTracer {
     }
   }
 
-  /** The record of `message`, if it is a reply that was reported for the actor `to`. */
+  /** Removes and returns the record of `message`, if it was already reported as a reply to the actor `to`. */
   #takeReply(message: unknown, to: string): TracedMessage | undefined {
     const traced = this.#replies.get(message as object)
     if (traced?.to !== to) return undefined
@@ -225,7 +236,10 @@ export class MessageTracer {
       this.listener.received({ ...traced, outcome: 'Dropped', problem: reason })?.()
   }
 
-  /** `actor` does not handle a request. One that waited for the fence or the actor's state was reported already. */
+  /**
+   * Reports a skipped request as dropped. One that waited for fencing or a state load already has a record, which is
+   * updated.
+   */
   skipped(actor: Ref, message: unknown, reason: string): void {
     const traced = currentScope()?.traced
     if (traced === undefined || traced.message !== message)
@@ -240,8 +254,8 @@ export class MessageTracer {
   }
 
   /**
-   * True if a test keeps the message from `recipient`. To deliver it later, it is told to `via`. `isRouted`: it was
-   * sent to the ref of a sharded actor or singleton, so it must be fit to cross a link.
+   * Returns true if a test withholds the message from `recipient`. On release, it is sent to `via`. `isRouted` means
+   * that it was sent to a sharded actor or singleton, so must be serializable.
    */
   holds(
     recipient: Ref,
@@ -276,7 +290,7 @@ export class MessageTracer {
     return isHeld
   }
 
-  /** Describes a message that is being told to `recipient`. Empty for one of the runtime. */
+  /** Builds the trace records of a message being sent to `recipient`. Returns none for runtime messages. */
   #arriving(recipient: Ref, message: unknown): readonly TracedMessage[] {
     const { owner, asked } = this.#owners.get(recipient) ?? {}
     const to = owner?.name ?? actorName(recipient)
@@ -311,7 +325,7 @@ export class MessageTracer {
     return { id, node: this.node, to, sender, message, type, flow, isReply, outcome: 'Handled' }
   }
 
-  /** Undefined for the actors of the runtime and of `entity()` types. */
+  /** Returns the actor's name, or undefined for runtime and `entity()` actors. */
   #behaviorName(actor: Ref): string | undefined {
     const name = actorName(actor)
     return name === undefined || (this.callTypes.size > 0 && this.callTypes.has(familyOf(name)))
@@ -320,22 +334,22 @@ export class MessageTracer {
   }
 }
 
-/** By the reply address of an ask to a sharded behavior or singleton. */
+/** The serializability check for a sharded actor's or singleton's reply, by reply ref. */
 const replyChecks = new WeakMap<Ref, (reply: unknown) => void>()
 const scopes = new AsyncLocalStorage<Scope | undefined>()
 let syncScope: Scope | undefined
 let followsAwaits = true
 
 /**
- * Whether a message that is sent after an `await` has a sender. On Node.js 20 that slows every promise of the process,
- * from the next message of an app's actor until it is turned off.
+ * Sets whether senders are tracked across `await`. On Node.js 20, tracking slows every promise in the process, from an
+ * app actor's next message until it is turned off.
  */
 export function followAwaits(isOn: boolean): void {
   followsAwaits = isOn
   if (!isOn) scopes.disable()
 }
 
-/** For a loop that an actor may start, but that runs the code of others. */
+/** Runs code without a current sender, for a shared loop that one actor happens to start. */
 export function outsideActors<T>(run: () => T): T {
   return currentScope() === undefined ? run() : runIn(undefined, run)
 }

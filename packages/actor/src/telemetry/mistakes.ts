@@ -7,13 +7,13 @@ export type MistakeLog = Pick<Logger, 'warn' | 'error'>
 interface MistakeOptions {
   /** Where the line is written. Default: the system's log. With null, only a test gets it. */
   readonly log?: MistakeLog | null
-  /** A test reports a line once for each phrase, subject and message of its field `err`. */
+  /** A deduplication key: a test reports each combination of phrase, subject and `err` message once. */
   readonly subject?: string
   /** Whether a crash, a timeout or a lost message can cause the line in a program that is otherwise correct. */
   readonly mayFollowFault?: boolean
-  /** A program may do this on purpose, so a test reports it only under `strict: 'warnings'`. */
+  /** Whether the behavior may be intentional, so that a test reports it only under `strict: 'warnings'`. */
   readonly isSuspicion?: boolean
-  /** A correct program can cause the line, so a test prints it and does not fail. */
+  /** Whether a correct program can cause the line, so that a test prints it without failing. */
   readonly isAdvice?: boolean
 }
 
@@ -22,7 +22,10 @@ export interface Mistake extends Omit<MistakeOptions, 'log'> {
   readonly phrase: string
 }
 
-/** Marks a line as a mistake: `mistakeLog(system).warn(fields, phrase)`. A test also gets those that `log` rate-limits. */
+/**
+ * Returns a log whose lines are marked as mistakes: `mistakeLog(system).warn(fields, phrase)`. Tests receive even
+ * rate-limited lines.
+ */
 export function mistakeLog(system: ActorSystem, options: MistakeOptions = {}): MistakeLog {
   const { log = system.log, ...marks } = options
   const at =
@@ -34,5 +37,5 @@ export function mistakeLog(system: ActorSystem, options: MistakeOptions = {}): M
   return { warn: at('warn'), error: at('error') }
 }
 
-/** Set by the test kit. */
+/** Each system's listener for mistakes, set by the test kit. */
 export const mistakeListeners: WeakMap<ActorSystem, (mistake: Mistake) => void> = new WeakMap()

@@ -1,20 +1,19 @@
 import type { ActorRef } from '../actor-ref.ts'
 
 /**
- * Sees what happens in a system: for tracing, profiling and context that travels with messages.
- * Given in `ActorSystemOptions.observer`. A hook that is not there costs nothing; one that is there
- * runs within the actors' turns, so it must be short and must not throw.
+ * Hooks for tracing, profiling and propagating context with messages. Pass it as `ActorSystemOptions.observer`. Omitted
+ * hooks cost nothing. Hooks run within actors' turns, so they must be fast and must not throw.
  */
 export interface Observer {
   /**
-   * In the sender's turn, for each message told, and in the receiver's when it puts one into its
-   * stash. What it returns travels with the message to `handling`; undefined for nothing.
+   * Called in the sender's turn for each message, and in the receiver's when it stashes one. The result, if any, is
+   * passed to `handling` as `carried`.
    */
   told?(message: unknown, recipient: ActorRef<never>): unknown
   /**
-   * Around each message of a user that an actor handles. Must call `handle` exactly once and return
-   * what it returned: a behavior, or a promise when the handler is async. `handle` throws what the
-   * handler throws. `carried` is what `told` returned for this message, undefined if nothing.
+   * Wraps the handling of each user message. It must call `handle` exactly once and return its result: a behavior, or a
+   * promise for an async handler. `handle` throws the handler's errors. `carried` is the result of `told` for this
+   * message.
    */
   handling?(
     message: unknown,
@@ -28,10 +27,10 @@ export interface Observer {
    * hook, the value itself is sent if it is a small plain record of strings.
    */
   toHeaders?(carried: unknown): Readonly<Record<string, string>> | undefined
-  /** An actor was started; its behavior may not have run yet. */
+  /** Called when an actor is spawned, possibly before its behavior has run. */
   started?(ref: ActorRef<never>): void
-  /** An actor has stopped, after its last signal. */
+  /** Called when an actor has stopped, after `PostStop`. */
   stopped?(ref: ActorRef<never>): void
-  /** An actor has failed, and this is what supervision decided. */
+  /** Called when an actor fails, with the supervisor's decision. */
   failed?(ref: ActorRef<never>, cause: unknown, decision: 'Resume' | 'Stop' | 'Restart'): void
 }

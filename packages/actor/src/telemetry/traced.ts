@@ -1,4 +1,4 @@
-/** What a `MessageTracer` reports, and to whom. */
+/** The records and listeners of a `MessageTracer`. */
 import { inspect } from 'node:util'
 import type { ActorRef } from '../actor-ref.ts'
 
@@ -6,7 +6,7 @@ import type { ActorRef } from '../actor-ref.ts'
 export interface Sender {
   readonly name: string
   readonly node: string
-  /** The id of the message that it is handling or, in a child's first setup, that led to its spawn. Otherwise undefined. */
+  /** The id of the message that the actor is handling or, in a child's first setup, that caused its spawn. */
   readonly cause?: string | undefined
   /** Names the kind of message that began this chain of causes, such as `auctioneer.Tick`. */
   readonly flow?: string | undefined
@@ -27,7 +27,7 @@ export interface TracedMessage {
   outcome: 'Handled' | 'Unhandled' | 'Failed' | 'Dropped'
   /** What the handler threw, or why the message was dropped. */
   problem?: unknown
-  /** For an `entity()` call: the reply address, and whether the runtime has sent the call before. */
+  /** Set for an `entity()` call: its reply ref, and whether it is a retry. */
   readonly call?: { readonly replyTo: unknown; readonly isRetry?: boolean }
 }
 
@@ -40,51 +40,63 @@ export interface Arrival {
 
 /** Follows one write of replicated data. */
 export interface WriteListener {
-  /** The node at this address has the write. It can be called after `ended`. */
+  /** Called when the node at `address` acknowledges the write, possibly after `ended`. */
   acknowledged(address: string): void
-  /** The caller has its reply. */
+  /** Called when the writer receives its result. */
   ended(problem: string | undefined): void
 }
 
 export interface TraceListener {
   /** Called before the handler runs. It may return a function to call when the handler has finished. */
   received(traced: TracedMessage): (() => void) | undefined
-  /** A handler has finished a message that was reported earlier: a stashed one, or the reply to an ask. */
+  /** Called after the handling of an already reported message: a stashed one, or an ask's reply. */
   handledLater?(traced: TracedMessage): void
   /** Whether `holds` has to see the next message. */
   readonly isIntercepting: boolean
-  /** True if the listener keeps the message from its mailbox. A batch of sends has several entries. */
+  /**
+   * Returns true to withhold the message until `deliver` is called. A batch of entity sends has several `traced`
+   * entries.
+   */
   holds?(traced: readonly TracedMessage[], deliver: () => void, arrival: Arrival): boolean
-  /** A message has reached a sharded behavior or singleton, or that actor has replied to an ask. It could have been on another node. */
+  /**
+   * Called with each message to a sharded actor or singleton, and each of its ask replies, because these could cross
+   * nodes.
+   */
   routed?(to: string, message: unknown, isSharded: boolean): void
-  /** A message is being told to `recipient`. It can be called more than once for a message. */
+  /** Called when a message is sent to `recipient`, possibly more than once. */
   sent?(recipient: ActorRef<never>, sender: Sender | undefined): void
   /**
-   * An actor has thrown, and neither a supervisor of the app nor its parent handles that. With `isRetry`, the runtime
-   * has repeated a failed start, and the actor has got no further message.
+   * Called for a failure that neither an app supervisor nor the parent handles. `isRetry` means that the runtime
+   * retried a failed start, with no new message since.
    */
   failed?(actor: string, error: unknown, isRetry: boolean): void
   /** True under `strict: 'warnings'`, which turns on further checks for mistakes. */
   readonly isStrict?: boolean
-  /** Shared by the nodes: the actor that last used each persistence id. */
+  /** The actor that last used each persistence id, shared by all nodes. */
   readonly storedBy?: Map<string, string>
-  /** A sharded behavior is being passivated, which erases its memory. `reason` completes "because". */
+  /**
+   * Called when a sharded actor is passivated, losing its in-memory state. `reason` is a clause to follow "because".
+   */
   passivated?(actor: string, reason: string): void
-  /** True if the runtime's messages from the node with this uid are to be lost. */
+  /** Returns true to drop runtime messages from the node with this uid. */
   isMuted?(uid: string): boolean
-  /** An `entity()` call has not succeeded. A listener without this method gets no such calls. */
+  /** Called when an `entity()` call fails or is dropped. Without this method, no `entity()` calls are reported. */
   callEnded?(id: string, outcome: 'Failed' | 'Dropped', problem: unknown): void
-  /** The running actor has made the `entity()` call `id`. */
+  /** Called when an actor makes the `entity()` call `id`. */
   called?(sender: Sender, id: string): void
-  /** The store has confirmed `state`, which the message `sender.cause` led to. */
+  /** Called when the store confirms the `state` caused by the message `sender.cause`. */
   stored?(sender: Sender, state: unknown): void
-  /** An `entity()` has run a method, reminder or task, or the replica of an app's key has changed. `step` says which. */
+  /**
+   * Called after an `entity()` method, reminder or task, or a change to an app's replicated key. `step` describes it.
+   */
   stepped?(step: string): void
-  /** The `entity()` actor begins `work` that no message has caused, such as `the reminder expire`. */
+  /** Called when an `entity()` begins work that no message caused, such as `the reminder expire`. */
   began?(actor: string, work: string): void
-  /** True if the listener holds a change or read of an app's key, which comes from the node at the address `from`. */
+  /**
+   * Returns true to delay a change or read of an app's replicated key from the node `from`, until `deliver` is called.
+   */
   lags?(from: string, deliver: () => void): boolean
-  /** Returns undefined for a write that it does not follow. */
+  /** Called for a replicated write. Returns a listener for its progress, or undefined to ignore it. */
   wrote?(key: string, consistency: string, sender: Sender | undefined): WriteListener | undefined
 }
 
@@ -95,11 +107,11 @@ export type CallsIn = (message: unknown) => readonly {
   readonly message: unknown
 }[]
 
-/** Travels with a message in place of the observer's context, which it wraps. */
+/** The context attached to a traced message: its sender, and the observer's own context. */
 export class Traced {
   readonly sender: Sender | undefined
   readonly carried: unknown
-  /** A test has intercepted and then delivered the message. */
+  /** Whether a test has intercepted and then released the message. */
   isReleased = false
   /** Set for a stashed message, which has been reported already. */
   stashed: TracedMessage | undefined = undefined
@@ -112,7 +124,7 @@ export class Traced {
   }
 }
 
-/** The observer's part of what travels with a message. */
+/** Extracts the observer's context from a possible `Traced` wrapper. */
 export function untraced(carried: unknown): unknown {
   return carried instanceof Traced ? carried.carried : carried
 }
@@ -126,7 +138,7 @@ export function isTagged(message: unknown): boolean {
   }
 }
 
-/** The content of a message besides its `type`, on one line. A ref is shown as its path. Never throws. */
+/** Formats a message's fields other than `type` on one line, with refs as paths. Never throws. */
 export function messageText(message: unknown, lengthMax: number): string {
   if (typeof message === 'string' && message.length <= TYPE_LENGTH_MAX) return ''
   try {
@@ -145,7 +157,9 @@ export function messageText(message: unknown, lengthMax: number): string {
   }
 }
 
-/** About the memory that a message keeps alive. It looks at five levels, and at the first items of a list. Never throws. */
+/**
+ * Estimates the bytes that a message retains, from five levels of nesting and each list's first items. Never throws.
+ */
 export function messageBytes(message: unknown): number {
   try {
     return bytesOf(message, 5)
@@ -166,17 +180,20 @@ function bytesOf(value: unknown, depth: number): number {
       return bytesOfItems(value.values(), value.size, depth)
   }
   let bytes = 32
-  // A getter is the app's code, and is not called.
+  // Read descriptors, to avoid running the app's getters.
   for (const name in value)
     bytes += bytesOf(Object.getOwnPropertyDescriptor(value, name)?.value, depth - 1)
   return bytes
 }
 
-/** Measures two items. The others count as the smaller, so that one large item is not multiplied. */
+/**
+ * Estimates a collection's size from its first two items. It extrapolates from the smaller, so that one outlier is not
+ * multiplied.
+ */
 function bytesOfItems([first, second]: Iterable<unknown>, count: number, depth: number): number {
   const [a, b] = [bytesOf(first, depth - 1), bytesOf(second, depth - 1)]
   return 16 + Math.max(a, b) + (count - 1) * Math.min(a, b)
 }
 
-/** A message that is a string of up to this length is its own type. */
+/** A string message up to this length is used as its own type name. */
 export const TYPE_LENGTH_MAX = 100

@@ -18,15 +18,15 @@ interface Account {
 }
 
 /**
- * Warns the sender of a value that is accepted but arrives without one of its parts.
+ * Warns when encoding succeeds but silently loses part of a value, such as its class.
  *
- * Looking for symbol keys and extra properties costs more than encoding does. So each subject has a token
- * bucket: all of its values are checked at ordinary rates, and a sample of them under load.
+ * Looking for symbol keys and extra properties costs more than encoding. So each message type or key has a token
+ * bucket: all its values are checked at ordinary rates, and a sample under load.
  */
 export class ValueAudit {
   readonly #system: ActorSystem
   readonly #accounts = new Map<string, Account>()
-  /** Values that lost a part, by channel. */
+  /** The number of incompletely encoded values, by channel. */
   readonly incomplete: Record<string, number> = {}
 
   private constructor(system: ActorSystem) {
@@ -48,13 +48,13 @@ export class ValueAudit {
     return system.extension({ name: 'value audit', create: () => new ValueAudit(system) })
   }
 
-  /** Reports what is lost of a value that an encoder has accepted. */
+  /** Logs a warning if encoding loses part of `value`. */
   check(channel: Channel, subject: string, value: unknown): void {
     const lost = this.#lossOf(subject, value)
     if (lost !== undefined) this.report(channel, subject, lost)
   }
 
-  /** What is lost of a message, for `report`. `isSuspect` bypasses the budget. */
+  /** Describes the part of a message that encoding loses, for `report`. `isSuspect` bypasses the token bucket. */
   inspect(
     type: string,
     message: unknown,
@@ -66,13 +66,13 @@ export class ValueAudit {
     return lost
   }
 
-  /** Tells a test of a class in the message whose methods or getters would not reach another node. */
+  /** Warns a test if the message contains an instance whose methods or getters would not reach another node. */
   checkMethods(message: unknown, isCarried: Walk['isCarried']): void {
     if (!mistakeListeners.has(this.#system)) return
     const loss = firstLoss(message, { steps: 0, seen: new Set(), isCarried, onlyMethods: true })
     if (loss === undefined) return
     const messageType = typeOf(message)
-    // Without the path, which can hold indexes and ids.
+    // Deduplicate without the property path, which can hold indexes and ids.
     const subject = messageType + loss.slice(loss.lastIndexOf(LOSES_CLASS))
     mistakeLog(this.#system, { log: null, subject }).warn(
       { messageType, lost: `value${loss}` },
@@ -95,7 +95,7 @@ export class ValueAudit {
     return loss && `value${loss}`
   }
 
-  /** Inspects what JSON codecs accept while `encode` runs. Other codecs define their own format. */
+  /** Runs `encode`, and checks the values that JSON codecs accept meanwhile. Other codecs define their own format. */
   json<T>(channel: Channel, encode: () => T): T {
     return observeJson((value) => this.check(channel, typeOf(value), value), encode)
   }
@@ -114,7 +114,7 @@ export class ValueAudit {
     const earned = (now - account.refilledAt) * CREDIT_PER_MS
     account.credit = Math.min(CREDIT_MAX, account.credit + earned)
     account.refilledAt = now
-    // With credit, the next empty bucket is refilled at once, so a slow sender is never sampled.
+    // After a successful refill, try the next one immediately, so that a slow sender's values are all checked.
     if (account.credit > 0) account.skipped = -1
     return account.credit > 0
   }
@@ -140,7 +140,7 @@ interface Walk {
   readonly onlyMethods?: boolean
 }
 
-/** The path of the first part that no encoding carries, what is lost there, and what to do. */
+/** Describes the first part of `value` that encoding would lose, with its path and a remedy. */
 export function lossIn(value: unknown, isCarried?: Walk['isCarried']): string | undefined {
   return firstLoss(value, { steps: 0, seen: new Set(), isCarried })
 }
@@ -163,7 +163,7 @@ function firstLoss(value: unknown, walk: Walk): string | undefined {
     if (Object.prototype.propertyIsEnumerable.call(value, key))
       return `[${String(key)}] is dropped; use a string key`
   }
-  // The keys of a typed array would be a string for each element.
+  // Avoid `Object.keys` on a typed array, which would allocate a string per element.
   if (types.isTypedArray(value)) {
     const isBare = value.length === 0 || isDeepStrictEqual(value, value.subarray())
     return isBare ? undefined : ` has a property that ${EXTRA}`
@@ -172,7 +172,7 @@ function firstLoss(value: unknown, walk: Walk): string | undefined {
   const isError = types.isNativeError(value)
   if (isError || prototype === null || Object.getPrototypeOf(prototype) === null) {
     for (const key of isError ? [...keys, 'cause', 'errors'] : keys) {
-      // Getters have run for the encoder, and may have effects.
+      // Skip getters: the encoder has already run them, and they may have side effects.
       const loss = firstLoss(Object.getOwnPropertyDescriptor(value, key)?.value, walk)
       if (loss !== undefined) return `.${key}${loss}`
     }
@@ -191,7 +191,7 @@ function firstLoss(value: unknown, walk: Walk): string | undefined {
   return undefined
 }
 
-/** Searches the items or fields of a value, whatever that value loses itself. */
+/** Searches a value's items or fields for a loss, ignoring the value's own class. */
 function lossInParts(value: object, walk: Walk): string | undefined {
   if (ArrayBuffer.isView(value)) return undefined
   const parts = types.isMap(value) || types.isSet(value) ? [...value] : value
@@ -203,11 +203,11 @@ function lossInParts(value: object, walk: Walk): string | undefined {
 }
 
 function hasMethods(prototype: object | null): boolean {
-  // An abort or a timeout throws a DOMException, whose getters are those of any error.
+  // Exempt DOMException, which aborts and timeouts throw: its getters are only standard error fields.
   if (prototype === null || isBuiltIn(prototype) || prototype === DOMException.prototype)
     return false
   const isMethod = (key: string | symbol): boolean => {
-    // The errors of Node.js and of many libraries have these only to be printed.
+    // Errors from Node.js and many libraries define these methods only for printing.
     if (prototype instanceof Error && (typeof key === 'symbol' || /^to(?:String|JSON)$/.test(key)))
       return false
     const property = Object.getOwnPropertyDescriptor(prototype, key)
@@ -242,5 +242,5 @@ const EXTRA = 'is dropped; put it in an object beside the array or collection'
 const CREDIT_MAX = 20_000
 const CREDIT_PER_MS = 5
 const SKIPS_PER_CLOCK_READ = 17
-/** Further subjects share one account. */
+/** Message types and keys beyond this number share one `Account`. */
 const ACCOUNTS_MAX = 64
