@@ -9,12 +9,12 @@ import type { SystemTimer } from './system-timer.ts'
 import { TimerWheel } from './timer-wheel.ts'
 
 /**
- * The timers of one actor. Most have none or one, and a million of those should fit: so there is no
- * object for the scheduler and no Map before there are two.
+ * One actor's timers. Most actors have at most one, so to save memory, no scheduler is stored and the Map is created
+ * for the second timer.
  */
 export type Timers = ActorTimer | Map<string, ActorTimer>
 
-/** What `context.timers` is: made anew for each look, kept only by those who keep it. */
+/** Implements `context.timers`. Each access creates a new instance, which the cell does not retain. */
 export class CellTimers implements TimerScheduler<unknown> {
   readonly #cell: ActorCell
 
@@ -73,11 +73,10 @@ export class CellTimers implements TimerScheduler<unknown> {
 }
 
 /**
- * One timer of one actor, for one message; lies in the platform's wheel while it runs. What fires
- * goes through the mailbox as the timer itself, and only a timer that is still the current one of its
- * key yields its message when its turn comes. So the object is the generation.
+ * A single timer of an actor. When it fires, the timer itself is queued in the mailbox. It delivers its message only if
+ * it is still its key's current timer when dequeued, so no generation counter is needed.
  *
- * 80 bytes: no field more without need.
+ * An instance takes 80 bytes; avoid adding fields.
  */
 export class ActorTimer implements TimerTask {
   readonly cell: ActorCell
@@ -102,15 +101,15 @@ export class ActorTimer implements TimerTask {
     this.cell.tellSpecial(new Special('Timer', this))
   }
 
-  /** Its turn has come. */
+  /** Called when the timer is dequeued from the mailbox. */
   taken(): void {
     forget(this.cell, this.key)
   }
 }
 
-/** Delivers again `everyMs` after it fired, and never while one delivery waits in the mailbox. */
+/** Fires again `everyMs` after each firing, but skips delivery while its previous message is queued. */
 class FixedDelayTimer extends ActorTimer {
-  /** 0 once it has fired. */
+  /** Reset to 0 when the timer first fires. */
   initialDelayMs: number
   readonly #everyMs: number
   #isQueued = false
@@ -140,9 +139,9 @@ class FixedDelayTimer extends ActorTimer {
   }
 }
 
-/** Delivers at multiples of `everyMs`: all that a pause, or the ticks of a wheel, made late. */
+/** Delivers at multiples of `everyMs`, and catches up on ticks delayed by a process pause or timer resolution. */
 class FixedRateTimer extends ActorTimer {
-  /** 0 once it has fired. */
+  /** Reset to 0 when the timer first fires. */
   initialDelayMs: number
   readonly #everyMs: number
   #dueAt: number
@@ -164,7 +163,7 @@ class FixedRateTimer extends ActorTimer {
     const { clock, timers } = this.cell.system.platform
     const now = clock.monotonicMs()
     this.initialDelayMs = 0
-    // The first was due in any case.
+    // The timer has fired, so at least one tick is due.
     do {
       this.deliver()
       this.#dueAt += this.#everyMs
@@ -175,19 +174,19 @@ class FixedRateTimer extends ActorTimer {
   override taken(): void {}
 }
 
-/** The message of a timer that came out of the mailbox; undefined when it was cancelled or replaced meanwhile. */
+/** Returns a dequeued timer's message, or undefined if the timer was canceled or replaced. */
 export function takeTimer(cell: ActorCell, timer: ActorTimer): unknown {
   if (currentTimer(cell, timer.key) !== timer) return undefined
   timer.taken()
   return timer.message
 }
 
-/** The single timers of an actor whose message has not been handled yet. */
+/** Returns the actor's single timers whose messages are not yet handled. */
 export function singleTimers(cell: ActorCell): ActorTimer[] {
   return timersOf(cell).filter((timer) => timer.constructor === ActorTimer)
 }
 
-/** A periodic timer of an actor that has not fired yet, and whose initial delay exceeds `delayMs`. */
+/** Finds a periodic timer that has not fired yet, and whose initial delay exceeds `delayMs`. */
 export function unfiredPeriodicTimer(cell: ActorCell, delayMs: number): ActorTimer | undefined {
   return timersOf(cell).find(
     (timer) =>
@@ -201,7 +200,7 @@ function timersOf(cell: ActorCell): ActorTimer[] {
   return timers instanceof ActorTimer ? [timers] : [...(timers?.values() ?? [])]
 }
 
-/** The time until `timer` is due; 0 once it has fired. */
+/** Returns the time until `timer` is due, or 0 once it has fired. */
 export function remainingMs(timer: ActorTimer): number {
   if (timer.slot < 0) return 0
   const { clock, timers } = timer.cell.system.platform
@@ -256,14 +255,14 @@ function end({ system }: ActorCell, timer: ActorTimer): void {
   system.platform.timers.cancel(timer)
 }
 
-/** The timer under `key` is the current one, and is so no longer. */
+/** Removes the actor's timer with this `key`, which must exist. */
 function forget({ extras }: ActorCell, key: string): void {
   if (extras === null) return
   if (extras.timers instanceof Map) extras.timers.delete(key)
   else extras.timers = undefined
 }
 
-/** Sends one message later; belongs to nobody, cannot be cancelled. */
+/** The timer of `scheduleOnce`. It belongs to no actor, and cannot be canceled. */
 export class ScheduledMessage<T> implements SystemTimer {
   readonly system: ActorSystem
   readonly #target: ActorRef<T>
@@ -293,7 +292,7 @@ export class ScheduledMessage<T> implements SystemTimer {
   }
 }
 
-/** Returns the delay to use in place of a negative one, or refuses it as outside `range`. */
+/** Returns 0 for a negative delay under `defaults: '0.9'`, and otherwise throws a RangeError that names `range`. */
 export function overdueDelay({ system }: ActorCell, delayMs: number, range: string): number {
   if (system.switches.firesOverdueTimers) return 0
   throw outOfRange(
@@ -312,5 +311,5 @@ function checkInterval(intervalMs: number): void {
   checkDelay(intervalMs)
 }
 
-/** A hundred years: beyond it somebody mixed up units. */
+/** A hundred years. A longer delay suggests a wrong unit. */
 const DELAY_MAX_MS = 3_155_760_000_000

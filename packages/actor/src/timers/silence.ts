@@ -3,16 +3,15 @@ import type { ActorCell } from '../cell/actor-cell.ts'
 import { Special } from '../mailbox/special.ts'
 
 /**
- * The receive timeout of one actor: sends it a message when it has heard nothing for a while, again
- * and again until cancelled. A timeout that waits in the mailbox while something else is handled is
- * out of date and not delivered.
+ * One actor's receive timeout, which sends it a message after each idle period until canceled. A queued timeout is
+ * discarded if the actor handles something else first.
  */
 export class Silence implements TimerTask {
   readonly #cell: ActorCell
   readonly #delayMs: number
   readonly message: unknown
   readonly #ignoring: ((message: unknown) => boolean) | undefined
-  /** Counts what was heard: a timeout delivers only if nothing was heard since it fired. */
+  /** Counts resets. A queued timeout is delivered only if this is unchanged since it fired. */
   #heard = 0
   #isOver = false
   deadlineMs = 0
@@ -32,14 +31,14 @@ export class Silence implements TimerTask {
     this.#ignoring = ignoring
   }
 
-  /** The silence begins anew; not after its end: the last signal of an actor is heard later. */
+  /** Resets the timeout. Does nothing after `end`, because the actor's final signal comes later. */
   restart(): void {
     if (this.#isOver) return
     this.#heard++
     this.#cell.system.platform.timers.start(this, this.#delayMs)
   }
 
-  /** A message is about to be handled. */
+  /** Resets the timeout before a message is handled, unless `ignoring` matches it. */
   broken(message: unknown): void {
     if (this.#ignoring?.(message) !== true) this.restart()
   }
@@ -54,7 +53,7 @@ export class Silence implements TimerTask {
     this.#cell.tellSpecial(new Special('Silence', this, this.#heard))
   }
 
-  /** True when nothing was heard since `heard`. */
+  /** Returns whether the reset count still equals `heard`. */
   stillLastsSince(heard: unknown): boolean {
     return this.#heard === heard
   }

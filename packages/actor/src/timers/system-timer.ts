@@ -4,13 +4,13 @@ import type { ActorSystem } from '../actor-system.ts'
 /** A timer that belongs to no actor, and so does not end with one. */
 export interface SystemTimer extends TimerTask {
   readonly system: ActorSystem
-  /** The system has terminated: ends the timer, and says so to whoever waits for it. */
+  /** Cancels the timer and notifies any waiting caller, when the system has terminated. */
   systemEnded(): void
 }
 
 /**
- * Ends what would keep the process of a terminated system waiting. It is found in the wheel of timers, so
- * that an ask need not be registered for it.
+ * Ends a terminated system's timers, which would keep the process alive. Scanning the timer service saves registering
+ * every ask.
  */
 export function endSystemTimers(system: ActorSystem): void {
   for (const task of system.platform.timers.running()) {

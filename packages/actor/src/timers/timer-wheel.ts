@@ -2,52 +2,45 @@ import type { Clock, TimerService, TimerTask } from '../platform.ts'
 import { slots } from '../mailbox/ring.ts'
 import { outOfRange } from '../errors.ts'
 
-/** Asks the host for one call after a delay; returns how to take it back. */
+/** Starts a host timer, and returns a function that cancels it. */
 export type HostTimer = (delayMs: number, fire: () => void) => () => void
 
 /**
- * Any number of timers on one timer of the host.
+ * Runs any number of timers on one host timer, with a hierarchical timing wheel (Varghese and Lauck 1987, scheme 7).
  *
- * Intuition: a clock with two hands. The small one goes from window to window, each 2.56 seconds
- * long, the other through the ticks of the current window. A timer lies in the list of its window, and
- * moves into that of its tick when the window begins: most are cancelled before, and adding to one of
- * few lists touches memory that is at hand, while each of thousands would have to be fetched. Starting
- * and cancelling are a few pointer moves, and a timer is its own list node, so nothing is allocated.
- * Deadlines more than a turn of the small hand away share their window with nearer ones and go round.
+ * The outer wheel has a list per window of 2.56 seconds, and the inner wheel a list per tick of the current window. A
+ * timer moves to its tick's list when its window begins. Most are canceled earlier, and the few active window lists
+ * stay in the CPU cache. Each timer is its own list node, so starting and canceling allocate nothing. Deadlines beyond
+ * one revolution share a list with nearer ones, and are reinserted.
  *
- * Reading the clock costs more than all the rest, so timers of 100 ms and more are not stamped with a
- * deadline when they start but many together: at the next tick, or when there are a thousand. Most of
- * them, those of asks, are cancelled before that.
+ * Reading the clock is the main cost, so timers of 100 ms or more are stamped with their deadlines in batches: at the
+ * next tick, or when 1,024 are waiting. Most ask timeouts are canceled before that.
  *
- * A timer never fires early; it fires at most one tick late (two when it was stamped later), unless
- * the loop is busy. Timers that fire together do so by their deadlines, to the millisecond, and for
- * the same one in the order they were started in.
+ * A timer never fires early. Unless the event loop is busy, it fires at most one tick late, or two if it was batched.
+ * Timers due together fire in deadline order, to the millisecond, and then in start order.
  *
- * The host's timer is not taken back when the wheel empties, because an ask after an ask would pay
- * for arming it each time. It looks after at most 100 ms whether there is still something to wait
- * for, so that an empty wheel does not keep the process alive for longer than that.
- * Source: Varghese and Lauck 1987, hierarchical timing wheels, scheme 7.
+ * The host timer stays armed when the wheel empties, so that sequential asks do not pay to rearm it. It fires within
+ * 100 ms, so an empty wheel keeps the process alive no longer than that.
  */
 export class TimerWheel implements TimerService {
   readonly #clock: Clock
   readonly #hostTimer: HostTimer
-  /** Lists with an end of their own, made when they are first used: for each tick of the current window. */
+  /** The timer list of each tick in the current window, created on first use. */
   readonly #ticks: (End | undefined)[] = Array.from({ length: TICKS }, () => undefined)
-  /** And for each later window. */
+  /** The timer list of each later window. */
   readonly #windows: (End | undefined)[] = Array.from({ length: WINDOWS }, () => undefined)
   readonly #startedAt: number
   /**
-   * Started and not yet stamped, each at the place that its `slot` says; an entry whose task says
-   * something else was cancelled or started again. A new array each time: what is young can point to
-   * what is young for free, while the garbage collector has to be told of each pointer from old to young.
+   * The started tasks that have no deadline yet. An entry is stale unless its task's `slot` equals its index. Each
+   * batch gets a new array, because the garbage collector must record every pointer from an old array to a young task.
    */
   #unstamped = slots(STAMPED_TOGETHER_MAX)
   #unstampedCount = 0
-  /** The tick the hand stands at: all timers due at or before it have fired. */
+  /** The current tick. All timers due at or before it have fired. */
   #tick = 0
-  /** The window that this tick lies in. */
+  /** The window that contains `#tick`. */
   #window = 0
-  /** Where those are due that lie more than `AHEAD_MAX_MS` ahead; they are placed in steps. */
+  /** The real deadlines of timers more than `AHEAD_MAX_MS` ahead, which are scheduled in steps. */
   readonly #far = new Map<TimerTask, number>()
   #armedForTick = Infinity
   #disarm: () => void = () => {}
@@ -95,7 +88,7 @@ export class TimerWheel implements TimerService {
     return running
   }
 
-  /** The time until a running task is due; negative if it is overdue. */
+  /** Returns the time until a running task is due, which is negative if overdue. */
   remainingMs(task: TimerTask): number {
     if (task.slot !== LINKED) return task.deadlineMs
     const now = Math.floor(this.#now())
@@ -133,9 +126,9 @@ export class TimerWheel implements TimerService {
     if (tick < this.#armedForTick) this.#arm(tick, now)
   }
 
-  /** Returns the tick that `task` fires with. `due`: whole milliseconds. */
+  /** Links `task` into its list, and returns the tick at which it fires. `due` is in whole milliseconds. */
   #put(task: TimerTask, due: number): number {
-    // The tick that begins at or after the deadline; at the earliest the next one the hand visits.
+    // Round the deadline up to a tick that has not been processed yet.
     const tick = Math.max(this.#tick + 1, Math.ceil(due / TICK_MS))
     const window = Math.floor(tick / TICKS)
     task.deadlineMs = due | 0
@@ -155,19 +148,19 @@ export class TimerWheel implements TimerService {
   }
 
   #advance(): void {
-    // Whoever is started meanwhile need not be the next one: that is found out at the end.
+    // Keep timers started by callbacks from arming the host timer. `#armForNext` does that at the end.
     this.#armedForTick = -Infinity
     const now = this.#now()
     const due = this.#moveTo(Math.floor(now / TICK_MS), Math.floor(now))
-    // Lists keep the order they were started in, and so does sorting for those of one millisecond.
+    // The sort is stable, so timers with the same deadline keep their start order.
     due.sort((a, b) => (a.deadlineMs - b.deadlineMs) | 0)
     const end = new End()
     for (const task of due) link(end, task)
     try {
-      // One that fires may cancel or restart those behind it: they leave the list then.
+      // A callback may cancel or restart later tasks, which unlinks them from this list.
       while (end.next !== end) this.#fire(end.next, now)
     } finally {
-      // Also after a task that throws: those behind it are due as well, and fire with the next tick.
+      // If a task threw, the remaining due tasks fire at the next tick.
       while (end.next !== end) this.#fireLater(end.next, now)
       this.#armedForTick = Infinity
       this.#armForNext()
@@ -189,7 +182,7 @@ export class TimerWheel implements TimerService {
     this.#place(task, now, now)
   }
 
-  /** Moves the hands to `tick`, and takes out what is due by `now`, in whole milliseconds. */
+  /** Advances the wheel to `tick`, and removes and returns the tasks due by `now` (whole milliseconds). */
   #moveTo(tick: number, now: number): TimerTask[] {
     const due: TimerTask[] = []
     const window = Math.floor(tick / TICKS)
@@ -198,7 +191,7 @@ export class TimerWheel implements TimerService {
       this.#tick++
       this.#sort(this.#ticks, this.#tick & (TICKS - 1), now, due)
     }
-    // After a long sleep one turn visits every window there is.
+    // After a long pause, one revolution is enough to visit every window.
     let begun = Math.max(this.#window, window - WINDOWS)
     this.#tick = Math.max(this.#tick, tick)
     this.#window = Math.max(this.#window, window)
@@ -209,14 +202,14 @@ export class TimerWheel implements TimerService {
     return due
   }
 
-  /** Empties a list: what is due, and what has to wait on in another one. */
+  /** Empties a list, moving due tasks to `due` and reinserting the others. */
   #sort(lists: (End | undefined)[], at: number, now: number, due: TimerTask[]): void {
     const end = lists[at]
     if (end === undefined) return
     lists[at] = undefined
     for (let task = end.next; task !== end;) {
       const later = task.next as TimerTask
-      // The difference is right even after the 49 days in which a number of 32 bits comes round.
+      // The 32-bit difference stays correct when the time wraps around after 49 days.
       const leftMs = (task.deadlineMs - now) | 0
       unlink(task)
       if (leftMs <= 0) due.push(task)
@@ -225,7 +218,7 @@ export class TimerWheel implements TimerService {
     }
   }
 
-  /** Looks ahead for the next list with something in it; a window may turn out to be a wake-up in vain. */
+  /** Arms the host timer for the next nonempty list. A window's list may have nothing due yet. */
   #armForNext(): void {
     const windowEnd = (this.#window + 1) * TICKS
     for (let tick = this.#tick + 1; tick < windowEnd; tick++) {
@@ -244,7 +237,7 @@ export class TimerWheel implements TimerService {
   }
 }
 
-/** Closes a list to a ring, so that no task in it has to ask whether it is the first or the last. */
+/** The sentinel of a circular list, which avoids special cases for the first and last task. */
 class End implements TimerTask {
   deadlineMs = 0
   slot = -1
@@ -277,14 +270,14 @@ function unlink(task: TimerTask): void {
 }
 
 const TICK_MS = 10
-/** In a window. */
+/** The number of ticks per window. */
 const TICKS = 256
-/** 44 minutes. */
+/** The number of windows per revolution, which takes 44 minutes. */
 const WINDOWS = 1_024
 const STAMPED_LATER_MS = 100
 const STAMPED_TOGETHER_MAX = 1_024
 const LOOK_MS = 100
-/** Twelve days: half of what fits into the 31 bits that numbers without a box of their own have. */
+/** Twelve days: half the 31-bit range of integers that V8 stores unboxed. */
 const AHEAD_MAX_MS = 2 ** 30
-/** What the `slot` of a task says that lies in a list. */
+/** The `slot` value of a task that is linked into a list. */
 const LINKED = STAMPED_TOGETHER_MAX
