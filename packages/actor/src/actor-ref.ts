@@ -1,9 +1,10 @@
 /**
- * The address of an actor that accepts messages of type `M`. Send to it with `tell`, or with `request` to await a
- * reply. A ref can be part of a message, also between nodes, which is how a request names its `replyTo`.
+ * The address of an actor that accepts messages of type `M`. Send to it with {@link ActorRef.tell}, or with
+ * {@link request} to await a reply. A ref can be part of a message, also between nodes, which is how a request names
+ * its `replyTo`.
  *
- * A ref stays valid when its actor restarts after a failure. Once the actor has stopped, the ref does not reach a
- * later actor with the same name. `ActorRef<never>` stands for any actor, for example to watch it.
+ * A ref stays valid when its actor restarts after a failure. Once the actor has stopped, the ref does not reach a later
+ * actor with the same name. `ActorRef<never>` stands for any actor, for example to watch it.
  *
  * @example
  * ```ts
@@ -11,7 +12,7 @@
  * ```
  */
 export interface ActorRef<in M> {
-  /** Where the actor is: `/user/bank/account-1`; with the node's address in front when it lives elsewhere. */
+  /** The actor's path, such as `/user/bank/account-1`. A remote actor's path starts with its node's address. */
   readonly path: string
 
   /**
@@ -23,19 +24,21 @@ export interface ActorRef<in M> {
    * mailer.tell({ type: 'Send', to: 'ann@example.com' })
    * ```
    */
-  // A property, because the compiler is lax about methods: a system of few messages passed as a ref of more.
+  // Declared as a property: method bivariance would let an `ActorSystem<A>` pass as an `ActorRef<A | B>`.
   readonly tell: (message: M) => void
 
   /**
-   * Sends the message that `create` makes around a one-time reply address, and resolves with the
-   * reply. Rejects with ASK_TIMED_OUT after `timeoutMs` (> 0, always explicit), sooner with
-   * TARGET_TERMINATED when the actor is known to be gone, with MAILBOX_FULL when its mailbox has no
-   * room, with NO_ROUTEES when it is a group router that knows nobody, with NOT_SERIALIZABLE or
-   * MESSAGE_TOO_LARGE when the message cannot travel to its node, with NOT_DELIVERED when it was dropped on
-   * its way for another reason, as when too much waits already, with OUTCOME_UNKNOWN when its node is gone or
-   * out of reach and may have handled it or not, and with SYSTEM_TERMINATED when the system of the asker has
-   * ended. Inside actors prefer `context.ask`.
-   * Say what comes back where `create` does not: `ref.ask<Balance>((replyTo) => …)`.
+   * Sends the message that `create` builds from a one-time reply ref, and resolves with the reply. Inside actors,
+   * prefer `context.ask`. If the reply type is not inferred, state it: `ref.ask<Balance>((replyTo) => …)`.
+   *
+   * Rejects with ASK_TIMED_OUT after `timeoutMs` (required, > 0), or earlier with:
+   * - TARGET_TERMINATED: the actor is known to have stopped.
+   * - MAILBOX_FULL: its mailbox is full.
+   * - NO_ROUTEES: it is a group router without routees.
+   * - NOT_SERIALIZABLE, MESSAGE_TOO_LARGE: the message cannot be sent to its node.
+   * - NOT_DELIVERED: the message was dropped for another reason, such as a full buffer.
+   * - OUTCOME_UNKNOWN: its node is gone or unreachable, and may have handled the message.
+   * - SYSTEM_TERMINATED: the caller's system has terminated.
    */
   ask<Reply = never>(create: (replyTo: ActorRef<Reply>) => M, options: AskOptions): Promise<Reply>
 
@@ -43,11 +46,11 @@ export interface ActorRef<in M> {
   equals(other: ActorRef<never>): boolean
 }
 
-/** How an ask waits. */
+/** Options for `ask`. */
 export interface AskOptions {
   /** How long to wait for the reply, in milliseconds, > 0. */
   readonly timeoutMs: number
-  /** Ends the wait early: the ask rejects with the signal's reason. The question itself is not taken back. */
+  /** Aborts the wait: the ask rejects with the signal's reason. The request itself is not canceled. */
   readonly signal?: AbortSignal | undefined
   /**
    * If the actor has not begun the request within this many milliseconds (> 0), it never handles it. The ask then

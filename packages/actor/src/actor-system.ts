@@ -8,95 +8,97 @@ import type { Platform } from './platform.ts'
 import type { ActorSettings } from './settings.ts'
 import type { Observer } from './telemetry/observer.ts'
 
-/** What a system is made with; everything has a default. */
+/** Options for `ActorSystem.create`. Each has a default. */
 export interface ActorSystemOptions {
   /** Turns on the defaults of that release. Set it in a new program; see docs/upgrading.md#defaults. */
   readonly defaults?: '0.9' | undefined
-  /** The world the system lives in. Default: this process, with its clock, timers, random numbers and disk. */
+  /** Provides the clock, timers, random numbers and disk. Default: those of this process. */
   readonly platform?: Platform
   /** Where logs go. Default: pino at level `info` to standard output. */
   readonly logger?: Logger
-  /** What should differ from `defaultActorSettings`. */
+  /** Overrides for `defaultActorSettings`. */
   readonly settings?: Partial<ActorSettings>
-  /** Looks on: tracing, profiling. Default: nobody, which costs nothing. */
+  /** Hooks for tracing or profiling. Default: none, which costs nothing. */
   readonly observer?: Observer
   /**
-   * Serialization check, for tests: each message between actors of this process is replaced by what
-   * this makes of it, such as a round trip through a codec. When it throws, the message is dropped
-   * (NotSerializable) and an error logged. Default: none; refs are handed over as they are.
+   * A serialization check for tests, such as a round trip through a codec. Its result replaces each message between
+   * local actors. If it throws, the message is dropped (NotSerializable) and an error is logged. Default: none;
+   * messages are passed by reference.
    */
   readonly messageCheck?: (message: unknown) => unknown
 }
 
 /**
- * A tree of actors in one process. Its guardian, at `/user`, is the actor behind the system's own
- * ref: telling the system is telling the guardian. When the guardian stops, the system goes down.
+ * A tree of actors in one process. The system is also the {@link ActorRef} of its root actor, the guardian at `/user`.
+ * When the guardian stops, the system terminates.
  */
 export interface ActorSystem<in M = never> extends ActorRef<M> {
-  /** As given to `ActorSystem.create`. */
+  /** The name given to `ActorSystem.create`. */
   readonly name: string
-  /** Names this incarnation; another run of the same program has another one. */
+  /** Identifies this incarnation of the system. It differs in every run. */
   readonly uid: string
-  /** Time, chance, timers, disk and network as this system sees them. */
+  /** The system's clock, random numbers, timers, disk and network. */
   readonly platform: Platform
-  /** What was given, with defaults filled in. */
+  /** The effective settings, including defaults. */
   readonly settings: ActorSettings
   /** Logs for the system as a whole; actors use `context.log`. */
   readonly log: Logger
-  /** Counts what was not delivered, by reason. */
+  /** Counts undelivered messages by reason. */
   readonly deadLetters: DeadLetters
   /** Events of this system: dead letters, unhandled messages, failures, and what packages and users publish. */
   readonly eventStream: EventStream
-  /** What happens when the system goes down, in order; add tasks of your own here. */
+  /** Runs the system's shutdown in phases. Add your own tasks here. */
   readonly coordinatedShutdown: CoordinatedShutdown
-  /** Counted since the start; reading costs a few nanoseconds, keeping them nothing. */
+  /**
+   * The system's counters since it started. Reading them takes nanoseconds, and maintaining them is practically free.
+   */
   readonly metrics: SystemMetrics
   /**
-   * Starts an actor under `/system`, from outside of any actor; it outlives the guardian, and nobody hears
-   * of its failure who does not watch it. For packages, and for programs whose guardian does nothing; else
-   * have the guardian start actors, or `SpawnProtocol`.
+   * Starts an actor under `/system`, from outside any actor. It outlives the guardian, and only its watchers are
+   * notified if it fails. Intended for packages, and for programs with an empty guardian; otherwise spawn from the
+   * guardian, or use `SpawnProtocol`.
    */
   systemActorOf<T>(behavior: Behavior<T>, name: string, options?: SpawnOptions<T>): ActorRef<T>
   /** A ref that discards every message. Pass it as `replyTo` when you do not need the reply. */
   readonly ignoreRef: ActorRef<unknown>
-  /** The tree of actors as text, for a look at a running system: never more than 1,000 lines. */
+  /** Renders the actor tree as text for debugging, with at most 1,000 actors. */
   printTree(): string
-  /** The one instance of `extension` in this system, made at first use. */
+  /** Returns this system's instance of `extension`, creating it on first use. */
   extension<T>(extension: Extension<T>): T
-  /** Puts in place an instance that was made with settings. */
+  /** Registers an already configured instance of `extension`. */
   registerExtension<T>(extension: Extension<T>, instance: T): void
   /** Runs the coordinated shutdown: services, cluster, then all actors. Resolves when nothing is left. */
   terminate(reason?: string): Promise<void>
-  /** Resolves when no actor is left, whoever ended the system. Never rejects. */
+  /** Resolves when the system has terminated, for any reason. Never rejects. */
   readonly whenTerminated: Promise<void>
 }
 
-/** Something a system has at most one of: the cluster, the replicator. Found again by its name. */
+/** A service with at most one instance per system, such as the cluster or replicator. */
 export interface Extension<T> {
-  /** Two extensions of the same name are one. */
+  /** The unique key under which the instance is registered. */
   readonly name: string
   /** Makes the instance at first use. May throw EXTENSION_MISSING when it has to be started explicitly. */
   create(system: ActorSystem): T
 }
 
-/** What a system has counted since it started. */
+/** A system's counters since it started. */
 export interface SystemMetrics {
-  /** Messages that were handled, by actors of packages too; signals do not count. */
+  /** The number of messages handled, including by system actors. Signals are excluded. */
   readonly messagesProcessed: number
-  /** Those of packages, under `/system`, included. */
+  /** The number of actors started, including those under `/system`. */
   readonly actorsStarted: number
-  /** How many of them have stopped. */
+  /** The number of actors stopped. */
   readonly actorsStopped: number
-  /** What handlers threw, whatever supervision made of it. */
+  /** The number of handler failures, whatever supervision decided. */
   readonly failures: number
-  /** Restarts by supervision, those after a pause included. */
+  /** The number of supervised restarts, with or without backoff. */
   readonly restarts: number
-  /** Questions to which no reply came in time. */
+  /** The number of asks that timed out. */
   readonly asksTimedOut: number
-  /** Messages whose receivers did not know what to do with them. */
+  /** The number of messages that their receivers left unhandled. */
   readonly unhandled: number
-  /** The most messages that ever waited for one actor when its turn came. */
+  /** The largest mailbox size seen at the start of an actor's turn. */
   readonly mailboxHighWater: number
-  /** Messages that reached nobody, by reason. */
+  /** The number of undelivered messages, by reason. */
   readonly deadLetters: ReadonlyMap<string, number>
 }

@@ -1,29 +1,36 @@
 declare const madeByBehaviors: unique symbol
 
 /**
- * How an actor handles its next message of type `M`. Create one with `Behaviors.receive` or `Behaviors.setup`. A
- * `Behavior<Command | Private>` is assignable to `Behavior<Command>`, which hides the private messages from
- * senders.
+ * Defines how an actor handles its next message of type `M`. Create one with {@link Behaviors.receive} or
+ * {@link Behaviors.setup}. A `Behavior<Command | Private>` is assignable to `Behavior<Command>`, which hides the
+ * private messages from senders.
+ *
+ * @example
+ * ```ts
+ * const sum = (total: number): Behavior<number> => Behaviors.receive((amount) => sum(total + amount))
+ * ```
  */
 export interface Behavior<in M> {
-  /** Carries the type; has no value. @internal */
+  /** A type brand without a runtime value. @internal */
   readonly [madeByBehaviors]: (message: M) => void
 }
 
-/** What a handler returns: the behavior for the next message, at once or when its work is done. */
+/** A handler's result: the behavior for the next message, or a promise of it. */
 export type Next<M> = Behavior<M> | Promise<Behavior<M>>
 
-/** How one actor is run. */
+/** Options for spawning an actor. */
 export interface SpawnOptions<in M = unknown> {
-  /** Most messages waiting at once, >= 1; one too many becomes a dead letter (MailboxFull). Default: no limit. */
+  /**
+   * The maximum number of queued messages, >= 1. Excess messages become dead letters (MailboxFull). Default: no limit.
+   */
   readonly mailboxCapacity?: number
-  /** Which message goes when the mailbox is full: the one that arrives (default), or the one that waits longest. */
+  /** Which message a full mailbox drops: the new one (default) or the oldest. */
   readonly overflow?: 'DropNew' | 'DropOldest'
   /**
-   * Makes the mailbox a priority queue: messages with a lower number first, equal ones in order. What
-   * is not a message as told (timers, adapted replies, terminations) counts as 0. Default: in order.
+   * Makes the mailbox a priority queue: lower numbers first, ties in arrival order. Timer messages, adapted replies and
+   * terminations have priority 0. Default: arrival order.
    */
   readonly priority?: (message: M) => number
-  /** How long an async handler may keep its promise open, in milliseconds, > 0. Default: the system's setting. */
+  /** The timeout of an async handler, in milliseconds, > 0. Default: the system's setting. */
   readonly handlerTimeoutMs?: number
 }

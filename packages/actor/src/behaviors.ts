@@ -8,13 +8,13 @@ import type { Interceptor } from './interceptor.ts'
 import type { Signal } from './signal.ts'
 import type { SupervisorStrategy } from './supervision.ts'
 
-/** Handles one message. While its promise is open the actor takes no further message. */
+/** Handles one message. While a returned promise is pending, later messages wait. */
 export type OnMessage<M> = (message: M, context: ActorContext<M>) => Next<M>
 
-/** Handles one signal; returning `Behaviors.unhandled` leaves it to the default. */
+/** Handles one signal. Return `Behaviors.unhandled` for the default handling. */
 export type OnSignal<M> = (signal: Signal, context: ActorContext<M>) => Behavior<M>
 
-/** A behavior that still waits for its strategy. */
+/** The result of `Behaviors.supervise`. Call `onFailure` to choose the strategy. */
 export interface Supervise<in M> {
   /**
    * Applies `strategy` when the behavior throws an error of `errorClass` (default: anything).
@@ -23,29 +23,37 @@ export interface Supervise<in M> {
   onFailure(strategy: SupervisorStrategy, errorClass?: ErrorClass): Behavior<M>
 }
 
-/** How `Behaviors.logMessages` logs. */
+/** Options for `Behaviors.logMessages`. */
 export interface LogMessagesOptions {
-  /** Default `debug`. */
+  /** The log level. Default `debug`. */
   readonly level?: 'trace' | 'debug' | 'info'
 }
 
-/** What `Behaviors.withLogFields` adds. */
+/** Options for `Behaviors.withLogFields`. */
 export interface LogFieldsOptions<in M> {
-  /** In every line that the actor logs. */
+  /** Fields added to every line that the actor logs. */
   readonly fixed?: Readonly<Record<string, unknown>>
-  /** In the lines that it logs while it handles `message`. */
+  /** Returns fields for the lines logged while handling `message`. */
   readonly perMessage?: (message: M) => Record<string, unknown>
 }
 
 /**
- * Creates behaviors. A behavior handles one message of an actor, and returns the behavior for the next. Start with
- * `Behaviors.receive`, and wrap it in `Behaviors.setup` if the actor has mutable state.
+ * Creates behaviors. A {@link Behavior} handles one message of an actor, and returns the behavior for the next. Start
+ * with {@link Behaviors.receive}, and wrap it in {@link Behaviors.setup} if the actor has mutable state.
+ *
+ * @example
+ * ```ts
+ * const printer = Behaviors.receive<string>((line) => {
+ *   console.log(line)
+ *   return Behaviors.same
+ * })
+ * ```
  */
 export const Behaviors: {
   /**
-   * Creates a behavior that calls `onMessage` for each message, one at a time. The handler returns the next
-   * behavior, usually `Behaviors.same`. If it is async, later messages wait until it has finished. `onSignal` gets
-   * lifecycle signals such as `PostStop`.
+   * Creates a behavior that calls `onMessage` for each message, one at a time. The handler returns the next behavior,
+   * usually {@link Behaviors.same}. If it is async, later messages wait until it has finished. `onSignal` gets
+   * lifecycle signals such as {@link PostStop}.
    *
    * @example
    * ```ts
@@ -59,8 +67,9 @@ export const Behaviors: {
   /** Handles signals only; messages are unhandled. */
   receiveSignal<M>(onSignal: OnSignal<M>): Behavior<M>
   /**
-   * Runs `factory` when the actor starts, and again after each restart. Create mutable state, timers and
-   * subscriptions in it. It must be synchronous; to await something at the start, use `Behaviors.withResource`.
+   * Runs `factory` with the {@link ActorContext} when the actor starts, and again after each restart. Create mutable
+   * state, timers and subscriptions in it. It must be synchronous; to await something at the start, use
+   * {@link Behaviors.withResource}.
    *
    * @example
    * ```ts
@@ -102,8 +111,8 @@ export const Behaviors: {
     factory: (resource: R, context: ActorContext<M>) => Behavior<M>,
   ): Behavior<M>
   /**
-   * Chooses what happens when `behavior` throws: the actor resumes, restarts or stops. The failed message is lost
-   * in each case.
+   * Chooses a {@link SupervisorStrategy} for when `behavior` throws: the actor resumes, restarts or stops. The failed
+   * message is lost in each case.
    *
    * @example
    * ```ts
@@ -112,33 +121,40 @@ export const Behaviors: {
    */
   supervise<M>(behavior: Behavior<M>): Supervise<M>
   /**
-   * What `first` leaves unhandled goes to `second`. Each changes on its own; when one stops, the actor
-   * stops. To supervise or intercept, wrap the pair.
+   * Combines two behaviors: `second` receives whatever `first` leaves unhandled. Each changes independently, and either
+   * can stop the actor. To supervise or intercept, wrap the pair.
    */
   orElse<M>(first: Behavior<M>, second: Behavior<M>): Behavior<M>
-  /** Puts `interceptor` around the behavior and all that follow it. */
+  /** Wraps `behavior` and its successors in `interceptor`. */
   intercept<M>(behavior: Behavior<M>, interceptor: Interceptor<M>): Behavior<M>
   /** Sends `probe` a copy of each message before `behavior` handles it. */
   monitor<M>(probe: ActorRef<M>, behavior: Behavior<M>): Behavior<M>
-  /** Logs each message and signal, with the message itself: for debugging, not for secrets. */
+  /** Logs each message and signal for debugging. The log includes message contents, even secrets. */
   logMessages<M>(behavior: Behavior<M>, options?: LogMessagesOptions): Behavior<M>
   /**
-   * Adds fields to what `behavior` logs through `context.log` (the field's name for it: MDC). An async
-   * handler that may outlive its deadline keeps its fields if it takes `const { log } = context` before
-   * it waits: later `context.log` belongs to whichever handler runs then.
+   * Adds fields to the lines that `behavior` logs through `context.log` (also known as MDC). An async handler that may
+   * outlive its timeout should read `const { log } = context` before awaiting, because `context.log` later has another
+   * handler's fields.
    */
   withLogFields<M>(behavior: Behavior<M>, options: LogFieldsOptions<M>): Behavior<M>
   /**
-   * Translates a foreign protocol: `behavior` sees what `transform` makes of each message. A
-   * `transform` that throws is a failure of the behavior. At most one around a behavior (INVALID_BEHAVIOR).
+   * Converts each message with `transform` before `behavior` receives it. If `transform` throws, the behavior fails.
+   * Nesting two such wrappers throws INVALID_BEHAVIOR.
    */
   transformMessages<Outer, const Inner>(
     behavior: Behavior<Inner>,
     transform: (message: Outer) => Inner,
   ): Behavior<Outer>
-  /** Stop as `stopped` does, and run `postStop` as the very last. What it throws is logged. */
+  /** Stops the actor like `Behaviors.stopped`, and runs `postStop` last. An error from `postStop` is logged. */
   stoppedWith(postStop: () => void): Behavior<unknown>
-  /** Return this from a handler to handle the next message with the same behavior. */
+  /**
+   * Return this from a handler to keep the current behavior. See also {@link Behaviors.stopped}.
+   *
+   * @example
+   * ```ts
+   * Behaviors.receive<string>(() => Behaviors.same)
+   * ```
+   */
   readonly same: Behavior<unknown>
   /** Return this from a handler to keep the behavior, and have the message counted and published as unhandled. */
   readonly unhandled: Behavior<unknown>
@@ -147,9 +163,9 @@ export const Behaviors: {
    * in its mailbox become dead letters, so a sharded actor should call `passivate()` instead.
    */
   readonly stopped: Behavior<unknown>
-  /** Stay alive, understand nothing. */
+  /** A behavior that treats every message as unhandled. */
   readonly empty: Behavior<unknown>
-  /** Swallow every message. */
+  /** A behavior that silently discards every message. */
   readonly ignore: Behavior<unknown>
 } = {
   receive: (onMessage, onSignal) =>

@@ -5,7 +5,7 @@ import { type Platform, timerTask, type TimerTask } from './platform.ts'
 import { SystemMessage, watchable } from './refs/internal-ref.ts'
 import { TerminationListener } from './refs/temp-ref.ts'
 
-/** The phases in which a system goes down, first to last. */
+/** The shutdown phases, in order. */
 export const SHUTDOWN_PHASES = [
   'before-service-unbind',
   'service-unbind',
@@ -23,37 +23,37 @@ export const SHUTDOWN_PHASES = [
 /** One of `SHUTDOWN_PHASES`. */
 export type ShutdownPhase = (typeof SHUTDOWN_PHASES)[number]
 
-/** Why a system goes down. Packages and applications name reasons of their own. */
+/** The reason for a shutdown. Packages and applications can add their own. */
 export type ShutdownReason =
   | 'terminate was called'
   | 'guardian stopped'
   | 'guardian failed'
   | (string & {})
 
-/** What a task is told. */
+/** The argument of a shutdown task. */
 export interface ShutdownTurn {
-  /** Why the system goes down. */
+  /** The reason for the shutdown. */
   readonly reason: ShutdownReason
-  /** How long the whole phase may take, in milliseconds: the time there is to drain what is open. */
+  /** The whole phase's timeout, in milliseconds, within which the task should finish. */
   readonly timeoutMs: number
 }
 
-/** What is done in a phase; the phase waits for its promise. */
+/** A task of a shutdown phase. The phase awaits its promise. */
 export type ShutdownTask = (turn: ShutdownTurn) => Promise<void> | void
 
-/** How a phase with tasks went. */
+/** The outcome of a shutdown phase. */
 export interface PhaseReport {
-  /** Which one. */
+  /** The phase's name. */
   readonly phase: ShutdownPhase
-  /** How long it took, in milliseconds. */
+  /** The phase's duration, in milliseconds. */
   readonly tookMs: number
   /** The tasks that threw or were rejected. */
   readonly failed: readonly string[]
-  /** The tasks that were not done when the time was up; they were left alone, not stopped. */
+  /** The tasks still running when the phase timed out. They were not canceled. */
   readonly unfinished: readonly string[]
 }
 
-/** Adds a task that runs after the phase's tasks of lower steps. Each step has the whole time of the phase. */
+/** Adds a task that runs after the phase's tasks with a lower `step`. Each step gets the phase's full timeout. */
 export let addShutdownStep: (
   shutdown: CoordinatedShutdown,
   phase: ShutdownPhase,
@@ -66,9 +66,8 @@ export let addShutdownStep: (
 export let delayShutdown: (shutdown: CoordinatedShutdown) => () => void
 
 /**
- * Takes a system down in order. The tasks of a phase run side by side; the next phase begins when
- * all are done, have failed, or the phase's time is up. Runs once: later calls join the first run,
- * whose reason stays.
+ * Shuts a system down in phases. A phase's tasks run concurrently, and the next phase begins when all have settled or
+ * the phase times out. It runs once: later calls join the first run, and keep its reason.
  */
 export class CoordinatedShutdown {
   readonly #platform: Platform
@@ -87,41 +86,44 @@ export class CoordinatedShutdown {
   /** Index of the phase that runs, or ran last. */
   #at = -1
 
-  /** `timeoutMs`: of each phase; LONG_PHASES take twice as long. @internal */
+  /** `timeoutMs` is each phase's timeout, doubled for LONG_PHASES. @internal */
   constructor(platform: Platform, log: Logger, timeoutMs: number) {
     this.#platform = platform
     this.#log = log
     this.#timeoutMs = timeoutMs
   }
 
-  /** Why the system goes down; undefined while it does not. */
+  /** The reason for the shutdown. Undefined until it begins. */
   get reason(): ShutdownReason | undefined {
     return this.#reason
   }
 
-  /** The phase that runs, or ran last; undefined while the system does not go down. */
+  /** The current or last phase. Undefined until the shutdown begins. */
   get phase(): ShutdownPhase | undefined {
     return SHUTDOWN_PHASES[this.#at]
   }
 
-  /** True after a phase that does not recover has ended the run: the system goes on without the tasks that were run. */
+  /**
+   * Whether a failed phase aborted the shutdown (see `phaseRecover`). The system keeps running, but completed tasks are
+   * not undone.
+   */
   get isAborted(): boolean {
     return this.#isAborted
   }
 
-  /** Whether nobody wanted the system to end: its guardian has failed, or its cluster has written it off. */
+  /** Whether a failure caused the shutdown: the guardian failed, or the cluster downed this node. */
   get isFailure(): boolean {
     return this.#isFailure
   }
 
-  /** How the phases went that are over and had tasks. */
+  /** The outcomes of the finished phases that had tasks. */
   get reports(): readonly PhaseReport[] {
     return this.#reports
   }
 
   /**
-   * Adds a task. Tasks of one phase run side by side, in no order. Returns how to take it out again:
-   * true when it was still waiting to be run. A task for a phase that has begun is not run any more.
+   * Adds a task, which runs concurrently with the phase's other tasks. Returns a function that removes it, and reports
+   * whether it was still pending. A task added after its phase began never runs.
    */
   addTask(phase: ShutdownPhase, name: string, work: ShutdownTask): () => boolean {
     return this.#addStep(phase, 0, name, work)
@@ -153,8 +155,8 @@ export class CoordinatedShutdown {
   }
 
   /**
-   * Adds a task that waits until `ref` has stopped, after telling it `stopMessage`. Without one it
-   * is expected to stop for another reason. Done at once when it has stopped already.
+   * Adds a task that sends `stopMessage` to `ref` and waits until it has stopped. Without `stopMessage`, the task only
+   * waits. It completes immediately if the actor has already stopped.
    */
   addActorTerminationTask<M>(
     phase: ShutdownPhase,
@@ -187,7 +189,7 @@ export class CoordinatedShutdown {
     this.#timeouts.set(phase, timeoutMs)
   }
 
-  /** For tasks that are known to take long: the phase has at least this time, whatever else is set. @internal */
+  /** Sets a minimum for the phase's timeout, for tasks known to be slow. @internal */
   phaseTimeoutMin(phase: ShutdownPhase, timeoutMs: number): void {
     this.#timeoutsMin.set(phase, Math.max(timeoutMs, this.#timeoutsMin.get(phase) ?? 0))
   }
@@ -201,9 +203,8 @@ export class CoordinatedShutdown {
   }
 
   /**
-   * Whether the shutdown goes on after a task of this phase has failed or its time was up. Default
-   * true. Otherwise it ends there: what follows is not run, the actors stay, and `run` rejects with
-   * SHUTDOWN_ABORTED.
+   * Sets whether the shutdown continues after a task of this phase fails or times out. Default true. If false, later
+   * phases are skipped, the actors keep running, and `run` rejects with SHUTDOWN_ABORTED.
    */
   phaseRecover(phase: ShutdownPhase, recover: boolean): void {
     if (recover) this.#aborting.delete(phase)
@@ -211,8 +212,8 @@ export class CoordinatedShutdown {
   }
 
   /**
-   * Runs all phases, or those from `from` on, and resolves after the last. Rejects only when a phase
-   * that does not recover has ended the run. `reason` and `from` of the first call count.
+   * Runs the phases, starting at `from`, and resolves after the last. Rejects only if a phase aborts the shutdown (see
+   * `phaseRecover`). Only the first call's arguments apply.
    */
   run(reason: ShutdownReason, from: ShutdownPhase = SHUTDOWN_PHASES[0]): Promise<void> {
     if (this.#run === undefined) {
@@ -222,13 +223,13 @@ export class CoordinatedShutdown {
       this.#run = isNested
         ? Promise.resolve().then(() => this.#run)
         : this.#phases(reason, SHUTDOWN_PHASES.indexOf(from))
-      // Who stops the guardian waits for nothing; the abort has been logged.
+      // A shutdown triggered by the guardian is not awaited, and an abort is already logged.
       this.#run.catch(() => {})
     }
     return this.#run
   }
 
-  /** As `run`, for an end that nobody wanted: with `terminateOnSignals` the process has exit code 1. */
+  /** Runs the shutdown and marks it as a failure, so `terminateOnSignals` sets exit code 1. */
   fail(reason: ShutdownReason): Promise<void> {
     this.#isFailure ||= this.#reason === undefined
     return this.run(reason)
@@ -308,7 +309,7 @@ interface Task {
   readonly work: ShutdownTask
 }
 
-/** Those that wait for other nodes, or for all actors. */
+/** The phases that wait for other nodes or for all actors. */
 const LONG_PHASES: ReadonlySet<ShutdownPhase> = new Set<ShutdownPhase>([
   'cluster-sharding-shutdown-region',
   'cluster-exiting',

@@ -4,7 +4,7 @@ import { tellAsker, Undelivered } from './refs/undelivered.ts'
 import type { Logger } from './logger.ts'
 import type { Clock } from './platform.ts'
 
-/** Why a message was not delivered. Packages on top name reasons of their own. */
+/** Why a message was not delivered. Other packages add their own reasons. */
 export type DropReason =
   | 'ActorStopped'
   | 'AdaptedToNothing'
@@ -22,58 +22,56 @@ export type DropReason =
   | 'UndefinedMessage'
   | (string & {})
 
-/** A message that reached nobody. Published on the event stream, counted, and logged sparingly. */
+/** An undelivered message. It is published on the event stream, counted, and logged with a rate limit. */
 export interface DeadLetter {
   readonly type: 'DeadLetter'
-  /** As it was told; not copied. */
+  /** The original message, not a copy. */
   readonly message: unknown
-  /** For whom it was. */
+  /** The intended recipient. */
   readonly recipient: ActorRef<never>
-  /** Why it was not delivered. */
+  /** Why delivery failed. */
   readonly reason: DropReason
 }
 
-/** A message its receiver did not know what to do with. Published on the event stream and counted. */
+/** A message that its receiver left unhandled. It is published on the event stream and counted. */
 export interface UnhandledMessage {
   readonly type: 'UnhandledMessage'
-  /** As it was told; not copied. */
+  /** The original message, not a copy. */
   readonly message: unknown
-  /** Who returned `Behaviors.unhandled`. */
+  /** The actor that returned `Behaviors.unhandled`. */
   readonly recipient: ActorRef<never>
 }
 
-/** Every dead letter, on `system.eventStream`. */
+/** The event kind for dead letters on `system.eventStream`. */
 export const DeadLetterEvents: EventKind<DeadLetter> = eventKind('DeadLetter')
-/** Every unhandled message, on `system.eventStream`. */
+/** The event kind for unhandled messages on `system.eventStream`. */
 export const UnhandledMessageEvents: EventKind<UnhandledMessage> = eventKind('UnhandledMessage')
-/** Messages that reached nobody and whose sender does not mind: see `SUPPRESS_DEAD_LETTER`. */
+/** The event kind for harmless dead letters; see `SUPPRESS_DEAD_LETTER`. */
 export const SuppressedDeadLetterEvents: EventKind<DeadLetter> = eventKind('SuppressedDeadLetter')
 
 /**
- * Marks a message whose loss is nothing to report, like a heartbeat that is sent again anyway:
- * `{ type: 'Tick', [SUPPRESS_DEAD_LETTER]: true }`. Within one process: it does not travel.
+ * Marks a message whose loss need not be reported, such as a heartbeat: `{ type: 'Tick', [SUPPRESS_DEAD_LETTER]: true
+ * }`. The mark is not sent to other nodes.
  */
 export const SUPPRESS_DEAD_LETTER: unique symbol = Symbol('suppress dead letter')
 
-/** How dead letters are logged; the values of `ActorSettings`. */
+/** The `ActorSettings` that control dead letter logging. */
 export interface DeadLetterLogging {
-  /** How many are logged before the log keeps quiet. */
+  /** How many dead letters are logged before logging pauses. */
   readonly deadLettersLoggedMax: number
-  /** How long it keeps quiet then, in milliseconds. */
+  /** How long logging pauses, in milliseconds. */
   readonly deadLettersQuietMs: number
-  /** Whether they are logged during a shutdown. */
   readonly deadLettersLoggedInShutdown: boolean
 }
 
 /**
- * Where messages go that reach nobody: nothing is lost silently. Each is counted under its reason
- * and published; the first ten are logged, then the log keeps quiet for five minutes but for the first
- * of each type, and says how many it left out. During a shutdown, when they are the rule, none is logged.
+ * Counts undelivered messages by reason, and publishes them. By default, the first ten are logged. Logging then pauses
+ * for five minutes, except for the first message of each type, and reports how many it omitted. During a shutdown, dead
+ * letters are expected and not logged.
  *
- * Who asked a question that was dropped is told at once, unless somebody else may still answer it.
+ * A dropped request fails its ask immediately, unless another actor may still reply.
  *
- * Nothing here throws, reads more of a message than the name of its type and whom to answer, or keeps
- * a message.
+ * This class never throws, retains no message, and reads only a message's type and reply ref.
  */
 export class DeadLetters {
   /** Set by a message tracer. @internal */
@@ -86,10 +84,10 @@ export class DeadLetters {
   readonly #forget: ((message: unknown) => void) | undefined
   readonly #counts = new Map<string, number>()
   readonly #suppressed = new Map<string, number>()
-  /** Our own events: one that is lost on its way to a subscriber is not worth another one. */
+  /** The published `DeadLetter` events. Losing one of them must not publish another. */
   readonly #published = new WeakSet<DeadLetter>()
   #isPublishing = false
-  /** Types of messages that were lost since the log last began. */
+  /** The message types dropped in the current logging period. */
   readonly #seen = new Set<string>()
   #logged = 0
   #unlogged = 0
@@ -117,17 +115,17 @@ export class DeadLetters {
     return this.#counts
   }
 
-  /** All of them together. */
+  /** The sum of `counts`. */
   get total(): number {
     return sum(this.#counts)
   }
 
-  /** How many were dropped that nobody needs to hear of, by reason. */
+  /** The number of suppressed dead letters, by reason. */
   get suppressed(): ReadonlyMap<DropReason, number> {
     return this.#suppressed
   }
 
-  /** Records that `message` did not reach `recipient`. `reason` is one of few constant words. */
+  /** Records that `message` did not reach `recipient`. `reason` must come from a small fixed set. */
   drop(message: unknown, recipient: ActorRef<never>, reason: DropReason): void {
     if (isSuppressed(message) || this.#published.has(message as DeadLetter)) {
       this.suppress(message, recipient, reason)
@@ -141,7 +139,7 @@ export class DeadLetters {
     tellAsker(message, recipient, reason)
   }
 
-  /** The same for a message whose loss is nothing to report: counted apart, never logged. */
+  /** Records a harmless loss, which is counted separately and never logged. */
   suppress(message: unknown, recipient: ActorRef<never>, reason: DropReason): void {
     count(this.#suppressed, reason)
     this.#forget?.(message)
@@ -156,7 +154,7 @@ export class DeadLetters {
     recipient: ActorRef<never>,
     reason: DropReason,
   ): void {
-    // A subscriber that drops what it is told, because its mailbox is full, must not be told of that.
+    // Avoid recursion when a subscriber's full mailbox drops the event itself.
     if (this.#isPublishing || this.#events.subscriberCount(kind) === 0) return
     const letter: DeadLetter = { type: 'DeadLetter', message, recipient, reason }
     this.#published.add(letter)
@@ -165,7 +163,9 @@ export class DeadLetters {
     this.#isPublishing = false
   }
 
-  /** A type made of data would let the set grow for ever, so further ones count as seen. */
+  /**
+   * Records a message type, and returns whether it is new. Types beyond TYPES_MAX count as seen, which bounds memory.
+   */
   #isFirst(messageType: string): boolean {
     if (this.#seen.has(messageType) || this.#seen.size >= TYPES_MAX) return false
     this.#seen.add(messageType)
@@ -180,7 +180,7 @@ export class DeadLetters {
       this.#seen.clear()
     }
     const messageType = typeOf(message)
-    // Of the many that are lost in a crash, those of one type must not hide those of another.
+    // A flood of one message type, as after a crash, must not hide other types.
     const isFirst = this.#isFirst(messageType) && deadLettersLoggedMax > 0
     const isQuiet = this.#logged >= deadLettersLoggedMax && !isFirst
     if (isQuiet || (!deadLettersLoggedInShutdown && this.#isShuttingDown())) {
@@ -211,7 +211,7 @@ function isSuppressed(message: unknown): boolean {
   }
 }
 
-/** A reason made of data would let the table grow for ever, so further ones are counted together. */
+/** Counts `reason`. Reasons beyond REASONS_MAX share one key, so dynamic reasons cannot grow the map forever. */
 function count(counts: Map<string, number>, reason: string): void {
   const key = counts.has(reason) || counts.size < REASONS_MAX ? reason : 'OtherReasons'
   counts.set(key, (counts.get(key) ?? 0) + 1)
@@ -227,8 +227,8 @@ const REASONS_MAX = 100
 const TYPES_MAX = 100
 
 /**
- * A name for a message in logs and errors: its `type` if it has one, else its class, cut after 100
- * characters. Never its content, and never an exception, whatever the message is.
+ * Returns a message's name for logs and errors: its `type`, or else its class, truncated to 100 characters. Never
+ * reveals content, and never throws.
  */
 export function typeOf(message: unknown): string {
   if (message === null) return 'null'
@@ -236,7 +236,7 @@ export function typeOf(message: unknown): string {
   try {
     const type: unknown = 'type' in message ? message.type : undefined
     if (typeof type === 'string') return type.slice(0, TYPE_LENGTH_MAX)
-    // Not `message.constructor`, which could be content.
+    // Use the prototype, because `message.constructor` could be user data.
     const { name } = (Object.getPrototypeOf(message) as object).constructor
     return name === 'Object' ? 'object' : name.slice(0, TYPE_LENGTH_MAX)
   } catch {

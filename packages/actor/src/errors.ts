@@ -37,7 +37,7 @@ export type ActorErrorCode =
 /** A failure of the actor runtime. `code` is stable; the text says what was expected and what to do. */
 export class ActorError extends Error {
   override readonly name = 'ActorError'
-  /** Which failure it is; the same in every release. */
+  /** Identifies the failure. Stable across releases. */
   readonly code: ActorErrorCode
 
   constructor(code: ActorErrorCode, message: string, options?: { readonly cause?: unknown }) {
@@ -46,17 +46,17 @@ export class ActorError extends Error {
   }
 }
 
-/** A `RangeError` with the code INVALID_ARGUMENT. */
+/** Creates a `RangeError` with code INVALID_ARGUMENT. */
 export function outOfRange(message: string): RangeError {
   return Object.assign(new RangeError(message), { code: 'INVALID_ARGUMENT' })
 }
 
-/** A `TypeError` with the code INVALID_ARGUMENT. */
+/** Creates a `TypeError` with code INVALID_ARGUMENT. */
 export function wrongType(message: string): TypeError {
   return Object.assign(new TypeError(message), { code: 'INVALID_ARGUMENT' })
 }
 
-/** The text of whatever was thrown; JavaScript lets people throw anything. */
+/** Returns an error's message, or any other thrown value as a string. */
 export function reasonOf(error: unknown): string {
   try {
     return error instanceof Error ? error.message : String(error)
@@ -66,15 +66,18 @@ export function reasonOf(error: unknown): string {
 }
 
 /**
- * For the result of a user callback that should be synchronous. If the callback is async after all, its
- * rejection goes to `report` instead of ending the process as an unhandled rejection.
+ * Guards the result of a user callback that should be synchronous. If it is a promise, its rejection goes to `report`
+ * instead of ending the process.
  */
 export function onRejection<T>(result: T, report: (error: unknown) => void): T {
   if (result instanceof Promise) result.catch(report)
   return result
 }
 
-/** Left on in production: a broken invariant crashes one actor, and supervision decides. `why` says why it holds. */
+/**
+ * Throws INTERNAL_ERROR unless `condition` holds. It stays enabled in production, where supervision handles the actor's
+ * failure. `why` explains the invariant.
+ */
 export function assert(condition: boolean, why: string): asserts condition {
   if (!condition) throw new ActorError('INTERNAL_ERROR', `broken invariant: ${why}`)
 }

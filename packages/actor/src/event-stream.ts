@@ -9,21 +9,21 @@ declare const madeByEventKind: unique symbol
 
 /** Names one kind of event and its type. Packages and users make their own with `eventKind`. */
 export interface EventKind<in out E> extends AnyKind {
-  /** Carries the type; has no value. @internal */
+  /** A type brand without a runtime value. @internal */
   readonly [madeByEventKind]: (event: E) => E
 }
 
-/** A kind of whatever events. */
+/** An `EventKind` of any event type. */
 export interface AnyKind {
   /** Kinds of the same name are the same kind. */
   readonly name: string
-  /** Who subscribes to this one gets the events of both. */
+  /** A broader kind, whose subscribers also receive this kind's events. */
   readonly parent?: AnyKind
 }
 
 /**
- * A new kind of event, `E`; choose a name that nobody else uses. Events of a kind with a `parent`
- * also reach those who subscribe to the parent.
+ * Creates a kind for events of type `E`. Choose a unique name. With a `parent`, its events also reach the parent's
+ * subscribers.
  */
 export function eventKind<E>(name: string): EventKind<E>
 export function eventKind<E extends P, P>(name: string, parent: EventKind<P>): EventKind<E>
@@ -32,25 +32,23 @@ export function eventKind<E>(name: string, parent?: AnyKind): EventKind<E> {
 }
 
 /**
- * Publishes events of one system to its subscribers, in their order of publication. Keeps nothing:
- * events wait in the mailboxes of the subscribers, so one with a `mailboxCapacity` bounds what it may
- * cost; what does not fit becomes a dead letter (MailboxFull). A subscriber that stops is forgotten
- * at once, whether anything is published or not.
+ * Publishes one system's events to subscribers, in order. Events are buffered only in subscribers' mailboxes, so
+ * `mailboxCapacity` bounds their memory, and the excess becomes dead letters (MailboxFull). A subscriber is removed as
+ * soon as it stops.
  */
 export class EventStream {
   readonly #log: Logger | undefined
   readonly #subscriptions = new Map<string, Map<unknown, Subscription>>()
   readonly #watches = new Map<unknown, Watch>()
 
-  /** `log` hears of filters that throw. @internal */
+  /** `log` records errors thrown by filters. @internal */
   constructor(log?: Logger) {
     this.#log = log
   }
 
   /**
-   * Sends `subscriber` every event of this kind from now on; with a `filter` those for which it
-   * returns true. Subscribing again replaces the filter. A filter runs in the publisher's turn: it
-   * must be quick, and one that throws loses its subscriber this event.
+   * Sends `subscriber` all future events of this kind that pass the optional `filter`. Subscribing again replaces the
+   * filter. A filter runs in the publisher's turn, so it must be fast. If it throws, the subscriber misses that event.
    */
   subscribe<E>(
     kind: EventKind<E>,
@@ -67,7 +65,7 @@ export class EventStream {
     for (const old of predecessorsOf(ref)) this.unsubscribe(kind, old)
   }
 
-  /** Afterwards no further event is sent; those in the mailbox still arrive. */
+  /** Ends the subscription. Events already in the mailbox still arrive. */
   unsubscribe<E>(kind: EventKind<E>, subscriber: ActorRef<E>): void {
     const ref = internal(subscriber as ActorRef<never>)
     const identity = identityOf(ref)
@@ -79,12 +77,12 @@ export class EventStream {
     ref.tellSystem(new SystemMessage('Unwatch', watch.listener))
   }
 
-  /** How many subscribe to this kind itself: a publisher may save itself the making of an event. */
+  /** Counts this kind's direct subscribers, so that a publisher can skip building an event. */
   subscriberCount(kind: AnyKind): number {
     return this.#subscriptions.get(kind.name)?.size ?? 0
   }
 
-  /** Tells everyone who subscribes to `kind` or to one of its parents, each once. Never throws. */
+  /** Sends `event` once to each subscriber of `kind` or its ancestors. Never throws. */
   publish<E>(kind: EventKind<E>, event: NoInfer<E>): void {
     if (kind.parent !== undefined) {
       this.#publishToAll(kind, event)
@@ -122,7 +120,7 @@ export class EventStream {
   }
 
   #watch(ref: InternalRef, identity: unknown, kindName: string): void {
-    // What only looks like a ref (a recorder of a test) has no end to be watched.
+    // A fake ref, such as a test's recorder, cannot be watched.
     if (typeof ref.tellSystem !== 'function') return
     const known = this.#watches.get(identity)
     if (known !== undefined) {

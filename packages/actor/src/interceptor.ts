@@ -3,28 +3,27 @@ import type { Behavior, Next } from './behavior.ts'
 import type { Signal } from './signal.ts'
 
 /**
- * Stands around a behavior and all behaviors that follow it, by `Behaviors.intercept`. Each part may
- * look, change, swallow (return `Behaviors.same` without calling the inner one) or add to what passes.
- * What an interceptor throws counts as a failure of the behavior it stands around.
+ * Wraps a behavior and its successors; see `Behaviors.intercept`. Each hook may inspect, change or extend its input, or
+ * swallow it by returning `Behaviors.same` without calling the inner handler. If a hook throws, the wrapped behavior
+ * fails.
  *
- * Applied again to a behavior it already stands around, it does not nest: a behavior may recurse
- * through a function that intercepts.
+ * Applying the same interceptor again does not nest it, so recursive behaviors are safe.
  */
 export interface Interceptor<in out M> {
-  /** Around the start, and around each start after a restart. `start` runs the behavior's `setup`. */
+  /** Wraps the start and each restart. `start` runs the behavior's `setup`. */
   readonly aroundStart?: (context: ActorContext<M>, start: () => Behavior<M>) => Behavior<M>
-  /** Around each message. `receive` may be called at most once, also later by an async interceptor. */
+  /** Wraps the handling of each message. Call `receive` at most once, possibly asynchronously. */
   readonly aroundReceive?: (
     message: M,
     context: ActorContext<M>,
     receive: (message: M) => Next<M>,
   ) => Next<M>
-  /** Around each signal. A behavior that does not handle it returns `Behaviors.unhandled` from `handle`. */
+  /** Wraps the handling of each signal. `handle` returns `Behaviors.unhandled` if the behavior does not handle it. */
   readonly aroundSignal?: (
     signal: Signal,
     context: ActorContext<M>,
     handle: (signal: Signal) => Behavior<M>,
   ) => Behavior<M>
-  /** True when `other` does the same, so that one of them is enough. Default: the same object. */
+  /** Returns whether `other` is equivalent, so that only one is kept. Default: object identity. */
   isSame?(other: object): boolean
 }

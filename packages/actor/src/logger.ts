@@ -1,28 +1,27 @@
 import { onRejection } from './errors.ts'
 
 /**
- * What the runtime logs through: constant phrases with fields. pino fits, and is the default.
- * The core never logs per message.
+ * The runtime's structured logger, which takes fields and a constant phrase. The default is pino. The core never logs
+ * per message.
  */
 export interface Logger {
-  /** Every message: off in production. */
+  /** Logs per-message detail. Disable it in production. */
   trace(fields: object, phrase: string): void
-  /** Decisions of protocols, with reasons. */
+  /** Logs protocol decisions and their reasons. */
   debug(fields: object, phrase: string): void
-  /** Starts, stops and what members do: bounded by events, never by messages. */
+  /** Logs starts, stops and membership changes. The volume is independent of message traffic. */
   info(fields: object, phrase: string): void
-  /** Something is degraded and was dealt with. */
+  /** Logs a degradation that was handled. */
   warn(fields: object, phrase: string): void
-  /** Someone has to act. */
+  /** Logs a problem that requires action. */
   error(fields: object, phrase: string): void
-  /** A logger that adds `bindings` to every line. */
+  /** Returns a logger that adds `bindings` to every line. */
   child(bindings: Record<string, unknown>): Logger
 }
 
 /**
- * `logger` with log calls that never throw: the runtime logs from timer and socket callbacks, where an
- * exception would end the process. `onFailure` is called for each lost line. Other members, such as
- * pino's `level`, are passed through.
+ * Wraps `logger` so that it never throws: the runtime logs from timer and socket callbacks, where an exception would
+ * end the process. `onFailure` is called for each lost line. Other members, such as pino's `level`, are passed through.
  */
 export function guardedLogger(logger: Logger, onFailure: (error: unknown) => void): Logger {
   const at =

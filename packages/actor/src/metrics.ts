@@ -1,10 +1,10 @@
 import type { ActorSystem, Extension } from './actor-system.ts'
 
 /**
- * A figure: its name without the prefix (counters end in `_total`), a sentence about it, and how it is
- * read. Several values of one figure are told apart by the label `by`. Undefined: there is none now.
- * With the label `le` it is a histogram: the cumulative buckets up to `+Inf`, and a value with the label `sum`.
- * The `known` values of `by` start at 0, because Prometheus sees no rise in the first sample of a series.
+ * Defines a metric: its unprefixed name (counters end in `_total`), its help text, and a reader, which returns
+ * undefined if there is no value. The label `by` distinguishes several values. The label `le` makes a histogram:
+ * cumulative buckets up to `+Inf`, plus a value labeled `sum`. The `known` values of `by` start at 0, because
+ * Prometheus sees no increase in a series' first sample.
  */
 export type Figure<T> = readonly [
   name: string,
@@ -14,39 +14,34 @@ export type Figure<T> = readonly [
   known?: readonly string[],
 ]
 
-/** One of several values of a figure, behind the value of its label. */
+/** A label value, and the metric's value for it. */
 export type Labelled = readonly [label: string, value: number]
 
-/** Counts that belong together, as a monitoring system sees them. */
+/** A group of related metrics. */
 export interface MetricSource<T = never> {
-  /** What the figures are read from: asked once for all of them, and only when somebody looks. */
+  /** Returns the data for all `figures`. Called once per scrape. */
   readonly counts: () => T
-  /** What there is to see. */
   readonly figures: readonly Figure<T>[]
-  /** The same for all figures: which entity type they are about, say. Default: none. */
+  /** Labels shared by all `figures`, such as the entity type. Default: none. */
   readonly labels?: Readonly<Record<string, string>>
 }
 
-/**
- * What the packages of a system count, for whoever exposes it. A package says once what it has; it
- * need not know who is listening, nor whether anybody is.
- */
+/** A system's registry of metrics. Packages add their sources once, independently of any exporter. */
 export class MetricSources {
   readonly #system: ActorSystem
   readonly #sources: MetricSource[] = []
   readonly #followers = new Set<(source: MetricSource) => void>()
 
-  /** Use `get`. */
+  /** Use `MetricSources.get` instead. */
   constructor(system: ActorSystem) {
     this.#system = system
   }
 
-  /** Those of `system`. */
   static get(system: ActorSystem): MetricSources {
     return system.extension(extension)
   }
 
-  /** Has `source` exposed by all who follow, now and later. A follower that fails is logged: what counts must go on. */
+  /** Exposes `source` to current and future exporters. An exporter's error is only logged, so the caller continues. */
   add<T>(source: MetricSource<T>): void {
     const known = source as unknown as MetricSource
     this.#sources.push(known)
@@ -59,7 +54,7 @@ export class MetricSources {
     }
   }
 
-  /** Tells `follower` of every source there is, and of those to come. Returns how to end that. */
+  /** Calls `follower` with every current and future source. Returns a function that unsubscribes. */
   follow(follower: (source: MetricSource) => void): () => void {
     for (const source of this.#sources) follower(source)
     this.#followers.add(follower)

@@ -1,6 +1,6 @@
 /**
- * OpenTelemetry for actors: the context that is active when a message is told is active when it is
- * handled, also across `await`; and, if wanted, a span for each message that is handled.
+ * OpenTelemetry for actors. Propagates the sender's context to each message's handler, also across `await`, and
+ * optionally creates a span per message.
  *
  * @module
  */
@@ -19,31 +19,30 @@ import type { ActorRef } from './actor-ref.ts'
 import { typeOf } from './dead-letters.ts'
 import type { Observer } from './telemetry/observer.ts'
 
-/** What `openTelemetryObserver` does beyond carrying the context. */
+/** Options for `openTelemetryObserver`. */
 export interface OpenTelemetryOptions {
   /**
-   * Which messages get a span. `'None'` (default): none. `'Traced'`: those that were told within a
-   * span. `'All'`: every message; those told outside of any span begin a trace.
+   * Which messages get a span. `'None'` (default): none. `'Traced'`: those sent within a span. `'All'`: every message;
+   * one sent outside any span begins a trace.
    */
   readonly spans?: 'None' | 'Traced' | 'All'
-  /** Leaves out the spans of messages for which it returns false; the context is carried all the same. */
+  /** Return false to omit a message's span. The context is still propagated. */
   readonly filter?: (message: unknown, recipient: ActorRef<never>) => boolean
-  /** Where spans come from. Default: the tracer `@troupe/actor` of the global provider. */
+  /** Creates the spans. Default: the global provider's tracer `@troupe/actor`. */
   readonly tracer?: Tracer
 }
 
 /**
- * An observer that carries OpenTelemetry's context with messages. Needs a context manager, as every
- * use of OpenTelemetry in Node does (`AsyncLocalStorageContextManager`).
+ * Creates an observer that propagates OpenTelemetry context with messages. It needs the usual Node.js context manager,
+ * `AsyncLocalStorageContextManager`.
  *
  * ```ts
  * ActorSystem.create(guardian, 'shop', { observer: openTelemetryObserver({ spans: 'Traced' }) })
  * ```
  *
- * A span is named after the type of its message and has the attributes `troupe.actor.path` and
- * `troupe.message.type`. It lasts until the handler has returned or its promise is settled. What the
- * handler throws is recorded. Messages of timers belong to no context. The context reaches other
- * nodes through the global propagator (W3C Trace Context in a default SDK setup).
+ * A span is named after its message's type, and has the attributes `troupe.actor.path` and `troupe.message.type`. It
+ * lasts until the handler returns or its promise settles, and records any error. Timer messages have no context. The
+ * context reaches other nodes through the global propagator (W3C Trace Context in a default SDK setup).
  */
 export function openTelemetryObserver(options: OpenTelemetryOptions = {}): Observer {
   const { spans = 'None', filter } = options
@@ -63,7 +62,7 @@ export function openTelemetryObserver(options: OpenTelemetryOptions = {}): Obser
     handling(message, recipient, carried, handle) {
       const parent = contextOf(carried)
       if (!isWanted(message, recipient, parent)) return context.with(parent, handle)
-      // Asked for each time: the global provider may be set after the system was created.
+      // Look up the tracer each time, because the global provider may be set after the system starts.
       const tracer = options.tracer ?? trace.getTracer(TRACER_NAME)
       const type = typeOf(message)
       const attributes = { 'troupe.actor.path': recipient.path, 'troupe.message.type': type }
@@ -80,7 +79,7 @@ function contextOf(carried: unknown): Context {
   return propagation.extract(ROOT_CONTEXT, carried)
 }
 
-/** Ends `span` when the handler is done, and hands on what it did. */
+/** Runs `handle`, ends `span` when it finishes, and passes on its result or error. */
 function handledWithin(span: Span, handle: () => unknown): unknown {
   let result: unknown
   try {

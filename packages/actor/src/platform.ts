@@ -1,31 +1,32 @@
 /**
- * All that an actor system can learn of the outside, and all it can do to it.
+ * An actor system's access to time, randomness, scheduling, files and links between nodes.
  *
- * Nothing in Troupe reads a clock, draws a number, starts a timer, opens a socket or touches a disk
- * except through the platform it was given. One process and a real cluster run on `nodePlatform()`;
- * tests run on manual time; a simulation gives every node a platform of its own world. Actor code
- * cannot tell the difference.
+ * Production uses `nodePlatform()`, tests use manual time, and a simulation gives each node its own platform. Actor
+ * code runs unchanged on all of them. Database stores and HTTP servers open their own sockets and files, outside the
+ * platform.
  */
 export interface Platform {
-  /** What time it is. */
+  /** Provides monotonic and wall-clock time. */
   readonly clock: Clock
-  /** Calls back later. */
+  /** Schedules delayed callbacks. */
   readonly timers: TimerService
-  /** Chance. */
+  /** Provides random numbers and ids. */
   readonly random: Random
-  /** When the actors get their turns. */
+  /** Schedules the dispatcher, which runs the actors. */
   readonly executor: Executor
   /** Files that survive crashes. */
   readonly disk: Disk
-  /** Links to other nodes. When absent, a cluster brings WebSockets. */
+  /** Links to other nodes. If absent, the cluster uses WebSockets. */
   readonly network?: Network
 }
 
-/** Two clocks: one for durations, one for stamps. */
+/** A monotonic clock for durations, and a wall clock for timestamps. */
 export interface Clock {
-  /** Milliseconds since some fixed moment; never jumps, never runs backwards. For every duration. */
+  /** Returns milliseconds since a fixed moment, without jumps or going backwards. Use it for all durations. */
   monotonicMs(): number
-  /** Milliseconds since 1970; may jump either way. For stamps that people or other nodes read. */
+  /**
+   * Returns milliseconds since 1970, which may jump either way. Use it for timestamps that people or other nodes read.
+   */
   wallMs(): number
   /** Simulated clocks only: the idle time skipped so far, during which no node sent heartbeats. */
   readonly skippedMs?: number
@@ -37,15 +38,15 @@ export function livenessMs(clock: Clock): number {
 }
 
 /**
- * A timer, and at the same time its own node in the service's list: starting one allocates nothing.
- * The owner creates it with `previous` and `next` null and `slot` -1 and leaves these to the service.
+ * A timer that is also its own list node in the `TimerService`, so starting it allocates nothing. Create it with
+ * `previous` and `next` null and `slot` -1, and leave those fields to the service.
  */
 export interface TimerTask {
-  /** When it is due, as the service counts; set by the service. */
+  /** The deadline in the timer service's own time base. Set by the service. */
   deadlineMs: number
-  /** Its neighbours in the list of the service. */
+  /** The previous task in the timer service's list. */
   previous: TimerTask | null
-  /** Its neighbours in the list of the service. */
+  /** The next task in the timer service's list. */
   next: TimerTask | null
   /** Where the service keeps the task; -1 while it is not running. */
   slot: number
@@ -55,7 +56,7 @@ export interface TimerTask {
    * `'Forbid'` marks the timeout of work in progress instead: no time is skipped while it runs.
    */
   readonly whenSkipped?: 'Postpone' | 'FireOnce' | 'Forbid' | undefined
-  /** Called by the service, once for each start. `lateMs`: how much later than asked for, if it knows. */
+  /** Called by the timer service, once per start. `lateMs` is the time since the deadline, if known. */
   fire(lateMs?: number): void
 }
 
@@ -64,59 +65,59 @@ export function timerTask(fire: () => void, whenSkipped?: TimerTask['whenSkipped
   return { deadlineMs: 0, previous: null, next: null, slot: -1, fire, whenSkipped }
 }
 
-/** Runs timers; one per system, with a wheel inside, so that a million of them cost little. */
+/** Runs a system's timers. The default implementation is a timing wheel, so a million timers are cheap. */
 export interface TimerService {
-  /** Fires `task` once, not before `delayMs` have passed. A running task is started anew. */
+  /** Fires `task` once, after at least `delayMs`. A running task is rescheduled. */
   start(task: TimerTask, delayMs: number): void
-  /** Afterwards the task does not fire. A task that is not running is left alone. */
+  /** Cancels `task`. Does nothing if it is not running. */
   cancel(task: TimerTask): void
-  /** All that run at present, in no order. Looks at every place: for the end of a system. */
+  /** Returns all running tasks, unordered. It scans every slot, so it is meant for system termination. */
   running(): readonly TimerTask[]
 }
 
-/** A source of chance: unpredictable in production, repeatable in a simulation. */
+/** A source of randomness: unpredictable in production, repeatable in a simulation. */
 export interface Random {
-  /** A number in [0, 1). */
+  /** Returns a number in [0, 1). */
   next(): number
-  /** A whole number in [0, bound). */
+  /** Returns an integer in [0, bound). */
   below(bound: number): number
-  /** Unpredictable bytes on a real platform: good enough for keys and nonces. */
+  /** Returns random bytes. On a real platform, they are suitable for keys and nonces. */
   bytes(count: number): Uint8Array
-  /** A unique id of 21 URL-safe characters (126 bits). */
+  /** Returns a unique id of 21 URL-safe characters (126 bits). */
   id(): string
   /**
-   * An independent source for one purpose. In a simulation its draws depend on the seed, the purpose
-   * and how many were drawn before for that purpose, and on nothing else: removing one fault from a
-   * failing run does not change what the rest of the run draws.
+   * Creates an independent generator for one purpose. In a simulation, its values depend only on the seed, the purpose
+   * and the number of earlier draws for that purpose. Removing one fault from a failing run therefore leaves the other
+   * draws unchanged.
    */
   fork(purpose: string): Random
 }
 
-/** When a dispatcher's next turn happens. */
+/** Schedules the dispatcher's runs on the host's event loop. */
 export interface Executor {
-  /** Runs `turn` as soon as the current one is over. */
+  /** Runs `turn` as soon as the current synchronous code has finished. */
   soon(turn: () => void): void
   /**
-   * As `soon`, and returns the promise of what `turn` returns. Absent: a question to an idle system gets a
-   * promise of its own, as all others do.
+   * Runs `turn` like `soon`, and returns a promise of its result. If present, an ask to an idle system reuses that
+   * promise instead of allocating one.
    */
   soonFor?(turn: () => unknown): Promise<unknown>
-  /** Runs `turn` after sockets and timers of the host had their chance. */
+  /** Runs `turn` after the host has processed I/O and timers. */
   afterIo(turn: () => void): void
   /**
-   * Which of `waiting` actors (2 or more) has the next turn, counted from the one that waits longest,
-   * which is 0. Absent: that one. For simulations, in which any two of them may be interleaved.
+   * Picks which of the `waiting` actors (2 or more) runs next, so that simulations can vary the interleaving. Index 0,
+   * the default, is the longest waiting.
    */
   choose?(waiting: number): number
 }
 
-/** Small files, named by relative paths with `/`. What is acknowledged survives a crash of the process and of the machine. */
+/** Stores small files under relative paths separated by `/`. Completed writes survive a process or machine crash. */
 export interface Disk {
-  /** The whole content, or undefined when there is no such file. */
+  /** Returns the file's content, or undefined if it does not exist. */
   read(file: string): Promise<Uint8Array | undefined>
-  /** Replaces the content: afterwards there is the new content, or after a crash the old one, never a mixture. */
+  /** Replaces the content atomically: a crash leaves either the old or the new content. */
   replace(file: string, content: Uint8Array): Promise<void>
-  /** Adds to the end; after a crash an unacknowledged addition may be there in part. */
+  /** Appends to the file. A crash may leave part of an unfinished append. */
   append(file: string, content: Uint8Array): Promise<void>
   /** Removes the file; no error when there is none. */
   remove(file: string): Promise<void>
@@ -134,21 +135,21 @@ export interface Network {
 
 /** Accepts links until it is closed. */
 export interface Listener {
-  /** Where it listens. */
+  /** The listening host. */
   readonly host: string
-  /** Where it listens; the one that was chosen when 0 was asked for. */
+  /** The listening port, which the host chooses if 0 was requested. */
   readonly port: number
-  /** Takes no further links; those that are open stay. */
+  /** Stops accepting links. Existing links stay open. */
   close(): Promise<void>
 }
 
-/** What one end of a link is told. */
+/** The callbacks of one end of a link. */
 export interface LinkHandlers {
-  /** Frames may be sent from now on. */
+  /** Called when the link is ready to send frames. */
   onOpen(): void
-  /** `frame` belongs to the receiver until the call returns; keep a copy, not a view. */
+  /** Called for each received frame. `frame` is valid only during the call; copy it to keep it. */
   onFrame(frame: Uint8Array): void
-  /** The host has taken enough of what was sent that there is room again. */
+  /** Called when the send buffer has room again. */
   onDrain(): void
   /** Called exactly once, also for a link that never opened. */
   onClose(reason: string): void
@@ -156,13 +157,13 @@ export interface LinkHandlers {
 
 /** One end of a connection between two nodes. */
 export interface Link {
-  /** For accepted links; a dialled link got its handlers when it was opened. */
+  /** Sets the handlers of an accepted link. Outgoing links get theirs from `connect`. */
   attach(handlers: LinkHandlers): void
-  /** Hands a frame over; the bytes must not change afterwards. A closed link drops it. */
+  /** Sends a frame, whose bytes must not change afterwards. A closed link drops it. */
   send(frame: Uint8Array): void
-  /** Bytes handed over and not yet taken by the host: the measure of back-pressure. */
+  /** The bytes passed to `send` and not yet written to the host, which measure backpressure. */
   readonly bufferedBytes: number
-  /** Where the other end really is, for logs: never an identity. */
+  /** The peer's network address, for logs only. It does not identify the node. */
   readonly remote: string
   /** Ends the link at both ends; frames still waiting may be lost. */
   close(code: number, reason: string): void

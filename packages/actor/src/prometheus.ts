@@ -9,21 +9,21 @@ import type { CircuitBreaker } from './patterns/circuit-breaker.ts'
 import { type Figure, type MetricSource, MetricSources } from './metrics.ts'
 import type { SystemCore } from './system/system-core.ts'
 
-/** What is exposed, and under which names. */
+/** Options for `registerActorMetrics`. */
 export interface ActorMetricsOptions {
-  /** In front of every name. Default `troupe_`. */
+  /** The prefix of every metric name. Default `troupe_`. */
   readonly prefix?: string
-  /** Whose state and calls are exposed, too. */
+  /** Circuit breakers whose state and call counts are also exposed. */
   readonly circuitBreakers?: readonly CircuitBreaker[]
 }
 
 /**
- * Exposes what `system` (or each of several) counts, with its name as label `system`: its actors, and
- * the cluster, replicated data, entities and stores that it has or will have. Nothing is done until the
- * registry is scraped. Returns how to take the metrics out of the registry again.
+ * Registers the metrics of one or more systems, with each name as the label `system`. They cover actors, and the
+ * cluster, replicated data, entities and stores, even if started later. Values are read only on a scrape. Returns a
+ * function that unregisters them.
  *
- * A registry takes each name once: to expose several systems of one process through it hand them
- * over together. Throws what prom-client throws when a name is taken.
+ * To expose several systems in one registry, pass them together, because prom-client throws if a name is registered
+ * twice.
  */
 export function registerActorMetrics(
   registry: Registry,
@@ -55,7 +55,7 @@ export function registerActorMetrics(
   return unregister
 }
 
-/** What is in the registry because of us. Sources with the same figures share their metrics. */
+/** The metrics that one `registerActorMetrics` call has registered. Sources that use the same name share a metric. */
 class Exposed {
   readonly #registry: Registry
   readonly #prefix: string
@@ -111,7 +111,7 @@ class Exposed {
   }
 }
 
-/** A `Histogram` of prom-client can only observe single values, and these are counted already. */
+/** Builds a histogram from existing bucket counts. prom-client's `Histogram` accepts only single observations. */
 function histogram(name: string, help: string, reads: readonly Read[]): Metric {
   const about = { name, help, type: 'histogram', aggregator: 'sum' }
   const samples = (read: Read): object[] =>
@@ -131,14 +131,14 @@ function histogram(name: string, help: string, reads: readonly Read[]): Metric {
 }
 
 type Labels = Readonly<Record<string, string>>
-/** What a scrape reads: labels and values. */
+/** Reads one metric's labels and values for a scrape. */
 type Read = () => Iterable<readonly [Labels, number]>
 
 function* valuesOf<T>(figure: Figure<T>, counts: T, labels: Labels): ReturnType<Read> {
   const [, , read, by = '', known = []] = figure
   const found = read(counts)
   if (typeof found === 'number') return yield [labels, found]
-  // The series with a count come first, because released programs read the first line of a metric.
+  // Emit the observed series before the zero placeholders, because existing programs read a metric's first line.
   const unseen = new Set(known)
   for (const [label, value] of found ?? []) {
     unseen.delete(label)
@@ -147,7 +147,7 @@ function* valuesOf<T>(figure: Figure<T>, counts: T, labels: Labels): ReturnType<
   for (const label of unseen) yield [{ ...labels, [by]: label }, 0]
 }
 
-/** A scrape reads all metrics in one turn: what is dear to count is counted once for all of them. */
+/** Caches the result of `take` until the next microtask, so that a scrape computes expensive counts only once. */
 function oncePerTurn<T>(take: () => T): () => T {
   let taken: { readonly value: T } | undefined
   return () => {
@@ -159,7 +159,7 @@ function oncePerTurn<T>(take: () => T): () => T {
   }
 }
 
-/** Those of all of Troupe's packages. An app can add its own. */
+/** The dead letter reasons of all Troupe packages. An app can add its own. */
 const DEAD_LETTER_REASONS =
   `ActorStopped AdaptedToNothing DeliveryBufferFull EntityTypeNotStarted InvalidEntityId
   InvalidMessage LateReply LinkClosed LinkQueueFull MailboxFull MessageTooLarge NodeLeftCluster NodeRemoved

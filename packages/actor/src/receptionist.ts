@@ -14,14 +14,13 @@ import {
   receptionistActor,
 } from './receptionist/receptionist-actor.ts'
 
-/** Where services of a system are registered and found. */
+/** A system's service registry, in which actors are registered and found by key. */
 export interface Receptionist {
-  /** The actor behind it, for `context.ask` and for messages made with `ReceptionistCommand`. */
+  /** The receptionist's actor, for `context.ask` and messages made with `ReceptionistCommand`. */
   readonly ref: ActorRef<ReceptionistCommand>
   /**
-   * Makes `service`, an actor of this system, known under `key`, until it is deregistered or stops.
-   * Doing it again changes nothing. One actor may be registered under many keys. `replyTo` hears
-   * Registered once others can find it.
+   * Registers `service`, a local actor, under `key` until it is deregistered or stops. Idempotent. An actor may have
+   * many keys. `replyTo` receives `Registered` once the service can be found.
    */
   register<M>(
     key: ServiceKey<M>,
@@ -29,30 +28,30 @@ export interface Receptionist {
     replyTo?: ActorRef<Registered<M>>,
   ): void
   /**
-   * From then on listings do not contain `service`; it may still get messages of those who found it
-   * before. `replyTo` hears Deregistered, also when it was not registered.
+   * Removes `service` from future listings. Actors that found it earlier may still send to it. `replyTo` receives
+   * `Deregistered`, even if it was not registered.
    */
   deregister<M>(key: ServiceKey<M>, service: ActorRef<M>, replyTo?: ActorRef<Deregistered<M>>): void
-  /** Who is registered now. Rejects as an ask does. */
+  /** Returns the actors currently registered under `key`. Rejects like `ActorRef.ask`. */
   find<M>(key: ServiceKey<M>, options: AskOptions): Promise<Listing<M>>
   /**
-   * Sends `subscriber` a Listing at once, also an empty one, and another one for each change, until
-   * it unsubscribes or stops. For an actor with a protocol of its own: `context.messageAdapter`.
+   * Sends `subscriber` the current `Listing`, even if empty, and another after each change, until it unsubscribes or
+   * stops. An actor with a different message type can use `context.messageAdapter`.
    */
   subscribe<M>(key: ServiceKey<M>, subscriber: ActorRef<Listing<M>>): void
-  /** Listings sent before may still arrive. */
+  /** Ends the subscription. Listings already sent may still arrive. */
   unsubscribe<M>(key: ServiceKey<M>, subscriber: ActorRef<Listing<M>>): void
 }
 
 /** Finds the receptionist. */
 export const Receptionist: {
-  /** The receptionist of `system`; it has exactly one. */
+  /** Returns the system's single receptionist. */
   get(system: ActorSystem): Receptionist
 } = {
   get: (system) => ReceptionistCore.of(system),
 }
 
-/** The receptionist as routers, topics and the cluster see it. */
+/** The receptionist's implementation, with internal methods for routers, topics and the cluster. */
 export class ReceptionistCore implements Receptionist {
   readonly ref: ActorRef<ReceptionistCommand>
   readonly #ref: ActorRef<ReceptionistCommand | LinkCommand>
@@ -69,14 +68,14 @@ export class ReceptionistCore implements Receptionist {
     return system.extension(extension)
   }
 
-  /** How other nodes know this one, `host:port`; empty in a system without a cluster. */
+  /** This node's cluster address, `host:port`. Empty without a cluster. */
   get nodeAddress(): string {
     return this.#nodeAddress
   }
 
   /**
-   * Puts the receptionists of a cluster behind this one. `observer` hears of the services here, and
-   * tells the ref that is returned of those elsewhere. When it stops, those are forgotten.
+   * Connects this receptionist to the cluster. `observer` receives the local services, and sends remote ones to the
+   * returned ref. When it stops, the remote services are removed.
    */
   link(nodeAddress: string, observer: ActorRef<LocalServices>): ActorRef<LinkCommand> {
     this.#nodeAddress = nodeAddress

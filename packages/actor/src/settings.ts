@@ -1,28 +1,28 @@
 import { ActorError } from './errors.ts'
 import { unknownName } from './system/unknown-name.ts'
 
-/** Settings of one actor system. What cannot work is refused (INVALID_SETTING). */
+/** Settings of one actor system. Invalid values throw INVALID_SETTING. */
 export interface ActorSettings {
-  /** Most messages an actor handles before others get their turn. More is faster, less is fairer. */
+  /** The maximum number of messages that an actor handles before others run. Higher is faster, lower is fairer. */
   readonly throughput: number
-  /** How long actors may run before sockets and timers of the host get their chance, in milliseconds. */
+  /** How long actors may run before yielding to I/O and timers, in milliseconds. */
   readonly turnBudgetMs: number
-  /** How long an async handler may keep its promise open, in milliseconds. */
+  /** The timeout of an async handler, in milliseconds. */
   readonly handlerTimeoutMs: number
   /**
-   * How long each phase of a coordinated shutdown may take, in milliseconds; those that wait for
-   * other nodes or for all actors take twice as long.
+   * The timeout of each shutdown phase, in milliseconds. It is doubled for phases that wait for other nodes or all
+   * actors.
    */
   readonly shutdownPhaseTimeoutMs: number
-  /** How many dead letters are logged before the log keeps quiet about them. 0: none, Infinity: all. */
+  /** How many dead letters are logged before their logging pauses. 0: none, Infinity: all. */
   readonly deadLettersLoggedMax: number
-  /** How long the log keeps quiet then, but for the first of each type of message, in milliseconds. */
+  /** How long dead letter logging pauses, in milliseconds. The first message of each type is still logged. */
   readonly deadLettersQuietMs: number
-  /** Whether dead letters are logged while the system goes down, too. */
+  /** Whether dead letters are also logged during shutdown. */
   readonly deadLettersLoggedInShutdown: boolean
 }
 
-/** What holds unless `ActorSystemOptions.settings` says otherwise. */
+/** The defaults for `ActorSystemOptions.settings`. */
 export const defaultActorSettings: ActorSettings = {
   throughput: 32,
   turnBudgetMs: 0.2,
@@ -33,7 +33,7 @@ export const defaultActorSettings: ActorSettings = {
   deadLettersLoggedInShutdown: false,
 }
 
-/** Fills in defaults and refuses what cannot work, unknown names included. */
+/** Applies defaults, and rejects invalid values and unknown names. */
 export function actorSettings(overrides: Partial<ActorSettings> = {}): ActorSettings {
   const settings = { ...defaultActorSettings, ...overrides }
   for (const [name, value] of Object.entries(settings)) {

@@ -1,6 +1,6 @@
 import type { ActorRef } from './actor-ref.ts'
 
-/** What the runtime tells an actor about itself and those it watches. Signals are handled apart from messages. */
+/** A lifecycle event of an actor, or of one that it watches. Signals have a separate handler from messages. */
 export type Signal = PostStop | PreRestart | Terminated | ChildFailed | MessageAdaptionFailure
 
 /** The last signal of an actor, after all its children have terminated. */
@@ -15,22 +15,22 @@ export type PreRestart = { readonly type: 'PreRestart' }
  */
 export type Terminated = {
   readonly type: 'Terminated'
-  /** Who has stopped. */
+  /** The stopped actor. */
   readonly ref: ActorRef<never>
 }
 
-/** A watched child has stopped because it failed. Who leaves it unhandled is offered a `Terminated` instead. */
+/** A watched child has stopped because it failed. If this is unhandled, the parent receives `Terminated` instead. */
 export type ChildFailed = {
   readonly type: 'ChildFailed'
-  /** Who has failed. */
+  /** The failed child. */
   readonly ref: ActorRef<never>
-  /** What it threw. */
+  /** The child's error. */
   readonly cause: unknown
 }
 
 /** The function of a message adapter threw. Unhandled, it counts as a failure of the actor. */
 export type MessageAdaptionFailure = {
   readonly type: 'MessageAdaptionFailure'
-  /** What it threw. */
+  /** The adapter's error. */
   readonly cause: unknown
 }

@@ -1,6 +1,6 @@
 /**
- * For the packages next door (cluster, testkit): what refs and systems are made of. May change
- * without notice; applications use the main entry.
+ * Internals of refs and systems for other Troupe packages, such as cluster and testkit. They may change without notice;
+ * applications use the main entry.
  */
 export { stopAfterMailbox, tellLast } from './cell/control.ts'
 export { checkName, nameFor } from './refs/actor-path.ts'

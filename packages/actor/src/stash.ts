@@ -3,31 +3,30 @@ import { ActorError, outOfRange, wrongType } from './errors.ts'
 import { Special, untold } from './mailbox/special.ts'
 
 /**
- * Messages put aside until the actor is ready for them. Bounded: putting one into a full stash
- * throws STASH_OVERFLOW. What is still stashed when the actor stops becomes a dead letter; when it
- * restarts, the fresh behavior gets it first, as if it had never been put aside. Signals are never
- * in it: they are handled when they come.
+ * Buffers messages until the actor is ready for them. Adding to a full stash throws STASH_OVERFLOW. When the actor
+ * stops, stashed messages become dead letters. When it restarts, the new behavior receives them first. Signals are
+ * never stashed.
  */
 export interface StashBuffer<in M> {
-  /** How many messages it holds. */
+  /** The number of stashed messages. */
   readonly size: number
-  /** How many it can hold. */
+  /** The maximum number of messages. */
   readonly capacity: number
-  /** True when it holds none. */
+  /** Whether no message is stashed. */
   readonly isEmpty: boolean
-  /** True when putting in another one would throw. */
+  /** Whether stashing another message would throw. */
   readonly isFull: boolean
-  /** Puts `message` behind those that are stashed already. Anything but undefined. */
+  /** Appends `message`, which must not be undefined. */
   stash(message: M): void
   /**
-   * Puts all messages stashed so far, in order, in front of the mailbox, and returns `next` to be
-   * returned from the handler: they are what it handles first. Messages stashed meanwhile wait for
-   * the next call; none is lost when a handler throws or waits.
+   * Moves all stashed messages to the front of the mailbox, in order. Returns `next`, for the handler to return.
+   * Messages stashed afterwards wait for the next call. The remaining messages are not lost if a handler throws or
+   * awaits.
    */
   unstashAll<N>(next: Behavior<N>): Behavior<N>
   /**
-   * The same for the `count` oldest, or all if there are fewer, each as `wrap` returns it. When
-   * `wrap` throws, all of them stay stashed. Several calls in one handler keep the order of the stash.
+   * Unstashes up to `count` of the oldest messages like `unstashAll`, converting each with `wrap`. If `wrap` throws,
+   * all stay stashed. Several calls in one handler preserve the order.
    */
   unstash<N, T = M>(
     count: number,
@@ -37,24 +36,20 @@ export interface StashBuffer<in M> {
   /** Empties the stash; its messages become dead letters (StashCleared). */
   clear(): void
 
-  // To look inside. `T` is there for the compiler alone, which would otherwise not let a context
-  // that understands more stand in for one that understands fewer: leave it out.
-  /** The oldest message; undefined when there is none. */
+  // Omit `T` when calling the methods below. It only keeps `StashBuffer`, and so `ActorContext`, contravariant in `M`.
+  /** Returns the oldest message, or undefined. */
   head<T = M>(): T | undefined
   /** Calls `visit` with each message, oldest first. */
   forEach<T = M>(visit: (message: NoInfer<T>) => void): void
   /** Whether this very message (compared with `===`) is stashed. */
   contains(message: M): boolean
-  /** Whether `predicate` is true of one of them. */
+  /** Returns whether any stashed message satisfies `predicate`. */
   exists<T = M>(predicate: (message: NoInfer<T>) => boolean): boolean
-  /** Whether `predicate` is true of all of them; also when there is none. */
+  /** Returns whether all stashed messages satisfy `predicate`. True for an empty stash. */
   forall<T = M>(predicate: (message: NoInfer<T>) => boolean): boolean
 }
 
-/**
- * The stash of one cell. Its entries are messages or, in a system that is observed, messages with
- * what the observer sends along.
- */
+/** One cell's stash. Entries are plain messages, or messages wrapped with an observer's context or a gate. */
 export class CellStash implements StashBuffer<unknown> {
   #capacity = 0
   readonly #putBack: (entries: readonly unknown[]) => void
@@ -63,7 +58,7 @@ export class CellStash implements StashBuffer<unknown> {
   readonly #entryOf: (message: unknown) => unknown
   #entries: unknown[] = []
 
-  /** `checkTurn` throws when the actor's turn is over. */
+  /** `checkTurn` throws if called outside the actor's turn. */
   constructor(
     capacity: number,
     putBack: (entries: readonly unknown[]) => void,
@@ -82,7 +77,7 @@ export class CellStash implements StashBuffer<unknown> {
     return this.#capacity
   }
 
-  /** Gives it room for `capacity` messages; what it holds beyond that stays. */
+  /** Sets the capacity, without dropping any excess messages. */
   resize(capacity: number): void {
     if (!Number.isSafeInteger(capacity) || capacity < 1) {
       throw outOfRange(`a stash's capacity must be a whole number >= 1, got ${capacity}`)
@@ -129,7 +124,7 @@ export class CellStash implements StashBuffer<unknown> {
     const oldest = this.#entries.slice(0, count)
     const entries = wrap === undefined ? oldest : oldest.map((entry) => wrapped(entry, wrap))
     this.#entries.splice(0, count)
-    // A wrapper gives the first entry an identity, by which a further call finds these at the front of the mailbox.
+    // Wrap the first entry, so that a later `unstash` can recognize this batch at the front of the mailbox.
     if (entries.length > 0 && !this.isEmpty && !(entries[0] instanceof Special))
       entries[0] = new Special('Observed', undefined, entries[0])
     this.#putBack(entries)
@@ -142,7 +137,7 @@ export class CellStash implements StashBuffer<unknown> {
 
   forEach(visit: (message: never) => void): void {
     visited.add(this)
-    // Of a copy: `visit` may stash or unstash.
+    // Iterate over a copy, because `visit` may stash or unstash.
     for (const message of this.#messages()) visit(message as never)
   }
 
@@ -163,14 +158,17 @@ export class CellStash implements StashBuffer<unknown> {
     for (const entry of this.drain()) this.#drop(untold(entry))
   }
 
-  /** Everything that is in it; afterwards it is empty. */
+  /** Removes and returns all entries. */
   drain(): readonly unknown[] {
     const entries = this.#entries
     this.#entries = []
     return entries
   }
 
-  /** The same for another instance. It gets nothing after `forEach`, which may have handled or refused the messages. */
+  /**
+   * Drains the entries for the actor's next incarnation. Returns none after a `forEach`, which may have handled or
+   * rejected them.
+   */
   drainUnvisited(): readonly unknown[] {
     return visited.has(this) ? [] : this.drain()
   }
@@ -180,7 +178,7 @@ export class CellStash implements StashBuffer<unknown> {
   }
 }
 
-/** The stashes whose `forEach` was called since they were last empty. A field would enlarge every idle one. */
+/** The stashes whose `forEach` was called since they were last empty. A field would enlarge every stash. */
 const visited = new WeakSet<CellStash>()
 
 function wrapped(entry: unknown, wrap: (message: never) => unknown): unknown {
@@ -191,7 +189,7 @@ function wrapped(entry: unknown, wrap: (message: never) => unknown): unknown {
     : message
 }
 
-/** A mailbox has no place for it. */
+/** Rejects undefined, which mailboxes use to mean empty. */
 function refuseUndefined(message: unknown): void {
   if (message === undefined) throw wrongType('undefined is not a message and cannot be stashed')
 }

@@ -9,11 +9,11 @@ export type SupervisorStrategy = (
   | RestartStrategy
   | BackoffStrategy
 ) & {
-  /** How loudly a failure is logged. Default `error`. Set by `SupervisorStrategy.withLogLevel`. */
+  /** The log level of failures. Default `error`. Set by `SupervisorStrategy.withLogLevel`. */
   readonly logLevel?: FailureLogLevel
 }
 
-/** How loudly a failure is logged; `off` counts and publishes it still. */
+/** The log level of a failure. With `off`, it is still counted and published. */
 export type FailureLogLevel = 'error' | 'warn' | 'info' | 'debug' | 'off'
 
 /** Made by `SupervisorStrategy.resume`. */
@@ -21,11 +21,11 @@ export type ResumeStrategy = { readonly type: 'Resume' }
 /** Made by `SupervisorStrategy.stop`. */
 export type StopStrategy = { readonly type: 'Stop' }
 
-/** How often a failing actor is started again. */
+/** Options for `SupervisorStrategy.restart`. */
 export interface RestartOptions {
-  /** Most restarts within the window before the actor is stopped for good. Default: no limit. */
+  /** The maximum number of restarts within `withinMs`. The next failure stops the actor. Default: no limit. */
   readonly limit?: number
-  /** Length of the window in milliseconds; only together with `limit`. Default: for ever. */
+  /** The period to which `limit` applies, in milliseconds. Requires `limit`. Default: forever. */
   readonly withinMs?: number
   /** Stop the children before the restart (default), or keep them for the fresh behavior to find by name. */
   readonly stopChildren?: boolean
@@ -33,23 +33,23 @@ export interface RestartOptions {
 /** Made by `SupervisorStrategy.restart`. */
 export type RestartStrategy = { readonly type: 'Restart' } & RestartOptions
 
-/** How long a failing actor pauses before it is started again. */
+/** Options for `SupervisorStrategy.restartWithBackoff`. */
 export interface BackoffOptions {
-  /** Pause before the first restart, in milliseconds, > 0. Doubles with each further one. */
+  /** The pause before the first restart, in milliseconds, >= 1. It doubles with each restart. */
   readonly minMs: number
   /** Longest pause, in milliseconds, >= `minMs`. */
   readonly maxMs: number
-  /** Adds up to this share of the pause at random, so that many actors do not return at once. Default 0.2. */
+  /** The maximum jitter, as a fraction of the pause, which spreads out many actors' restarts. Default 0.2. */
   readonly randomFactor?: number
-  /** Most restarts in a row; then the actor is stopped. Default: no limit. */
+  /** The maximum number of consecutive restarts. The next failure stops the actor. Default: no limit. */
   readonly limit?: number
   /** After this long without a failure the pause starts at `minMs` again. Default: (minMs + maxMs) / 2. */
   readonly resetAfterMs?: number
   /** Stop the children when the actor fails (default), or keep them for the fresh behavior to find by name. */
   readonly stopChildren?: boolean
-  /** From this many failures in a row on they are logged at `criticalLogLevel`. Default: never. */
+  /** The number of consecutive failures at which logging switches to `criticalLogLevel`. Default: never. */
   readonly criticalAfter?: number
-  /** Default `error`. */
+  /** The log level once `criticalAfter` is reached. Default `error`. */
   readonly criticalLogLevel?: FailureLogLevel
 }
 /** Made by `SupervisorStrategy.restartWithBackoff`. */
@@ -61,11 +61,11 @@ export const SupervisorStrategy: {
   readonly resume: SupervisorStrategy
   /** Stop the actor. */
   readonly stop: SupervisorStrategy
-  /** Start anew from the supervised behavior at once; ref and mailbox stay, the failing message is lost. */
+  /** Restarts the supervised behavior immediately. The ref and mailbox are kept, and the failing message is lost. */
   restart(options?: RestartOptions): SupervisorStrategy
-  /** The same after a growing pause. Also covers failures while starting. */
+  /** Restarts after an exponentially growing pause. Also covers failures while starting. */
   restartWithBackoff(options: BackoffOptions): SupervisorStrategy
-  /** The same strategy, with its failures logged at `level`. */
+  /** Returns a copy of `strategy` that logs failures at `level`. */
   withLogLevel(strategy: SupervisorStrategy, level: FailureLogLevel): SupervisorStrategy
 } = {
   resume: { type: 'Resume' },

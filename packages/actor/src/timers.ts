@@ -25,7 +25,10 @@ export interface TimerScheduler<in M> {
   startTimerWithFixedDelay(key: string, message: M, delayMs: number, initialDelayMs?: number): void
   /** Delivers `message` at multiples of `intervalMs`; after a pause the missed ones come in a burst. */
   startTimerAtFixedRate(key: string, message: M, intervalMs: number, initialDelayMs?: number): void
-  /** True while the timer under `key` is going to deliver; of a single timer, until it has. */
+  /**
+   * Returns whether the timer with this `key` will still deliver. A single timer is active until its message is
+   * dequeued.
+   */
   isTimerActive(key: string): boolean
   /**
    * Cancels the timer with this `key`, if there is one. Its message is not delivered, even if it is already in the
