@@ -8,8 +8,8 @@ export interface BatcherOptions<Item, Result> {
   /** Calls back at the end of this turn of the event loop. */
   readonly soon: (flush: () => void) => void
   /**
-   * Calls back after a short time, and returns how to cancel that. If it is given, a batch that is not full waits
-   * that long for those in flight, and so collects more items.
+   * Schedules `flush` after a short delay, and returns a cancel function. If set, a partial batch waits up to that long
+   * for batches in flight, and collects more items.
    */
   readonly linger?: (flush: () => void) => () => void
   readonly now: () => number
@@ -24,7 +24,7 @@ export class Batcher<Item, Result> {
   readonly #running = new Set<Promise<void>>()
   #isScheduled = false
   #cancelLinger: (() => void) | undefined
-  /** The last flush has left items waiting. */
+  /** Whether the last flush left items waiting. */
   #hasBacklog = false
 
   constructor(options: BatcherOptions<Item, Result>) {
@@ -46,8 +46,8 @@ export class Batcher<Item, Result> {
     this.#schedule()
     return new Promise((resolve, reject) => {
       batch.calls.push({ item, expiresAt: now() + timeoutMs(), resolve, reject })
-      // The store can start on a batch while this turn produces the next one. Otherwise callers that wait for their
-      // replies all end up in one batch, and the node and the database take turns being idle.
+      // Flush early, so the store works while this turn fills the next batch. Otherwise callers that await replies all
+      // share one batch, and the node and database idle alternately.
       const startsEarly = linger !== undefined && this.#running.size === 0
       if (batch.calls.length === ITEMS_MAX || (startsEarly && batch.calls.length === EARLY_ITEMS))
         detached(() => this.#flush())
@@ -75,7 +75,7 @@ export class Batcher<Item, Result> {
   #flush(): void {
     this.#cancelLinger?.()
     this.#cancelLinger = undefined
-    // With a free store, an old item has only waited for a process pause such as a breakpoint.
+    // Expire items only if the store is busy. Otherwise their age comes from a process pause, such as a breakpoint.
     if (this.#hasBacklog || this.#running.size === this.#options.batchesMax) this.#expire()
     for (const { calls } of this.#waiting.splice(
       0,
@@ -90,7 +90,7 @@ export class Batcher<Item, Result> {
     this.#hasBacklog = this.#waiting.length > 0
   }
 
-  /** Bounds the queue while the store stalls. */
+  /** Rejects expired items, which bounds the queue while the store stalls. */
   #expire(): void {
     const now = this.#options.now()
     for (let batch = this.#waiting[0]; batch !== undefined; batch = this.#waiting[0]) {
@@ -119,7 +119,7 @@ export class Batcher<Item, Result> {
   }
 }
 
-/** All calls of a failed batch reject with one error. True for each of them but the first that is checked. */
+/** Returns whether this batch error was checked before. All calls of a failed batch share one error. */
 export function isRepeatedFailure(error: unknown): boolean {
   const wasSeen = batchFailures.get(error as Error)
   if (wasSeen === false) batchFailures.set(error as Error, true)

@@ -2,39 +2,38 @@ import { jsonProblem } from '@troupe/actor/spi'
 import { PersistenceError } from './errors.ts'
 import type { Encoded } from './store.ts'
 
-/** Turns values into the bytes that are stored, and back, also those that older releases have written. */
+/** Encodes values for storage and decodes them, including values written by older releases. */
 export interface Codec<T> {
-  /** The bytes, and the version of the schema that they follow. Throws when the value cannot be stored. */
+  /** Returns the value's bytes and schema version. Throws if it cannot be stored. */
   encode(value: T): Encoded
-  /** The value, brought up to the newest version. Throws when that is not possible. */
+  /** Decodes a value and upgrades it to the newest version, or throws. */
   decode(stored: Encoded): T
 }
 
-/** How values are stored as JSON. */
+/** Options for `jsonCodec`. */
 export interface JsonCodecOptions<T = unknown> {
   /**
-   * How to read what older releases have written: the first makes version 2 of version 1, the second
-   * version 3 of that, and so on. Add one whenever the shape of the stored values changes, and leave
-   * the others alone. The newest version is always one more than there are upcasters. Default: none.
+   * Functions that upgrade stored values: the first from version 1 to 2, the second from 2 to 3, and so on. Append one
+   * whenever the stored shape changes, and never edit earlier ones. The newest version is their count plus one.
+   * Default: none.
    */
   readonly upcasters?: readonly ((older: never) => unknown)[]
   /**
-   * The version to write, while releases run that know no later one, or may have to come back. Both
-   * they and this release can read what is written: a value that the upcasters would not bring back as
-   * it was is refused (NOT_ENCODABLE). Default: the newest.
+   * The version to write. Set it while older releases still run, or a rollback is possible. A value that the upcasters
+   * would not restore exactly is rejected (NOT_ENCODABLE). Default: the newest.
    */
   readonly writes?: number
   /**
-   * Makes of a value what releases of version `writes` understand. Default: the value itself, which is
-   * right when the newer version has only more properties, and those releases ignore them.
+   * Converts a value to version `writes`. Default: no conversion, which suits versions that only add properties that
+   * older releases ignore.
    */
   readonly downcast?: (value: T) => unknown
 }
 
 /**
- * Stores values as JSON, which people can read in the database. What JSON would change silently is
- * refused (NOT_ENCODABLE): maps, sets, dates, instances, refs of actors, NaN. A property that is
- * undefined is left out. INVALID_SETTING when there is no version `writes`.
+ * Creates a codec that stores readable JSON. Values that JSON would silently change are rejected (NOT_ENCODABLE): maps,
+ * sets, dates, class instances, actor refs, NaN. Undefined properties are omitted. Throws INVALID_SETTING if version
+ * `writes` does not exist.
  */
 export function jsonCodec<T>(options: JsonCodecOptions<T> = {}): Codec<T> {
   const { upcasters = [], downcast } = options
@@ -74,7 +73,7 @@ export function jsonCodec<T>(options: JsonCodecOptions<T> = {}): Codec<T> {
   }
 }
 
-/** What an older version cannot hold would be something else after the next start. */
+/** Rejects a value that would change when read back from the older version. */
 function refuseLoss(value: unknown, readBack: unknown, version: number): void {
   const path = differenceOf(value, readBack, 'value')
   if (path === undefined) return
@@ -85,7 +84,7 @@ function refuseLoss(value: unknown, readBack: unknown, version: number): void {
   )
 }
 
-/** The path of the first difference between two values of JSON. */
+/** Returns the path of the first difference between two JSON values. */
 function differenceOf(one: unknown, other: unknown, path: string): string | undefined {
   if (one === other) return undefined
   if (!isObject(one) || !isObject(other) || Array.isArray(one) !== Array.isArray(other)) return path

@@ -10,9 +10,9 @@ interface Options<State> {
 }
 
 /**
- * A private copy of an entity's `empty`, so that a change in place reaches no other entity and no later
- * recovery. An instance with hidden state is copied only if the codec reproduces it; otherwise its second
- * use is logged. Deeply frozen values cannot change, so they keep their identity.
+ * Copies an entity's `empty` state, so that mutating it affects no other entity or later recovery. An instance with
+ * hidden state is copied only if the codec reproduces it; otherwise its second use is logged. Deeply frozen values are
+ * immutable, so they are shared.
  */
 export function copyOfEmpty<State>(
   { id, empty, stateCodec }: Options<State>,
@@ -38,7 +38,10 @@ export function copyOfEmpty<State>(
 
 const uses = new WeakMap<object, number>()
 
-/** Enum-like constants such as `Status.NEW`, and frozen instances without nested objects, keep their identity. */
+/**
+ * Detects instances that need no copy: enum-like constants such as `Status.NEW`, and frozen instances without nested
+ * objects.
+ */
 function isConstant(instance: object): boolean {
   const statics = Object.values(Object.getOwnPropertyDescriptors(instance.constructor ?? {}))
   const isFlat = Object.values(instance).every((field) => Object(field) !== field)
@@ -46,8 +49,8 @@ function isConstant(instance: object): boolean {
 }
 
 /**
- * Whether a copy of its properties would miss state: in closures, a built-in base class, private fields,
- * or a WeakMap keyed by `this`, to which compilers lower them. Only the class's source shows the last two.
+ * Detects state that copying properties would miss: in closures, a built-in base class, private fields, or their
+ * compiled form, a WeakMap keyed by `this`. Only the class's source reveals the last two.
  */
 function hasHiddenState(instance: object): boolean {
   const properties = Object.values(Object.getOwnPropertyDescriptors(instance))
@@ -88,7 +91,7 @@ class Copier {
     if (kind === 'Array' && Array.isArray(value)) return this.#unlessFrozen([], value)
     if (kind === 'Map' && types.isMap(value)) {
       const map = this.#fill(new Map<unknown, unknown>(), value)
-      // Keys and members of sets are found by identity.
+      // Map keys and set members are not copied, because lookups use identity.
       for (const [key, each] of value as Map<unknown, unknown>) map.set(key, this.copy(each))
       return map
     }
@@ -108,7 +111,7 @@ class Copier {
     return value
   }
 
-  /** The filled copy, or the original if it is frozen and none of its properties needed a copy. */
+  /** Fills and returns `copy`, or returns the original if it is frozen and no property needed copying. */
   #unlessFrozen(copy: object, original: object): object {
     this.#fill(copy, original)
     const isSame = (key: PropertyKey): boolean =>

@@ -11,30 +11,41 @@ import {
   type Recipe,
 } from './persistent-actor.ts'
 
-/** An actor whose whole state is written at each change. */
+/** Options for `DurableState.behavior`. */
 export interface DurableStateOptions<in out Command, in out State> extends PersistentOptions<
   Command,
   State
 > {
   /**
-   * Decides what a command leads to; `Effect` makes the answers. It may be async. The state must not be
-   * changed in place: `Effect.persist` is given the next one.
+   * Handles a command and returns an {@link Effect}. It may be async. Do not mutate the state: pass the next one to
+   * `Effect.persist`.
    */
   readonly onCommand: OnCommand<Command, NoInfer<State>, NoInfer<State>>
-  /** How states become bytes. Default: `jsonCodec()`. */
+  /** Encodes the stored state. Default: `jsonCodec()`. */
   readonly stateCodec?: Codec<State>
 }
 
-/** Actors whose state outlives them: the newest state is stored, and what led to it is not. */
+/**
+ * Creates actors that store their whole state on each change. Each command returns an {@link Effect}. To store the
+ * history instead, use {@link EventSourced}.
+ *
+ * @example
+ * ```ts
+ * const counter = DurableState.behavior<{ replyTo: ActorRef<number> }, number>({
+ *   id: 'counter|visits',
+ *   empty: 0,
+ *   onCommand: (count, { replyTo }) => Effect.persist(count + 1, (next) => replyTo.tell(next)),
+ * })
+ * ```
+ */
 export const DurableState: {
   /**
-   * Loads its state when it starts, and writes it when a command persists a new one. Needs a started
-   * `Persistence`.
+   * Creates a behavior that loads its state at start, and writes it when a command persists a new one. Requires
+   * {@link Persistence.start}.
    *
-   * - Fails with RECOVERY_FAILED when the state cannot be loaded, with WRITE_FAILED when a write was not
-   *   confirmed, with REVISION_CONFLICT when somebody else has written. Supervise it with
-   *   `restartWithBackoff` to try again, for `PersistenceError` alone; otherwise it stops.
-   * - Stops, whatever its supervision says, when its entity has a newer owner.
+   * The actor fails with RECOVERY_FAILED if loading fails, WRITE_FAILED if a write is unconfirmed, and
+   * REVISION_CONFLICT if another actor has written. To retry instead of stopping, supervise only `PersistenceError`
+   * with `restartWithBackoff`. If its entity has a newer owner, it stops regardless of supervision.
    */
   behavior<Command, State>(options: DurableStateOptions<Command, State>): Behavior<Command>
 } = {

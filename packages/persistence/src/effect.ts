@@ -1,9 +1,8 @@
 import type { ActorRef } from '@troupe/actor'
 
 /**
- * What a command leads to: made by the functions of the same name, returned by `onCommand`. Plain
- * data, so that a test can look at what a handler returns. `Persisted` is what is written: the next
- * state for durable state, events for event sourcing.
+ * The result of `onCommand`, such as {@link Effect.persist} or {@link Effect.reply}. It is plain data, so tests can
+ * inspect it. `Persisted` is the state for {@link DurableState}, or the event for {@link EventSourced}.
  */
 export type Effect<Persisted, State> =
   | Persist<Persisted, State>
@@ -18,58 +17,65 @@ export type Effect<Persisted, State> =
 /** Made by `Effect.persist` and `Effect.persistAll`. */
 export interface Persist<out Persisted, in State> {
   readonly type: 'Persist'
-  /** What is written, together. */
+  /** The state or events to write atomically. */
   readonly values: readonly Persisted[]
-  /** What is done once it is stored. */
+  /** Runs once the values are stored. */
   readonly afterwards: Then<Persisted, State> | undefined
 }
 
 /** Made by `Effect.delete`. */
 export interface Delete<out Persisted, in State> {
   readonly type: 'Delete'
-  /** What is done once nothing is left. */
+  /** Runs once the deletion is stored. */
   readonly afterwards: Then<Persisted, State> | undefined
 }
 
 /**
- * Runs when the store has what was written, never before. An effect that it returns is done next;
- * anything else is ignored, as that of any callback.
+ * A callback that runs only after the store confirms a write. If it returns an effect, that runs next; other results
+ * are ignored.
  */
 export type Then<Persisted, State> = (state: State) => Effect<Persisted, State> | void
 
-/** Makes effects. */
+/**
+ * Creates the results of `onCommand` for {@link DurableState} and {@link EventSourced}.
+ *
+ * @example
+ * ```ts
+ * if (command.type === 'Get') return Effect.reply(command.replyTo, count)
+ * return Effect.persist(count + 1)
+ * ```
+ */
 export const Effect: {
   /**
-   * Writes the next state, or an event, and then calls `then` with the new state: the place to reply.
-   * Until that is done the actor takes no other command, unless it has `pipelining`.
-   * When the write fails `then` is never called.
+   * Writes the next state or an event, and then calls `then` with the new state. Reply there: it never runs if the
+   * write fails. Other commands wait until it has run, unless `pipelining` is set.
    *
-   * What is to be written is known where the effect is returned: by `onCommand`, or by a function that says so,
-   * `(next: Basket): Effect<Basket, Basket> => Effect.persist(next)`. Elsewhere the compiler asks for `never`,
-   * because an effect that is not returned does nothing.
+   * The value's type comes from the return type of `onCommand` or an annotated helper: `(next: Basket): Effect<Basket,
+   * Basket> => Effect.persist(next)`. Elsewhere the compiler demands `never`, because an effect that is not returned
+   * does nothing.
    */
   persist<Persisted = never, State = never>(
     value: NoInfer<Persisted>,
     then?: Then<NoInfer<Persisted>, State>,
   ): Effect<Persisted, State>
-  /** The same with several events: all of them are stored, or none. */
+  /** Writes several events atomically, and then calls `then`. */
   persistAll<Persisted = never, State = never>(
     events: readonly NoInfer<Persisted>[],
     then?: Then<NoInfer<Persisted>, State>,
   ): Effect<Persisted, State>
-  /** Deletes what is stored; the state is `empty` again. Then calls `then`. */
+  /** Deletes the stored data, resets the state to `empty`, and then calls `then`. */
   delete<Persisted, State>(then?: Then<Persisted, State>): Effect<Persisted, State>
   /** Replies, and writes nothing. */
   reply<R>(replyTo: ActorRef<R>, message: NoInfer<R>): Effect<never, unknown>
   /** Writes nothing. */
   readonly none: Effect<never, unknown>
-  /** Puts the command aside until `unstashAll`. A full stash is a failure (STASH_OVERFLOW). */
+  /** Defers the command until `unstashAll`. A full stash fails the actor (STASH_OVERFLOW). */
   readonly stash: Effect<never, unknown>
-  /** Handles the commands that were put aside, oldest first, before any other. */
+  /** Handles the stashed commands next, oldest first. */
   readonly unstashAll: Effect<never, unknown>
   /** Stops the actor. Commands that still wait become dead letters. */
   readonly stop: Effect<never, unknown>
-  /** Reports that the command was not understood. */
+  /** Reports the command as unhandled. */
   readonly unhandled: Effect<never, unknown>
 } = {
   persist: (value, then) => made({ type: 'Persist', values: [value], afterwards: then }),
@@ -95,17 +101,14 @@ const TYPES: Readonly<Record<AnyEffect['type'], true>> = {
   UnstashAll: true,
 }
 
-/** Whether it is an effect; a callback may return anything. */
+/** Checks whether a callback's arbitrary result is an effect. */
 export function isEffect<Persisted, State>(
   value: Effect<Persisted, State> | void,
 ): value is Effect<Persisted, State> {
   return typeof value === 'object' && value !== null && Object.hasOwn(TYPES, value.type)
 }
 
-/**
- * The first effect since `watchEffects`. Handlers are called one at a time, so one place does for all
- * actors of the process.
- */
+/** The first effect created since `watchEffects`. Handlers run one at a time, so all actors can share this variable. */
 let firstMade: AnyEffect | undefined
 
 function made<E extends AnyEffect>(effect: E): E {
@@ -113,12 +116,12 @@ function made<E extends AnyEffect>(effect: E): E {
   return effect
 }
 
-/** To be called before a handler that is not async; `unreturnedEffect` after it. */
+/** Starts detecting unreturned effects. Call it before a synchronous handler, and `unreturnedEffect` after. */
 export function watchEffects(): void {
   firstMade = undefined
 }
 
-/** An effect that was made meanwhile, and is neither `returned` nor part of it: it does nothing. */
+/** Returns the first effect created since `watchEffects`, unless it is `returned` or part of it. */
 export function unreturnedEffect(returned: unknown): AnyEffect | undefined {
   const effect = firstMade
   firstMade = undefined

@@ -13,7 +13,7 @@ export type PersistenceErrorCode =
 /** A failure of persistence. `code` is stable; the text says what was expected and what to do. */
 export class PersistenceError extends Error {
   override readonly name = 'PersistenceError'
-  /** Which failure it is; the same in every release. */
+  /** Identifies the failure. Stable across releases. */
   readonly code: PersistenceErrorCode
 
   constructor(code: PersistenceErrorCode, message: string, options?: { readonly cause?: unknown }) {

@@ -12,40 +12,40 @@ import {
 } from './persistent-actor.ts'
 import type { Stored } from './store.ts'
 
-/** An actor of which everything that happened is written. */
+/** Options for `EventSourced.behavior`. */
 export interface EventSourcedOptions<
   in out Command,
   in out Event,
   in out State,
 > extends PersistentOptions<Command, State> {
-  /** Decides which events a command leads to; `Effect` makes the answers. It may be async. */
+  /** Handles a command and returns an `Effect`, such as persisting events. It may be async. */
   readonly onCommand: OnCommand<Command, Event, State>
   /**
-   * What an event makes of the state: the next one. Runs when the event is persisted, and again at each
-   * recovery, so it must depend on nothing else and do nothing else.
+   * Returns the state after an event. It runs when the event is persisted and again at each recovery, so it must be
+   * pure.
    */
   readonly onEvent: (state: State, event: Event) => State
-  /** How events become bytes. Default: `jsonCodec()`. */
+  /** Encodes the stored events. Default: `jsonCodec()`. */
   readonly eventCodec?: Codec<Event>
   /**
-   * How states become bytes, for snapshots. One that it decodes as undefined is outdated: the state is made of
-   * all events instead, which have to be there. Default: `jsonCodec()`.
+   * Encodes snapshots. If it decodes one as undefined, the state is rebuilt from all events, which must still exist.
+   * Default: `jsonCodec()`.
    */
   readonly stateCodec?: Codec<State>
   /**
-   * After how many events the state is stored beside them, in the same write: a recovery reads no more
-   * than so many. A snapshot that cannot be stored is logged and skipped. Default 100. Infinity: never.
+   * The number of events between snapshots, which bounds how many a recovery replays. A snapshot shares its events'
+   * write; if it cannot be stored, it is logged and skipped. Default 100. Infinity: never.
    */
   readonly snapshotEvery?: number
   /** How many events are kept when a snapshot makes them unnecessary. Default Infinity: all of them. */
   readonly eventsKept?: number
 }
 
-/** Actors whose state is the sum of what happened: events are stored, and the state is made of them. */
+/** Creates actors that store events, and rebuild their state by replaying them. */
 export const EventSourced: {
   /**
-   * Replays its events when it starts, and stores those that commands persist. Needs a started
-   * `Persistence`; fails and stops as `DurableState.behavior` does.
+   * Creates a behavior that replays its events at start, and stores new ones. Requires `Persistence.start`; fails and
+   * stops like `DurableState.behavior`.
    */
   behavior<Command, Event, State>(
     options: EventSourcedOptions<Command, Event, State>,
@@ -88,7 +88,7 @@ function recipe<Command, Event, State>(
       while (readUpTo < revision) {
         const reading =
           ahead?.after === readUpTo ? ahead.page : persistence.events(id, readUpTo, PAGE)
-        // The store reads the next page while this one is replayed. After deleted events it goes unused.
+        // Prefetch the next page during the replay. It goes unused if deleted events shift the page boundaries.
         const after = readUpTo + PAGE
         ahead = after < revision ? { after, page: persistence.events(id, after, PAGE) } : undefined
         ahead?.page.catch(() => {})
@@ -103,7 +103,7 @@ function recipe<Command, Event, State>(
         if (page.length < PAGE) break
       }
       if (readUpTo !== revision) {
-        // After a deletion that is right. But a late write may also have forgotten events before we read them.
+        // A gap is expected after a deletion, but a late write may also have pruned events during the replay.
         const now = await persistence.load(id, epoch)
         if (now.type === 'Fenced') return now
         if (now.revision !== revision) return this.recover(persistence)
@@ -112,7 +112,7 @@ function recipe<Command, Event, State>(
       return { type: snapshot || readUpTo > 0 ? 'Recovered' : 'Empty', state, revision }
     },
     next(current, values) {
-      // Encoded first: onEvent may put an event into the state, where the next one changes it.
+      // Encode first, because `onEvent` may keep an event in the state and mutate it later.
       const events = values.map((event) => eventCodec.encode(event))
       const next = values.reduce((state, event) => onEvent(state, event), current)
       return { next, events, state: undefined }

@@ -1,18 +1,19 @@
 /**
- * Ordered indexes over the states of entities. An index is named `TYPE|NAME`. Its scope is the entities whose id
- * starts with `TYPE|` and that have the tag `TYPE`. An entity in scope is *missing* unless its last write listed
- * the index, with or without a key.
+ * Ordered indexes over entity states. An index is named `TYPE|NAME`, and covers the entities whose id starts with
+ * `TYPE|` and that have the tag `TYPE`. Such an entity is *missing* unless its last write listed the index, with or
+ * without a key.
  *
- * A fill is `begin`, a visit of every missing entity, and `finish`. A write that makes an entity missing ends the
- * round in the same transaction, so the index is incomplete again, and a fill that is under way cannot finish.
+ * A *round* is one backfill: `begin`, a write of every missing entity, and `finish`. A write that makes an entity
+ * missing cancels the round in the same transaction, so the index becomes incomplete, and a running backfill cannot
+ * finish.
  */
 import { PersistenceError } from './errors.ts'
 
-/** What one write says about one index. */
+/** An entity's key in one index. */
 export interface IndexEntry {
   /** `TYPE|NAME`, in printable ASCII without spaces. */
   readonly index: string
-  /** Up to 900 bytes in lowercase hexadecimal, and no prefix of another key. Undefined: no entry. */
+  /** The sort key: up to 900 bytes in lowercase hexadecimal, and not a prefix of another key. Undefined: no entry. */
   readonly key?: string | undefined
 }
 
@@ -28,65 +29,65 @@ export interface IndexRange {
   readonly reverse: boolean
   /** Maximum number of entries, >= 1. */
   readonly limit: number
-  /** The page ends after the entry with which its states reach this size. */
+  /** The page ends once its states total at least this many bytes. */
   readonly bytesMax: number
 }
 
 /** An entry of an index, with the state of its entity from the same snapshot. */
 export interface IndexHit {
-  /** The entity. */
+  /** The entity's id. */
   readonly id: string
   /** The key followed by the id in UTF-8, in lowercase hexadecimal. Entries are sorted by it. */
   readonly position: string
-  /** The state. */
+  /** The entity's encoded state. */
   readonly bytes: Uint8Array
-  /** The version of the state. */
+  /** The state's schema version. */
   readonly version: number
 }
 
-/** An index whose fill has begun, and in which no entity has become missing since. */
+/** An index's running or finished backfill. It is canceled when a write leaves a further entity unindexed. */
 export interface IndexRound {
   /** The name of the index. */
   readonly index: string
-  /** Differs for every round. */
+  /** The backfill's unique id. */
   readonly round: string
-  /** Whether the round has finished. */
+  /** Whether the backfill has finished. */
   readonly isComplete: boolean
-  /** From the last `finish` that gave one. */
+  /** The problem passed to the last `finish`. */
   readonly problem?: string | undefined
 }
 
-/** One step through the entities of a type. */
+/** One page of a scan for unindexed entities. */
 export interface MissingPage {
   /** The entities that need a write. */
   readonly ids: readonly string[]
-  /** `after` of the next step; undefined after the last. */
+  /** The next page's `after`. Undefined on the last page. */
   readonly next: string | undefined
 }
 
 /** Reads what `Write.indexes` has stored, and tracks which indexes are complete. */
 export interface IndexStore {
-  /** A page in the order of positions, or undefined if the index is not complete in the same snapshot. */
+  /** Returns a page in position order, or undefined if the index is incomplete in the same snapshot. */
   find(range: IndexRange): Promise<readonly IndexHit[] | undefined>
-  /** The current rounds of all indexes. */
+  /** Returns the current backfill round of each index. */
   rounds(): Promise<readonly IndexRound[]>
-  /** Starts a round unless there is one. Every write either precedes the round or can end it. */
+  /** Starts a backfill round unless one exists. Every write either precedes the round or can cancel it. */
   begin(index: string): Promise<void>
-  /** Examines up to `limit` entities of the index's type that follow the id `after`, which is `''` at first. */
+  /** Finds unindexed entities among the `limit` of the index's type that follow the id `after`, initially `''`. */
   missing(index: string, after: string, limit: number): Promise<MissingPage>
-  /** Completes the round if it is still current. With a `problem` it only records that. */
+  /** Completes the round if it is still current. Given a `problem`, records that instead. */
   finish(index: string, round: string, problem?: string): Promise<void>
 }
 
 /** In PostgreSQL, the tags after this one are the entity's index entries. */
 export const ENTRIES_MARK = '\u0001indexes'
 
-/** The part of an id or index name before the first `|`. */
+/** Returns the part of an id or index name before the first `|`. */
 export function typeOf(name: string): string {
   return name.slice(0, Math.max(name.indexOf('|'), 0))
 }
 
-/** What an entity's last write has stored. */
+/** The tags and index entries of an entity's last write. */
 export interface Indexed {
   readonly tags: readonly (string | undefined)[]
   readonly indexes?: readonly IndexEntry[] | undefined
@@ -100,7 +101,7 @@ export function positionOf(key: string, id: string): string {
   return key + Buffer.from(id).toString('hex')
 }
 
-/** Why no store accepts the index entries of `write`; undefined if they are valid. */
+/** Returns why the index entries of `write` are invalid, or undefined. */
 export function indexRefusalOf(
   write: Indexed & { readonly id: string; readonly state: unknown },
 ): string | undefined {
@@ -120,12 +121,10 @@ export function indexRefusalOf(
   return undefined
 }
 
-/** Throws INVALID_ID. */
 export function checkIndexName(index: string): void {
   if (!NAME.test(index)) throw new PersistenceError('INVALID_ID', BAD_NAME)
 }
 
-/** Throws INVALID_ID. */
 export function checkIndexRange({ index, from, to }: IndexRange): void {
   checkIndexName(index)
   if ([from, to].every((bound) => bound.length <= 2 * BOUND_BYTES_MAX && isHex(bound))) return
@@ -134,7 +133,7 @@ export function checkIndexRange({ index, from, to }: IndexRange): void {
 }
 
 /**
- * For `troupe import`, which fills a store without its `write`.
+ * Index validation for `troupe import`, which bypasses the store's `write`.
  *
  * @internal
  */
@@ -147,7 +146,7 @@ function isHex(text: string): boolean {
   return text.length % 2 === 0 && /^[\da-f]*$/.test(text)
 }
 
-/** With a hash of the name, the longest key and id fit LMDB's 1,978 bytes, and so PostgreSQL's 2,704. */
+/** Lets the name's hash, key and id together fit LMDB's 1,978-byte key limit, and PostgreSQL's 2,704. */
 const KEY_BYTES_MAX = 900
 const ID_BYTES_MAX = 1_024
 const BOUND_BYTES_MAX = KEY_BYTES_MAX + ID_BYTES_MAX + 1

@@ -5,19 +5,21 @@ import type { IndexEntry, IndexRound } from './indexes.ts'
 
 export interface IndexTables {
   readonly root: RootDatabase
-  /** By id. They are stale unless the head has `isIndexed`, which a write of release 0.2.0 drops. */
+  /**
+   * Each entity's index entries, by id. They are stale unless its `Head` has `isIndexed`, which release 0.2.0 drops.
+   */
   readonly indexed: Database<readonly IndexEntry[], string>
-  /** The id, by the hash of the index's name followed by the position. */
+  /** Entity ids, keyed by the index name's hash followed by the position. */
   readonly entries: Database<string, Uint8Array>
   readonly rounds: Database<IndexRound, string>
   /**
-   * Once the file has indexes, `commit` is the number of the last transaction that maintained them. Release 0.2.0
-   * cannot end a round, so any transaction after that one ends all rounds.
+   * Holds the number of the last transaction that maintained the indexes. A later transaction came from release 0.2.0,
+   * which ignores indexes, so it invalidates all backfill rounds.
    */
   readonly marks: Database<number, 'commit'>
 }
 
-/** `begin` without a round, else `finish`. */
+/** An `IndexStore.finish` call, or `begin` if `round` is absent. */
 export interface RoundChange {
   readonly index: string
   readonly round?: string
@@ -25,9 +27,9 @@ export interface RoundChange {
 }
 
 export interface IndexWriter {
-  /** Call it first in each transaction. */
+  /** Must be called first in each transaction. */
   start(): void
-  /** `head` is the one before the write, and `tags` are those after it. */
+  /** Updates an entity's index entries. `head` is from before the write, and `tags` from after it. */
   written(
     id: string,
     head: { readonly tags: readonly string[]; readonly isIndexed?: true },

@@ -41,7 +41,7 @@ export class LmdbIndexes implements IndexStore {
     const page: IndexHit[] = []
     let bytesLeft = range.bytesMax
     for (const { key, value: id } of tables.entries.getRange(options)) {
-      // Release 0.2.0 has written it during this call.
+      // Release 0.2.0 has rewritten the entity during this call, without indexing it.
       if (tables.heads.get(id)?.isIndexed !== true) return undefined
       const { bytes, version } = unpack(tables.states.get(id) as Uint8Array)
       page.push({
@@ -94,7 +94,7 @@ export class LmdbIndexes implements IndexStore {
   }
 }
 
-/** The index entries of an entity's last write. */
+/** Returns the index entries of an entity's last write. */
 export function entriesOf(
   { heads, indexed }: Tables,
   id: string,
@@ -102,12 +102,12 @@ export function entriesOf(
   return heads.get(id)?.isIndexed === true ? indexed.get(id) : undefined
 }
 
-/** A new snapshot, or undefined if a transaction that ended before this call has not maintained the indexes. */
+/** Returns a new snapshot, or undefined if an already committed transaction did not maintain the indexes. */
 function maintained(latest: () => Tables): Tables | undefined {
   const before = lastCommitOf(latest())
   const tables = latest()
   const mark = tables.marks.get('commit') ?? -1
-  // A compacted copy of the file numbers its transactions anew.
+  // Compaction restarts transaction numbers, so a mark beyond the last commit is stale.
   return mark === before || (mark > before && mark <= lastCommitOf(tables)) ? tables : undefined
 }
 

@@ -8,12 +8,12 @@ const { bufferToKeyValue, keyValueToBuffer } = lmdb as unknown as {
   readonly keyValueToBuffer: (key: unknown) => Buffer
 }
 
-/** The bytes that `lmdb` stores for a key. */
+/** Encodes a key as `lmdb` stores it. */
 export function encodedKey(key: string | readonly (string | number)[]): Buffer {
   return keyValueToBuffer(key)
 }
 
-/** The bytes that start every key `[first, …]`. */
+/** Returns the bytes that start every key `[first, …]`. */
 export function prefixOf(first: string | number): Buffer {
   return encodedKey([first, '']).subarray(0, -1)
 }
@@ -40,13 +40,15 @@ export function numberOfKey(bytes: Buffer): number {
   return bufferToKeyValue(Buffer.from(bytes.subarray(0, NUMBER_BYTES))) as number
 }
 
-/** Starts the keys of an entity's rows. A hash, because an id and a key together can exceed LMDB's limit. */
+/** Returns the key prefix of an entity's rows. It is a hash, because id and key together can exceed LMDB's limit. */
 export function rowPrefixOf(id: string): Buffer {
-  // A digest as text saves the allocation of a buffer outside the pool.
+  // A string digest avoids allocating an unpooled buffer.
   return Buffer.from(hash('sha256', Buffer.from(id, 'utf16le'), 'binary'), 'binary')
 }
 
-/** A row's key or a bound in UTF-8. A bound is cut one byte after the longest key, which keeps its order. */
+/**
+ * Encodes a row key or range bound in UTF-8. Truncating one byte past the maximum key length preserves a bound's order.
+ */
 export function boundOf(key: string): Buffer {
   return Buffer.from(key).subarray(0, ROW_KEY_BYTES_MAX + 1)
 }
@@ -59,7 +61,7 @@ function isEscaped(bytes: Buffer): boolean {
   return true
 }
 
-/** Keys of LMDB have at most 1,978 bytes, and a character up to three. */
+/** LMDB keys hold at most 1,978 bytes, and a character takes up to three. */
 export const KEY_LENGTH_MAX = 650
 export const ROW_PREFIX_BYTES = 32
 const NUMBER_BYTES = 9

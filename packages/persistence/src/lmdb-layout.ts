@@ -7,9 +7,9 @@ export const VERSION = 3
 /** The oldest version whose readers can still use the file. */
 export const BASE_VERSION = 2
 
-/** Throws unless this release can use a file with these two marks. */
+/** Throws unless this release supports the file's base and extended format versions. */
 export function checkVersions(base: unknown, extended: unknown): void {
-  // An import puts a text there, which every release refuses.
+  // An unfinished import stores a string as the version, which every release rejects.
   if (typeof base === 'string')
     throw new Error('an import into it has not finished; wait for it, or run troupe import again')
   const newer =

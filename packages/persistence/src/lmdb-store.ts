@@ -1,6 +1,6 @@
 /**
- * States and events in an LMDB file: the store that needs no server. Needs the package `lmdb` (3.2 or
- * later), which nothing else of this package loads: install it beside this one.
+ * Stores states and events in an LMDB file, without a server. Install the package `lmdb` (3.2 or later), which only
+ * this entry point loads.
  *
  * @module
  */
@@ -49,17 +49,17 @@ import {
 /** Where `lmdbStore` keeps its records. */
 export interface LmdbStoreOptions {
   /**
-   * The file, on a local disk; its folder is made when it is missing. Some small files for locks come to
-   * lie beside it. Several processes of one machine may share it, if all of them use `lmdbStore`.
+   * The file's path on a local disk. Its folder is created if missing, and also holds small lock files. Processes on
+   * one machine may share it, if all use `lmdbStore`.
    */
   readonly path: string
 }
 
 /**
- * Keeps everything in one file. What is confirmed survives a crash of the process and of the machine.
+ * Creates a store in one file. Confirmed writes survive a process or machine crash.
  *
- * Concurrent writes share one commit, which runs in a worker thread. A damaged file, or one of a newer
- * format, is refused (STORE_NOT_OPENED) and left unchanged.
+ * Concurrent writes share one commit, which runs in a worker thread. A damaged file, or one of a newer format, is
+ * refused (STORE_NOT_OPENED) and left unchanged.
  */
 export function lmdbStore(options: LmdbStoreOptions): PersistenceStore {
   return new LmdbStore(options)
@@ -108,7 +108,7 @@ class LmdbStore implements PersistenceStore {
   constructor(options: LmdbStoreOptions) {
     checkNames(options, { path: true }, PersistenceError)
     const { path } = options
-    // LMDB would take a file of its own then, and remove it in the end.
+    // Without a path, LMDB would use a temporary file and delete it on close.
     if (typeof path !== 'string' || path === '') {
       throw new PersistenceError(
         'INVALID_SETTING',
@@ -121,9 +121,9 @@ class LmdbStore implements PersistenceStore {
   }
 
   /**
-   * LMDB serializes writers, but not a process that opens the file: that resets it to the commit that was
-   * the latest when the opening began (seen with `lmdb` 3.5.9), and later commits are lost. So opening and
-   * committing both take the write lock of a second, empty file: the gate.
+   * Opens the file. LMDB does not serialize opening with writers: opening resets the file to the commit at which it
+   * began, losing later ones (seen with `lmdb` 3.5.9). So opening and committing both take the write lock of a second,
+   * empty file: the gate.
    */
   async open(settings?: { readonly callTimeoutMs: number }): Promise<void> {
     this.#timeoutMs = settings?.callTimeoutMs ?? this.#timeoutMs
@@ -145,7 +145,7 @@ class LmdbStore implements PersistenceStore {
         root = open({ path: this.#path, ...MODE })
         return { file: root, snapshot: root.useReadTransaction() }
       })
-      // The snapshot keeps its pages from reuse, so the check blocks neither other writers nor the event loop.
+      // The snapshot prevents page reuse, so the check need not block other writers or the event loop.
       try {
         while (steps.next().done !== true) {
           await new Promise((proceed) => setImmediate(proceed))
@@ -218,7 +218,7 @@ class LmdbStore implements PersistenceStore {
     const page: Stored[] = []
     for (const { key, value } of this.#latest().raw.events.getRange({ start, end })) {
       if (page.length >= limit) break
-      // A longer key belongs to another id, which continues this one with a NUL.
+      // A longer key belongs to another id that starts with this id and a NUL.
       if (key.length === start.length) page.push(unpack(value))
     }
     return page
@@ -246,7 +246,7 @@ class LmdbStore implements PersistenceStore {
   async ids({ tag, after = '', limit }: IdQuery): Promise<readonly string[]> {
     const { heads, raw } = this.#latest()
     const ids: string[] = []
-    // No stored key is longer, so that cutting `after` skips none.
+    // No stored id exceeds `room`, so truncating `after` skips none.
     const room = KEY_LENGTH_MAX - (tag?.length ?? 0)
     if (room <= 0) return ids
     const from = after.slice(0, room)
@@ -287,7 +287,7 @@ class LmdbStore implements PersistenceStore {
     await this.#gate?.close()
   }
 
-  /** The tables as of the latest commit of any thread or process. */
+  /** Returns the tables as of any thread's or process's latest commit. */
   #latest(): Tables {
     const tables = this.#opened()
     tables.root.resetReadTxn()
@@ -331,8 +331,9 @@ interface Format {
 }
 
 /**
- * Version 1 has no mark. Version 2 adds the mark and the due-time tables, which version 1 ignores. Version 3
- * adds rows, expiry times and groups under a second mark: release 0.2.0 refuses a first mark other than 2.
+ * Checks and upgrades the file format. Version 1 has no version record. Version 2 adds `format` and the due-time
+ * tables, which version 1 ignores. Version 3 adds rows, expiry times and groups under `extended-format`, because
+ * release 0.2.0 requires `format` to be 2.
  */
 function migrate(root: RootDatabase): Format {
   if (root.doesExist(0))

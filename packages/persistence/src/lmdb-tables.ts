@@ -12,12 +12,12 @@ export interface Tables extends IndexTables {
   readonly events: Database<Uint8Array, [id: string, revision: number]>
   readonly tags: Database<true, [tag: string, id: string]>
   readonly due: Database<true, [dueAt: number, id: string]>
-  /** Not part of the head, which a writer of version 1 replaces. */
+  /** Due times by id, kept outside `Head` because format 1 writers overwrite that. */
   readonly dueTimes: Database<number, string>
   readonly extras: Database<Extras, string>
   readonly expiring: Database<true, [expiresAt: number, id: string]>
   readonly groups: Database<Group, string>
-  /** By the hash of the id, followed by the key in UTF-8. */
+  /** Row values, keyed by the id's hash followed by the row key in UTF-8. */
   readonly rows: Database<Uint8Array, Uint8Array>
   /** Tables from above with undecoded keys: `lmdb` decodes long strings with control characters wrongly. */
   readonly raw: {
@@ -29,7 +29,7 @@ export interface Tables extends IndexTables {
   }
 }
 
-/** Not part of the head, which a writer of version 2 replaces. Absent means generation 0 and no expiry. */
+/** Fields kept outside `Head`, which format 2 writers overwrite. Absent means generation 0 and no expiry. */
 type Extras = readonly [generation: number, expiresAt: number | null]
 
 interface Group {
@@ -46,7 +46,7 @@ interface Head {
   readonly revision: number
   readonly epoch: number
   readonly tags: readonly string[]
-  /** Whether there is a state, or events. */
+  /** Whether the entity has a state or events. */
   readonly isKept?: boolean
   /** Whether the last write had index entries. */
   readonly isIndexed?: true
@@ -65,13 +65,13 @@ export type Change = readonly [
   more: MoreChanges,
 ]
 
-/** The parts that many writes lack. */
+/** The less common parts of a write. */
 interface MoreChanges extends Pick<Write, 'dueAt' | 'expiresAt' | 'indexes'> {
   readonly events: readonly Range[] | undefined
-  /** The bounds of the keys of the events to forget. */
+  /** The key range of the events to delete. */
   readonly forgets: Bounds | undefined
   readonly rows: readonly PackedRowChange[] | undefined
-  /** For a removal: the bounds of the keys of the entity's rows and events. */
+  /** The key ranges of a removed entity's rows and events. */
   readonly removes: { readonly rows: Bounds; readonly events: Bounds } | undefined
 }
 
@@ -84,7 +84,7 @@ export type Range = readonly [start: number, end: number]
 
 /** A request to the writer thread. */
 export interface Commit {
-  /** JSON, which crosses threads faster than objects. */
+  /** The changes as JSON, which crosses threads faster than objects. */
   readonly changes: string
   readonly records: Uint8Array<ArrayBuffer>
 }
@@ -97,13 +97,13 @@ export interface WriterData {
   readonly lmdb: string
   readonly path: string
   readonly mode: typeof MODE
-  /** Flags in shared memory. */
+  /** Shared-memory flags that delay process exit during a transaction. */
   readonly isBusy: Int32Array
   readonly isExiting: Int32Array
 }
 
 export function openTables(root: RootDatabase): Tables {
-  // The comparison of these tables reads up to three bytes past a key, and needs them to be zero.
+  // These tables' key comparison reads up to three bytes past a key, which must be zero.
   const undecoded = {
     keyEncoder: {
       writeKey(key: Uint8Array, target: Uint8Array, start: number): number {
@@ -155,7 +155,7 @@ export function serveCommits(
     Atomics.store(isBusy, 0, 0)
     Atomics.notify(isBusy, 0)
   }
-  /** False if the process is exiting. Otherwise it does not exit before `leave`. */
+  /** Delays process exit until `leave`. Returns false if the process is already exiting. */
   const enter = (): boolean => {
     Atomics.store(isBusy, 0, 1)
     if (Atomics.load(isExiting, 0) === 0) return true
@@ -191,7 +191,7 @@ export function serveCommits(
     return null
   }
 
-  /** The group stands in for an absent record. */
+  /** Applies one write. An absent record is fenced by its group's epoch and generation. */
   function apply(change: Change, records: Uint8Array): WriteOutcome | null {
     const [id, epoch, after, newTags, state, groupName, fenceGeneration, more] = change
     const found = heads.get(id)
@@ -243,7 +243,7 @@ export function serveCommits(
     return null
   }
 
-  /** Removes in pages, so that the keys of a large range are not all in memory. */
+  /** Deletes a range in pages, to bound the keys held in memory. */
   function removeRange(
     table: Database<Uint8Array, Uint8Array>,
     [from, to]: Bounds,
@@ -259,7 +259,7 @@ export function serveCommits(
     }
   }
 
-  /** A longer key between the bounds belongs to another id, which continues this one with a NUL. */
+  /** Deletes an entity's events. Longer keys in the range belong to ids that extend this id with a NUL. */
   function removeEvents(bounds: Bounds, records: Uint8Array): void {
     const [[start, end]] = bounds
     removeRange(raw.events, bounds, records, end - start)

@@ -57,7 +57,7 @@ export class LmdbWriter {
     })
   }
 
-  /** Call it when no commit is pending. */
+  /** Stops the thread. No commit may be pending. */
   async close(): Promise<void> {
     const worker = this.#worker
     if (worker === undefined) return
@@ -67,8 +67,8 @@ export class LmdbWriter {
   }
 
   #start(): Worker {
-    // Source text instead of a file, so that it also runs from TypeScript and from a bundle. Bundlers that
-    // keep function names insert calls of __name; those that emit CommonJS leave import.meta empty.
+    // Passing source text lets the worker run from TypeScript and bundles. Bundlers that keep function names insert
+    // `__name` calls; those that emit CommonJS leave `import.meta` empty.
     const source = `const __name = (value) => value
       const threads = require('node:worker_threads')
       ;(${String(serveCommits)})(threads, require, ${String(openTables)}, ${String(indexWriter)})`
@@ -94,7 +94,7 @@ export class LmdbWriter {
   }
 }
 
-/** Node terminates workers when the process exits, and `lmdb` deadlocks if that happens in a transaction. */
+/** Waits for running commits at exit, because `lmdb` deadlocks if Node terminates a worker during a transaction. */
 function finishCommits(): void {
   for (const { isExiting } of running) Atomics.store(isExiting, 0, 1)
   for (const { isBusy } of running) Atomics.wait(isBusy, 0, 1, EXIT_TIMEOUT_MS)
@@ -141,7 +141,7 @@ function eventBounds(id: string, end: number, records: Records): Bounds {
 
 function removalOf(id: string, records: Records): { rows: Bounds; events: Bounds } {
   const prefix = rowPrefixOf(id)
-  // No key in UTF-8 starts with this byte.
+  // 0xff sorts after every UTF-8 key.
   const rows = [records.add(prefix), records.add(prefix, Uint8Array.of(0xff))] as const
   return { rows, events: eventBounds(id, Infinity, records) }
 }
@@ -204,7 +204,7 @@ export function pack({ bytes, version, revision }: Stored): Uint8Array {
   return packed
 }
 
-/** A stored record: the version, the revision, the bytes. */
+/** Decodes a stored record: version, revision, then bytes. */
 export function unpack(packed: Uint8Array): Stored {
   const view = new DataView(packed.buffer, packed.byteOffset)
   return {

@@ -13,7 +13,7 @@ import type { Encoded } from './store.ts'
 
 type Entry = Pick<IndexHit, 'id' | 'position'>
 
-/** The index entries and rounds of the store in memory. */
+/** The index entries and backfill rounds of `memoryStore`. */
 export class MemoryIndexes {
   readonly #entries = new Map<string, SortedSet<Entry>>()
   readonly #rounds = new Map<string, IndexRound>()

@@ -26,32 +26,31 @@ import {
   type WriteOutcome,
 } from './store.ts'
 
-/** One call of a store, to decide whether it should fail. */
+/** Describes a store call for the `fault` option. */
 export interface StoreCall {
-  /** Which method. `peek` and a read of rows are reported as `Events`. */
+  /** The method called. `peek`, row reads and index lookups count as `Events`. */
   readonly type: 'Load' | 'Events' | 'Write'
-  /** Of which entity. */
+  /** The entity's id, or the index's name. */
   readonly id: string
 }
 
 /**
- * How a call fails: before anything was done, or afterwards, when a write is stored and nobody is told,
- * as with a connection that breaks while the answer is on its way.
+ * Whether a call fails before or after taking effect. `FailsAfter` simulates a connection that breaks before the reply
+ * arrives.
  */
 export type StoreFault = 'FailsBefore' | 'FailsAfter'
 
-/** What a store in memory does otherwise. */
+/** Options for `memoryStore`. */
 export interface MemoryStoreOptions {
   /**
-   * Asked at every call; undefined lets it succeed. What it returns may be a promise: the call takes as
-   * long then. Default: nothing ever fails.
+   * Chooses a fault for each call, or undefined for success. Returning a promise delays the call. Default: no faults.
    */
   readonly fault?: (call: StoreCall) => StoreFault | undefined | Promise<StoreFault | undefined>
 }
 
 /**
- * A store that lives as long as the process: for tests and simulations. One store shared by all nodes
- * of a simulation survives their crashes, as a database would.
+ * Creates an in-memory store for tests and simulations. When shared by simulated nodes, it survives their crashes, like
+ * a database.
  */
 export function memoryStore(options: MemoryStoreOptions = {}): PersistenceStore {
   return new MemoryStore(options)
@@ -242,7 +241,7 @@ interface Entity {
   state: Stored | undefined
   events: Stored[]
   tags: readonly (string | undefined)[]
-  /** Of its group when the record was created. */
+  /** The group's generation when the record was created. */
   readonly generation: number
   rows?: RowMap
   indexes?: readonly IndexEntry[] | undefined
@@ -282,7 +281,7 @@ function newEntity(generation: number): Entity {
   return { revision: 0, epoch: 0, state: undefined, events: [], tags: [], generation }
 }
 
-/** The outcome of a write that must not be stored. The group stands in for an absent record. */
+/** Returns a write's rejection, or undefined. An absent record is fenced by its group. */
 function rejectionOf(
   { epoch, after, fence }: Write,
   entity: Entity | undefined,

@@ -1,13 +1,13 @@
 import type { Figure } from '@troupe/actor/spi'
 import type { PersistenceHealth } from './store-health.ts'
 
-/** What the actors of one system have done with their store, counted since the start. */
+/** One system's persistence counters since it started. */
 export interface PersistenceMetrics {
   /** Writes that the store has confirmed. */
   readonly writes: number
   /** Writes that failed; whether they are stored is not known. */
   readonly writeFailures: number
-  /** Writes that were not stored because somebody else had written: two actors with one id. */
+  /** Writes rejected because another actor with the same id had written. */
   readonly conflicts: number
   /** Actors that were stopped because their entity has a newer owner. */
   readonly fenced: number
@@ -17,19 +17,19 @@ export interface PersistenceMetrics {
   readonly recoveries: number
   /** States that could not be loaded. */
   readonly recoveryFailures: number
-  /** Actors that wait for their turn to load, now. */
+  /** Actors currently queued to load their state. */
   readonly recoveriesWaiting: number
   /** How long confirmed writes took. */
   readonly writeLatency: Latency
-  /** How long it took to load states, without the waiting for a turn. */
+  /** How long loading states took, excluding time in the queue. */
   readonly recoveryLatency: Latency
 }
 
-/** How long something took, in milliseconds. */
+/** An operation's durations, in milliseconds. */
 export interface Latency {
-  /** All together: divided by the count it is the mean. */
+  /** The total duration. Divide it by the count for the mean. */
   readonly totalMs: number
-  /** The longest. */
+  /** The longest duration. */
   readonly maxMs: number
 }
 
@@ -40,7 +40,6 @@ type Counts = {
 }
 type Writable<T> = { -readonly [K in keyof T]: T[K] }
 
-/** What is counted, at its beginning. */
 export function newCounts(): Counts {
   return {
     writes: 0,
@@ -55,13 +54,13 @@ export function newCounts(): Counts {
   }
 }
 
-/** Adds one more. */
+/** Records one duration. */
 export function took(latency: { totalMs: number; maxMs: number }, ms: number): void {
   latency.totalMs += ms
   if (ms > latency.maxMs) latency.maxMs = ms
 }
 
-/** What a monitoring system sees of the store that actors keep their state in. */
+/** The exported persistence metrics. */
 export const PERSISTENCE_FIGURES: readonly Figure<{
   metrics: PersistenceMetrics
   health: PersistenceHealth

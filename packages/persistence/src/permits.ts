@@ -1,4 +1,4 @@
-/** Lets at most so many run at once; the others wait in line. */
+/** A semaphore with a first-in, first-out queue. */
 export class Permits {
   readonly #max: number
   readonly #waiting: (() => void)[] = []
@@ -9,12 +9,11 @@ export class Permits {
     this.#max = max
   }
 
-  /** How many wait. */
   get waiting(): number {
     return this.#waiting.length - this.#next
   }
 
-  /** Runs `work` when its turn has come. */
+  /** Runs `work` once a permit is free. */
   async run<T>(work: () => Promise<T>): Promise<T> {
     if (this.#taken < this.#max) this.#taken++
     else await new Promise<void>((resolve) => this.#waiting.push(resolve))
@@ -25,7 +24,7 @@ export class Permits {
     }
   }
 
-  /** The permit goes to the first in line, who need not race for it. */
+  /** Passes the permit directly to the oldest waiter, so newcomers cannot take it. */
   #handOn(): void {
     const first = this.#waiting[this.#next]
     if (first === undefined) {
@@ -33,7 +32,7 @@ export class Permits {
       return
     }
     this.#next++
-    // Not one by one: taking the first of a long array moves all others.
+    // Remove served waiters in bulk, because `shift` moves the whole array.
     if (this.#next * 2 >= this.#waiting.length) {
       this.#waiting.splice(0, this.#next)
       this.#next = 0

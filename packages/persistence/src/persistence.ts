@@ -34,15 +34,14 @@ import type {
   WriteOutcome,
 } from './store.ts'
 
-/** What persistence is started with. */
+/** Options for `Persistence.start`. */
 export interface PersistenceOptions extends Partial<PersistenceSettings> {
-  /** Where everything is kept: `memoryStore`, `lmdbStore`, `postgresStore`, or one of your own. */
+  /** The store: `memoryStore`, `lmdbStore`, `postgresStore`, or your own. */
   readonly store: PersistenceStore
 }
 
 /**
- * The store of one system, shared by all actors that outlive their process. Started once, before the
- * first of them:
+ * Connects all of a system's persistent actors to one store. Start it once, before the first such actor:
  *
  * `Persistence.start(system, { store: lmdbStore({ path: 'data/state.mdb' }) })`
  */
@@ -60,7 +59,7 @@ export class Persistence {
   #isOpen = false
   #notReturned = 0
   #snapshotsSkipped = 0
-  /** What was given, with defaults filled in. */
+  /** The effective settings, including defaults. */
   readonly settings: PersistenceSettings
 
   private constructor(system: ActorSystem, options: PersistenceOptions) {
@@ -86,12 +85,12 @@ export class Persistence {
     this.#health = new StoreHealth(system, store, this.#breaker)
     this.#health.watch(restMs, () =>
       this.ids({ after: LAST_ID, limit: 1 }).catch((error: unknown) => {
-        // A database that is not in UTF-8 rejects that id.
+        // A database whose encoding is not UTF-8 rejects LAST_ID.
         if (!isBadQuery(error)) throw error
         return this.ids({ limit: 1 })
       }),
     )
-    // Not before the last actor is gone: until then there may be something to write.
+    // Close the store only after all actors have stopped, because they may still write.
     void system.whenTerminated
       .then(() => store.close())
       .catch((error: unknown) =>
@@ -102,7 +101,7 @@ export class Persistence {
       )
   }
 
-  /** Starts it with its store. PERSISTENCE_STARTED when that was done before. */
+  /** Starts persistence for `system`. Throws PERSISTENCE_STARTED on a second call. */
   static start(system: ActorSystem, options: PersistenceOptions): Persistence {
     if (isStarted(system)) {
       throw new PersistenceError(
@@ -116,30 +115,30 @@ export class Persistence {
     return persistence
   }
 
-  /** The one of this system. PERSISTENCE_NOT_STARTED before `start`. */
+  /** Returns the system's instance. Throws PERSISTENCE_NOT_STARTED before `start`. */
   static get(system: ActorSystem): Persistence {
     return system.extension(extension)
   }
 
-  /** What was counted so far. */
+  /** The counters since the start. */
   get metrics(): PersistenceMetrics {
     return { ...this.#counts, recoveriesWaiting: this.#permits.waiting }
   }
 
   /**
-   * For `readyChecks`: true once the store was reached, and from then on. A node with a wrong password never
-   * becomes ready; when the store fails later it does so for all nodes, and none of them is better than another.
+   * Whether the store was ever reached, for `readyChecks`. A node with a wrong password never becomes ready. Later
+   * outages do not reset this, because they affect all nodes equally.
    */
   get isReady(): boolean {
     return this.#health.wasReached
   }
 
-  /** For alarms and dashboards: whether the store can be used now. Known within `restMs` and a call. */
+  /** Whether the store is available, for alerts and dashboards. It lags by at most `restMs` plus one call. */
   get health(): PersistenceHealth {
     return this.#health.now
   }
 
-  /** Ids of entities that are stored, by tag, page by page: what a job needs that visits all of them. */
+  /** Returns a page of stored entities' ids, optionally by tag, for jobs that visit every entity. */
   async ids(query: IdQuery): Promise<readonly string[]> {
     const checked: IdQuery = {
       ...textIn(query, 'tag'),
@@ -149,7 +148,7 @@ export class Persistence {
     return await this.#call(() => this.#store.ids(checked))
   }
 
-  /** Entities whose `dueAt` is at most `until`, earliest first. INVALID_SETTING if the store has no `due`. */
+  /** Lists entities with `dueAt <= until`, earliest first. Rejects with INVALID_SETTING if the store lacks `due`. */
   async due(query: DueQuery): Promise<readonly Due[]> {
     const due = this.#store.due?.bind(this.#store)
     if (due === undefined) throw new PersistenceError('INVALID_SETTING', this.#noDueIndex)
@@ -163,13 +162,13 @@ export class Persistence {
     return typeof this.#store.rows?.expiring === 'function'
   }
 
-  /** The value of each key of an entity, or undefined. INVALID_SETTING if the store has no rows. */
+  /** Reads an entity's rows by key; missing rows are undefined. Rejects with INVALID_SETTING without `hasRows`. */
   async getRows(id: string, keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
     const rows = this.#rows
     return await this.#call(() => rows.get(id, keys))
   }
 
-  /** A page of the rows of an entity, in key order. INVALID_SETTING if the store has no rows. */
+  /** Reads a page of an entity's rows, in key order. Rejects with INVALID_SETTING without `hasRows`. */
   async rowRange(id: string, range: RowRange): Promise<readonly Row[]> {
     const rows = this.#rows
     if (!(range.bytesMax >= 0))
@@ -178,7 +177,7 @@ export class Persistence {
     return await this.#call(() => rows.range(id, checked))
   }
 
-  /** Entities whose `expiresAt` is at most `until`, earliest first. INVALID_SETTING if the store has no rows. */
+  /** Lists entities with `expiresAt <= until`, earliest first. Rejects with INVALID_SETTING without `hasRows`. */
   async expiring(query: DueQuery): Promise<readonly Due[]> {
     const rows = this.#rows
     const checked = checkedDueQuery(query)
@@ -203,8 +202,8 @@ export class Persistence {
   }
 
   /**
-   * Runs `load`, the whole recovery of one entity, with at most `recoveriesMax` running at once, and records
-   * it in the metrics. RECOVERY_FAILED when it throws.
+   * Runs `load`, one entity's whole recovery, within the `recoveriesMax` concurrency limit, and records its metrics.
+   * Rejects with RECOVERY_FAILED if it throws.
    */
   recover<T>(id: string, load: () => Promise<T>): Promise<T> {
     const counts = this.#counts
@@ -227,8 +226,8 @@ export class Persistence {
   }
 
   /**
-   * The latest revision and state of an entity. Fences writers whose epoch is lower than `epoch`. A store
-   * without rows ignores `fence`: it fences the id, and returns no generation.
+   * Loads an entity's latest revision and state, and fences writers with a lower `epoch`. A store without rows ignores
+   * `fence`: it fences the id, and returns no generation.
    */
   async load(id: string, epoch: number, fence?: LoadFence): Promise<Loaded> {
     const loaded = await this.#call(() =>
@@ -246,7 +245,10 @@ export class Persistence {
     return typeof this.#store.peek === 'function'
   }
 
-  /** The latest revision and state of an entity, without fencing its owner. INVALID_SETTING if the store has no `peek`. */
+  /**
+   * Reads an entity's latest revision and state without fencing its owner. Rejects with INVALID_SETTING if the store
+   * lacks `peek`.
+   */
   async peek(id: string, headBytes?: number): Promise<Peeked> {
     const peek = this.#store.peek?.bind(this.#store)
     if (peek !== undefined)
@@ -257,14 +259,14 @@ export class Persistence {
     )
   }
 
-  /** Up to `limit` events of an entity that follow revision `after`, oldest first. */
+  /** Reads up to `limit` of an entity's events after revision `after`, oldest first. */
   async events(id: string, after: number, limit: number): Promise<readonly Stored[]> {
     if (!Number.isSafeInteger(after)) throw badQuery('after must be a revision')
     const page = limitOf(limit)
     return await this.#call(() => this.#store.events(id, after, page))
   }
 
-  /** Stores one change atomically. WRITE_FAILED when the outcome is unknown: load the entity again. */
+  /** Stores one change atomically. Rejects with WRITE_FAILED if the outcome is unknown; then reload the entity. */
   async write(write: Write): Promise<WriteOutcome> {
     if (write.dueAt !== undefined) {
       if (this.#store.due === undefined) return { type: 'Refused', reason: this.#noDueIndex }
@@ -311,7 +313,7 @@ export class Persistence {
     eventStream.publish(EpochRefusedEvents, { type: 'EpochRefused', path, epoch, newer })
   }
 
-  /** A change can never be stored. @internal */
+  /** Reports a change that can never be stored. @internal */
   refused(id: string, reason: string): void {
     this.#counts.refused++
     this.#system.log.error(
@@ -320,7 +322,7 @@ export class Persistence {
     )
   }
 
-  /** A snapshot cannot be stored; its events are. @internal */
+  /** Reports a snapshot that was omitted from its events' write. @internal */
   snapshotSkipped(id: string, reason: string): void {
     const count = ++this.#snapshotsSkipped
     this.#log.warn(
@@ -334,7 +336,7 @@ export class Persistence {
     return this.#snapshotsSkipped
   }
 
-  /** A handler made an effect and did not return it. @internal */
+  /** Warns that a handler created an effect without returning it. @internal */
   notReturned(id: string, effect: string): void {
     const count = ++this.#notReturned
     mistakeLog(this.#system, { log: this.#log, subject: effect, isSuspicion: true }).warn(
@@ -343,7 +345,7 @@ export class Persistence {
     )
   }
 
-  /** An object in `empty` cannot be copied, and an earlier recovery has used it. @internal */
+  /** Warns that several recoveries share an uncopyable object in `empty`. @internal */
   emptyShared(id: string, type: string): void {
     this.#log.warn(
       { id, type },
@@ -363,7 +365,7 @@ export class Persistence {
     }
   }
 
-  /** A store that could not be opened is tried again by the next call. */
+  /** Opens the store once. After a failure, the next call retries. */
   #opened(): Promise<void> {
     this.#opening ??= this.#store.open({ callTimeoutMs: this.settings.callTimeoutMs }).then(
       () => {
@@ -377,7 +379,7 @@ export class Persistence {
     return this.#opening
   }
 
-  /** The store as errors name it. */
+  /** The store's description for error messages. */
   get #where(): string {
     const { name, place } = this.#store
     return place === undefined ? `the store (${name})` : `${place} (${name})`
@@ -401,7 +403,7 @@ export class Persistence {
   }
 }
 
-/** The caller's mistake, which says nothing about the health of the store. */
+/** Detects a caller's mistake, which must not count against the store's health. */
 function isBadQuery(error: unknown): boolean {
   return error instanceof PersistenceError && error.code === 'INVALID_ID'
 }
@@ -423,7 +425,7 @@ function checkedDueQuery(query: DueQuery): DueQuery {
   return { ...query, limit: limitOf(query.limit) }
 }
 
-/** Queries often come from a request, so their types are checked. */
+/** Validates and clamps a limit, which often comes from an untyped request. */
 function limitOf(limit: unknown): number {
   const count = Number(limit ?? Infinity)
   if (!(count >= 0)) throw badQuery(`limit must be a number >= 0, got ${count}`)
@@ -438,7 +440,7 @@ function textIn(query: IdQuery, name: 'tag' | 'after'): Partial<IdQuery> {
   throw badQuery(`${name} must be a string, got ${typeof text}`)
 }
 
-/** No id follows it, so that the query is cheap in every store. */
+/** Sorts after all ids, which keeps the health check's query cheap. */
 const LAST_ID = '\u{10FFFF}'
 
 const extension: Extension<Persistence> = {

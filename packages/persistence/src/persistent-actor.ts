@@ -42,23 +42,23 @@ import { type Change, Pipeline } from './pipeline.ts'
 import { revisionAfter, type Write, type WriteOutcome } from './store.ts'
 import { strictHandler } from './strict-checks.ts'
 
-/** What durable state and event sourcing have in common. */
+/** The options shared by `DurableState` and `EventSourced`. */
 export interface PersistentOptions<in out Command, in out State> {
   /**
-   * Names the entity in the store, for ever: `account|42`, of its type and its id. The id alone is refused
-   * (INVALID_ID): another type may have an entity of that id, and would get this state. 1 to 500
-   * characters, none of them a control character.
+   * The entity's permanent key in the store, made of its type and id: `account|42`. The bare entity id is rejected
+   * (INVALID_ID), because entities of other types would share its state. Use 1 to 500 characters, without control
+   * characters.
    */
   readonly id: string
   /** The state before anything was written, and after everything was deleted. Each use gets a deep copy. */
   readonly empty: State
   /**
-   * `entity.epoch` of an entity of `@troupe/sharding`. Once an owner with a higher epoch has loaded the
-   * state, writes of this one are refused, and it stops. Default 0: two actors that have the same id by
-   * mistake notice each other by their revisions (REVISION_CONFLICT).
+   * The fencing epoch: pass a sharded actor's `entity.epoch`. Once an owner with a higher epoch has loaded the state,
+   * this actor's writes are rejected, and it stops. Default 0, with which two actors that share an id are detected by
+   * REVISION_CONFLICT.
    */
   readonly epoch?: number
-  /** Words by which `Persistence.ids` finds the entity, of its newest state. Default: none. */
+  /** Derives from each new state the tags by which `Persistence.ids` finds the entity. Default: none. */
   readonly tags?: (state: State) => readonly string[]
   /**
    * Called after the load and before the first command, for example to start timers. With `defaults: '0.9'`, the
@@ -66,8 +66,8 @@ export interface PersistentOptions<in out Command, in out State> {
    */
   readonly onRecovered?: (state: State, context: ActorContext<Command>) => void
   /**
-   * As that of any behavior, with the state; return `Behaviors.same`, `unhandled` or `stopped`. An
-   * actor that is stopped while it writes hears of it with the state of before. Default: unhandled.
+   * Handles signals; return `Behaviors.same`, `unhandled` or `stopped`. An actor that is stopped during a write
+   * receives the state from before that write. Default: unhandled.
    */
   readonly onSignal?: (
     state: State,
@@ -75,12 +75,11 @@ export interface PersistentOptions<in out Command, in out State> {
     context: ActorContext<Command>,
   ) => Behavior<Command>
   /**
-   * The change that `command` asked for can never be stored: it cannot be encoded, or is too large. The
-   * state is as it was. A place to reply so; in any case it is counted and logged.
-   * Default: an ask fails with NOT_ENCODABLE.
+   * Called when a command's change cannot be encoded or is too large, so that you can reply. The state is unchanged,
+   * and the refusal is always counted and logged. Default: an ask fails with NOT_ENCODABLE.
    */
   readonly onRefused?: (state: State, command: Command, reason: string) => void
-  /** Most commands that wait while the state is loaded or written; one too many becomes a dead letter (MailboxFull). Default 4,096. */
+  /** The maximum number of queued commands. Excess commands become dead letters (MailboxFull). Default 4,096. */
   readonly commandsMax?: number
   /**
    * Handles further commands while a write is in flight, and stores their changes in one write. Default false.
@@ -92,7 +91,7 @@ export interface PersistentOptions<in out Command, in out State> {
   readonly pipelining?: boolean
 }
 
-/** Their names, for those that take more. */
+/** The shared option names, for validation. */
 export const PERSISTENT_OPTIONS: Readonly<Record<keyof PersistentOptions<never, never>, true>> = {
   id: true,
   empty: true,
@@ -108,11 +107,11 @@ export const PERSISTENT_OPTIONS: Readonly<Record<keyof PersistentOptions<never, 
 /** How one kind of persistence recovers and writes. */
 export interface Recipe<Command, Persisted, State> extends PersistentOptions<Command, State> {
   readonly onCommand: OnCommand<Command, Persisted, State>
-  /** Undefined when the entity has a newer owner. */
+  /** Loads the state. Returns `Fenced` if the entity has a newer owner. */
   recover(persistence: Persistence): Promise<Recovered<State> | Fenced>
-  /** What `values` make of `current`, and what has to be written for it. Throws when that cannot be encoded. */
+  /** Applies `values` to `current`, and encodes the write. Throws if encoding fails. */
   next(current: State, values: readonly Persisted[]): Omit<Change<State>, 'tags'>
-  /** The snapshot for a write that leads from revision `after` to `revision`, if one is due. */
+  /** Returns the snapshot for a write from revision `after` to `revision`, if one is due. */
   snapshot?(
     state: State,
     after: number,
@@ -128,27 +127,27 @@ export type OnCommand<Command, Persisted, State> = (
   context: ActorContext<Command>,
 ) => Effect<Persisted, State> | Promise<Effect<Persisted, State>>
 
-/** What an actor knows of its entity. */
+/** An entity's confirmed state. */
 export interface Recovered<out State> {
   /** `Empty`: the store holds no state or event, because none was written or they were deleted. */
   readonly type: 'Recovered' | 'Empty'
   readonly state: State
-  /** Of the last write. */
+  /** The last write's revision. */
   readonly revision: number
 }
 
-/** The entity is somebody else's. */
+/** The entity has a newer owner. */
 export interface Fenced {
   readonly type: 'Fenced'
   readonly epoch: number
 }
 
 /**
- * An actor whose state is in a store.
+ * Creates the behavior behind `DurableState` and `EventSourced`.
  *
- * While it loads, or writes without `pipelining`, commands wait in its mailbox, in order, where a
- * stop, a passivation or a restart finds them as it does those of any actor. After a write whose
- * outcome is not known the state is loaded again, whatever supervision makes of the failure.
+ * During a load, or a write without `pipelining`, commands wait in the ordinary mailbox, so stops, passivation and
+ * restarts treat them like any messages. After a write with an unknown outcome, the state is reloaded, even if
+ * supervision resumes the actor.
  */
 export function persistentActor<Command, Persisted, State>(
   recipe: Recipe<Command, Persisted, State>,
@@ -159,12 +158,12 @@ export function persistentActor<Command, Persisted, State>(
     limitMailbox(context, recipe.commandsMax ?? COMMANDS_MAX)
     const onCommand = strictHandler(recipe, context)
     const actor = new PersistentActor(onCommand ? { ...recipe, onCommand } : recipe, context)
-    // The load comes before the mailbox, so that a failed start consumes no command and each signal finds the state.
+    // Load before any queued message, so that a failed start consumes no command, and signal handlers have the state.
     ;(context.self as ActorCell).giveBack(new Special('Signal', undefined, LOAD_STATE))
     setPersistent(context, actor)
     return Behaviors.receive(
       (message) => actor.receive(message),
-      // The runtime takes a promise from this one as it does from the handler of messages.
+      // The runtime awaits a promise from these internal signals, as it does for messages.
       (signal) => actor.signalled(signal) as Behavior<Command>,
     )
   })
@@ -175,17 +174,20 @@ class PersistentActor<Command, Persisted, State> {
   readonly #context: ActorContext<Command>
   readonly #persistence: Persistence
   #current: Recovered<State> | undefined
-  /** Whether `#current` is what the store has; after a write that failed nobody knows. */
+  /** Whether `#current` is known to match the store. False after a failed write. */
   #isCertain = false
   #hasFailedToLoad = false
   hasStarted = false
-  /** A change was not stored, but its handler may have changed the state in place. */
+  /** Whether a handler whose change was not stored may have mutated the state. */
   #isTainted = false
   #turn: Turn<Command> | undefined
   readonly #pipeline: Pipeline<State, Held<Command, Persisted, State>> | undefined
   /** The pipelined write in flight. Never rejects. */
   #writing: Promise<void> | undefined
-  /** By type of command: its writes since the stash was last empty. After many, it is assumed to release nothing. */
+  /**
+   * The writes per command type since the stash was last empty. Beyond STASH_WAITS_MAX, a type is assumed never to
+   * unstash.
+   */
   #stashWaits: Map<string, number> | undefined
   /** A stop or failure that takes effect once the pipeline has drained. */
   #ending: (() => Behavior<Command>) | undefined
@@ -246,13 +248,13 @@ class PersistentActor<Command, Persisted, State> {
     const { recoveryTimeoutMs } = this.#persistence.settings
     const usualMs = limitHandlers(this.#context, recoveryTimeoutMs)
     const recovering = this.#persistence.recover(id, () => this.#recipe.recover(this.#persistence))
-    // The wait for this handler begins when the turn ends; the limit is meant for none after it.
+    // The runtime reads the timeout when this handler returns, so restore the usual one right afterwards.
     void Promise.resolve().then(() => limitHandlers(this.#context, usualMs))
     const recovered = await recovering.catch((error: unknown) => {
       if (this.#turn !== turn) this.#drop(turn)
-      // It was told to resume, which skips what fails: put back, the command would be tried for ever.
+      // A repeated failure means that supervision resumed the actor. Requeuing the command would retry it forever.
       else if (this.#hasFailedToLoad) this.#drop(turn, 'StateNotLoaded')
-      // Nobody has looked at it yet, so the next life of the actor does.
+      // The command has not been handled, so keep it for the restarted actor.
       else this.#putBack(turn.command)
       this.#hasFailedToLoad = true
       throw error
@@ -285,7 +287,7 @@ class PersistentActor<Command, Persisted, State> {
     this.hasStarted = true
     if (turn.command === LOAD_STATE || this.#turn !== turn) return Behaviors.same
     if (skips(cell, turn.command, 'App')) return Behaviors.same
-    // The command has its own time, not what is left of that for loading.
+    // Give the command a full timeout, independent of the load's.
     renewHandlerLimit(this.#context)
     return this.#run(recovered, turn)
   }
@@ -306,9 +308,9 @@ class PersistentActor<Command, Persisted, State> {
     turn: Turn<Command>,
     effect: Effect<Persisted, State>,
   ): Next<Command> {
-    // The actor has ended, or begun anew, while this was on its way.
+    // The actor stopped or restarted while the handler was running.
     if (this.#turn !== turn) return Behaviors.same
-    // `return command satisfies never`, for one that the compiler does not know.
+    // The handler ended with `return command satisfies never` for an unknown command.
     if ((effect as unknown) === turn.command) return Behaviors.unhandled
     if (!isEffect(effect)) throw noEffect(this.#recipe.id, effect)
     switch (effect.type) {
@@ -404,7 +406,7 @@ class PersistentActor<Command, Persisted, State> {
     return tracerOf(this.#context.system)?.storing(this.#context.self)
   }
 
-  /** Only for use after a recovery. */
+  /** The confirmed state. Valid only after recovery. */
   get #durable(): Recovered<State> {
     return this.#current as Recovered<State>
   }
@@ -505,7 +507,7 @@ class PersistentActor<Command, Persisted, State> {
         carried,
         stored: this.#storing(),
       })
-      // After a change in place, later commands would alter what this one's callback sees.
+      // The state was mutated in place, so later commands would change what this command's callback sees.
       if (change.next === state && typeof state === 'object') return this.#drain(turn)
       // Commands that are already in the mailbox join this write.
       if (latest === undefined) signalSelf(this.#context, ADVANCE)
@@ -532,7 +534,7 @@ class PersistentActor<Command, Persisted, State> {
     return this.#ending === undefined ? Behaviors.same : this.#drain(turn)
   }
 
-  /** Takes no command until every write has settled; then finishes the turn's command with `finish`. */
+  /** Suspends commands until every write has settled, then completes the current command with `finish`. */
   #drain(turn: Turn<Command>, finish?: () => Next<Command>): Next<Command> {
     if (this.#turn !== turn) return Behaviors.same
     this.#release()
@@ -621,7 +623,7 @@ class PersistentActor<Command, Persisted, State> {
     return (this.#turn = { command: LOAD_STATE as Command })
   }
 
-  // ---- commands that have no effect ----
+  // ---- commands that are not applied ----
 
   #putBack(command: Command): void {
     if (command === LOAD_STATE) return
@@ -662,7 +664,7 @@ class PersistentActor<Command, Persisted, State> {
   }
 }
 
-/** None of ours: whoever is supervised for a store that fails must not take this for one. */
+/** Creates an `ActorError`, so that supervisors of `PersistenceError` do not mistake this bug for a store failure. */
 function noEffect(id: string, returned: unknown): ActorError {
   return new ActorError(
     'INVALID_BEHAVIOR',
@@ -684,7 +686,7 @@ function unconfirmed(id: string, cause: string): AskFailure {
   )
 }
 
-/** `request` with `attempts` retries this code, as it does a timeout. */
+/** Creates an OUTCOME_UNKNOWN failure, which `request` with `attempts` retries like a timeout. */
 function outcomeUnknown(cause: unknown): AskFailure {
   return { code: 'OUTCOME_UNKNOWN', message: reasonOf(cause) }
 }
@@ -704,7 +706,7 @@ function conflict(id: string, known: number, stored: number): PersistenceError {
 }
 
 function checkId(id: string): void {
-  // Half a surrogate pair would be another character in some stores.
+  // Some stores would replace a lone surrogate with another character.
   if (id.length >= 1 && id.length <= ID_LENGTH_MAX && !/[\p{Cc}\p{Cs}]/u.test(id)) return
   throw new PersistenceError(
     'INVALID_ID',
@@ -712,12 +714,12 @@ function checkId(id: string): void {
   )
 }
 
-/** All types of entities share a store: what is stored for order 42 must not be found by customer 42. */
+/** Rejects a bare entity id. All types share the store, so order 42 would collide with customer 42. */
 function checkIsMoreThanName(
   { id, epoch }: { readonly id: string; readonly epoch?: number },
   { path }: ActorRef<never>,
 ): void {
-  // Only entities have an epoch, and their actors are named by the id that they have within their type.
+  // An epoch indicates a sharded actor, whose name is its bare entity id.
   if (epoch === undefined || !path.endsWith(`/${nameFor(id)}`)) return
   throw new PersistenceError(
     'INVALID_ID',
@@ -725,7 +727,7 @@ function checkIsMoreThanName(
   )
 }
 
-/** What handles one message. Another one is current once the actor waits for it no more. */
+/** Identifies the handling of one command. Async work compares it with `#turn` to detect that it was abandoned. */
 interface Turn<Command> {
   readonly command: Command
 }

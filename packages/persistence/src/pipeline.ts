@@ -13,11 +13,11 @@ export interface Group<State, Held> {
   readonly events: Encoded[]
   eventBytes: number
   readonly held: Held[]
-  /** Set by the driver when the write has settled. */
+  /** Set by the actor when the write settles. */
   outcome?: WriteOutcome | { readonly type: 'Failed'; readonly error: unknown }
 }
 
-/** The changes of one entity that are not durable yet: at most one group in flight, and one that collects. */
+/** One entity's changes that are not durable yet: at most one group being written, and one collecting new changes. */
 export class Pipeline<State, Held> {
   #inFlight: Group<State, Held> | undefined
   #collecting: Group<State, Held> | undefined
@@ -27,7 +27,7 @@ export class Pipeline<State, Held> {
     return this.#collecting ?? this.#inFlight
   }
 
-  /** Backpressure: the entity takes no command until the pipeline has drained. */
+  /** Whether the entity must suspend commands until the pipeline drains. */
   get isFull(): boolean {
     const { latest } = this
     if (latest === undefined) return false
@@ -48,7 +48,7 @@ export class Pipeline<State, Held> {
     group.held.push(held)
   }
 
-  /** The group to write now, if there is one and none is in flight. */
+  /** Returns the next group to write, if any, unless one is in flight. */
   start(): Group<State, Held> | undefined {
     if (this.#inFlight !== undefined) return undefined
     this.#inFlight = this.#collecting
@@ -64,7 +64,7 @@ export class Pipeline<State, Held> {
     return group
   }
 
-  /** Discards everything, and returns what was held. */
+  /** Discards all changes, and returns their waiting commands. */
   abort(): Held[] {
     const held = [...(this.#inFlight?.held ?? []), ...(this.#collecting?.held ?? [])]
     this.#inFlight = this.#collecting = undefined

@@ -14,7 +14,7 @@ import {
   type WriteOutcome,
 } from './store.ts'
 
-/** What a batch does about a lock of another transaction: waits briefly, skips the item, or waits. */
+/** How a batch treats a locked record: it waits briefly, skips the item, or waits for the full timeout. */
 export type Locks = 'Brief' | 'Skip' | 'Wait'
 
 /** A database function that takes a batch. */
@@ -26,7 +26,10 @@ export interface Operation<Item, Result> {
   refused(error: unknown): Result
 }
 
-/** Each function returns some of these columns. A `bigint` arrives as text: the server may round floats. */
+/**
+ * A batch function's result row, with a subset of these columns. `bigint` values arrive as text, because the server may
+ * round floats.
+ */
 export interface Reply {
   readonly place: number
   readonly is_locked?: boolean
@@ -160,7 +163,7 @@ class Data {
     return this.#buffer.subarray(0, this.#end)
   }
 
-  /** Returns the start, counted from 1. */
+  /** Appends `bytes`, and returns their 1-based offset. */
   add(bytes: Uint8Array): number {
     this.#buffer.set(bytes, this.#end)
     this.#end += bytes.length
@@ -183,7 +186,7 @@ function packRows(changes: readonly RowChange[], data: Data): Record<string, num
   }
 }
 
-/** The groups in which `writes` may create a record (shared lock) or remove one (exclusive lock), as JSON. */
+/** Lists, as JSON, the groups in which `writes` may create a record (shared lock) or remove one (exclusive lock). */
 function groupsToLock(writes: readonly Write[]): string | null {
   const groups = new Map<string, boolean>()
   for (const { fence, after, removes } of writes) {
@@ -201,7 +204,7 @@ export function packedTags({ tags, indexes }: Write): string[] {
   return packTags(tags, indexes).map(wellFormed)
 }
 
-/** Replaces lone surrogates, as encoding a searched tag in UTF-8 does. */
+/** Replaces lone surrogates as UTF-8 encoding does, so stored tags match searched tags. */
 function wellFormed(tag: unknown): string {
   return String(tag).replaceAll(/\p{Cs}/gu, '\uFFFD')
 }

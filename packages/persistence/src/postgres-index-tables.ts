@@ -1,6 +1,6 @@
 /**
- * An entity's index entries travel in its `tags`: after `ENTRIES_MARK`, each as `NAME` or `NAME KEY`. So a write
- * that keeps them takes the fast path, and a write of release 0.2.0 replaces them and fires the trigger.
+ * Appends index entries to an entity's `tags`, after `ENTRIES_MARK`, as `NAME` or `NAME KEY`. A write with unchanged
+ * entries thus takes the fast path, and one from release 0.2.0 removes them and fires the trigger.
  */
 import { postgresFunction } from '@troupe/actor/spi'
 import { ENTRIES_MARK, type IndexEntry } from './indexes.ts'
@@ -30,7 +30,7 @@ export function unpackTags(packed: readonly string[]): {
 
 const MARK = `E'\\x01indexes'`
 
-/** The round with the name '' belongs to no index. Each `begin` changes it. */
+/** The round named '' is a sentinel that each `begin_index` updates, to conflict with concurrent writes. */
 const TABLES = `
     create table SCHEMA.entity_index_entries (
       name text collate "C" not null, place bytea not null, id text collate "C" not null, primary key (name, place)
@@ -48,8 +48,8 @@ const placeOf = (id: string): string =>
   `decode(split_part(entry, ' ', 2), 'hex') || convert_to(${id}, 'UTF8')`
 
 /**
- * The `delete` of rounds locks their table until the commit, even if it finds nothing, and `begin_index` waits for
- * that lock. Above READ COMMITTED it could miss a new round; the lock on the round '' then fails the write.
+ * Deleting from `entity_index_rounds` locks that table until the commit, even without a match, so `begin_index` waits.
+ * Above READ COMMITTED, the delete could miss a new round; locking the sentinel round '' then fails the write.
  */
 const TRIGGER_FUNCTIONS = `
     create or replace function SCHEMA.reindex_tags() returns trigger language plpgsql
@@ -129,7 +129,7 @@ const FINISH = postgresFunction(
         where name = index_name and round::text = expected and not is_complete`,
 )
 
-/** The upper bound is applied to the page, so that the scan has one start and a bounded length. */
+/** The upper bound is applied after `limit`, so the index scan has one start and a bounded length. */
 const MISSING = postgresFunction(
   'read_index_gaps',
   'index_name text, entity_type text, after_id text, page bigint',
@@ -145,8 +145,9 @@ const MISSING = postgresFunction(
 )
 
 /**
- * One statement, and so one snapshot. It returns no row if the index is incomplete. Otherwise the page is one value,
- * which is cheaper than rows. Each hit has the version and the lengths of place, id and state, then place and state.
+ * Reads an index page in one statement, and so one snapshot. An incomplete index yields no row. The page is packed into
+ * one value, which is cheaper than rows: per hit, the version, the lengths of `place`, `id` and `state`, then `place`
+ * and `state`.
  */
 const findEntries = (order: string): string => `return query
           select (

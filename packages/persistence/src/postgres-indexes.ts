@@ -50,7 +50,7 @@ export class PostgresIndexes implements IndexStore {
 
   async begin(index: string): Promise<void> {
     checkIndexName(index)
-    // Writes queue behind a `begin` that waits, so it waits briefly. The caller then finds no round.
+    // Writes queue behind a blocked `begin_index`, so it gives up quickly. The caller then finds no round.
     await this.#database.call('begin_index', [index], BEGIN_MS).catch((error: unknown) => {
       if ((error as { readonly code?: string }).code !== '55P03') throw error
     })
@@ -70,7 +70,7 @@ export class PostgresIndexes implements IndexStore {
   }
 }
 
-/** Reads the value that `read_index` returns. A place ends with the id. */
+/** Unpacks the result of `read_index`. Each position ends with the entity's id. */
 function hitsIn(page: Buffer): IndexHit[] {
   const hits: IndexHit[] = []
   for (let at = 0; at < page.length;) {

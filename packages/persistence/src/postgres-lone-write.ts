@@ -1,10 +1,10 @@
-/** A cheaper statement for a batch that only replaces the state of one record, as a caller who waits for each reply makes. */
+/** A cheaper statement for a batch that only replaces one record's state, which is typical of sequential callers. */
 import { packedTags } from './postgres-batches.ts'
 import type { Write } from './store.ts'
 
 /**
- * The update has the conditions of the first one in `write_records`, to which any other case is passed. A function keeps
- * its plan also behind a pooler, whereas planning a plain `update` would take as long as this saves.
+ * Tries the fast-path update of `write_records`, and otherwise calls that function. A function keeps its plan even
+ * behind a pooler, whereas planning a plain `update` would cancel the saving.
  */
 export const LONE_WRITE_FUNCTION = `create or replace function SCHEMA.write_state(wait_ms int, entity text, writer bigint,
       base bigint, due bigint, expires bigint, gen bigint, new_tags text[], data bytea, new_version int)
@@ -25,14 +25,14 @@ export const LONE_WRITE_FUNCTION = `create or replace function SCHEMA.write_stat
           'gen', gen, 'tags', new_tags, 'state', array[1, length(data), new_version])), null, data) as reply);
     end $function$`
 
-/** The function is optional, because a node whose role does not own the tables cannot create it. */
+/** Checks for `write_state`, which is optional because only the tables' owner can create it. */
 export const HAS_LONE_WRITE = `select from pg_proc where oid = to_regproc(format('%I.write_state', $1::text))
   and has_function_privilege(oid, 'execute')`
 
 export const LONE_WRITE =
   'select SCHEMA.write_state($1, $2, $3, $4, $5, $6, $7, $8, $9, $10) as replies where DURABLE_COMMIT is not null'
 
-/** The values of `LONE_WRITE`. Undefined if the write needs `write_records`. */
+/** Returns the parameters of `LONE_WRITE`, or undefined if the write needs `write_records`. */
 export function loneWriteValues(write: Write, waitMs: number): unknown[] | undefined {
   const { id, epoch, after, dueAt, expiresAt, fence, state } = write
   const hasMore =

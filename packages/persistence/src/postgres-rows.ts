@@ -48,8 +48,8 @@ const TRIGGER_FUNCTIONS = `
     revoke execute on function SCHEMA.reindex_tags, SCHEMA.erase_rows from public`
 
 /**
- * Changes only the catalog. The functions of version 3 leave both columns as they are. Records that are
- * inserted without an earlier claim would fill their pages, and leave no room for heap-only updates.
+ * Alters only the catalog; version 3's functions ignore both new columns. The fill factor leaves room for heap-only
+ * updates, because records first inserted with their state would fill their pages.
  */
 const ALTER_ENTITIES = `
     alter table SCHEMA.entities add column generation bigint, add column expires_at bigint;
@@ -121,8 +121,8 @@ const skipLocked = (needsGroup: string): string => `if locks = 'Skip' then
         end if`
 
 /**
- * Returns a row for each load, with the higher of the epochs of the record and its group. A record and the
- * generation come from one snapshot. A load that raises no epoch locks nothing.
+ * Returns a row per load, with the higher of the record's and its group's epochs. The record and generation come from
+ * one snapshot. A load that raises no epoch locks nothing.
  */
 const LOAD = postgresFunction(
   'load_records',
@@ -185,11 +185,11 @@ const LOAD = postgresFunction(
       end`,
 )
 
-/** The bytes of `data` that the elements `i` and `i + 1` of an array give as start and length. */
+/** Builds SQL that slices `data`, with start `array[i]` and length `array[i + 1]`. */
 const slice = (array: string, i: string): string =>
   `substr(data, ${array}[${i}], ${array}[${i} + 1])`
 
-/** The client has reduced the changes to disjoint ranges and distinct keys, to be applied in this order. */
+/** Applies range deletes, key deletes, then puts. `netChanges` has made the ranges disjoint and the keys distinct. */
 const CHANGE_ROWS = `owner := ${hashOf('w.id')};
           for i in 1 .. cardinality(w.ranges) by 4 loop
             delete from SCHEMA.entity_rows
@@ -342,7 +342,7 @@ const RANGE = postgresFunction(
       end if`,
 )
 
-/** The upper bound is applied to the page, so that the scan has one start and a bounded length. */
+/** The upper bound is applied after `limit`, so the index scan has one start and a bounded length. */
 const EXPIRING = postgresFunction(
   'read_expiring',
   'until_ms bigint, after_ms bigint, after_id text, page bigint',
@@ -354,7 +354,7 @@ const EXPIRING = postgresFunction(
 )
 
 /**
- * What schema 4 adds to version 3: rows, expiry times and group fences. It has its own version table, because
+ * Schema version 4's additions: rows, expiry times and group fences. They have a separate version table, because
  * release 0.2.0 does not start if `migrations` lists a version above 3.
  */
 export const ROWS_LAYOUT: PostgresLayout = {

@@ -1,6 +1,6 @@
 /**
- * States and events in PostgreSQL (13 or later): the store that all nodes of a cluster share. Needs the
- * package `pg` (8.11 or later), which nothing else of this package loads: install it beside this one.
+ * Stores states and events in PostgreSQL (13 or later), shared by a cluster's nodes. Install the package `pg` (8.11 or
+ * later), which only this entry point loads.
  *
  * @module
  */
@@ -51,13 +51,16 @@ import {
   type WriteOutcome,
 } from './store.ts'
 
-/** Which database `postgresStore` uses, and how. */
+/** Options for `postgresStore`. */
 export interface PostgresStoreOptions {
-  /** `postgresql://user:password@host:5432/database`, with `?sslmode=verify-full` and the like. */
+  /**
+   * The connection URL: `postgresql://user:password@host:5432/database`, optionally with parameters such as
+   * `?sslmode=verify-full`.
+   */
   readonly url: string
   /** Maximum number of connections of this node. Default 10. */
   readonly connectionsMax?: number
-  /** The schema of its tables, created if it is missing. Any legal name, case-sensitive. Default `troupe`. */
+  /** The schema for the store's tables, created if missing. Any legal name, case-sensitive. Default `troupe`. */
   readonly schema?: string
 }
 
@@ -75,8 +78,8 @@ export function postgresStore(
 }
 
 /**
- * The SQL script that creates or migrates the tables of `postgresStore`, for a privileged role to run. It is
- * one transaction, and idempotent. With `role` it also grants that role the privileges that the store needs.
+ * Returns the SQL script that creates or migrates the tables of `postgresStore`, for a privileged role to run. It is
+ * one idempotent transaction. With `role`, it also grants that role the store's privileges.
  */
 export function migrationSql(
   options: { readonly schema?: string; readonly role?: string } = {},
@@ -95,7 +98,7 @@ class PostgresStore implements PersistenceStore {
   #hasLoneWrite = false
   readonly #loads = this.#batcher(LOADS)
   readonly #writes = this.#batcher(WRITES)
-  /** Writes of many rows take long, so others share neither their statement nor their queue. */
+  /** A separate queue for slow writes of many rows, so they do not delay other writes. */
   readonly #bulkWrites = this.#batcher(WRITES)
   readonly #gets = this.#batcher(GETS)
   readonly rows: RowStore = {
@@ -146,7 +149,10 @@ class PostgresStore implements PersistenceStore {
     return this.#loads.add({ id, epoch, fence }, 0)
   }
 
-  /** If `peek` is still this function, no wrapper decodes its result, and a node may pass `headBytes`. */
+  /**
+   * The original `peek`. Callers pass `headBytes` only if `peek` still equals it, because a wrapper might decode the
+   * truncated state.
+   */
   get unwrappedPeek(): unknown {
     // oxlint-disable-next-line typescript/unbound-method -- it is only compared
     return PostgresStore.prototype.peek
@@ -266,8 +272,8 @@ class PostgresStore implements PersistenceStore {
   }
 
   /**
-   * A batch waits briefly for locks. Then it is repeated without the locked entities, which wait alone. One
-   * that fails on a value is halved until that value is alone. The server has rolled back in both cases.
+   * Runs a batch. After a brief lock timeout, retries it without the locked entities, which wait individually. After an
+   * invalid value, bisects it to isolate that item. The server has rolled back in both cases.
    */
   async #run<Item, Result>(
     operation: Operation<Item, Result>,
@@ -300,7 +306,7 @@ class PostgresStore implements PersistenceStore {
   }
 }
 
-/** A statement costs the node and the server far more CPU time than one more item in it. */
+/** Delays a flush, because another statement costs far more CPU than another item in a batch. */
 function linger(flush: () => void): () => void {
   const timer = detached(() => setTimeout(flush, LINGER_MS))
   return () => clearTimeout(timer)
@@ -310,7 +316,7 @@ function rethrowRead(error: unknown): never {
   throw isAboutValues(error) ? invalidQuery(error) : error
 }
 
-/** Data exception, constraint violation, program limit: the same values would fail again. */
+/** Detects data exceptions, constraint violations and program limits, which the same values would cause again. */
 function isAboutValues(error: unknown): boolean {
   return /^(22|23|54)/.test(codeOf(error))
 }
@@ -319,7 +325,7 @@ function codeOf(error: unknown): string {
   return (error as { readonly code?: string }).code ?? ''
 }
 
-/** No stored id holds a NUL, so the same ids follow this prefix. */
+/** Truncates a page cursor at NUL. No stored id contains one, so the same ids follow. */
 function beforeNul(id: string): string {
   return id.split('\0', 1)[0] as string
 }
@@ -335,11 +341,11 @@ const PEEK = `select revision, state, version, state_revision, generation,
 const PEEK_HEAD = `select revision, substr(state, 1, $2) as state, version, state_revision, generation,
   '{}'::text[] as tags from SCHEMA.entities where id = $1`
 const LOCK_TIMEOUT = '55P03'
-/** Undefined function, insufficient privilege. */
+/** The SQLSTATEs for undefined function and insufficient privilege. */
 const DROPPED_OR_DENIED = /^42(883|501)$/
 const BRIEF_MS = 250
 const LINGER_MS = 4
-/** The bytes that take the server about as long as one row does. */
+/** The server's cost of one row, in equivalent bytes. */
 const ROW_WEIGHT = 512
 const BULK_WEIGHT = 1_000 * ROW_WEIGHT
 /** A value is read as hexadecimal text, and V8 limits a string to 512 MiB. */

@@ -2,8 +2,8 @@ import { postgresFunction, type PostgresLayout } from '@troupe/actor/spi'
 import { LONE_WRITE_FUNCTION } from './postgres-lone-write.ts'
 
 /**
- * A GIN index cannot return ids in order, so that each page would sort all ids of a tag. A trigger maintains
- * this index instead, also for nodes that still write version 2. Tags are hashed to bound the key's size.
+ * A tag index table, because GIN cannot return ids in order and would sort a tag's ids for every page. A trigger
+ * maintains it, even for nodes on schema version 2. Hashing tags bounds the key size.
  */
 const TAG_INDEX = `
     create table SCHEMA.entity_tags (tag_hash bytea not null, id text collate "C" not null);
@@ -36,7 +36,7 @@ const TAG_INDEX = `
       for each row execute function SCHEMA.index_tags();
     create trigger clear_tags after truncate on SCHEMA.entities execute function SCHEMA.index_tags()`
 
-/** Leaves out an entity that another transaction has locked, if the caller asks for that. */
+/** Skips an entity locked by another transaction, if `skip_locked` is set. */
 const SKIP_LOCKED = `if skip_locked then
           perform from SCHEMA.entities where id = w.id for update skip locked;
           if not found and exists (select from SCHEMA.entities where id = w.id) then
@@ -47,7 +47,9 @@ const SKIP_LOCKED = `if skip_locked then
           end if;
         end if`
 
-/** Claims entities and returns those that exist. Every batch locks rows in the order of their ids: no deadlock. */
+/**
+ * Raises the entities' epochs, and returns those that exist. Batches lock rows in id order, which prevents deadlocks.
+ */
 const LOAD = postgresFunction(
   'load_entities',
   'skip_locked boolean, loads json',
@@ -140,7 +142,7 @@ const IDS = postgresFunction(
       end if`,
 )
 
-/** The upper bound is applied to the page, so that the scan has one start and a bounded length. */
+/** The upper bound is applied after `limit`, so the index scan has one start and a bounded length. */
 const DUE = postgresFunction(
   'read_due',
   'until_ms bigint, after_ms bigint, after_id text, page bigint',
@@ -152,10 +154,10 @@ const DUE = postgresFunction(
 )
 
 /**
- * Changes that alter no result, and so have no version: released nodes refuse one that they do not know.
+ * Optimizations that change no result. They have no schema version, because older nodes reject unknown versions.
  *
- * Only release 0.1.0 reads `entities_by_tag`, and every change of a tag or due time writes it. The released `read_due`
- * scans a whole page beyond its upper bound, including the dead entries that a long transaction keeps there.
+ * Only release 0.1.0 reads `entities_by_tag`, yet every change of a tag or due time writes it. Version 3's `read_due`
+ * scans a whole page beyond its upper bound, including dead entries that a long transaction retains.
  */
 const TUNING = `
     drop index SCHEMA.entities_by_tag;
@@ -169,8 +171,8 @@ const TUNING = `
     ).replace('create function', 'create or replace function')}`
 
 /**
- * Versions 1 to 3 of the schema. All text above is part of version 3. Only nodes of release 0.2.0 call
- * `load_entities` and `write_entities`.
+ * Schema versions 1 to 3. The SQL above, except TUNING, belongs to version 3. Only release 0.2.0 calls `load_entities`
+ * and `write_entities`.
  */
 export const LAYOUT: PostgresLayout = {
   versionTable: 'migrations',
@@ -199,7 +201,7 @@ export const LAYOUT: PostgresLayout = {
      bytes bytea not null,
      primary key (id, revision)
    )`,
-    // The default comes second: it is not for rows that are there, whose time nobody knows.
+    // Set the default separately, so that existing rows, whose write time is unknown, stay null.
     `alter table SCHEMA.entities add column written_at timestamptz;
    alter table SCHEMA.events add column written_at timestamptz;
    alter table SCHEMA.events alter column written_at set default now()`,

@@ -7,13 +7,13 @@
  * a report's own conditions stay outside it: they never see a hidden row or a row of another type.
  */
 
-/** U+FFFD, or `?` in a database that may not have it. */
+/** The replacement character U+FFFD, or `?` if the database's encoding may lack it. */
 const REPLACEMENT = `case when getdatabaseencoding() in ('UTF8', 'SQL_ASCII')
         then convert_from(decode('efbfbd', 'hex'), 'UTF8') else '?' end`
 
 /**
- * UTF-8 as text, or null if it is invalid. Replaces NUL, and all characters beyond ASCII if the database's
- * encoding lacks one. The repairs work on the escape format, in which `\134` is a backslash.
+ * Decodes UTF-8 to text, or null if invalid. Replaces NUL, and all non-ASCII characters if the database's encoding
+ * lacks any of them. Replacements operate on bytea's escape format, where `\134` is a backslash.
  */
 const TEXT_OF = String.raw`create function SCHEMA.view_text(bytes bytea) returns text
     language plpgsql stable strict cost 20 as $function$
@@ -31,9 +31,9 @@ const TEXT_OF = String.raw`create function SCHEMA.view_text(bytes bytea) returns
     end $function$`
 
 /**
- * JSON as jsonb, or null if it is invalid. jsonb cannot hold NUL and lone surrogates, which `JSON.stringify`
- * writes as escapes, so these are replaced. The exception block is a subtransaction that writes nothing and
- * takes no id. It costs less than validating first, with `pg_input_is_valid` or with regular expressions.
+ * Parses JSON to jsonb, or null if invalid. Escaped NULs and lone surrogates from `JSON.stringify` are replaced,
+ * because jsonb cannot hold them. The exception block is a read-only subtransaction that uses no transaction id. It is
+ * cheaper than validating first with `pg_input_is_valid` or regular expressions.
  */
 const JSON_OF = String.raw`create function SCHEMA.view_json(bytes bytea) returns jsonb
     language plpgsql stable strict cost 20 as $function$
@@ -53,8 +53,8 @@ const firstTypeFrom = (id: string): string => `(
           where id >= ${id} and strpos(id, '|') > 1 order by id limit 1)`
 
 /**
- * Types are found by skipping through the primary key, so that a condition on the type becomes a range of it.
- * An index on the type would slow writes, and lock the table while it is built.
+ * Lists entity types by skip-scanning the primary key, so that a filter on the type becomes a key range. An index on
+ * the type would slow writes, and lock the table while being built.
  */
 const TYPES = `with recursive types (type) as (
           select ${firstTypeFrom("''")}
@@ -62,13 +62,13 @@ const TYPES = `with recursive types (type) as (
           select ${firstTypeFrom("type || '}'")} from types where type is not null
         ) select type from types`
 
-/** Whether `e` is a record of `entity()` that continues with `field` after its format. */
+/** Tests whether `e` is an `entity()` record whose format version is followed by `field`. */
 const startsWith = (field: string): string =>
   `substr(e.state, 1, ${12 + field.length}) in ('{"troupe":1,${field}', '{"troupe":2,${field}')`
 
 /**
- * The records `e` of each type `t` that meet `condition`, decoded as `head.record`. The second part of the
- * union is empty, but counts as 100 rows: if the planner expects one row, a join of two views is quadratic.
+ * Selects each type `t`'s records `e` that meet `condition`, decoded as `head.record`. The union's empty second part
+ * adds 100 estimated rows: if the planner expects one row, joining two views is quadratic.
  */
 const records = (condition: string): string => `(${TYPES}) as t
       cross join lateral (
@@ -83,7 +83,7 @@ const records = (condition: string): string => `(${TYPES}) as t
 const OWNERS = records(startsWith('"data":'))
 const ID = `substr(e.id, strpos(e.id, '|') + 1)`
 
-/** The rows `r` of `e` in a range of keys, without the prefix of their keys, and with their value `v.json`. */
+/** Joins record `e` to its rows `r` in a key range, with unprefixed keys and decoded values `v.json`. */
 const rows = (prefix: string, range: string): string => `cross join lateral (
         select convert_to('d/' || (head.record #>> '{data,era}') || ${prefix}, 'UTF8') as prefix offset 0
       ) as p
@@ -101,7 +101,7 @@ const STATES = `create view SCHEMA.entity_states as
 const SLASH = `position('/' in r.rest)`
 const KEY = `substr(r.rest, ${SLASH} + 1)`
 
-/** A key that the escape format leaves unchanged is ASCII. */
+/** Keys that the escape format leaves unchanged are ASCII, so they skip `view_text`. */
 const COLLECTIONS = `create view SCHEMA.entity_collections as
       select t.type, ${ID} as id,
         split_part(encode(r.rest, 'escape'), '/', 1) collate "C" as name,
@@ -111,7 +111,7 @@ const COLLECTIONS = `create view SCHEMA.entity_collections as
       from ${OWNERS}
       ${rows("'/c/'", "key >= p.prefix and key < set_byte(p.prefix, length(p.prefix) - 1, ascii('0'))")}`
 
-/** The streams of a record. A function, because the planner expects 100 elements in an array. */
+/** Lists a record's streams. A function overrides the planner's estimate of 100 elements per array. */
 const STREAMS_OF = `create function SCHEMA.view_streams(streams jsonb)
     returns table (name text, trimmed bytea, last bytea) language plpgsql stable strict cost 20 rows 1 as $function$
     begin
@@ -121,7 +121,7 @@ const STREAMS_OF = `create function SCHEMA.view_streams(streams jsonb)
       end if;
     end $function$`
 
-/** The text of a whole number with at most this many digits, as a bigint; null for any other text. */
+/** Parses an integer of at most `digits` digits to a bigint, or null for other text. */
 const whole = (text: string, digits: number): string =>
   `case when length(${text}) between 1 and ${digits} and ltrim(${text}, '0123456789') = '' then (${text})::bigint end`
 
@@ -150,8 +150,8 @@ const OBJECTS = [
 ]
 
 /**
- * A view reads tables as its owner, but calls functions as its user; these read no table. What an
- * administrator adds belongs to the owner of the tables.
+ * Views read tables as their owner, but call functions as their user, so these functions, which read no table, are
+ * public. Objects that an administrator creates are given to the tables' owner.
  */
 const OWNERSHIP = `grant execute on function ${FUNCTIONS.join(', ')} to public;
     declare
@@ -163,7 +163,7 @@ const OWNERSHIP = `grant execute on function ${FUNCTIONS.join(', ')} to public;
       end if;
     end`
 
-/** Changes only the catalog, and takes no lock that blocks a write. A view of a join cannot be written to. */
+/** The views' migration, which changes only the catalog and blocks no writes. Being joins, the views are read-only. */
 export const VIEWS: string = [
   TEXT_OF,
   JSON_OF,

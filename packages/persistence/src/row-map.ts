@@ -13,7 +13,7 @@ export class RowMap {
     return this.#values.get(key)
   }
 
-  /** The rows with `from <= key < to`. The map must not change during the iteration. */
+  /** Yields the rows with `from <= key < to`. The map must not change meanwhile. */
   *between({ from, to, reverse }: Bounds & Pick<RowRange, 'reverse'>): Generator<Row> {
     for (const key of reverse === true ? this.#keys.before(to) : this.#keys.from(from)) {
       if (isKeyBefore(key, from) || !isKeyBefore(key, to)) return
@@ -38,7 +38,7 @@ export class RowMap {
   }
 }
 
-/** Disjoint ranges and distinct keys that have the effect of `changes`, if the puts are applied last. */
+/** Reduces `changes` to equivalent disjoint ranges and distinct keys. Apply the puts last. */
 export function netChanges(changes: readonly RowChange[]): {
   readonly ranges: readonly Bounds[]
   readonly deletes: readonly string[]

@@ -11,7 +11,7 @@ export function isRowKey(key: string): boolean {
   return key.length * 3 <= ROW_KEY_BYTES_MAX || utf8Length(key) <= ROW_KEY_BYTES_MAX
 }
 
-/** Why no store accepts the rows, the index entries, the expiry time or the fence of `write`; undefined if they are valid. */
+/** Returns why a write's rows, index entries, expiry time or fence are invalid, or undefined. */
 export function refusalOf(write: Write): string | undefined {
   const { rows, expiresAt, fence, removes, state } = write
   if (expiresAt !== undefined && !Number.isSafeInteger(expiresAt))
@@ -44,7 +44,7 @@ export function checkBounds({ from, to }: RowRange): void {
   if (!isWellFormed(from) || !isWellFormed(to)) throw new PersistenceError('INVALID_ID', BAD_BOUND)
 }
 
-/** The order of UTF-8 bytes. `<` compares UTF-16 code units, which puts U+10000 before U+E000. @internal */
+/** Compares in UTF-8 byte order. `<` compares UTF-16 code units, which puts U+10000 before U+E000. @internal */
 export function isKeyBefore(one: string, other: string): boolean {
   const length = Math.min(one.length, other.length)
   for (let i = 0; i < length; i++) {
@@ -54,7 +54,7 @@ export function isKeyBefore(one: string, other: string): boolean {
   return one.length < other.length
 }
 
-/** The first of `rows` that `limit` and `bytesMax` allow. Reads no further row. */
+/** Takes rows until `limit` or `bytesMax` is reached, without reading ahead. */
 export function pageOf<T extends { readonly bytes: Uint8Array }>(
   rows: Iterable<T>,
   { limit, bytesMax }: Pick<RowRange, 'limit' | 'bytesMax'>,

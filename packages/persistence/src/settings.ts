@@ -1,21 +1,21 @@
 import { unknownName } from '@troupe/actor/spi'
 import { PersistenceError } from './errors.ts'
 
-/** How the actors of one system use their store. What cannot work is refused (INVALID_SETTING). */
+/** One system's persistence settings. Invalid values throw INVALID_SETTING. */
 export interface PersistenceSettings {
-  /** Most actors that load their state at the same time; the others wait, so that a restart does not drown the store. */
+  /** The maximum number of concurrent recoveries. Other actors wait, so that a restart cannot overload the store. */
   readonly recoveriesMax: number
-  /** How long an actor may wait for its state, its turn included, in milliseconds. */
+  /** The timeout of a recovery, including time in the queue, in milliseconds. */
   readonly recoveryTimeoutMs: number
   /** How long the store may take for one call, in milliseconds. */
   readonly callTimeoutMs: number
-  /** After so many failed calls in a row the store gets a rest, and calls fail at once. */
+  /** The number of consecutive failed calls that opens the store's circuit breaker, so calls fail immediately. */
   readonly failuresMax: number
-  /** How long it rests, in milliseconds; also how often it is looked after, whether anybody uses it or not. */
+  /** How long the circuit breaker stays open, in milliseconds. Also the health check interval, even while idle. */
   readonly restMs: number
 }
 
-/** What holds unless `Persistence.start` says otherwise. */
+/** The defaults for `Persistence.start`. */
 export const defaultPersistenceSettings: PersistenceSettings = {
   recoveriesMax: 50,
   recoveryTimeoutMs: 300_000,
@@ -24,7 +24,7 @@ export const defaultPersistenceSettings: PersistenceSettings = {
   restMs: 5_000,
 }
 
-/** Fills in defaults and refuses what cannot work, unknown names included. */
+/** Applies defaults, and rejects invalid values and unknown names. */
 export function persistenceSettings(
   overrides: Partial<PersistenceSettings> = {},
 ): PersistenceSettings {

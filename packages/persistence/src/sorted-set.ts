@@ -27,7 +27,7 @@ export class SortedSet<T> {
     if (chunk.length === 0) this.#chunks.splice(at, 1)
   }
 
-  /** The first `limit` elements that are greater than `value`. */
+  /** Returns the first `limit` elements greater than `value`. */
   after(value: T, limit: number): T[] {
     const page: T[] = []
     let { at, index } = this.#find(value)
@@ -37,7 +37,7 @@ export class SortedSet<T> {
     return page
   }
 
-  /** The elements from `value` on, ascending. The set must not change during the iteration. */
+  /** Yields the elements >= `value`, ascending. The set must not change meanwhile. */
   *from(value: T): Generator<T> {
     let { at, index, isFound } = this.#find(value)
     if (isFound) index--
@@ -47,7 +47,7 @@ export class SortedSet<T> {
     }
   }
 
-  /** The elements that are less than `value`, descending. The set must not change during the iteration. */
+  /** Yields the elements < `value`, descending. The set must not change meanwhile. */
   *before(value: T): Generator<T> {
     let { at, index, isFound } = this.#find(value)
     if (isFound) index--
@@ -56,7 +56,7 @@ export class SortedSet<T> {
     }
   }
 
-  /** The chunk that `value` belongs in, and the index of the first greater element there. */
+  /** Finds the chunk for `value`, and the index of its first greater element. */
   #find(value: T): { chunk: T[]; at: number; index: number; isFound: boolean } {
     const next = firstIndex(this.#chunks, (chunk) => this.#isBefore(value, chunk[0] as T))
     const at = Math.max(0, next - 1)

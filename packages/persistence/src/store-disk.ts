@@ -3,20 +3,19 @@ import { Persistence } from './persistence.ts'
 import { type Encoded, revisionAfter, type Stored, type Write } from './store.ts'
 
 /**
- * A disk whose files are in the store of `system`: for durable queues of reliable delivery that have to be
- * there also when a process starts again on another machine. Each file is stored under its name, as the state
- * of an entity would be.
+ * Creates a `Disk` backed by the system's store, so that a durable delivery queue survives a move to another machine.
+ * Each file is stored like an entity, with its name as the id.
  *
- * A file has one writer at a time. One that finds that somebody else has written fails with QUEUE_FAILED.
+ * A file has one writer at a time. A conflicting write fails with QUEUE_FAILED.
  */
 export function storeDisk(system: ActorSystem): Disk {
   return new StoreDisk(Persistence.get(system), system.platform.random.below(WRITERS) + 1)
 }
 
-/** The content is the state, with all events behind it. */
+/** Stores a file as a state, followed by one event per append. */
 class StoreDisk implements Disk {
   readonly #persistence: Persistence
-  /** Stands where entities have the version of their schema, and tells our writes from those of others. */
+  /** A random id that identifies this disk's writes. It is stored in the schema `version` field. */
   readonly #writer: number
   readonly #files = new Map<string, Known>()
 
@@ -71,14 +70,14 @@ class StoreDisk implements Disk {
       file.isInDoubt = isInDoubt
       throw new ActorError('QUEUE_FAILED', `${id} cannot be written: ${outcome.reason}`)
     } else if (outcome.type === 'Conflict' && isInDoubt && (await this.#isOurs(id, file))) {
-      // The write before this one was stored after all.
+      // The previous, unconfirmed write was stored after all.
       file.revision++
       file.isInDoubt = false
       await this.#write(id, change)
     } else throw writtenByOthers(id)
   }
 
-  /** Whether the write after the last one that is known of was made here. */
+  /** Checks whether this disk made the write that follows `revision`. */
   async #isOurs(id: string, { revision }: Known): Promise<boolean> {
     const [event] = await this.#persistence.events(id, revision, 1)
     const loaded = await this.#persistence.load(id, NO_EPOCH)
@@ -91,10 +90,9 @@ class StoreDisk implements Disk {
   }
 }
 
-/** What is known of a file. */
 interface Known {
   revision: number
-  /** There was a write after it of which nobody knows whether it is stored. */
+  /** Whether a write after `revision` has an unknown outcome. */
   isInDoubt: boolean
 }
 
@@ -115,8 +113,8 @@ function writtenByOthers(id: string): ActorError {
   )
 }
 
-/** Whoever has a file is found by its revision alone. */
+/** Files use no fencing epoch; revisions detect other writers. */
 const NO_EPOCH = 0
 const PAGE = 500
-/** As many as there are versions in all stores. */
+/** The largest `version` that every store can hold. */
 const WRITERS = 2 ** 31 - 1

@@ -10,20 +10,17 @@ import type { PersistenceStore } from './store.ts'
 
 /** Whether the store can be used now. */
 export interface PersistenceHealth {
-  /**
-   * False before the store was reached for the first time, while it does not answer when it is looked after, and
-   * while calls are refused because too many have failed.
-   */
+  /** False until the store is first reached, while health checks fail, and while its circuit breaker rejects calls. */
   readonly isHealthy: boolean
-  /** Why not: the last failure. */
+  /** The last failure's message, if unhealthy. */
   readonly reason?: string
 }
 
 /**
- * Knows whether a store can be used, also while no actor needs it: has a look at it now and then, one at a time.
+ * Tracks a store's availability, even while idle, with periodic checks that never overlap.
  *
- * Not reached → healthy ⇄ failing. A single call of an actor that fails changes nothing, for it may be about that
- * actor; any that succeeds shows that the store can be used.
+ * The states are not reached → healthy ⇄ failing. One actor's failed call changes nothing, because it may concern only
+ * that actor. A successful call restores health.
  */
 export class StoreHealth {
   readonly #system: ActorSystem
@@ -31,7 +28,7 @@ export class StoreHealth {
   readonly #breaker: CircuitBreaker
   #wasReached = false
   #isFailing = false
-  /** Failures since then. */
+  /** The failed calls since the store became unavailable. */
   #failures = 0
   #lastFailure: unknown = 'it was not reached yet'
 
@@ -41,7 +38,7 @@ export class StoreHealth {
     this.#breaker = breaker
   }
 
-  /** At least once since the start. */
+  /** Whether any call has ever succeeded. */
   get wasReached(): boolean {
     return this.#wasReached
   }
@@ -82,28 +79,26 @@ export class StoreHealth {
       { store: this.#store.name, place: this.#store.place, reason },
       'store unavailable; loads and writes fail until it recovers. Check the reason field',
     )
-    // Actors that waited for the same connection have the same error.
+    // Actors waiting for the same connection share this error, and need not log it again.
     markReported(this.#lastFailure, 'Restarts')
   }
 
-  /** A call has succeeded. */
   succeeded(): void {
     this.#wasReached = true
-    // One that was under way when too many others had failed is no sign of anything.
+    // Ignore a success that was already in flight when the breaker opened.
     if (!this.#isFailing || this.#breaker.state !== 'Closed') return
     this.#isFailing = false
     this.#system.log.info({ store: this.#store.name }, 'store available again')
   }
 
-  /** A call has failed. */
   failed(error: unknown): void {
     const wasTried = !(error instanceof ActorError && error.code === 'CIRCUIT_OPEN')
     if (wasTried) this.#lastFailure = error
     if (this.#breaker.state !== 'Closed') this.#fails()
-    // Without supervision an entity ends, and begins anew with each message, only to fail again.
+    // Limit logging, because an unsupervised entity starts and fails again for every message.
     if (this.#isFailing) markReported(error, ++this.#failures > LOGGED_MAX ? 'All' : 'Restarts')
   }
 }
 
-/** How many failures, while the store cannot be used, are logged with the actors that they end. */
+/** How many failures per outage may be logged by the actors that they stop. */
 const LOGGED_MAX = 10

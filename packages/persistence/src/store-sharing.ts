@@ -63,7 +63,7 @@ export class StoreSharing {
     receptionist.subscribe(key, this.#marker)
   }
 
-  /** Returns the number of nodes with another store. */
+  /** Logs and counts the nodes that use another store. */
   #reportOthers({ key, allServiceInstances }: Listing<never>): number {
     const others = allServiceInstances
       .map(({ path }) => path)

@@ -2,61 +2,61 @@ import type { IndexEntry, IndexStore } from './indexes.ts'
 
 /** A value as a store keeps it: bytes, and the version of the schema in which they were written. */
 export interface Encoded {
-  /** Belong to the store, or to who has read them, from then on. */
+  /** The encoded value. Ownership passes to the store on writing, and to the caller on reading. */
   readonly bytes: Uint8Array
-  /** As the codec gave it; a whole number >= 1. */
+  /** The codec's schema version, an integer >= 1. */
   readonly version: number
 }
 
-/** Something stored, and after which write of its entity. */
+/** A stored state or event, with its revision. */
 export interface Stored extends Encoded {
-  /** Counts the writes of one entity; its events, if it has any. */
+  /** The entity's revision, which increases by one per event, or per write without events. */
   readonly revision: number
 }
 
-/** What a store knows of an entity. */
+/** The result of loading an entity. */
 export type Loaded =
   | {
       readonly type: 'Loaded'
-      /** Of the last write; 0 when there was none. */
+      /** The last write's revision, or 0. */
       readonly revision: number
       /** The newest state that was written; undefined when there is none, or it was deleted. */
       readonly state: Stored | undefined
-      /** After a load with a fence: the current generation of the group, for `Write.fence`. */
+      /** The group's current generation, for `Write.fence`. Set if the load had a fence. */
       readonly generation?: number
     }
-  /** Somebody with a higher epoch has it now. */
+  /** The entity has an owner with a higher epoch. */
   | { readonly type: 'Fenced'; readonly epoch: number }
 
-/** An entity as a reader sees it that does not own it. */
+/** An entity's record, read without taking ownership. */
 export interface Peeked {
-  /** Of the last write; 0 if there was none, or the entity was removed. */
+  /** The last write's revision; 0 for an unwritten or removed entity. */
   readonly revision: number
-  /** Undefined if there is none, or it was deleted. */
+  /** The latest state. Undefined if absent or deleted. */
   readonly state: Stored | undefined
-  /** Of the last write; none without a state. */
+  /** The last write's tags. Empty after a deletion. */
   readonly tags: readonly string[]
-  /** Of the last write, if it had any. */
+  /** The last write's index entries, if any. */
   readonly indexes?: readonly IndexEntry[] | undefined
-  /** Of its group when the record was created, so it differs after a removal. 0 in a store without rows. */
+  /** The group's generation when the record was created, which differs after a removal. 0 in a store without rows. */
   readonly generation: number
 }
 
-/** One change of one entity: all of it is stored, or nothing. */
+/** One atomic change of one entity. */
 export interface Write {
-  /** Which entity. */
+  /** The entity's id. */
   readonly id: string
-  /** The writer's: an older one than the store has seen is refused. */
+  /** The writer's epoch. The store rejects one lower than it has seen. */
   readonly epoch: number
-  /** The revision that the writer knows: another one means that somebody else has written. */
+  /** The expected current revision. Any other causes a `Conflict`. */
   readonly after: number
-  /** What happened; they get the revisions that follow. Without any the write itself counts as one. */
+  /** The events to append, at consecutive revisions. A write without events also takes one revision. */
   readonly events: readonly Encoded[]
-  /** The state after it. Undefined leaves the stored one; null deletes it. */
+  /** The new state. Undefined keeps the stored state; null deletes it. */
   readonly state: Encoded | null | undefined
-  /** Events up to this revision are not needed any more. 0: all are. */
+  /** Deletes the events up to this revision. 0 keeps all. */
   readonly forgetUpTo: number
-  /** Under which words the entity is found from now on. */
+  /** The entity's tags for `ids`, replacing the previous ones. */
   readonly tags: readonly string[]
   /** The entity's index entries. Each write replaces them. Needs a state and `PersistenceStore.stateIndexes`. */
   readonly indexes?: readonly IndexEntry[] | undefined
@@ -67,9 +67,9 @@ export interface Write {
   /** When `RowStore.expiring` lists the entity, in whole epoch milliseconds. Each write replaces it. */
   readonly expiresAt?: number | undefined
   /**
-   * The group of the load, and the generation that it returned. An absent record is created only if the
-   * group has no higher epoch and still has this generation. An existing record is changed only if it was
-   * created in this generation or an earlier one.
+   * The group passed to `load`, and the generation that it returned. An absent record is created only if the group has
+   * no higher epoch and still has this generation. An existing record is changed only if it was created in this
+   * generation or earlier.
    */
   readonly fence?: { readonly group: string; readonly generation: number } | undefined
   /**
@@ -112,7 +112,7 @@ export interface RowRange {
   readonly to: string
   /** Maximum number of rows, >= 1. */
   readonly limit: number
-  /** The page ends after the row with which its values reach this size. Keys do not count. */
+  /** The page ends once its values, excluding keys, total at least this many bytes. */
   readonly bytesMax: number
   /** Starts at the upper bound and descends. Default false. */
   readonly reverse?: boolean
@@ -120,17 +120,17 @@ export interface RowRange {
 
 /** Reads what `Write.rows` and `Write.expiresAt` have stored. */
 export interface RowStore {
-  /** The value of each key, or undefined if there is no such row. */
+  /** Returns each key's value, or undefined for a missing row. */
   get(id: string, keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]>
-  /** A page of rows in key order. */
+  /** Returns a page of rows in key order. */
   range(id: string, range: RowRange): Promise<readonly Row[]>
-  /** Like `PersistenceStore.due`, over `Write.expiresAt`. */
+  /** Lists entities by `Write.expiresAt`, like `PersistenceStore.due`. */
   expiring(query: DueQuery): Promise<readonly Due[]>
 }
 
-/** What became of a write. When it is not known, the promise rejects instead. */
+/** The result of a write. If it is unknown, the promise rejects instead. */
 export type WriteOutcome =
-  /** Stored for good. */
+  /** Stored durably. */
   | { readonly type: 'Written' }
   /** Not stored: the entity is at another revision. */
   | {
@@ -139,26 +139,26 @@ export type WriteOutcome =
       /** Set if the record is absent and only the generation was stale: repeat the write with this one. */
       readonly generation?: number
     }
-  /** Not stored: somebody with a higher epoch has the entity now. */
+  /** Not stored: the entity has an owner with a higher epoch. */
   | { readonly type: 'Fenced'; readonly epoch: number }
   /** Not stored, and never will be: too large, for example. */
   | { readonly type: 'Refused'; readonly reason: string }
 
-/** Which entities are asked for. */
+/** A query for one page of entity ids. */
 export interface IdQuery {
-  /** Those that have this tag. Default: all. */
+  /** Selects only entities with this tag. Default: all. */
   readonly tag?: string
-  /** Those that follow this id, to page through them. */
+  /** The last id of the previous page. */
   readonly after?: string
-  /** Most ids in the answer, >= 1. */
+  /** The maximum number of ids, >= 1. */
   readonly limit: number
 }
 
 /** An entry of the due-time index. */
 export interface Due {
-  /** The entity. */
+  /** The entity's id. */
   readonly id: string
-  /** `dueAt` of its latest write. */
+  /** The `dueAt` of the entity's latest write. */
   readonly dueAt: number
 }
 
@@ -173,57 +173,57 @@ export interface DueQuery {
 }
 
 /**
- * Keeps what entities write. Every store passes the same tests, `test/persistence/store-conformance.ts`.
+ * Stores entities' states and events. Every implementation must pass `test/persistence/store-conformance.ts`.
  *
- * A store is the judge between two that both believe an entity to be theirs: each write names the
- * revision it builds on and the epoch of its writer, and is stored only when both are still right.
+ * The store decides between two actors that both believe they own an entity: each write carries its expected revision
+ * and its writer's epoch, and succeeds only if both are current.
  */
 export interface PersistenceStore {
-  /** Where it keeps what it has, for logs and errors: a file, or a database without its password. Default: not said. */
+  /** The store's location for logs and errors: a file, or a database without its password. Default: none. */
   readonly place?: string
-  /** What kind it is, for logs. */
+  /** The kind of store, for logs. */
   readonly name: string
   /**
-   * Once it is open: a token stored with the data, equal on all nodes that share it. Lets a cluster detect
-   * nodes with separate stores. Default: no check.
+   * A token stored with the data, available after `open`. Nodes compare it to detect separate stores. Default: no
+   * check.
    */
   readonly identity?: string | undefined
-  /** `open` takes time in proportion to the data, so `callTimeoutMs` does not apply to it. @internal */
+  /** Whether `open` scans all data, which exempts it from `callTimeoutMs`. @internal */
   readonly scansOnOpen?: boolean
-  /** Opens it, and brings its tables up to date. Called before anything else, until it succeeds. */
+  /** Opens the store and migrates its tables. Called first, and retried until it succeeds. */
   open(settings?: { readonly callTimeoutMs: number }): Promise<void>
   /**
-   * The newest state of an entity. From now on writers with an epoch lower than `epoch` are refused.
-   * With `fence` it raises the epoch of the group, and creates no record unless `claimsId` is set.
+   * Loads an entity's latest state, and fences writers with a lower `epoch`. With `fence`, it raises the group's epoch,
+   * and creates no record unless `claimsId` is set.
    */
   load(id: string, epoch: number, fence?: LoadFence): Promise<Loaded>
   /**
-   * The newest state of an entity, whatever its epoch. Fences and creates nothing. Streams and the repair tools need it.
-   * With `headBytes`, it may return only that many bytes of the state, and no tags.
+   * Reads an entity's latest state without fencing or creating anything. Streams and the repair tools need it. With
+   * `headBytes`, it may return only that many bytes of the state, and no tags.
    */
   peek?(id: string, headBytes?: number): Promise<Peeked>
-  /** Events of an entity after that revision, oldest first, at most `limit`. */
+  /** Reads up to `limit` events after revision `after`, oldest first. */
   events(id: string, after: number, limit: number): Promise<readonly Stored[]>
-  /** Stores a change. Rejects when it is not known whether that has worked. */
+  /** Stores a change. Rejects if the outcome is unknown. */
   write(write: Write): Promise<WriteOutcome>
-  /** Ids of entities that have a state or events, in an order of the store's own. */
+  /** Lists the ids of entities with a state or events, in a store-defined order. */
   ids(query: IdQuery): Promise<readonly string[]>
-  /** Entities with `dueAt <= until`, ordered by `dueAt`, then by id. Only durable timers need it. */
+  /** Lists entities with `dueAt <= until`, ordered by `dueAt`, then id. Only durable timers need it. */
   due?(query: DueQuery): Promise<readonly Due[]>
   /** Present if the store supports rows, `expiresAt`, group fences and `removes`: all of them, or none. */
   readonly rows?: RowStore
   /** Present if the store supports `Write.indexes`. Needs `rows` and `peek`. */
   readonly stateIndexes?: IndexStore
-  /** Nothing is stored afterwards. */
+  /** Closes the store. No writes follow. */
   close(): Promise<void>
 }
 
-/** The revision of an entity after `write`. */
+/** Returns an entity's revision after a write. */
 export function revisionAfter({ after, events }: Pick<Write, 'after' | 'events'>): number {
   return after + Math.max(events.length, 1)
 }
 
-/** The size of the state, the events and the row changes of `write`. */
+/** Sums the bytes of a write's state, events and row changes. */
 export function bytesIn({ state, events, rows }: Pick<Write, 'state' | 'events' | 'rows'>): number {
   let sum = state?.bytes.length ?? 0
   for (const { bytes } of events) sum += bytes.length
@@ -235,7 +235,7 @@ export function bytesIn({ state, events, rows }: Pick<Write, 'state' | 'events' 
   return sum
 }
 
-/** The size of a well-formed string in UTF-8. */
+/** Counts a well-formed string's bytes in UTF-8. */
 export function utf8Length(text: string): number {
   let length = text.length
   for (let i = 0; i < text.length; i++) {

@@ -22,7 +22,7 @@ export function strictHandler<Command, Persisted, State>(
   if (storedBy === undefined || actor === undefined) return undefined
   const { id } = recipe
   const log = mistakeLog(system, { log: null, subject: familyOf(actor) })
-  // Only sharded actors and singletons have an epoch, and a name that outlasts them.
+  // Check only sharded actors and singletons, which have an epoch and a stable name.
   if (recipe.epoch !== undefined) {
     const other = storedBy.get(id) ?? actor
     if (other !== actor && familyOf(other) === familyOf(actor))
