@@ -13,7 +13,7 @@ import {
   producerControllerSettings,
 } from './settings.ts'
 
-/** Repeatable chance (mulberry32, Tommy Ettinger 2017). */
+/** A seeded random generator (mulberry32, Tommy Ettinger 2017). */
 export class Chance {
   #state: number
   constructor(seed: number) {
@@ -37,16 +37,16 @@ export interface TownOptions {
   readonly seed: number
   readonly loss?: number
   readonly doubling?: number
-  /** Longest delay on the way; messages overtake each other. */
+  /** The maximum network delay. Random delays reorder messages. */
   readonly delayMaxMs?: number
   readonly consumer?: Partial<ConsumerControllerSettings>
-  /** How many parts the message of this number has. */
+  /** Returns the chunk count of message `n`. */
   readonly partsOf?: (n: number) => number
   /** How long the consumer takes for one message. */
   readonly workMs?: (chance: Chance) => number
 }
 
-/** A message that can be told apart. */
+/** A numbered test message. */
 export interface Parcel {
   readonly n: number
 }
@@ -55,18 +55,18 @@ type Message = Sequenced<Parcel>
 type Event = { readonly at: number; readonly order: number; readonly happen: () => void }
 
 /**
- * One producer and one consumer with a net between them that loses, doubles and reorders, in virtual
- * time. The machines are the real ones; everything around them is here.
+ * Runs the real producer and consumer windows in virtual time, over a simulated network that loses,
+ * duplicates and reorders messages.
  */
 export class LossyTown {
   readonly chance: Chance
   /** The numbers of the messages that were delivered, and those that were confirmed, in order. */
   readonly delivered: number[] = []
   readonly confirmed: number[] = []
-  /** False once it was said that only the last confirmation of several is certain. */
+  /** False after any `Confirmed` effect without `isEach`. */
   isEachConfirmed = true
   readonly dropped: { readonly n: number; readonly reason: string }[] = []
-  /** Most messages that were ever with the consumer. */
+  /** The peak number of messages buffered at the consumer. */
   heldMax = 0
   sent = 0
   now = 0
@@ -94,20 +94,20 @@ export class LossyTown {
     return new ConsumerWindow(consumerControllerSettings(this.#options.consumer))
   }
 
-  /** Both are there and know each other. */
+  /** Starts and connects the producer and consumer. */
   connect(): void {
     this.#produce(this.producer.started())
     this.#consume(this.consumer.started())
     this.#produce(this.producer.registered())
   }
 
-  /** The producer has this many messages in all. */
+  /** Sets the total number of messages to produce. */
   produce(total: number, pauseMs = 0): void {
     this.#total = total
     this.#pause = pauseMs
   }
 
-  /** Another consumer's controller in its place, which knows nothing. */
+  /** Replaces the consumer's window with an empty one. */
   restartConsumer(): void {
     this.#life++
     this.#ticker++
@@ -116,12 +116,12 @@ export class LossyTown {
     this.#produce(this.producer.registered())
   }
 
-  /** The consumer registers again, because it has heard nothing. */
+  /** Repeats the consumer's registration, as after a timeout. */
   registerAgain(): void {
     this.#produce(this.producer.registered())
   }
 
-  /** The producer's controller starts again with what a durable queue has. */
+  /** Restarts the producer from a durable queue's state. */
   restartProducer(restored: Restored<Parcel>): void {
     this.#incarnation++
     this.producer = new ProducerWindow(producerControllerSettings(), false, restored)
@@ -129,7 +129,7 @@ export class LossyTown {
     this.#produce(this.producer.registered())
   }
 
-  /** Lets things happen until `isOver`, or until it is too late. */
+  /** Runs events until `isOver`. Returns false if none is left by `untilMs`. */
   run(isOver: () => boolean, untilMs: number): boolean {
     while (!isOver()) {
       const next = this.#events[0]
@@ -255,7 +255,7 @@ export function partsOf(n: number, count: number): Payload<Parcel>[] {
   }))
 }
 
-/** The number of the message that these are parts of; -1 when they do not belong together. */
+/** Returns the number of the message made of `parts`, or -1 if they mismatch. */
 function numberIn(parts: readonly Message[]): number {
   const [first] = parts
   if (first?.type === 'SequencedMessage') return parts.length === 1 ? first.message.n : -1
