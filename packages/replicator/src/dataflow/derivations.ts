@@ -9,20 +9,19 @@ import { DerivedSet } from './derived-set.ts'
 import { type AnySetValue, FollowedSet } from './followed-set.ts'
 
 export interface DerivationsHost {
-  /** The entry of a key; KEY_HAS_OTHER_TYPE is thrown. */
+  /** Returns a key's entry. Throws KEY_HAS_OTHER_TYPE. */
   find(key: AnyKey): Entry | undefined
   readonly subscriptions: Subscriptions
-  /** A function of users threw, and left something out. */
+  /** Reports an error while computing the derived value `name`. */
   failed(name: string, error: unknown): void
 }
 
 /**
- * The derived values that somebody on this node has asked for.
+ * Maintains the derived values in use on this node.
  *
- * Nothing happens when a source changes: whoever reads finds out what has changed since the last time,
- * and whoever listens is woken by the keys it all comes from. So a read sees all that was written before
- * it, a listener hears once of a turn in which several sources changed, and what nobody uses costs
- * nothing and is collected with its description.
+ * Evaluation is lazy: a read applies the source changes since the previous read, so it sees all earlier writes.
+ * Listeners subscribe to the underlying keys, and are called once per turn. An unused value costs nothing, and is
+ * garbage-collected with its `Derived`.
  */
 export class Derivations {
   readonly #host: DerivationsHost
@@ -32,7 +31,7 @@ export class Derivations {
     this.#host = host
   }
 
-  /** The value as it follows from what is here now. */
+  /** Refreshes the derived value, and returns its entry. */
   find(derived: Derived<unknown>): Entry {
     const { machine, entry } = this.#derivationOf(derived)
     machine.refresh()
@@ -48,7 +47,7 @@ export class Derivations {
     return derivation
   }
 
-  /** Calls `hear` at once, and then whenever it has changed. Returns how to end it. */
+  /** Calls `hear` now and after each change. Returns a function that unsubscribes. */
   hear(derived: Derived<unknown>, hear: Hear): () => void {
     const { subscriptions } = this.#host
     const { entry, listeners } = this.#derivationOf(derived)
@@ -99,16 +98,15 @@ export class Derivations {
 interface Derivation {
   readonly machine: { refresh(): void }
   readonly entry: Entry
-  /** Who is told what has changed. */
   readonly listeners: Set<unknown>
 }
 
 const STAMP: Stamp = { wallMs: 0, counter: 0, replica: 'derived' }
-/** Writes what is derived. It is never sent, so it needs no name and no clock of its own. */
+/** A stub replica. Derived values are never sent, so they need no unique id or clock. */
 const HERE: Replica = {
   id: STAMP.replica,
   stamp: () => STAMP,
   observe: () => true,
-  // A fold may change its result in place, and the pairs of a join share their elements.
+  // Store values without copying: a fold may change its result in place, and a join's pairs share their elements.
   sharesValues: true,
 }

@@ -2,16 +2,15 @@ import { LWWRegister, type Replica } from '@troupe/crdt'
 import type { Fold } from './derived.ts'
 import type { Followed, FollowedSet } from './followed-set.ts'
 
-/** One result of all elements of a set, kept up to date by adding what comes and undoing what goes. */
+/** Maintains a fold over a set incrementally, as elements are added and removed. */
 export class DerivedResult {
   readonly value: LWWRegister<unknown>
   readonly #fold: Fold<unknown, unknown>
   readonly #source: FollowedSet
   readonly #failed: (error: unknown) => void
-  /** The value, unless that cannot hold it: then it is what to go on from all the same. */
+  /** The accumulator. It advances even if the register `value` rejects it. */
   #result: unknown
 
-  /** `failed`: told what a function of users threw. */
   constructor(
     fold: Fold<unknown, unknown>,
     source: FollowedSet,
@@ -58,7 +57,7 @@ export class DerivedResult {
     return result
   }
 
-  /** Undefined when it has to be added up anew. */
+  /** Undoes the removed elements. Returns undefined if the fold must be recomputed. */
   #without(gone: readonly Followed[], from: unknown): { readonly result: unknown } | undefined {
     const { remove } = this.#fold
     let result = from

@@ -3,11 +3,10 @@ import type { SetRule } from './derived.ts'
 import type { Followed, FollowedSet } from './followed-set.ts'
 
 /**
- * The image of one or two sets, kept up to date element by element.
+ * Maintains a mapped, filtered, union or intersection set incrementally.
  *
- * Intuition: each image counts its reasons to be there. An element that comes brings reasons, one that
- * goes takes away those it brought; an image is there while it has enough. So two elements may have
- * the same image, and it goes with the last of them.
+ * Several source elements can produce the same output element, or image, so `#reasons` counts them. An image is present
+ * while its count is at least 1, or 2 for an intersection.
  */
 export class DerivedSet {
   readonly value: ORSet<unknown>
@@ -16,7 +15,6 @@ export class DerivedSet {
   readonly #failed: (error: unknown) => void
   readonly #reasons = new Map<string, number>()
 
-  /** `failed`: told what a function of users threw. */
   constructor(
     rule: SetRule,
     sources: readonly FollowedSet[],
@@ -29,7 +27,7 @@ export class DerivedSet {
     this.#failed = failed
   }
 
-  /** Takes in what has happened to the sources. */
+  /** Applies the source changes since the last call. */
   refresh(): void {
     for (const source of this.#sources) {
       const { came, gone } = source.look()

@@ -5,43 +5,39 @@ import type { AnyKey, Replicated } from '../key.ts'
 export type SetOf<E> = Replicated<ReadonlyORSet<E>>
 
 /**
- * What follows from replicated values. Each node works it out from its own replica, so it needs no
- * messages, is never written to, and is as new as what it comes from. Made by `Derive`.
+ * A read-only value created by {@link Derive}. Each node computes it from its own replicas, so it needs no messages and
+ * is as current as its sources.
  */
 export interface Derived<out View> extends Replicated<View> {
-  /** How it follows from what. @internal */
+  /** The operation and its sources. @internal */
   readonly rule: Rule
-  /** The keys that it is computed from. */
+  /** The keys that the value is computed from. */
   readonly keys: readonly AnyKey[]
 }
 
-/** What `Derive.fold` gives. */
+/** The result of `Derive.fold`. */
 export interface Folded<R> extends ReadonlyLWWRegister<R> {
   readonly value: R
 }
 
-/** How to go on when an element comes, and when it goes. */
+/** An incremental reduction of a set's elements to one result. */
 export interface Fold<E, R> {
   /** The result for an empty set. Plain data. */
   readonly initial: R
-  /** The result with one element more. Elements come in no particular order. */
+  /** Adds an element to the result. Elements arrive in no particular order. */
   readonly add: (result: R, element: E) => R
-  /**
-   * Undoes what `add` did with the element. Without it everything is added up anew when an element is
-   * removed.
-   */
+  /** Undoes `add` for one element. If omitted, each removal recomputes the whole result. */
   readonly remove?: (result: R, element: E) => R
 }
 
-/** How a derived value follows from others. */
+/** Describes how a derived value is computed. */
 export type Rule = SetRule | JoinRule | FoldRule
 
-/** How a set does. */
 export type SetRule =
   | {
       readonly type: 'Each'
       readonly sources: readonly AnySource[]
-      /** What an element of the source stands for in the image. */
+      /** Maps a source element to its output elements. */
       readonly imagesOf: (element: unknown) => readonly unknown[]
     }
   | {
@@ -53,42 +49,40 @@ export type SetRule =
 export interface JoinRule {
   readonly type: 'Join'
   readonly sources: readonly AnySource[]
-  /** The key of an element of the source at index `side`. */
+  /** Returns the join key of an element from `sources[side]`. */
   readonly keyOf: (element: unknown, side: number) => unknown
 }
 
-/** How a result does. */
 interface FoldRule {
   readonly type: 'Fold'
   readonly sources: readonly [AnySource]
   readonly fold: Fold<unknown, unknown>
 }
 
-/** What can be read: a key, or what follows from keys. */
+/** A key or a derived value. */
 export type AnySource = AnyKey | Derived<unknown>
 
 /**
- * Sets and results that follow from replicated sets, to be read and listened to like these. To be made
- * once, beside the keys:
+ * Derives values from replicated sets. You can read and subscribe to them like keys. Define each once, next to its
+ * keys:
  *
  * ```ts fragment
  * const Offers = Derive.join(Ads, Contracts, (ad) => ad.id, (contract) => contract.adId)
  * data.read(Offers)
  * ```
  *
- * An image lives as long as what it comes from: when an element is removed, its images go. After a
- * change only what depends on it is worked out, when somebody reads or listens. The functions are
- * called once for each element and have to depend on nothing else. What they throw is logged and
- * counted (`FunctionFailed`), and leaves out that element only.
+ * Removing a source element removes its results. Changes are applied incrementally, and only for a read or a
+ * subscriber. Callbacks run once per element, and must be pure. If one throws, that element is skipped, and the error
+ * is logged and counted (`FunctionFailed`).
  */
 export const Derive: {
-  /** The images of all elements; equal ones are one. */
+  /** Derives the set of distinct results of `image`. */
   map<E, F>(source: SetOf<E>, image: (element: E) => F): Derived<ReadonlyORSet<F>>
-  /** The elements for which `isIn` says so. */
+  /** Derives the set of elements that satisfy `isIn`. */
   filter<E>(source: SetOf<E>, isIn: (element: E) => boolean): Derived<ReadonlyORSet<E>>
   /**
-   * The pairs whose keys are equal: an inner join. Keys are plain data, compared by content. Memory is
-   * linear in the two sets and the result.
+   * Derives the pairs with equal keys: an inner join. Keys are plain data, compared by content. Memory is linear in the
+   * two sets and the result.
    */
   join<E, F, K>(
     left: SetOf<E>,
@@ -96,13 +90,13 @@ export const Derive: {
     leftKey: (element: E) => K,
     rightKey: (element: F) => K,
   ): Derived<ReadonlyORSet<readonly [E, F]>>
-  /** All pairs of an element of each. It takes memory for each pair: to match by key, use `join`. */
+  /** Derives the Cartesian product. Each pair takes memory, so use `join` to match by key. */
   product<E, F>(left: SetOf<E>, right: SetOf<F>): Derived<ReadonlyORSet<readonly [E, F]>>
-  /** What is in one of them at least. */
+  /** Derives the set of elements in either source. */
   union<E, F>(left: SetOf<E>, right: SetOf<F>): Derived<ReadonlyORSet<E | F>>
-  /** What is in both. */
+  /** Derives the set of elements in both sources. */
   intersection<E>(left: SetOf<E>, right: SetOf<E>): Derived<ReadonlyORSet<E>>
-  /** One result of all elements: a sum, a count, a price list. */
+  /** Reduces all elements to one result, such as a sum. */
   fold<E, R>(source: SetOf<E>, fold: Fold<E, R>): Derived<Folded<R>>
 } = {
   map: (source, image) =>
@@ -136,7 +130,7 @@ export const Derive: {
     }),
 }
 
-/** The keys it comes from in the end. */
+/** Returns the keys that a rule depends on, transitively. */
 export function keysOf({ rule }: { readonly rule: Rule }): ReadonlySet<AnyKey> {
   return new Set(rule.sources.flatMap((source) => (isDerived(source) ? source.keys : [source])))
 }
@@ -145,7 +139,7 @@ export function isDerived(source: AnySource): source is Derived<unknown> {
   return 'rule' in source
 }
 
-/** Its name says how it came about: `filter(product(ads, contracts))`. */
+/** Creates a derived value with a name like `filter(product(ads, contracts))`. */
 function derived<View>(how: string, rule: Rule): Derived<View> {
   return {
     name: `${how}(${rule.sources.map(({ name }) => name).join(', ')})`,

@@ -1,44 +1,41 @@
 import { type Crdt, elementKey } from '@troupe/crdt'
 
-/** A set as a source is at run time. */
+/** The methods required of a source set. */
 export type AnySetValue = Crdt & {
   readonly size: number
   has(element: unknown): boolean
   values(): Iterable<unknown>
 }
 
-/** An element of a source, and what was made of it when it came. */
+/** A source element with its cached results. */
 export interface Followed {
   readonly element: unknown
-  /** What it stands for in the image, where a function of users has said so. */
+  /** The output elements that `map` or `filter` produced for this element. */
   images: readonly unknown[]
-  /** The function failed, so it is left out. */
+  /** Whether the fold's `add` threw for this element. */
   isLeftOut: boolean
 }
 
-/** What has happened to a source. */
+/** The elements added and removed between two `look` calls. */
 export interface Difference {
   readonly came: readonly Followed[]
   readonly gone: readonly Followed[]
 }
 
-/**
- * What a source held when it was last looked at, and so what came and went since. It costs what has
- * changed.
- */
+/** Keeps a snapshot of a source set, to report additions and removals at a cost proportional to the changes. */
 export class FollowedSet {
   readonly #find: () => AnySetValue | undefined
   readonly #elements = new Map<string, Followed>()
-  /** Another one after the key was deleted and came into use again: its changes are counted anew. */
+  /** The last seen set. A recreated key has a new instance, whose change numbers restart. */
   #value: AnySetValue | undefined
   #changes = 0
 
-  /** `find`: the source as it is now; undefined while there is none. */
+  /** `find` returns the current source set, if any. */
   constructor(find: () => AnySetValue | undefined) {
     this.#find = find
   }
 
-  /** What it held when last looked at. */
+  /** The elements as of the last `look`. */
   get elements(): Iterable<Followed> {
     return this.#elements.values()
   }
@@ -54,7 +51,7 @@ export class FollowedSet {
     if (isSame && value !== undefined) {
       for (const element of value.changedSince(since)) this.#compare(element, value, difference)
     } else for (const element of value?.values() ?? []) this.#compare(element, value, difference)
-    // Sets forget in time what was removed; and of another value nobody says what is not in it.
+    // Scan for unreported removals: sets eventually forget them, and a new instance never had them.
     if (this.#elements.size !== (value?.size ?? 0)) {
       for (const { element } of this.#elements.values()) this.#compare(element, value, difference)
     }
