@@ -12,34 +12,38 @@ import { type ByteReader, decode, encode, map, record, string, uint } from '@tro
 
 type Counter = GCounter | PNCounter | BoundedCounter
 
-/** Sent and stored as the counter's layout, which earlier releases ignore. It is not part of the digest. */
+/**
+ * Metadata that distinguishes a counter from earlier ones with its name. It travels in the `layout` field, which
+ * earlier releases ignore, and is excluded from the digest.
+ */
 interface Life {
-  /** The time of each process's first write. A process has a new mark only after it has dropped the key. */
+  /** Each process's mark: the time of its first write. A process gets a new mark only after dropping the key. */
   readonly marks: ReadonlyMap<string, number>
-  /** The latest mark that has come out of a stored copy. */
+  /** The latest of the `marks` that was loaded from a store. */
   readonly storedUpTo: number
-  /** The totals of a process with a lower mark belong to a life that has ended. */
+  /** Totals of processes with a mark below this predate the key's expiry or deletion. */
   readonly floor: number
 }
 
 /**
- * Keeps the totals of a durable counter apart from those that it had before it expired or was deleted.
+ * Keeps a recreated durable counter from regaining the totals of an earlier *life*, before it expired or was deleted.
  *
- * If a stored copy has an earlier mark of a process than another replica has, that process has dropped the key in
- * between, so the copy is from an earlier life. Its totals are discarded. Totals whose mark is later than the copy,
- * or no earlier than the other replica's first mark, always stay. No clock decides whether a life has ended.
+ * Each process records the time of its first write as its *mark*. If a stored copy has an earlier mark for a process
+ * than another replica has, that process dropped the key in between, so the copy's totals are discarded. Totals whose
+ * mark is later than the copy, or no earlier than the other replica's first mark, always stay. No clock decides whether
+ * a life has ended.
  */
 export class CounterLife {
-  /** The marks have changed. The driver resets this, and stores the key whole, so its first record has all marks. */
+  /** Set when the marks change. `Replicator` resets it and rewrites the key, so that its first record has all marks. */
   isRemarked = false
-  /** Totals of an ended life have arrived. The driver resets this, and sends the key to all members. */
+  /** Set when received totals were discarded as obsolete. `Replicator` resets it, and sends the key to all members. */
   hasRefused = false
   readonly #counter: Counter
   readonly #replica: Replica
   readonly #life = { marks: new Map<string, number>(), storedUpTo: 0, floor: 0 }
   #markedAt = 0
   #hasWritten = false
-  /** This process's mark in a copy that recovery has set aside, or 0. A second mark would end that copy's life. */
+  /** This process's mark in a copy that `Recovery` set aside, or 0. A different mark would invalidate that copy. */
   readonly #markAside: number
 
   static of(value: Crdt, replica: Replica, aside?: CounterLife): CounterLife | undefined {
@@ -54,10 +58,11 @@ export class CounterLife {
     this.#markAside = (aside && aside.#life.marks.get(replica.id)) ?? 0
   }
 
-  /** This process has changed the counter. */
+  /** Records a local write, marking this process if necessary. */
   written(): void {
     const { marks, floor } = this.#life
-    // A new mark saves a count that is added to a returned total. It would also save returned rights.
+    // Renew this process's mark on its first write, so that an increment on top of a restored total is not discarded
+    // with that total. Bounded counters keep their mark, or stale rights would survive too.
     const keepsMark = this.#hasWritten || this.#counter instanceof BoundedCounter
     this.#hasWritten = true
     if (keepsMark && marks.has(this.#replica.id)) return
@@ -71,7 +76,7 @@ export class CounterLife {
     this.isRemarked = true
   }
 
-  /** This node takes part in the key's expiry and may still refuse it, so what it once restored is current. */
+  /** Treats restored totals as current, because this node is voting on the key's expiry and may still refuse. */
   keptAlive(): void {
     this.#life.storedUpTo = 0
   }
@@ -80,7 +85,9 @@ export class CounterLife {
     return this.#life.marks.delete(replica)
   }
 
-  /** The layout for the changes after `from`. If no mark is new, it has only the earliest and those of the writers. */
+  /**
+   * Encodes the marks for the changes after `from`. If none is new, includes only the earliest and the writers' marks.
+   */
   layout(from: number): Uint8Array {
     if (from <= this.#markedAt) return encode(lifeCodec, this.#life)
     const [writers, first] = [new Set(this.#counter.changedSince(from)), firstMark(this.#life)]
@@ -88,11 +95,14 @@ export class CounterLife {
     return encode(lifeCodec, { ...this.#life, marks: new Map(marks) })
   }
 
-  /** Merges a state, without the totals of an ended life on either side. `isStored`: it is from this node's store. */
+  /**
+   * Merges a state, discarding either side's totals from an earlier life. `isStored` means it comes from this node's
+   * store.
+   */
   merge(reader: ByteReader, layout: Uint8Array, isStored: boolean): void {
     const [ours, self] = [this.#life, this.#replica.id]
     const theirs = { ...decode(lifeCodec, layout) }
-    // Recovery also sets aside what this process has written, and that is no earlier life.
+    // Skip this process's mark: `Recovery` also replays its current writes as stored records.
     for (const [id, mark] of isStored ? theirs.marks : [])
       if (id !== self) theirs.storedUpTo = Math.max(theirs.storedUpTo, mark)
     const isAgreed = [...theirs.marks].every(([id, mark]) => ours.marks.get(id) === mark)
@@ -108,7 +118,7 @@ export class CounterLife {
     incoming.merge(reader)
     const floor = Math.max(endOf(ours, theirs), endOf(theirs, ours, this.#replica.id))
     const [oldHere, oldThere] = [endedIn(ours, theirs, floor), endedIn(theirs, ours, floor)]
-    // The rights of a process that never wrote were taken over in the life of the process that took them.
+    // A process that never wrote has no mark, so use that of the process that took over its rights.
     const among =
       (old: Set<string>, { marks }: Life) =>
       (writer: string, taker: string) =>
@@ -124,7 +134,7 @@ export class CounterLife {
   }
 }
 
-/** The floor of `older`, raised if `newer` is a later life. `self` holds `newer`, and has a mark there if it wrote. */
+/** Returns the floor of `older`, raised if `newer` is a later life. `self` is the process that holds `newer`. */
 function endOf(older: Life, newer: Life, self?: string): number {
   const first = firstMark(newer)
   const hasEnded = [...older.marks].some(([id, mark]) =>
@@ -133,7 +143,7 @@ function endOf(older: Life, newer: Life, self?: string): number {
   return Math.max(older.floor, hasEnded ? Math.min(first, older.storedUpTo + 1) : 0)
 }
 
-/** The processes whose totals in `life` are discarded. */
+/** Returns the processes whose totals in `life` must be discarded. */
 function endedIn(life: Life, other: Life, floor: number): Set<string> {
   const ended = new Set<string>()
   for (const [id, mark] of life.marks)
@@ -141,7 +151,10 @@ function endedIn(life: Life, other: Life, floor: number): Set<string> {
   return ended
 }
 
-/** A mark that no store has returned may be from a member that has refused the expiry, and whose totals still count. */
+/**
+ * Whether `otherMark` supersedes `mark`. Only restored marks qualify: others may belong to a member that refused the
+ * expiry, whose totals still count.
+ */
 function isReplaced({ storedUpTo }: Life, mark: number, otherMark: number): boolean {
   return mark <= storedUpTo && mark < otherMark
 }

@@ -14,14 +14,12 @@ import {
 import type { DurableSettings, DurableStore } from './durable-store.ts'
 
 /**
- * Writes the changes of durable keys to a store. (`Recovery` brings them back.)
+ * Writes the changes of durable keys to a store, from which `Recovery` loads them.
  *
- * Intuition: a diary. Each entry is what has changed of a key since the one before, so a write costs
- * the change and not the value; when a key's entries have grown to more than twice its size, they are
- * replaced by one account of all of it. One write is under way at a time, and what comes meanwhile
- * goes together into the next, so a slow disk costs waiting and not throughput. As merging forgives
- * repetition, an attempt that failed is simply made again, after a pause: some stores write a page to the log
- * whenever they fail, often to the disk that is full.
+ * Each key is a log of deltas, which a snapshot replaces once it exceeds twice the value's size. One write runs at a
+ * time, and changes made meanwhile are batched into the next, so a slow disk costs latency but not throughput. Merging
+ * is idempotent, so failed writes are retried. Retries are delayed, because some stores log every failure at length,
+ * often to the disk that is full.
  */
 export class DurableKeys {
   readonly #table: ReplicaTable
@@ -31,12 +29,12 @@ export class DurableKeys {
   readonly #keys: KeyPatterns<true>
   readonly #prefixes: string[] = []
   readonly #kept = new Map<string, Kept>()
-  /** Keys with changes that the store has not got. */
+  /** Keys with changes that are not stored yet. */
   readonly #dirty = new Map<string, Entry>()
   /** Records that the next write removes. */
   readonly #obsolete = new Set<number>()
   readonly #timer: TimerTask
-  /** Runs while the store is at work: nobody waits for ever for a disk that says nothing. */
+  /** Times out a store write, so that callers never wait indefinitely. */
   readonly #patience: TimerTask
   /** When the node that wrote the store was last known to run. */
   #aliveAt = 0
@@ -48,16 +46,16 @@ export class DurableKeys {
    */
   #inDoubt: { readonly entries: ReadonlySet<Entry>; readonly lastId: number } | undefined
   #notes: Notes | undefined
-  /** The current header is stored, or being written. */
+  /** Whether the current header is stored or being written. */
   #hasHeader = false
   readonly #onSettled: (() => void)[] = []
   #isWriting = false
   #isTimerRunning = false
-  /** The store has just refused. */
+  /** True during the delay after a failed write. */
   #isResting = false
-  /** Writes that the store refused, in all. */
+  /** The number of failed store writes. */
   failures = 0
-  /** Why it has refused the last one; undefined when it has not. */
+  /** The last write's error, or undefined if it succeeded. */
   trouble: unknown
 
   constructor(env: Environment, table: ReplicaTable, settings: DurableSettings) {
@@ -82,7 +80,7 @@ export class DurableKeys {
     return this.#keys.find(name) === true || this.#prefixes.some((each) => name.startsWith(each))
   }
 
-  /** Also true for a key that was durable under earlier settings: each start restores its old records. */
+  /** Whether the key is durable, or still has records from earlier settings, which each start restores. */
   isStored(name: string): boolean {
     return this.#kept.has(name) || this.isDurable(name)
   }
@@ -98,15 +96,15 @@ export class DurableKeys {
       if (entry.changes !== this.#kept.get(entry.name)?.upTo) this.changed(entry)
   }
 
-  // ---- what the store has already ----
+  // ---- existing records ----
 
-  /** The store has records under these numbers, and was last written to at `aliveAt`. */
+  /** Records the loaded store's record ids, and when its writer was last known alive. */
   opened(ids: Iterable<number>, aliveAt: number): void {
     this.#aliveAt = aliveAt
     for (const id of ids) this.#lastId = Math.max(this.#lastId, id)
   }
 
-  /** The table has taken what the store says in `record`, under these numbers. */
+  /** Registers a restored record, stored under `ids`, with its key. */
   holds(ids: readonly number[], record: DurableRecord): void {
     const kept = this.#keptOf(record.name)
     kept.ids.push(...ids)
@@ -116,7 +114,7 @@ export class DurableKeys {
     if (record.isWhole) kept.wholeBytes += bytes
   }
 
-  /** All of the key came from the store. */
+  /** Marks the key as fully stored, after it was loaded. */
   isOnDisk(name: string): void {
     const [kept, entry] = [this.#keptOf(name), this.#table.find(name)]
     kept.upTo = entry?.changes ?? 0
@@ -124,13 +122,13 @@ export class DurableKeys {
     this.#dirty.delete(name)
   }
 
-  /** These records are of no use any more. */
+  /** Schedules these records for removal. */
   drop(ids: readonly number[]): void {
     for (const id of ids) this.#obsolete.add(id)
     this.#writeSoon()
   }
 
-  /** The key is not written any more; returns the numbers of its records, which stay. */
+  /** Stops tracking the key. Returns the ids of its records, which stay stored. */
   release(name: string): readonly number[] {
     const ids = this.#kept.get(name)?.ids ?? []
     this.#kept.delete(name)
@@ -139,13 +137,13 @@ export class DurableKeys {
     return ids
   }
 
-  /** Notes now and then that the node runs, and knows what the others know: so old is the store at most. */
+  /** Records in the header that this node is up to date now, which bounds the store's age. */
   alive(): void {
     this.#aliveAt = this.#env.wallMs()
     this.note(this.#notes)
   }
 
-  /** Stores the header again. `notes` is called at each write of it. */
+  /** Schedules a header write. Each such write calls `notes`. */
   note(notes: Notes | undefined): void {
     this.#notes = notes
     this.#hasHeader = false
@@ -154,14 +152,14 @@ export class DurableKeys {
 
   // ---- writing ----
 
-  /** An entry of the table has changed. */
+  /** Schedules a write if the entry is durable. */
   changed(entry: Entry): void {
     if (!this.isDurable(entry.name)) return
     this.#dirty.set(entry.name, entry)
     this.#writeSoon()
   }
 
-  /** The key's records say something else than its value, or more: they are replaced. */
+  /** Schedules replacing the key's records with a snapshot of its value. */
   rewrite(name: string): void {
     const kept = this.#kept.get(name)
     const entry = this.#table.find(name)
@@ -170,26 +168,26 @@ export class DurableKeys {
     this.changed(entry)
   }
 
-  /** The key was deleted, and everybody knows: nothing has to be kept of it. */
+  /** Removes all records of a deleted or expired key. */
   forget(name: string): void {
     this.drop(this.release(name))
   }
 
-  /** The end of a turn: what changed in it goes to the disk together. */
+  /** Writes this turn's changes in one batch, unless `writeBehindMs` defers them. */
   flush(): void {
     if (this.#writeBehindMs === 0 || this.#waiting.length > 0) this.#write()
   }
 
   /**
-   * Calls `done` once the key's changes up to `upTo` are on disk, with false if they could not be
-   * written; at once when there is nothing to wait for.
+   * Calls `done` once the key's changes up to `upTo` are stored, or with false on failure. Does not wait for
+   * non-durable keys, or with `writeBehindMs`.
    */
   whenStored(entry: Entry, upTo: number, done: (isStored: boolean) => void): void {
     if (this.#writeBehindMs > 0 || !this.isDurable(entry.name)) done(true)
     else this.#whenStored(entry, upTo, done)
   }
 
-  /** Resolves when all that has changed by now is on disk, or could not be written. */
+  /** Resolves when all changes so far are stored, or their write has failed. */
   async drain(): Promise<void> {
     await Promise.all(
       Array.from(
@@ -198,9 +196,9 @@ export class DurableKeys {
           new Promise<void>((resolve) => this.#whenStored(entry, entry.changes, () => resolve())),
       ),
     )
-    // A store that failed to load has no notes, and must stay as it is.
+    // `#notes` is unset if loading failed, and the store must then stay untouched.
     if (this.#notes === undefined) return
-    // The header and removals may have to wait for one write before their own.
+    // Two rounds, because the header and removals may queue behind a running write.
     for (let writes = 0; writes < 2 && this.trouble === undefined; writes++) {
       this.#write()
       if (this.#isWriting) await new Promise<void>((resolve) => this.#onSettled.push(resolve))
@@ -208,7 +206,7 @@ export class DurableKeys {
   }
 
   async close(): Promise<void> {
-    // What changes from now on has the next start to write it.
+    // Block further writes to the closing store.
     this.#isWriting = true
     this.#env.timers.cancel(this.#timer)
     await this.store.close()
@@ -268,7 +266,7 @@ export class DurableKeys {
     return isHeaderOld || this.#dirty.size + this.#obsolete.size > 0
   }
 
-  /** What the next write has to say, of as many keys as fit into it. */
+  /** Encodes as many dirty keys as fit into the next write. */
   #pages(): readonly Page[] {
     const pages: Page[] = []
     let id = this.#lastId
@@ -284,7 +282,7 @@ export class DurableKeys {
     return pages
   }
 
-  /** Undefined for a value that cannot be encoded: it stays in memory, and the others are written. */
+  /** Encodes one key's changes. Returns undefined on failure, so that other keys are still written. */
   #pageOf(entry: Entry, lastId: number): Page | undefined {
     try {
       return this.#encoded(entry, lastId)
@@ -339,12 +337,12 @@ export class DurableKeys {
       const ids = written.map(([id]) => id)
       this.#lastId = Math.max(this.#lastId, ...ids)
       if (this.#table.find(entry.name) !== entry) {
-        // Forgotten while it was written.
+        // The key was dropped during the write.
         for (const id of ids) this.#obsolete.add(id)
         continue
       }
       const kept = this.#keptOf(entry.name)
-      // Some may have come back while it was written.
+      // Keep any records that `Recovery` restored during the write.
       const isGone = new Set(replaced)
       kept.ids = [...kept.ids.filter((id) => !isGone.has(id)), ...ids]
       kept.bytes = isWhole ? bytes : kept.bytes + bytes
@@ -372,7 +370,7 @@ export class DurableKeys {
     this.#inDoubt = { entries: tried, lastId: Math.max(lastId, this.#inDoubt?.lastId ?? 0) }
     this.#giveUp((entry) => tried.has(entry))
     this.#isResting = true
-    // One that writes behind may be due much later.
+    // A running write-behind timer could delay the retry.
     if (this.#isTimerRunning) this.#env.timers.cancel(this.#timer)
     this.#isTimerRunning = false
     this.#writeIn(RETRY_MS)
@@ -406,32 +404,32 @@ export class DurableKeys {
   }
 }
 
-/** Only an `LWWMap` shrinks without a change, when it forgets tombstones. */
+/** Counts an `LWWMap`'s entries and tombstones. Only that type shrinks without a change, by dropping tombstones. */
 function countOf(entry: Entry | undefined): number {
   return entry?.value instanceof LWWMap ? entry.value.size + entry.value.tombstones : 0
 }
 
-/** `hasAllChanges`: once this write is stored, no change is left to write. */
+/** Supplies the header's notes. `hasAllChanges` is true if this write covers every pending change. */
 type Notes = (hasAllChanges: boolean) => HeaderNotes
 
-/** What the store has of a key. */
+/** Bookkeeping for one key's stored records. */
 interface Kept {
   ids: number[]
-  /** The change number up to which it is there. */
+  /** The highest stored change number. */
   upTo: number
-  /** Of all its records, and of those that last said all of it. */
+  /** The size of all the key's records. `wholeBytes` counts only the last snapshot. */
   bytes: number
   wholeBytes: number
-  /** The value's entries and tombstones when it was last loaded or written whole. */
+  /** The number of entries and tombstones at the last load or snapshot. */
   wholeCount: number
-  /** They say something that the value has forgotten. */
+  /** Whether the next write must replace the records with a snapshot. */
   isOutdated: boolean
 }
 
-/** What one write says of one key. */
+/** One key's part of a store write. */
 interface Page {
   readonly entry: Entry
-  /** It takes the place of all records before. */
+  /** Whether this is a snapshot, which replaces all earlier records. */
   readonly isWhole: boolean
   readonly upTo: number
   readonly written: [id: number, record: Uint8Array][]
@@ -447,9 +445,9 @@ interface Waiting {
 
 const BATCH_BYTES = 4 * 1_024 * 1_024
 const SLACK_BYTES = 16 * 1_024
-/** A start loads every record, so a small key may have only a few. */
+/** Records that a small key may accumulate before compaction. Kept low, because startup loads every record. */
 const SLACK_RECORDS = 16
-/** A larger key may have one more record for so many of its bytes, so that rewriting it stays cheap. */
+/** A key may have one extra record per this many bytes, so that large keys are rewritten rarely. */
 const RECORD_BYTES = 24
 const RETRY_MS = 250
 const STORE_TIMEOUT_MS = 10_000

@@ -2,45 +2,48 @@ import { ByteReader, ByteWriter } from '@troupe/crdt/wire'
 import type { Age } from '../housekeeping/ages.ts'
 import { KEY_LENGTH_MAX } from '../key.ts'
 
-/** One record of a durable key: some of its changes, or that it was deleted. */
+/** One stored record of a durable key: some changes, or its deletion. */
 export type DurableRecord =
   | {
       readonly type: 'State'
-      /** Part of an account of the whole value, and not of later changes. */
+      /** True for part of a snapshot, false for a delta. */
       readonly isWhole: boolean
       readonly name: string
       readonly valueType: string
       readonly state: Uint8Array
       /**
-       * The rest of the record. Release 0.1.0 ignores it, so it needs no new version. Without it, bytes in
-       * values have the class of the record, as in that release: Buffer for LMDB.
+       * An optional trailer (see `LayoutWriter`). Release 0.1.0 ignores it, so it needs no new format version. Without
+       * it, byte arrays decode to the record's class: Buffer for LMDB.
        */
       readonly layout?: Uint8Array | undefined
     }
   | {
       readonly type: 'Deletion'
       readonly name: string
-      /** See `Entry`; 0 where version 1 has not noted it. */
+      /** The deletion's wall-clock time; 0 in format version 1. */
       readonly deletedAt: number
     }
 
-/** The record that says how to read the others, and who wrote them; its number is used for nothing else. */
+/** The id reserved for the header record, which holds the format version and the writer. */
 export const HEADER_ID = 0
 
-/** JSON at the end of the header. Releases up to 0.4 ignore and drop it, so it needs no new version. */
+/**
+ * Housekeeping metadata, stored as JSON at the end of the header. Releases up to 0.4 ignore and drop it, so it needs no
+ * new format version.
+ */
 export interface HeaderNotes {
   readonly ages?: readonly Age[]
-  /** When the ages were taken, on the wall clock. */
+  /** The wall-clock time at which `ages` was computed. */
   readonly notedAt?: number
-  /** The process whose keys these are, if `replica` ended before it had recovered or changed them. */
+  /** The earlier process that wrote the keys, if `replica` stopped before recovering or changing them. */
   readonly writer?: string
-  /** Set if the node left gracefully: the remaining members had all its keys but these. */
+  /** The keys that the remaining members may lack. Set only if the node left gracefully. */
   readonly unsent?: readonly string[] | undefined
 }
 
-/** Who wrote last, and when it was last known to run, on its wall clock. */
+/** Identifies the store's last writer, and the wall-clock time it was last known alive. */
 export interface Header extends HeaderNotes {
-  /** An incarnation of the node. */
+  /** The uid of the writing process. */
   readonly replica: string
   readonly aliveAt: number
 }
@@ -50,7 +53,7 @@ export function encodeHeader({ replica, aliveAt, ...notes }: Header): Uint8Array
   return new TextEncoder().encode(`${FORMAT}${VERSION} ${aliveAt} ${replica}${rest}`)
 }
 
-/** Undefined for what a later version wrote, or something else. */
+/** Parses a header. Returns undefined for a newer version or a foreign format. */
 export function decodeHeader(header: Uint8Array): Header | undefined {
   const text = new TextDecoder().decode(header)
   if (!text.startsWith(FORMAT)) return undefined
@@ -73,7 +76,7 @@ export function encodeRecord(record: DurableRecord): Uint8Array {
   return writer.finish()
 }
 
-/** Throws on bytes that make no sense. */
+/** Throws on malformed input. */
 export function decodeRecord(bytes: Uint8Array): DurableRecord {
   const reader = new ByteReader(bytes)
   const kind = reader.byte()
@@ -93,5 +96,5 @@ const CHANGES = 2
 const DELETION_OF_VERSION_1 = 3
 const DELETION = 4
 const FORMAT = 'troupe replicated data '
-/** Version 2 notes when a key was deleted. It reads what version 1 has written. */
+/** The format version. Version 2 adds deletion times; version 1 remains readable. */
 const VERSION = 2

@@ -16,25 +16,26 @@ import {
 } from './durable-record.ts'
 import type { StaleDeletions } from './stale-deletions.ts'
 
-/** What became of a store whose node was away for about as long as others remember removals. */
+/** The result of recovering a store whose age is near or above `tombstoneMs`. */
 export interface Return {
   readonly awayMs: number
-  /** Whether it was of use after all: nobody has forgotten anything meanwhile. */
+  /** Whether the store was restored, because no member has dropped tombstones that it missed. */
   readonly isTakenBack: boolean
-  /** Keys in the store. */
+  /** The number of stored keys. */
   readonly keys: number
-  /** Keys of which it had something that is not here and was left out: removed meanwhile, or never sent. */
+  /** Keys with discarded changes that the cluster lacks: either removed since, or never replicated. */
   readonly lost: readonly string[]
 }
 
 /**
- * Brings back what the store holds when the node starts, as far as it still counts.
+ * Restores durable keys from the store when the node starts.
  *
- * A store knows nothing of what happened since. What it has of values is merged at once, unless it is so
- * old that the others may have forgotten removals: it would bring back what they removed. And a deletion
- * may be forgotten by the others while the store remembers it: it would take with it what has been written
- * under the same name since. Both are set aside until the others have sent what they have and said how far
- * back they remember. So is a key that the others may have expired meanwhile, unless the program uses it.
+ * Most values are merged at once. Three kinds of record are set aside until the other members have sent their data and
+ * reported how far back their tombstones reach:
+ *
+ * - Values so old that they could resurrect removed entries.
+ * - Deletions, which could destroy a key that was recreated since.
+ * - Keys that may have expired, unless the application uses them first.
  */
 export class Recovery {
   readonly #env: Environment
@@ -42,18 +43,18 @@ export class Recovery {
   readonly #keys: DurableKeys
   readonly #dissemination: Pick<Dissemination, 'forget' | 'written'>
   readonly #staleDeletions: StaleDeletions | undefined
-  /** When the node that wrote the store was last known to run, on its wall clock; Infinity: nobody has. */
+  /** The wall-clock time when the store's writer was last known alive; Infinity for a new store. */
   #aliveAt = Infinity
   #isOld = false
   #unsent: ReadonlySet<string> | undefined
   #expiryMsOf: (name: string) => number = () => Infinity
-  /** Leaves out the settings that had ended before the copy was written. */
+  /** Like `#expiryMsOf`, but ignores expiry settings older than those of the store's writer. */
   #laterExpiryMsOf: (name: string) => number = () => Infinity
-  /** The records of the keys that may have expired, until the key is used or decided on. */
+  /** The records of possibly expired keys, held until `use` or `decide`. */
   #unused = new Map<string, SetAside[]>()
   #aside: Iterable<SetAside> = []
   #scratch: ReplicaTable | undefined
-  /** The results of `storedEntry`, by their records in `#unused`. */
+  /** Caches the results of `storedEntry`. */
   readonly #decoded = new WeakMap<SetAside[], Entry | undefined>()
   #resting: TimerTask | undefined
   #hasFailed = false
@@ -74,8 +75,8 @@ export class Recovery {
   }
 
   /**
-   * Returns who wrote the store, if anybody did. STORE_NOT_LOADED when any of it cannot be read or used; called
-   * again, it waits for a while and begins anew.
+   * Loads the store, and returns its header, if any. Rejects with STORE_NOT_LOADED if any record is unusable. A retry
+   * pauses first.
    */
   async load(): Promise<Header | undefined> {
     if (this.#hasFailed) await this.#pause(LOAD_PAUSE_MS)
@@ -99,7 +100,7 @@ export class Recovery {
       this.#expiryMsOf = shortestExpiry(this.#env.settings.expireAfterMs, facts)
       const ofWriter = facts.filter(({ at }) => at === 0)
       this.#laterExpiryMsOf = shortestExpiry(this.#env.settings.expireAfterMs, ofWriter)
-      // In the order of writing, because the first record of a counter shows which life it is from.
+      // Replay in write order, because `CounterLife` needs the metadata in a counter's first record.
       const ordered = [...records].sort(([a], [b]) => a - b)
       await this.#inTurns(ordered, ([id, bytes]) => {
         const record = decodeRecord(bytes)
@@ -140,7 +141,7 @@ export class Recovery {
     this.#keys.rewrite(name)
   }
 
-  /** The stored value of one of the `unusedNames`. It stays outside the table, so the key is not restored. */
+  /** Decodes the stored value of one of the `unusedNames`, without restoring the key. */
   storedEntry(name: string): Entry | undefined {
     const records = this.#unused.get(name)
     if (records === undefined || this.#isOld) return undefined
@@ -166,7 +167,7 @@ export class Recovery {
     }
   }
 
-  /** A disk that refuses now may answer a second later. */
+  /** Reads all records, with retries for transient failures. */
   async #read(): Promise<ReadonlyMap<number, Uint8Array>> {
     for (let attempt = 1; ; attempt++) {
       try {
@@ -182,7 +183,7 @@ export class Recovery {
     return this.#env.wallMs() - this.#aliveAt
   }
 
-  /** How old a store may be. The rest is for what takes time: to be let in, to hear of it all, to set clocks. */
+  /** The maximum age of a store that is restored at once. The reserve covers joining, syncing and clock skew. */
   get #usableMs(): number {
     return this.#env.settings.tombstoneMs - this.#reserveMs
   }
@@ -191,15 +192,15 @@ export class Recovery {
     return this.#env.settings.tombstoneMs / 10
   }
 
-  /** The node ends: nothing is read any more. */
+  /** Abandons recovery at shutdown. */
   stop(): void {
     this.#isOver = true
     if (this.#resting !== undefined) this.#env.timers.cancel(this.#resting)
   }
 
   /**
-   * The node may begin to talk to others. If it took so long to find them that they may have forgotten
-   * removals, all it has of durable keys is set aside after all.
+   * Rechecks the store's age before this node exchanges data. If joining took so long that peers may have dropped
+   * tombstones, sets all durable keys aside.
    */
   meetOthers(): void {
     if (this.#isOld || this.#awayMs <= this.#usableMs) return
@@ -218,9 +219,9 @@ export class Recovery {
   }
 
   /**
-   * The node has everything the others have, and they may have forgotten what was removed before
-   * `forgottenBefore`: decides about what was set aside. Undefined when that was only deletions.
-   * `outlivedMs`: for how long the cluster is known to have run on without the store's writer.
+   * Restores or discards the records set aside, once this node has its peers' data. Returns a report only for an old
+   * store. Peers may have dropped tombstones older than `forgottenBefore`. `outlivedMs` is how long the cluster has run
+   * without the store's writer.
    */
   async decide(forgottenBefore: number, outlivedMs?: number): Promise<Return | undefined> {
     const awayMs = this.#awayMs
@@ -228,7 +229,8 @@ export class Recovery {
     const names = new Set<string>()
     const restored = new Set<string>()
     const lost = new Set<string>()
-    // Only a cluster that has run on without the writer can have forgotten a deletion that the writer still had.
+    // Add the safety margin only if the cluster kept running without the store's writer. Otherwise it cannot have
+    // dropped a deletion that is still in the store.
     const reserveMs = outlivedMs === undefined ? 0 : this.#reserveMs
     await this.#inTurns(this.#undecided(), ({ ids, record }) => {
       names.add(record.name)
@@ -258,17 +260,17 @@ export class Recovery {
   #isObsolete(name: string, outlivedMs: number | undefined): boolean {
     if (outlivedMs === undefined || this.#expiryMsOf(name) === Infinity) return false
     const expiryMs = this.#laterExpiryMsOf(name)
-    // After a crash, the others expire nothing for a whole period. Until then, a key that they lack was never sent.
+    // After a crash, peers expire nothing for `expiryMs`. Until then, a key that they lack was never replicated.
     return this.#unsent?.has(name) === false || (outlivedMs >= expiryMs && !this.#table.find(name))
   }
 
-  /** False when the others have come to use the name for something else. */
+  /** Restores a record. Returns false if the merge is refused, as when the key now has another type. */
   #isRestored(ids: readonly number[], record: DurableRecord): boolean {
     if (record.type === 'State') this.#staleDeletions?.makeRoomFor(record.name)
     try {
       const from = this.#table.find(record.name)?.changes ?? 0
       this.#restore(ids, record)
-      // The others have compared their data with this node's already.
+      // The initial sync has finished, so send the restored changes explicitly.
       const entry = this.#table.find(record.name)
       if (entry !== undefined && entry.changes > from) this.#dissemination.written(entry, from)
       return true
@@ -295,7 +297,7 @@ export class Recovery {
     this.#keys.holds(ids, record)
   }
 
-  /** A large store takes seconds: it gets a few milliseconds at a time, so that nothing else waits for long. */
+  /** Processes `items` in slices of `TURN_MS`, so that a large store does not block the event loop. */
   async #inTurns<T>(items: Iterable<T>, act: (item: T) => void): Promise<void> {
     let startedAt = this.#env.now()
     for (const item of items) {
@@ -307,7 +309,7 @@ export class Recovery {
     }
   }
 
-  /** Never ends once the node does. */
+  /** Waits for `ms`. Never resolves after `stop`. */
   #pause(ms: number): Promise<void> {
     return new Promise((resolve) => {
       this.#resting = timerTask(resolve)
@@ -317,12 +319,12 @@ export class Recovery {
 }
 
 interface SetAside {
-  /** Where the store has it. */
+  /** The record's ids in the store. */
   readonly ids: readonly number[]
   readonly record: DurableRecord
 }
 
-/** What was set aside `before`, and then all of `taken`, written down only when somebody looks at it. */
+/** Yields the records in `before`, then lazily encodes the entries in `taken`. */
 function* recordsOf(
   taken: Iterable<{ readonly ids: readonly number[]; readonly entry: Entry }>,
   table: ReplicaTable,

@@ -5,11 +5,11 @@ import type { ReplicaTable } from '../replica-table.ts'
 import type { DurableKeys } from './durable-keys.ts'
 
 /**
- * Revokes a deletion that an older copy has restored after all nodes were down, if this node's copy has forgotten
- * it and holds a later value under the same name.
+ * Protects a recreated key after a full cluster restart, by revoking its old deletion if another node restores that
+ * from an older store.
  */
 export class StaleDeletions {
-  /** This node's copy may have forgotten the deletions before this wall-clock time. */
+  /** This node's store may have dropped deletions older than this wall-clock time. */
   before: number = 0
   readonly #revoked = new Set<string>()
   readonly #env: Environment
@@ -32,12 +32,12 @@ export class StaleDeletions {
     this.#keys = keys
   }
 
-  /** Whether the last deletion of this key that arrived was revoked. */
+  /** Whether the key's last received deletion was revoked. */
   isRevoked(name: string): boolean {
     return this.#revoked.has(name)
   }
 
-  /** A deletion has arrived. Returns false if it was revoked, and must not be applied. */
+  /** Checks a received deletion. Returns false if it is revoked, and must not be applied. */
   admit(name: string, deletedAt: number): boolean {
     this.#revoked.delete(name)
     const entry = this.#table.find(name)
@@ -46,7 +46,7 @@ export class StaleDeletions {
     return false
   }
 
-  /** A stored value is about to be restored. The deletion may have arrived while it was set aside. */
+  /** Revokes any stale deletion that arrived before the key's stored value could be restored. */
   makeRoomFor(name: string): void {
     if (!this.#revoke(name, this.#table.find(name)?.deletedAt ?? 0)) return
     this.#table.retire(name)
@@ -54,7 +54,10 @@ export class StaleDeletions {
     this.#keys?.forget(name)
   }
 
-  /** A deletion of unknown age (0) may be recent. Every release takes a step from any member. */
+  /**
+   * Makes all members drop the deletion if it is stale; one of unknown age (0) may be recent. Every release accepts
+   * `Retire` from non-leaders.
+   */
   #revoke(name: string, deletedAt: number): boolean {
     if (deletedAt === 0 || deletedAt >= this.before || !this.#keys?.isDurable(name)) return false
     this.#revoked.add(name)
