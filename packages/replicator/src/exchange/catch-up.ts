@@ -4,17 +4,17 @@ import type { MemberView } from './member-view.ts'
 import type { Repair } from './repair.ts'
 
 /**
- * How a node that has just become a member gets what there is.
+ * Runs the initial sync of a new member.
  *
- * Everybody may have something nobody else has, so all have to be asked; but most of it is the same.
- * So one member is asked for everything, and the others only afterwards: they find little to add.
+ * Any member may hold unique data, but most data is shared. So this node first fetches everything from one member, and
+ * then only the differences from the others.
  */
 export class CatchUp {
   readonly #env: Environment
   readonly #table: ReplicaTable
   readonly #members: MemberView
   readonly #repair: Repair
-  /** Who was asked for everything, and when. */
+  /** The member from which the full state was requested. */
   #source: string | undefined
   #askedAt = -Infinity
 
@@ -25,17 +25,20 @@ export class CatchUp {
     this.#repair = repair
   }
 
-  /** What is missing here is on its way: comparing would find nothing else. */
+  /** Whether the initial sync is still receiving data, which makes comparing digests pointless. */
   get isBusy(): boolean {
     return !this.#members.isComplete && this.#env.now() - this.#table.mergedAt < PATIENCE_MS
   }
 
-  /** Whether to compare with `node` now. Before it has sent its state, that would only list all its keys. */
+  /**
+   * Whether to run anti-entropy with `node` now. Before its initial sync has arrived, a comparison would only find that
+   * all keys differ.
+   */
   mayCompareWith(node: string): boolean {
     return !this.isBusy && (this.#members.hasAllOfOthers || this.#members.hasAllOf(node))
   }
 
-  /** Asks whoever is next, if it is time to. */
+  /** Requests state from the next awaited members, when due. */
   goOn(): void {
     const { awaited } = this.#members
     if (this.#hasMost) for (const node of awaited) this.#repair.begin(node, true)
@@ -46,7 +49,7 @@ export class CatchUp {
     }
   }
 
-  /** `node` has just learnt of this one; if it was asked before, it could not answer. */
+  /** Repeats the sync request to `node`, which ignored requests until it learned of this member. */
   invitedBy(node: string): void {
     if (!this.#members.awaited.includes(node)) return
     if (this.#hasMost) this.#repair.begin(node, true)
@@ -65,5 +68,5 @@ export class CatchUp {
   }
 }
 
-/** Somebody who sends nothing for this long is given up for now, and the next one asked. */
+/** How long the sync source may stay silent before the next member is tried. */
 const PATIENCE_MS = 2_000

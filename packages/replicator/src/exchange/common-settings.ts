@@ -1,19 +1,19 @@
 import { hashName } from '../replica-table.ts'
 
-/** Whom a node tells of changes: everybody, or its neighbours, of which the node that hears this is one or not. */
+/** Where the sender pushes changes: to all nodes, or only to neighbours, which include the receiver (`You`) or not. */
 export type Tells = (typeof TELLS)[number]
 export const TELLS = ['Everybody', 'You', 'NotYou'] as const
 
-/** What a node says to another one of the settings that all should have in common. */
+/** A node's report of the settings that must match across the cluster. */
 export interface CommonSettingsSaid {
   readonly tombstoneMs: number
   /** A hash of `expireAfterMs`. */
   readonly expiry: number
-  /** What came of `areNeighbours`. */
+  /** The result of `areNeighbours` for the receiver. */
   readonly tells: Tells
 }
 
-/** A setting that another node has otherwise: with what it is on this one, and there if that is known. */
+/** A mismatched setting, with its local value and, if known, the peer's. */
 export type DifferentSetting =
   | { readonly name: 'tombstoneMs'; readonly here: number; readonly there: number }
   | { readonly name: 'expireAfterMs'; readonly here: Readonly<Record<string, number>> }
@@ -26,8 +26,8 @@ interface Settings {
 }
 
 /**
- * Settings that have to be the same on all nodes. A function cannot be compared, but two nodes can say whether
- * they take each other for neighbours, and that is all that matters of it.
+ * Compares the settings that must match on all nodes. `areNeighbours` is a function, so two nodes compare only its
+ * result for each other.
  */
 export class CommonSettings {
   readonly #settings: Settings
@@ -39,7 +39,7 @@ export class CommonSettings {
     this.#expiry = hashName(patterns.toSorted().join('\n')).high
   }
 
-  /** What another node should know; `isNeighbour`: whether this one tells it of changes. */
+  /** Builds this node's settings report for a peer. */
   said(isNeighbour: boolean): CommonSettingsSaid {
     const { tombstoneMs, areNeighbours } = this.#settings
     const toNeighbours = isNeighbour ? 'You' : 'NotYou'
@@ -47,7 +47,7 @@ export class CommonSettings {
     return { tombstoneMs, expiry: this.#expiry, tells }
   }
 
-  /** What is different on a node that has said `there`. */
+  /** Returns the settings that differ from a peer's report. */
   differences(there: CommonSettingsSaid, isNeighbour: boolean): readonly DifferentSetting[] {
     const here = this.said(isNeighbour)
     const { tombstoneMs, expireAfterMs } = this.#settings

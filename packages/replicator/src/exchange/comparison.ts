@@ -3,15 +3,15 @@ import type { MessageOf } from '../protocol.ts'
 import type { ReplicaTable } from '../replica-table.ts'
 
 /**
- * In these two replicas differ: entries of the key `of`, or whole keys where that is ''. No ids: in
- * removals of the key that have no entry.
+ * The ids at which two replicas differ: entries of the key `of`, or whole keys if `of` is ''. Empty `ids` means that
+ * only removals without an entry differ.
  */
 export interface Difference {
   readonly of: string
   readonly ids: readonly Digest[]
 }
 
-/** Ranges of ids to ask for; `isSecond`: they were found to differ before. */
+/** Id ranges to request digests for. `isSecond` marks the recheck of a mismatch. */
 interface Question {
   readonly of: string
   readonly bits: number
@@ -20,13 +20,11 @@ interface Question {
 }
 
 /**
- * Finds out in what another replica differs from this one, by asking it for digests.
+ * Finds the differences between this replica and a peer by walking their digest trees.
  *
- * Intuition: the search for a wrong entry in a ledger with subtotals. Where a subtotal differs, ask for
- * those it is made of, down to the entries; first to the keys, then into those that have many entries.
- * Since changes are always under way, an entry counts as differing only if it still does when asked
- * for a second time. There is one question at a time, and no answer is larger than a message may be,
- * however much there is to find.
+ * Ranges whose digests differ are subdivided down to keys, and for large values down to entries. Changes may be in
+ * flight, so a mismatch counts only if a second request confirms it. One request is outstanding at a time, and each
+ * reply fits in one message.
  */
 export class Comparison {
   readonly #table: ReplicaTable
@@ -40,21 +38,21 @@ export class Comparison {
     this.#rangesMax = Math.max(1, Math.floor(messageBytesMax / ANSWER_BYTES))
   }
 
-  /** What to ask next; undefined when everything has been looked at. */
+  /** Returns the next request, or undefined when the comparison is finished. */
   next(): MessageOf<'Look'> | undefined {
     this.#asked = this.#questions.pop()
     this.#number++
     return this.again()
   }
 
-  /** The question that has not been answered yet. */
+  /** Returns the outstanding request, for resending. */
   again(): MessageOf<'Look'> | undefined {
     if (this.#asked === undefined) return undefined
     const { of, bits, prefixes } = this.#asked
     return { type: 'Look', number: this.#number, of, bits, prefixes }
   }
 
-  /** Undefined: nobody waits for this answer. */
+  /** Returns the differences that a reply confirms, or undefined for a stale reply. */
   answered(answer: MessageOf<'Parts' | 'Items'>): readonly Difference[] | undefined {
     const asked = this.#asked
     if (asked === undefined || answer.number !== this.#number) return undefined
@@ -108,7 +106,10 @@ export class Comparison {
     return []
   }
 
-  /** Keys with many entries on both sides are looked into; the rest is what differs. */
+  /**
+   * Returns the confirmed differences, except large keys that both sides have, which are queued for comparison by
+   * entry.
+   */
   #settled(
     of: string,
     ids: readonly Digest[],
@@ -132,12 +133,14 @@ export class Comparison {
   }
 }
 
-/** What it means that nothing differs: a key is looked into only when it does, so it has to be removals. */
+/**
+ * Handles a reply without mismatches. If a key's digest differs but all its entries match, its removals must differ.
+ */
 function hiddenIn({ of, bits }: Question): readonly Difference[] {
   return of !== '' && bits === 0 ? [{ of, ids: [] }] : []
 }
 
-/** The other side of a comparison: what is here in the ranges asked for, as far as it fits into a message. */
+/** Builds the reply to a `Look`: the local digests of the requested ranges, up to the message size. */
 export function answerTo(
   { number, of, bits, prefixes }: MessageOf<'Look'>,
   table: ReplicaTable,
@@ -177,7 +180,7 @@ function byId(items: readonly number[]): Map<number, Item> {
   return all
 }
 
-/** 52 bits of an id, which is what fits into a number. */
+/** Packs 52 bits of an id into a number. */
 function keyOf({ high, low }: Digest): number {
   return high * 2 ** 20 + (low >>> 12)
 }
@@ -187,5 +190,5 @@ const WORD_BYTES = 4
 const PART_BITS = 4
 const PARTS = 16
 const ANSWER_BYTES = PARTS * WORD_BYTES
-/** Values with no more entries than this are sent whole: that takes fewer bytes than asking for entries. */
+/** Values with at most this many entries are sent whole, which is cheaper than comparing entries. */
 const FEW = 8

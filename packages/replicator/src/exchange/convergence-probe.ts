@@ -1,10 +1,9 @@
 /**
- * Measures how long a write that is made here takes until every member has it, by making one now and
- * then. One is under way at a time; while somebody cannot be reached, it is repeated at each tick and goes on
- * counting, so that it says at once when all have it again.
+ * Measures replication lag with periodic test writes, one at a time. While a member is unreachable, the write is
+ * retried on each tick and the lag keeps growing, so recovery shows promptly.
  */
 export class ConvergenceProbe {
-  /** Writes something small, and says whether all members have it. */
+  /** Makes a small write, and reports whether all members acknowledged it. */
   readonly #write: (done: (isEverywhere: boolean) => void) => void
   readonly #now: () => number
   readonly #intervalMs: number
@@ -13,7 +12,7 @@ export class ConvergenceProbe {
   #isUnderWay = false
   #lastMs: number | undefined
 
-  /** `intervalMs`: from the beginning of one write to that of the next. */
+  /** `intervalMs` is the time between the starts of two measurements. */
   constructor(
     write: (done: (isEverywhere: boolean) => void) => void,
     now: () => number,
@@ -25,7 +24,7 @@ export class ConvergenceProbe {
     this.#dueAt = now() + intervalMs
   }
 
-  /** To be called every second, or more often. */
+  /** Starts a write if due. Call at least once a second. */
   tick(): void {
     const now = this.#now()
     if (this.#isUnderWay || (this.#startedAt === undefined && now < this.#dueAt)) return
@@ -41,7 +40,7 @@ export class ConvergenceProbe {
     })
   }
 
-  /** Of the last write, or the age of one that is not everywhere if that is more. Undefined: none yet. */
+  /** The last measured lag, or the pending write's age if greater. Undefined before the first write. */
   get lagMs(): number | undefined {
     const ageMs = this.#startedAt === undefined ? undefined : this.#now() - this.#startedAt
     if (this.#lastMs === undefined || ageMs === undefined) return this.#lastMs ?? ageMs

@@ -13,19 +13,18 @@ import type { Difference } from './comparison.ts'
 import { Peer, type PeerMetrics, type Sent } from './peer.ts'
 
 /**
- * Sends what changes here to all other nodes, and sees to it that it arrives.
+ * Sends local changes to the other nodes, and resends them until they are acknowledged.
  *
- * What was written here goes straight to everybody; what came from elsewhere is left to its writer,
- * and to repair should the writer be gone. Where only neighbours tell each other, what was new here goes
- * on to all of them but the one it came from. A node that becomes known gets everything, then is told
- * that it was everything. Equal changes for several nodes are encoded once.
+ * Received changes are not forwarded: their writer spreads them, or else anti-entropy does. With `areNeighbours`, they
+ * are forwarded to all neighbours except their source. A new peer gets all data that it lacks, followed by `Complete`.
+ * A delta for several peers is encoded once.
  */
 export class Dissemination {
   readonly #table: ReplicaTable
   readonly #removals: RemovalMemory
   readonly #common: CommonSettings
   readonly #env: Environment
-  /** Called right before a node is told that it has everything. */
+  /** Called right before `Complete` is sent to a node. */
   readonly #caughtUp: (node: UniqueAddress) => void
   readonly #peers = new Map<string, Peer>()
   #acks = new Map<string, { readonly to: UniqueAddress; readonly numbers: number[] }>()
@@ -45,12 +44,12 @@ export class Dissemination {
 
   // ---- nodes ----
 
-  /** Undefined for a node that takes no part in replication. */
+  /** Returns undefined if `node` does not take part in replication. */
   peer(node: string): Peer | undefined {
     return this.#peers.get(node)
   }
 
-  /** A node that needs everything written from now on; what it lacks of the rest has to be found out. */
+  /** Adds a peer for future writes. `Repair` finds the existing data that it lacks. */
   add(node: UniqueAddress, isNeighbour: boolean): void {
     const key = nodeKey(node)
     if (!this.#peers.has(key)) this.#peers.set(key, new Peer(node, this.#env.settings, isNeighbour))
@@ -60,22 +59,22 @@ export class Dissemination {
     this.#peers.delete(node)
   }
 
-  /** True unless much is on its way to `node`, so that comparing would find little else. */
+  /** Whether the backlog for `node` is small enough to make comparing digests useful. */
   isQuiet(node: UniqueAddress): boolean {
     const peer = this.#peers.get(nodeKey(node))
     return peer !== undefined && !peer.isCatchingUp && peer.behind <= A_LITTLE
   }
 
-  // ---- what has to be sent ----
+  // ---- queueing changes ----
 
-  /** Was written here: everybody needs the changes after `from`. */
+  /** Queues the local changes after `from` for all neighbours. */
   written(entry: Entry, from: number): void {
     const { name, changes } = entry
     for (const peer of this.#peers.values()) if (peer.isNeighbour) peer.needs(name, from, changes)
     told(entry, from)
   }
 
-  /** Everybody needs all that is here of the key, also what came from elsewhere. */
+  /** Queues all the key's unsent changes for all neighbours, including changes received from other nodes. */
   share(entry: Entry): void {
     const { name, changes, toldUpTo } = entry
     for (const peer of this.#peers.values()) {
@@ -84,12 +83,12 @@ export class Dissemination {
     entry.toldUpTo = changes
   }
 
-  /** Whether what comes from elsewhere has to go on from here. */
+  /** Whether this node must forward the changes that it receives. */
   get passesOn(): boolean {
     return this.#env.settings.areNeighbours !== undefined
   }
 
-  /** `source` has brought the changes after `from`: the other neighbours need them. */
+  /** Queues the changes after `from` for all neighbours except their `source`. */
   passOn(entry: Entry, from: number, source: string | undefined): void {
     const { name, changes } = entry
     for (const [node, peer] of this.#peers) {
@@ -99,14 +98,14 @@ export class Dissemination {
     told(entry, from)
   }
 
-  /** `node` needs all of these keys. */
+  /** Queues the full state of `entries` for `node`. */
   push(node: string, entries: Iterable<Entry>): void {
     const peer = this.#peers.get(node)
     if (peer === undefined) return
     for (const { name, changes } of entries) peer.lacks(name, 0, changes)
   }
 
-  /** `node` has something else there: it needs what is here. */
+  /** Queues the local version of the differing keys or entries for `node`. */
   repair(node: string, { of, ids }: Difference): void {
     if (of === '') {
       const entries = ids.map((id) => this.#table.tree.find(id))
@@ -120,7 +119,7 @@ export class Dissemination {
     if (entry !== undefined) this.#renew(node, entry, () => entry.value?.renew?.(ids))
   }
 
-  /** `node` needs all removals that are remembered here. */
+  /** Queues all retained removals for `node`. */
   repairRemovals(node: string): void {
     for (const entry of this.#table.entries) {
       if (entry.value?.renewRemovals === undefined) continue
@@ -128,7 +127,9 @@ export class Dissemination {
     }
   }
 
-  /** What `renew` counts as changed is sent to `node`; whoever waits for some of it anyway still gets it. */
+  /**
+   * Queues for `node` the entries that `renew` gives new change numbers. Peers already waiting for them still get them.
+   */
   #renew(node: string, entry: Entry, renew: () => void): void {
     const from = entry.changes
     renew()
@@ -140,28 +141,27 @@ export class Dissemination {
     told(entry, from)
   }
 
-  /** What `node` has otherwise of the settings that all should have in common. */
+  /** Returns the cluster-wide settings that differ on `node`. */
   differentSettings(node: string, said: CommonSettingsSaid): readonly DifferentSetting[] {
     const peer = this.#peers.get(node)
     return peer === undefined ? [] : this.#common.differences(said, peer.isNeighbour)
   }
 
-  /** There is nothing to say about this key any more. */
+  /** Drops the key from every peer's backlog. */
   forget(name: string): void {
     for (const peer of this.#peers.values()) peer.forget(name)
   }
 
-  /** True when `node` has acknowledged all of the key's changes up to `upTo` that it needs from here. */
+  /** Whether `node` has acknowledged the key's queued changes up to `upTo`. */
   hasArrived(node: string, name: string, upTo: number): boolean {
     return this.#peers.get(node)?.has(name, upTo) ?? false
   }
 
-  /** Those of the other nodes. */
   get nodeKeys(): Iterable<string> {
     return this.#peers.keys()
   }
 
-  /** How far each node is behind. */
+  /** Yields each peer's replication lag. */
   *lags(now: number): Generator<PeerMetrics> {
     for (const { node, behind, behindSince, roundTripMs } of this.#peers.values()) {
       const oldestMs = behindSince === undefined ? 0 : now - behindSince
@@ -169,13 +169,13 @@ export class Dissemination {
     }
   }
 
-  /** True when no node is behind with anything. */
+  /** Whether all peers have acknowledged all queued changes. */
   get isDone(): boolean {
     for (const peer of this.#peers.values()) if (peer.behind > 0) return false
     return true
   }
 
-  /** `nodes`, with those first that answer soonest. */
+  /** Sorts `nodes` by round-trip time, with unresponsive ones last. */
   fastestFirst(nodes: readonly string[]): readonly string[] {
     const slowness = (node: string): number => this.#peers.get(node)?.slowness ?? Number.MAX_VALUE
     return nodes.toSorted((a, b) => slowness(a) - slowness(b))
@@ -189,8 +189,8 @@ export class Dissemination {
   // ---- sending ----
 
   /**
-   * Sends what is due, as far as the nodes have room for it. True when some of it waits for `REST_MS`.
-   * While `isMerging`, only nodes that have a backlog or are catching up get anything.
+   * Sends queued changes as far as each peer's window allows. While `isMerging`, only peers that have a backlog or are
+   * catching up get any. Returns true if deferred changes need another flush after `REST_MS`.
    */
   flush(now: number, isMerging: boolean = false): boolean {
     const encoded = new Map<string, Encoded>()
@@ -240,8 +240,8 @@ export class Dissemination {
   }
 
   /**
-   * Sends the changes after `from` up to `upTo` to `node` now, ahead of everything it is behind with.
-   * Without `isAgain` only if they are not on their way already.
+   * Sends the changes in `range` to `node` now, ahead of its backlog. Skips changes already in flight, unless
+   * `isAgain`.
    */
   hurry(
     node: string,
@@ -297,10 +297,10 @@ export class Dissemination {
     }
   }
 
-  /** A single entry may be larger than a message: sends all but the last piece, and returns how many. */
+  /** Splits an oversized state, sends all but the last piece, and returns the number sent. */
   #sendPieces({ node }: Peer, number: number, state: Uint8Array): number {
     const { messageBytesMax } = this.#env.settings
-    // Changes end with the entry that fills a message, and a little after it.
+    // Tolerate a small excess, because encoding stops only after the entry that fills the message.
     if (state.length <= messageBytesMax + OVERHEAD_BYTES) return 0
     const count = Math.ceil(state.length / messageBytesMax) - 1
     for (let i = 0; i < count; i++) {
@@ -310,7 +310,7 @@ export class Dissemination {
     return count
   }
 
-  /** What `to` sent under `number` has been taken; it is told at the end of the turn. */
+  /** Queues an acknowledgement of message `number`, for `flushAcknowledgements` to send. */
   acknowledge(to: UniqueAddress, number: number): void {
     const key = to.uid
     const acks = this.#acks.get(key)
@@ -325,28 +325,30 @@ export class Dissemination {
     for (const { to, numbers } of acks.values()) this.#env.post(to, { type: 'Ack', numbers })
   }
 
-  // ---- what comes back ----
+  // ---- refusals and timeouts ----
 
   refused(node: string, number: number): Sent | undefined {
     const sent = this.#peers.get(node)?.refused(number)
     const entry = sent?.name === undefined ? undefined : this.#table.find(sent.name)
-    // It may take it later: who wants to know has to ask with all of it.
+    // The peer may accept the key later, so the next `share` must send its full state.
     if (entry !== undefined) entry.toldUpTo = 0
     return sent
   }
 
-  /** Gives up waiting for what is overdue; the next `flush` sends it again. */
+  /** Marks overdue messages as lost, so that the next `flush` resends their changes. */
   giveUpOverdue(now: number): void {
     for (const peer of this.#peers.values()) peer.overdue(now)
   }
 }
 
-/** Entries are smaller than that. Removals from a set are told all together, to who has missed many of them. */
+/**
+ * Describes an oversized delta. Entries are size-limited, so the cause is a set's removals, which are sent together.
+ */
 function tooLarge(bytes: number): string {
   return `its removals take ${bytes} bytes, more than the message limit of ${MESSAGE_BYTES_LIMIT}; divide it among several keys`
 }
 
-/** All others will hear of the changes after `from`; of those before, only if they had to already. */
+/** Advances `toldUpTo` past the changes after `from`, unless that would skip unsent ones. */
 function told(entry: Entry, from: number): void {
   if (entry.toldUpTo === from) entry.toldUpTo = entry.changes
 }
@@ -356,12 +358,12 @@ interface Encoded extends Changes {
 }
 
 const OVERHEAD_BYTES = 24
-/** Keys a node may be behind with while replicas are compared: with more, comparing finds little else. */
+/** The largest backlog, in keys, at which anti-entropy runs. Beyond it, comparisons mostly find queued changes. */
 const A_LITTLE = 1_000
 
 /**
- * Puts together what was too large for one message. Pieces come in order, right before the message that
- * ends them; one that got lost makes the whole come again. There is one at a time from each node.
+ * Reassembles deltas that exceed one message, one at a time per sender. Pieces arrive in order, right before their
+ * `Delta`. If one is lost, the whole delta is resent.
  */
 export class Pieces {
   readonly #bytesMax: number
@@ -370,7 +372,7 @@ export class Pieces {
     { readonly number: number; parts: Uint8Array[]; bytes: number }
   >()
 
-  /** What has more than `bytesMax` bytes is not kept. */
+  /** Deltas whose pieces exceed `bytesMax` are discarded. */
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax
   }
@@ -385,7 +387,7 @@ export class Pieces {
     if (whole.bytes <= this.#bytesMax) whole.parts.push(state)
   }
 
-  /** The whole with its last part; undefined unless there are `count` pieces before it. */
+  /** Returns the reassembled state, or undefined unless exactly `count` pieces preceded `last`. */
   end(node: string, number: number, count: number, last: Uint8Array): Uint8Array | undefined {
     if (count === 0) return last
     const whole = this.#byNode.get(node)

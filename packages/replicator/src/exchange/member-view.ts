@@ -7,22 +7,19 @@ import {
 } from '../quorum/consistency.ts'
 
 export type MemberViewChange =
-  /** Takes part from now on, and needs everything. */
+  /** The node now takes part in replication, and needs all data. */
   | { readonly type: 'Joined'; readonly node: UniqueAddress; readonly isNeighbour: boolean }
-  /** Gone for good. */
+  /** The node has left permanently. */
   | { readonly type: 'Removed'; readonly node: string; readonly uid: string }
 
 /**
- * Who takes part in replication, and whether this node has caught up with all who were there before it.
+ * Tracks the members that take part in replication, and this node's initial sync.
  *
- * - Everybody who was let in, if only weakly, and is not Down gets and sends changes.
- * - Majorities are counted among members from Up to Leaving, unreachable ones included; those who still
- *   join, those who are WeaklyUp and those on their way out do not count. The place of a member that was
- *   restarted does, until it is Up again (`KeptPlaces`).
- * - A node is complete once everybody who was a member when it became one has sent it all it had, and
- *   what its own disk held is here too, as far as it still counts (`Recovery`). Until then it must not
- *   speak for others: a node that lost its memory might have held the only copy, and its silence would make
- *   a majority forget.
+ * - Members from WeaklyUp to Exiting send and receive changes.
+ * - Majorities are counted among members from Up to Leaving, including unreachable ones. A restarting member keeps
+ *   counting until it is Up again (`KeptPlaces`).
+ * - This node is *complete* once all earlier members have sent their data, and `Recovery` has finished. Until then
+ *   it must not count towards a read quorum: a restart may have lost writes that it had acknowledged.
  */
 export class MemberView {
   readonly #self: string
@@ -32,29 +29,31 @@ export class MemberView {
   readonly #keptPlaces = new KeptPlaces()
   readonly #taking = new Map<string, UniqueAddress>()
   readonly #sentAll = new Set<string>()
-  /** Nodes of which this one has refused stamps, when, and whether they were asked again for all they have since. */
+  /** Peers whose timestamps this node has refused, with the time, and whether their state was requested again since. */
   readonly #refused = new Map<string, { readonly at: number; readonly isAskedAgain: boolean }>()
   #isClockBehind = false
-  /** Nodes that have refused stamps of this one, and when they did last. */
+  /** When each peer last refused a timestamp from this node. */
   readonly #refusedBy = new Map<string, number>()
-  /** This node has got all that was there before it, and could take it. */
+  /** Whether the initial sync has finished with this node's clock not behind. */
   #hasCaughtUp = false
-  /** What this node's own disk held is here, or is known to be of no use. */
+  /** Whether this node's stored keys have been restored or discarded. */
   hasRecovered = true
-  /** False with an arbiter: a crashed node is evicted before it restarts, so no successor takes its seat. */
+  /**
+   * Whether restarting members count for majorities. False with an arbiter, which evicts a crashed node before it
+   * restarts.
+   */
   keepsPlaces = true
-  /** The size of a majority before the latest evictions, and until when reads keep it. */
+  /** The majority size before the latest evictions, and the time until which reads still use it. */
   #beforeEviction = { majority: 0, until: -Infinity }
-  /** Undefined until this node is a member itself. */
+  /** The members whose data is still awaited. Undefined until this node is a member. */
   #awaited: Set<string> | undefined
 
-  /** `areNeighbours`: see settings; default: all are. */
   constructor(self: UniqueAddress, areNeighbours: (a: Member, b: Member) => boolean = () => true) {
     this.#self = nodeKey(self)
     this.#areNeighbours = areNeighbours
   }
 
-  /** The cluster has changed; returns what that means for replication. `now`: on the monotonic clock. */
+  /** Applies the current membership, and returns the peers that joined or left. `now` is monotonic. */
   update(
     members: readonly Member[],
     unreachable: readonly Member[],
@@ -104,13 +103,13 @@ export class MemberView {
     return now < this.#beforeEviction.until ? this.#beforeEviction.majority : 0
   }
 
-  /** Whether messages of `node` are taken: of all members that are not Down, joining ones included. */
+  /** Whether to accept messages from `node`: any member that is not Down, even a joining one. */
   accepts(node: string): boolean {
     const status = this.#members.get(node)?.status
     return status !== undefined && status !== 'Down' && status !== 'Removed'
   }
 
-  /** `node` has sent all it had. */
+  /** Records that `node` has sent all its data. */
   gotAllFrom(node: string): void {
     this.#sentAll.add(node)
     this.#awaited?.delete(node)
@@ -118,12 +117,12 @@ export class MemberView {
     this.#judgeClock()
   }
 
-  /** Something of `node` was refused: it was stamped too far ahead of this node's clock. */
+  /** Records that a timestamp from `node` was too far ahead of this node's clock. */
   refusedStampOf(node: string, now: number): void {
     this.#refused.delete(node)
     this.#refused.set(node, { at: now, isAskedAgain: false })
     if (this.#hasCaughtUp && !this.#isClockBehind) {
-      // Clocks that were ahead one after the other, days apart, say nothing about this one.
+      // Refusals that are far apart in time are no evidence that this node's clock is behind.
       for (const [other, { at }] of this.#refused) {
         if (now - at > TOGETHER_MS) this.#refused.delete(other)
       }
@@ -131,14 +130,14 @@ export class MemberView {
     this.#judgeClock()
   }
 
-  /** `node` has refused something of this one: it was stamped too far ahead of that node's clock. */
+  /** Records that `node` refused one of this node's timestamps as too far ahead. */
   stampRefusedBy(node: string, now: number): void {
     if (this.#taking.has(node)) this.#refusedBy.set(node, now)
   }
 
   /**
-   * Most others refuse what this node writes, because of its clock. Of two nodes none can know whose is wrong.
-   * What is refused is offered again every few seconds, so who has said nothing for a while takes it by now.
+   * Whether a majority of nodes recently refused this node's timestamps. Two nodes alone cannot tell whose clock is
+   * wrong. Refused changes are resent every few seconds, so old refusals are ignored.
    */
   isClockAhead(now: number): boolean {
     const refusing = [...this.#refusedBy.values()].filter((at) => now - at <= STILL_REFUSED_MS)
@@ -147,7 +146,8 @@ export class MemberView {
 
   #judgeClock(): void {
     if (!this.hasAllOfOthers) return
-    // If it is a few whose stamps are refused, their clocks are wrong. Of two nodes the new one has to be sure.
+    // Blame this node's clock only if it disagrees with a majority. A new node counts only its peers, so one can
+    // suffice.
     const all = this.#hasCaughtUp ? this.#taking.size + 1 : this.#sentAll.size
     if (this.#refused.size === 0) this.#isClockBehind = false
     else if (this.#refused.size * 2 > all) this.#isClockBehind = true
@@ -155,19 +155,19 @@ export class MemberView {
   }
 
   /**
-   * This node refuses some of what most others have, because of its clock: that is missing here. It still speaks
-   * for others, or two wrong clocks would end all majorities.
+   * Whether this node's clock is so far behind that it refuses most peers' writes. It still counts for quorums, or two
+   * wrong clocks could block every majority.
    */
   get isClockBehind(): boolean {
     return this.#isClockBehind
   }
 
-  /** This node has been without all that was there before it since it became a member, because of its clock. */
+  /** Whether a clock that is behind has kept this node from ever finishing its initial sync. */
   get wasClockBehind(): boolean {
     return this.#isClockBehind && !this.#hasCaughtUp
   }
 
-  /** Whom to ask again for all it has, as the clock may be right by now; undefined: nobody. */
+  /** Picks the next peer whose refused data to request again, in case this node's clock was corrected. */
   nextToAskAgain(now: number): string | undefined {
     const [node] = this.isClockBehind ? this.#refused.keys() : []
     if (node === undefined) return undefined
@@ -176,12 +176,12 @@ export class MemberView {
     return node
   }
 
-  /** `node` has sent all it had: what it sends now is news. */
+  /** Whether the initial sync from `node` has finished. */
   hasAllOf(node: string): boolean {
     return this.#sentAll.has(node)
   }
 
-  /** Somebody has sent all it had. */
+  /** Whether any peer has sent all its data. */
   get hasSomeState(): boolean {
     return this.#sentAll.size > 0
   }
@@ -190,7 +190,7 @@ export class MemberView {
     return this.hasAllOfOthers && this.hasRecovered
   }
 
-  /** Everybody has sent all it had. */
+  /** Whether all awaited members have sent their data. */
   get hasAllOfOthers(): boolean {
     return this.#awaited?.size === 0
   }
@@ -200,17 +200,16 @@ export class MemberView {
     return [...(this.#awaited ?? [])]
   }
 
-  /** This node counts for majorities. */
+  /** Whether this node counts for majorities. */
   get isMember(): boolean {
     return counts(this.#members.get(this.#self))
   }
 
-  /** This node's own status. */
   get status(): Member['status'] | undefined {
     return this.#members.get(this.#self)?.status
   }
 
-  /** It has the lowest address of all members, so it is the one that does what one has to do for all. */
+  /** Whether this node has the lowest address of all members, and so runs `enforceOnce` callbacks. */
   get isFirst(): boolean {
     return this.isMember && this.counted.every((other) => compareText(this.#self, other) < 0)
   }
@@ -230,10 +229,9 @@ export class MemberView {
   }
 
   /**
-   * Whom to ask, and how many of them have to answer. A write is here already, and goes to all others in any
-   * case. What is here of a read counts only once this node is complete, and some others are asked: who can
-   * be reached comes first; else chance decides. Kept places come last: nobody answers for them, but with
-   * them it is a matter of time, not impossible.
+   * Returns the peers to contact, and how many must reply. The local replica counts for a read only once this node is
+   * complete. Reads order peers randomly, reachable ones first. Restarting members (`KeptPlaces`) come last: they never
+   * reply, but make the call time out rather than fail immediately.
    */
   quorumFor(
     consistency: WriteConsistency | ReadConsistency,
@@ -252,10 +250,10 @@ export class MemberView {
   }
 
   /**
-   * How many other nodes a majority read should hear from after evictions; 0 at other times.
+   * Returns how many peers a majority read should await shortly after evictions; otherwise 0.
    *
-   * Of five members, three have a write and two of those are evicted. A majority of the remaining three may lack the
-   * write until repair has spread it. So for that time a read asks as many replicas as before.
+   * If three of five members have a write and two of those are evicted, a majority of the remaining three may lack it.
+   * So reads keep the former quorum size until anti-entropy has spread the write.
    */
   repliesAfterEviction(now: number): number {
     const majority = this.#formerMajority(now)
@@ -273,7 +271,7 @@ export class MemberView {
     return others.sort((a, b) => isUnreachable(a) - isUnreachable(b))
   }
 
-  /** Nodes that take part, this one excluded. */
+  /** The other nodes that take part in replication. */
   get others(): readonly UniqueAddress[] {
     return [...this.#taking.values()]
   }
@@ -291,30 +289,26 @@ function takesPart(member: Member | undefined): boolean {
   return counts(member) || member?.status === 'WeaklyUp' || member?.status === 'Exiting'
 }
 
-/** Five rounds of repair at the default interval. */
+/** Five anti-entropy rounds at the default interval. */
 const REPAIR_MS = 10_000
-/** Refusals this close to each other are about the same clock. */
+/** Timestamp refusals within this window are attributed to the same clock error. */
 const TOGETHER_MS = 60_000
 const STILL_REFUSED_MS = 30_000
 
 /**
- * Places in the count of a majority that nobody fills at the moment, because a member was replaced by a
- * new process at its address and that one is not Up yet.
+ * Keeps counting a restarted member's address, its *place*, for majorities until the new process is Up.
  *
- * Were such a place left out, the majority would shrink with every restart: of five members that have
- * agreed on something by three, two restart, and two of the other three make a majority without the third.
- * So the number of places stays the same, and any two majorities have a member in common whose memory
- * goes back far enough. A place is given up when its member, or the successor, leaves in order or is
- * downed without another one; and when no successor has asked to be let in for `SUCCESSOR_MS`.
+ * Otherwise restarts would shrink the majority. If three of five members have a write and two of them restart, the two
+ * without it would form a majority. A place is released when its member or successor leaves gracefully or is downed
+ * without replacement, or when no successor tries to join within `SUCCESSOR_MS`.
  */
 export class KeptPlaces {
-  /** Addresses of members that count. */
+  /** The addresses of the voting members. */
   #filled: ReadonlySet<string> = new Set()
   #leaving: readonly string[] = []
-  /** Since when there has been no sign of a successor; Infinity while there is one. */
+  /** Since when each vacant address has had no successor; Infinity while one is joining. */
   readonly #emptySince = new Map<string, number>()
 
-  /** The cluster has changed. */
   update(members: readonly Member[], now: number): void {
     const filled = new Set<string>()
     const awaited = new Set<string>()
@@ -339,7 +333,7 @@ export class KeptPlaces {
     this.#filled = filled
   }
 
-  /** The addresses whose places are kept. */
+  /** Returns the vacant addresses that still count for majorities. */
   at(now: number): readonly string[] {
     if (this.#emptySince.size === 0) return NONE
     return [...this.#emptySince].flatMap(([address, since]) =>
@@ -350,10 +344,10 @@ export class KeptPlaces {
 
 const NONE: readonly string[] = []
 
-/** Somebody at its address will count, or is about to ask for it. */
+/** Whether a new process is joining, or about to join, at this member's address. */
 function isFollowed({ status, isReplaced }: Member): boolean {
   return isReplaced || status === 'Joining' || status === 'WeaklyUp'
 }
 
-/** A process that has replaced another one asks to be let in every second or so; later it has ended, too. */
+/** A restarted process tries to join about every second, so after this long it is presumed dead. */
 const SUCCESSOR_MS = 20_000

@@ -1,6 +1,6 @@
 import type { UniqueAddress } from '@troupe/cluster'
 
-/** What one message carried: the changes of `name` after `from`, up to `upTo`. Without a name: an announcement. */
+/** A sent message: the changes of key `name` after `from`, up to `upTo`. A `Complete` message has no name. */
 export interface Sent {
   readonly name: string | undefined
   readonly from: number
@@ -9,17 +9,17 @@ export interface Sent {
   readonly at: number
 }
 
-/** How far one node is behind with one key. All numbers are change numbers of this replica. */
+/** A peer's backlog for one key, in this replica's change numbers. */
 interface Lag {
-  /** It has acknowledged everything up to here. */
+  /** The peer has acknowledged all changes up to this number. */
   from: number
-  /** Everything up to here is acknowledged or on its way. */
+  /** Changes up to this number are acknowledged or in flight. */
   next: number
-  /** It needs everything up to here. */
+  /** The last change that the peer needs. */
   until: number
-  /** Everything up to here is part of what the node lacked when it became known; 0: nothing. */
+  /** The last change that belongs to the peer's initial sync, or 0. */
   initial: number
-  /** Further on it has these, too: it has brought them, or its acknowledgement has overtaken another. */
+  /** Ranges beyond `from` that the peer sent itself, or acknowledged out of order. */
   ahead: readonly Range[]
 }
 
@@ -35,21 +35,19 @@ export interface PeerSettings {
 }
 
 /**
- * What one other node still needs to hear from this one.
+ * Tracks the changes that one peer still needs from this node.
  *
- * Intuition: a parcel service with receipts. Each message has a number that is used once; its
- * acknowledgement says which changes of which key have arrived. A key is remembered only while the
- * node is behind with it, so nodes that keep up cost nothing, and one that was away gets exactly what
- * it missed. A message that is not acknowledged in time counts as lost, and its changes are due again.
+ * Each message has a unique number, which the peer acknowledges. If that takes too long, its changes are due again. A
+ * key is tracked only while the peer is behind on it, so current peers cost nothing, and a returning one gets exactly
+ * what it missed.
  *
- * A node that answers gets up to a window of bytes at once. One that does not answer gets a few
- * messages at growing intervals, until it answers.
+ * A responsive peer may have `windowBytes` in flight. An unresponsive one gets a few messages at growing intervals.
  *
- * Invariant: `from <= next` and `from < until`; a lag with `next < until` is due.
+ * Invariant of each `Lag`: `from <= next` and `from < until`. It is due if `next < until`.
  */
 export class Peer {
   readonly node: UniqueAddress
-  /** It is told of all changes; others only of what it lacks as far as somebody waits for it. */
+  /** Whether every change is pushed to this peer. Other peers get only quorum writes and repairs. */
   readonly isNeighbour: boolean
   readonly #settings: PeerSettings
   readonly #lags = new Map<string, Lag>()
@@ -59,18 +57,19 @@ export class Peer {
   #numbers = 0
   #isSilent = false
   #backoff = 1
-  /** How long acknowledgements take, smoothed, in milliseconds. */
   #roundTripMs = 0
   #behindSince: number | undefined
   #initialLeft = 0
-  /** Keys that it lacks and that have no lag yet, last first. A lag for each at once would be slow. */
+  /** Keys queued for the initial sync, in reverse order. Creating all their `Lag`s at once would be slow. */
   #queued: string[] = []
   #changesOf: (name: string) => number | undefined = () => undefined
-  /** When it was last told of all there was. */
+  /** When due changes were last flushed to the peer. */
   #toldAt = -Infinity
   #mayWait = false
   #hasBacklog = false
-  /** Whether it has been told that it has got all that was here: not before it is known what it lacks. */
+  /**
+   * The status of the `Complete` message that ends the peer's initial sync. `Unknown` until the replicas are compared.
+   */
   #announcement: 'Unknown' | 'Waiting' | 'Sent' | 'Done' = 'Unknown'
 
   constructor(node: UniqueAddress, settings: PeerSettings, isNeighbour: boolean = true) {
@@ -79,17 +78,17 @@ export class Peer {
     this.#settings = settings
   }
 
-  /** Keys it is behind with. */
+  /** The number of keys with unacknowledged changes. */
   get behind(): number {
     return this.#lags.size + this.#queued.length
   }
 
-  /** When the oldest change was first sent that it has not acknowledged, about; undefined: there is none. */
+  /** Approximately when the oldest unacknowledged change, if any, was first sent. */
   get behindSince(): number | undefined {
     return this.#behindSince
   }
 
-  /** How long it takes until it has a change and says so, smoothed, in milliseconds. */
+  /** The smoothed time from sending a message to its acknowledgement. */
   get roundTripMs(): number {
     return this.#roundTripMs
   }
@@ -98,34 +97,34 @@ export class Peer {
     return this.#inFlight.size
   }
 
-  /** It has got all that was here when it became known, and knows that. */
+  /** Whether the peer has acknowledged the end of its initial sync. */
   get isUpToDate(): boolean {
     return this.#announcement === 'Done'
   }
 
-  /** Nobody knows yet what it lacks. */
+  /** Whether the first comparison with the peer has yet to finish. */
   get isNew(): boolean {
     return this.#announcement === 'Unknown'
   }
 
-  /** What it lacked is known, and has not all been acknowledged. */
+  /** Whether the peer's initial sync is queued, but not fully acknowledged. */
   get isCatchingUp(): boolean {
     return !this.isNew && !this.isUpToDate
   }
 
-  /** Everything it lacks is known, and is part of what it needs. */
+  /** Records that everything the peer lacks has been queued. */
   wasCompared(): void {
     if (this.isNew) this.#announcement = 'Waiting'
   }
 
-  /** It asks again for everything it lacks. */
+  /** Restarts a finished initial sync, at the peer's request. */
   startOver(): void {
     if (this.isUpToDate) this.#announcement = 'Unknown'
   }
 
-  // ---- what it needs ----
+  // ---- backlog ----
 
-  /** A write here moved the key's change number from `from` to `until`. */
+  /** Queues the key's new changes after `from`, up to `until`. */
   needs(name: string, from: number, until: number): void {
     const lag = this.#lags.get(name)
     if (lag === undefined)
@@ -135,12 +134,12 @@ export class Peer {
     this.#due.add(name)
   }
 
-  /** The changes of the key from `from` to `until` are its own: they are not sent back to it. */
+  /** Records that these changes came from the peer, to avoid sending them back. */
   brought(name: string, from: number, until: number): void {
     const lag = this.#lags.get(name)
     if (lag === undefined) return
     lag.until = until
-    // What was not sent before it goes with it.
+    // Earlier changes are still unsent, and their delta will include these too.
     if (lag.next < from) {
       this.#due.add(name)
       return
@@ -149,12 +148,12 @@ export class Peer {
     lag.ahead = [...lag.ahead, { from, upTo: until }]
   }
 
-  /** Changes of the key got later numbers, so what it still needs may be among them. */
+  /** Extends the key's backlog to `until`, because pending changes may have been renumbered. */
   hasMoved(name: string, until: number): void {
     if (this.#lags.has(name)) this.needs(name, until, until)
   }
 
-  /** It turned out to lack changes after `from`, whatever it has acknowledged; 0: all of the key. */
+  /** Queues the changes after `from`, even if already acknowledged. A `from` of 0 queues the whole value. */
   lacks(name: string, from: number, until: number, isInitial: boolean = this.isNew): void {
     let lag = this.#lags.get(name)
     if (lag === undefined) {
@@ -172,69 +171,71 @@ export class Peer {
     lag.initial = lag.until
   }
 
-  /** It is new, and has none of these keys. */
+  /** Queues these keys in full, for a new peer without data. */
   lacksAll(names: readonly string[], changesOf: (name: string) => number | undefined): void {
     this.#queued = names.toReversed()
     this.#changesOf = changesOf
   }
 
-  /** It will never take this key, or there is nothing to take any more. */
+  /** Drops the backlog of a key that the peer refused, or that cannot be sent. */
   forget(name: string): void {
     const lag = this.#lags.get(name)
     if (lag !== undefined) this.#close(name, lag)
   }
 
-  /** True when it has got everything of the key up to `upTo`. */
+  /** Whether the peer has the key's changes up to `upTo`. */
   has(name: string, upTo: number): boolean {
     const lag = this.#lags.get(name)
     return lag === undefined ? this.isNeighbour && this.isUpToDate : lag.from >= upTo
   }
 
-  /** What it still needs of the key comes after this change. */
+  /** Returns the change number where the key's backlog starts, or 0. */
   hasUpTo(name: string): number {
     return this.#lags.get(name)?.from ?? 0
   }
 
-  /** True when everything up to `upTo` is at least on its way. */
+  /** Whether the key's changes up to `upTo` are acknowledged or in flight. */
   isOnItsWay(name: string, upTo: number): boolean {
     const lag = this.#lags.get(name)
     return lag === undefined ? this.isNeighbour && this.#queued.length === 0 : lag.next >= upTo
   }
 
-  /** How soon an answer can be expected of it: the smaller the better. */
+  /** The round-trip time in milliseconds, or `Number.MAX_VALUE` for an unresponsive peer. */
   get slowness(): number {
     return this.#isSilent ? Number.MAX_VALUE : this.#roundTripMs
   }
 
   // ---- sending ----
 
-  /** Nobody waits until it has the latest change. */
+  /** Allows delaying the next send, because the write's quorum does not need this peer. */
   mayWait(): void {
     this.#mayWait = true
   }
 
-  /** What is due can go with what comes in the next moment: it was told only just now, and may wait. */
+  /**
+   * Whether to delay sending in order to batch changes: `mayWait` was called, and the last send was within `REST_MS`.
+   */
   isResting(now: number): boolean {
     return this.#mayWait && now - this.#toldAt < REST_MS
   }
 
-  /** It is told of all that is due now. */
+  /** Records the start of a flush to this peer. */
   told(now: number): void {
     this.#toldAt = now
     this.#mayWait = false
   }
 
-  /** It has been sent as much as it has room for. */
+  /** Records whether the flush has left changes unsent. */
   flushed(): void {
     this.#hasBacklog = this.hasDue
   }
 
-  /** It has caught up, and had room for everything that was due at the last flush. */
+  /** Whether the peer has finished its initial sync, and the last flush left nothing unsent. */
   get keepsUp(): boolean {
     return this.isUpToDate && !this.#hasBacklog
   }
 
-  /** Keys to send something of, oldest first; stop when there is no room. */
+  /** The keys with unsent changes, oldest first. Stop iterating when `hasRoom` is false. */
   get due(): Iterable<string> {
     while (this.#queued.length > 0 && this.#due.size < MESSAGES_MAX) {
       const name = this.#queued.pop() as string
@@ -253,7 +254,7 @@ export class Peer {
     return this.#bytesInFlight < this.#settings.windowBytes && this.#inFlight.size < MESSAGES_MAX
   }
 
-  /** Where to go on with a due key; undefined when everything is on its way. */
+  /** Returns the change number to resume sending from, or undefined if the key is fully sent. */
   nextOf(name: string): number | undefined {
     const lag = this.#lags.get(name)
     if (lag !== undefined && lag.next < lag.until) return lag.next
@@ -261,12 +262,12 @@ export class Peer {
     return undefined
   }
 
-  /** Everything it lacked when it became known has arrived, and it has to be told. */
+  /** Whether the peer has acknowledged all initial data, so `Complete` is due. */
   get wantsAnnouncement(): boolean {
     return this.#announcement === 'Waiting' && this.#initialLeft + this.#queued.length === 0
   }
 
-  /** Notes a message of `bytes` bytes; returns its number. */
+  /** Records a sent message, and returns its number. */
   sent(name: string, from: number, upTo: number, bytes: number, now: number): number {
     const lag = this.#lags.get(name)
     if (lag !== undefined && from <= lag.next && upTo > lag.next) {
@@ -288,9 +289,9 @@ export class Peer {
     return this.#numbers
   }
 
-  // ---- what comes back ----
+  // ---- acknowledgements and timeouts ----
 
-  /** Undefined when the number is not (or no longer) waited for. */
+  /** Applies an acknowledgement. Returns the message, or undefined if it was not in flight. */
   acknowledged(number: number, now: number): Sent | undefined {
     const sent = this.#answered(number)
     if (sent === undefined) return undefined
@@ -308,27 +309,27 @@ export class Peer {
       if (lag.from >= lag.initial) this.#initialDone(lag)
       if (lag.from >= lag.until) this.#close(sent.name, lag)
     }
-    // What was sent before it has mostly arrived as well.
+    // Assume that earlier messages have arrived too.
     const since = Math.max(sent.at, this.#behindSince ?? 0)
     this.#behindSince = this.#lags.size === 0 ? undefined : since
     return sent
   }
 
-  /** What the message with this number carried, while it is waited for. */
+  /** Returns the in-flight message with this number. */
   sentAs(number: number): Sent | undefined {
     return this.#inFlight.get(number)
   }
 
-  /** It got the message and cannot use it: sending it again would not help. */
+  /** Drops the backlog of a refused message's key, since resending would not help. */
   refused(number: number): Sent | undefined {
     const sent = this.#answered(number)
     if (sent?.name !== undefined) this.forget(sent.name)
     return sent
   }
 
-  /** Gives up on messages that are not acknowledged in time. True when there are any. */
+  /** Marks overdue messages as lost. Returns whether there were any. */
   overdue(now: number): boolean {
-    // A node that is busy answers late, and what is sent to it again would make it later still.
+    // Wait longer for a busy peer, since resending would slow it further.
     const patienceMs = Math.max(this.#settings.resendMs, this.#roundTripMs * 4)
     const latest = now - patienceMs * this.#backoff
     let isAny = false
@@ -346,7 +347,7 @@ export class Peer {
     return isAny
   }
 
-  /** It can be reached again: if it has not answered yet, no need to wait any longer. */
+  /** Ends the backoff of a peer that is reachable again, and requeues its unacknowledged changes. */
   reachable(): void {
     if (!this.#isSilent) return
     this.#backoff = 1
@@ -377,7 +378,7 @@ export class Peer {
     return sent
   }
 
-  /** Moves on over everything that follows without a gap. */
+  /** Advances `lag.from` over the contiguous ranges in `lag.ahead`. */
   #catchUp(lag: Lag): void {
     for (let range = nextOf(lag); range !== undefined; range = nextOf(lag)) lag.from = range.upTo
     lag.ahead = lag.ahead.filter(({ upTo }) => upTo > lag.from)
@@ -401,22 +402,22 @@ function nextOf({ from, ahead }: Lag): Range | undefined {
 }
 
 const NONE: readonly Range[] = []
-/** Messages to a node that does not answer, per interval. */
+/** The maximum number of messages in flight to an unresponsive peer. */
 const PROBES = 8
 const MESSAGES_MAX = 4_096
-/** Between two messages to a node for which nobody waits: some twenty writes long. */
+/** The pause between sends to a peer that no quorum needs. It batches about twenty writes. */
 export const REST_MS = 5
-/** At most this many times the usual interval between two attempts. */
+/** The largest multiplier of the resend interval. */
 const BACKOFF_MAX = 8
 
-/** How well another node keeps up with what is written here. */
+/** How well a peer keeps up with this node's writes. */
 export interface PeerMetrics {
-  /** Where it is. */
+  /** The peer's address. */
   readonly address: string
-  /** Keys with changes that it has not acknowledged. */
+  /** The number of keys with unacknowledged changes. */
   readonly keysBehind: number
-  /** How long the oldest of these changes has waited, in milliseconds; 0 when there is none. */
+  /** The age of the oldest unacknowledged change in milliseconds, or 0. */
   readonly oldestMs: number
-  /** How long it takes until it has a change and says so, smoothed, in milliseconds. */
+  /** The smoothed time from sending a change to its acknowledgement, in milliseconds. */
   readonly acknowledgedInMs: number
 }

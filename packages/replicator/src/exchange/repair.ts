@@ -8,11 +8,10 @@ import type { Dissemination } from './dissemination.ts'
 import type { MemberView } from './member-view.ts'
 
 /**
- * Finds what other replicas do not agree on, and has both sides send it.
+ * Runs anti-entropy: finds the differences between two replicas, and exchanges them.
  *
- * A sends B the digest of all it has. If B has the same, that was all; else B looks for what is
- * different, sends its own side of it, and asks for A's. A node that has just become a member asks in
- * the same way for everything it lacks. What gets lost is asked for again, or found by the next round.
+ * Node A sends its root digest to B. On a mismatch, B locates the differences, sends its version, and requests A's. A
+ * new member's initial sync works the same way. Retries or the next round make up for lost messages.
  */
 export class Repair {
   readonly #env: Environment
@@ -36,7 +35,7 @@ export class Repair {
     this.#removals = removals
   }
 
-  /** Shows `node` the digest of everything here; `isNew`: this node lacks what was there before it. */
+  /** Sends the root digest to `node`. `isNew` requests an initial sync. */
   begin(node: string, isNew: boolean): void {
     this.#post(node, { type: 'Root', digest: this.#digest, isNew })
   }
@@ -46,7 +45,7 @@ export class Repair {
     return this.#table.tree.root
   }
 
-  /** Asks again what was not answered. */
+  /** Resends the outstanding digest requests. */
   tick(): void {
     for (const [node, comparison] of this.#comparisons) {
       const look = comparison.again()
@@ -110,7 +109,7 @@ export class Repair {
     this.#wasCompared(node)
   }
 
-  /** All that `node` lacks is known. */
+  /** Records that everything `node` lacks has been queued. */
   #wasCompared(node: string): void {
     this.#dissemination.peer(node)?.wasCompared()
     this.#env.soon()

@@ -1,6 +1,6 @@
 /**
- * Decides when local writes wait for later ones, so that a delta carries many of them and an overwritten value is
- * never sent. A lone write or a single burst leaves at once. Pure.
+ * Decides when to batch local writes, so that one delta carries many and overwritten values are never sent. A lone
+ * write or a single burst is sent immediately. Does no I/O.
  */
 export class WriteMerging {
   /** The writes since `#countedFrom`. */
@@ -11,14 +11,14 @@ export class WriteMerging {
   #sentAt = -Infinity
   #holdsUntil = -Infinity
 
-  /** A write for which no caller awaits another node. */
+  /** Counts a `writeLocal` write. */
   written(): void {
     this.#unsent++
   }
 
-  /** Whether writes wait. If not, the caller sends them now. */
+  /** Whether to delay the unsent writes. If not, the caller must send them now. */
   holds(now: number): boolean {
-    // On a test's manual clock, writes in any number of turns without an advance are a single burst.
+    // Require time to have passed, so that writes under a test's stopped clock count as one burst.
     if (now > this.#sentAt && now < this.#holdsUntil) return true
     if (this.#unsent === 0) return false
     const isSameInterval = now - this.#countedFrom < 2 * MERGE_MS
@@ -34,5 +34,5 @@ export class WriteMerging {
 
 /** The longest that a write waits, apart from the timer's granularity. */
 export const MERGE_MS = 30
-/** Within two intervals, and in more than one turn. */
+/** Batching starts after this many writes within `2 * MERGE_MS`, spread over several turns. */
 export const SUSTAINED_WRITES = 128
