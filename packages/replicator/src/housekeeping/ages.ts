@@ -1,20 +1,20 @@
 import type { Copy } from './copy.ts'
 import type { Granted } from './granters.ts'
 
-/** What housekeeping must remember beyond the life of a process. `at` is on this node's monotonic clock. */
+/** A timestamped event that housekeeping must remember across processes. `at` is on this node's monotonic clock. */
 export type Fact = { readonly at: number } & (
-  | { readonly kind: 'Running' } // The cluster has held its data without interruption since then.
-  | { readonly kind: 'Used' | 'Deleted'; readonly name: string } // Of the key with this name.
+  | { readonly kind: 'Running' } // The cluster has held its data continuously since `at`.
+  | { readonly kind: 'Used' | 'Deleted'; readonly name: string } // `name` is the key.
   | { readonly kind: 'AllUsed' } // Any key may have been read or written.
-  | { readonly kind: 'Departed'; readonly name: string } // This replica left, unless it is a member.
-  | { readonly kind: 'Active' | 'Inactive' | 'Forgotten'; readonly name: string } // Of a remnant; see `Pruning`.
-  | { readonly kind: 'HandedOver'; readonly name: string } // The sender has reported all its uses under these expiry settings.
+  | { readonly kind: 'Departed'; readonly name: string } // The replica `name` has left. Ignored if it is still a member.
+  | { readonly kind: 'Active' | 'Inactive' | 'Forgotten'; readonly name: string } // `name` encodes a CRDT type and a departed replica; see `Pruning`.
+  | { readonly kind: 'HandedOver'; readonly name: string } // The sender has reported all its key accesses. `name` hashes its expiry settings.
   | { readonly kind: 'Retired'; readonly replica: string; readonly heir: string }
-  | { readonly kind: 'Outlived'; readonly name: string } // The cluster went on without this member, so its copy is stale.
-  | { readonly kind: 'OutlivedEarlierRelease' } // The same for a member that shares no ages.
-  | { readonly kind: 'Expires'; readonly afterMs: Readonly<Record<string, number>> } // A member's setting.
-  | { readonly kind: 'Copy'; readonly copy: Copy } // A stored copy has returned; see `History`.
-  | { readonly kind: 'Grants'; readonly names: Granted } // Of the sender; never stored or passed on.
+  | { readonly kind: 'Outlived'; readonly name: string } // The cluster kept running without this member, so its store is stale.
+  | { readonly kind: 'OutlivedEarlierRelease' } // Like `Outlived`, for a member without the `ReplicaAges` feature.
+  | { readonly kind: 'Expires'; readonly afterMs: Readonly<Record<string, number>> } // A member's `expireAfterMs`.
+  | { readonly kind: 'Copy'; readonly copy: Copy } // Describes a node's stored data; see `History`.
+  | { readonly kind: 'Grants'; readonly names: Granted } // The counters whose rights the sender grants; never stored or forwarded.
   | { readonly kind: 'Ids'; readonly name: string } // See `SpentIds`; never stored.
 )
 
@@ -25,7 +25,10 @@ export const AGE_KINDS = [
   'HandedOver', 'Retired', 'Outlived', 'Expires', 'Copy', 'Forgotten',
 ] as const
 
-/** A fact as it is sent or stored. An age needs no common clock, and a delay only makes it younger, which is safe. */
+/**
+ * The wire and storage form of a `Fact`. A relative age needs no shared clock, and a delay only makes the fact seem
+ * more recent, which is safe.
+ */
 export interface Age {
   readonly kind: (typeof AGE_KINDS)[number]
   readonly name: string
@@ -81,8 +84,11 @@ export function* pagesOf<T>(items: Iterable<T>, textOf: (item: T) => string): Ge
   if (page.length > 0) yield page
 }
 
-/** `Grants` is sent as the use of a runtime key. Such a key never expires, so release 0.5 ignores its uses. */
+/**
+ * `Grants` facts are encoded as `Used` facts with this prefix. It denotes a runtime key, which never expires, so
+ * release 0.5 ignores them.
+ */
 const GRANTS = 'sharding||grants|'
-/** The same for `Ids`, and releases up to 0.6. */
+/** `Ids` facts are encoded as `Used` facts with this prefix, which releases up to 0.6 ignore. */
 const IDS = 'sharding||ids|'
 const PAGE_LENGTH = 48_000

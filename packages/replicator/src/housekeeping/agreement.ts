@@ -1,33 +1,32 @@
 import { pagesOf } from './ages.ts'
 
-/** What the one who leads has to send to all other members, and to do itself. */
+/** A step that the leader must apply and send to all other members. */
 export interface AgreedStep<Step extends string> {
   readonly round: number
   readonly step: Step
   readonly names: readonly string[]
 }
 
-/** What a member says when it has taken a step. */
+/** A member's reply to a step. */
 export interface StepTaken {
   readonly round: number
-  /** Names with which it does not go along. */
+  /** The names that the member vetoes. */
   readonly refused: readonly string[]
-  /** Names that somebody who led before has not brought to the end. */
+  /** The names that an earlier agreement left unfinished. */
   readonly leftOver: readonly string[]
 }
 
 interface Batch {
-  /** The index of its next step. */
+  /** The index of the batch's next step. */
   readonly index: number
   names: readonly string[]
 }
 
 /**
- * The leader's side of taking names through several steps together with all members. Names go in batches, one
- * message at a time, and a batch moves on when all members have replied. A refused name is left out.
+ * The leader's side of a multi-step agreement with all members, such as on keys to expire. Names are proposed in
+ * batches, one message at a time. A batch advances when all members have replied, without any refused names.
  *
- * When a member joins, leaves or stays silent, all batches start over, as they do under a new leader: each step
- * can be repeated.
+ * After a membership change, a missing reply or a new leader, all batches restart, so steps must be idempotent.
  */
 export class Agreement<Step extends string> {
   readonly #steps: readonly Step[]
@@ -42,10 +41,10 @@ export class Agreement<Step extends string> {
   #hasProgressed = false
   readonly #leftOver = new Set<string>()
   readonly #inProgress = new Set<string>()
-  /** Members may hold names that an earlier attempt has not brought to the end. */
+  /** Whether members may hold names from an unfinished earlier attempt. */
   #mayHaveLeftOver = true
 
-  /** `nextRound`: a number that no other agreement uses. `pace`: when a batch takes its next step. */
+  /** `nextRound` must return numbers that are unique across agreements. `pace` sets when a batch advances. */
   constructor(steps: readonly Step[], nextRound: () => number, pace: 'AtOnce' | 'AtNextTick') {
     this.#steps = steps
     this.#nextRound = nextRound
@@ -60,14 +59,14 @@ export class Agreement<Step extends string> {
     this.#ready.push(...this.#paused.splice(0))
     const proposed = [...pagesOf(this.#admit([this.#leftOver, names]), String)]
     this.#leftOver.clear()
-    // Only the reply to `Ask` reports what is left over.
+    // Send `Ask` even without names, because only its reply reports unfinished ones.
     if (this.#mayHaveLeftOver && proposed.length === 0 && this.#steps[0] === 'Ask')
       proposed.push([])
     this.#mayHaveLeftOver = false
     for (const page of proposed) this.#ready.push({ index: 0, names: page })
   }
 
-  /** The step to send now, if any. The leader takes it too, and passes its own result to `answered`. */
+  /** Returns the next step to send, if any. The leader applies it too, and passes its result to `answered`. */
   next(): AgreedStep<Step> | undefined {
     const batch = this.#sent === undefined ? this.#ready.shift() : undefined
     if (batch === undefined) return undefined
@@ -94,7 +93,7 @@ export class Agreement<Step extends string> {
     else this.#paused.push(next)
   }
 
-  /** Another node leads, or the members have changed. */
+  /** Abandons all batches, as after a change of leader or members. */
   stop(): void {
     this.#sent = undefined
     this.#ready = []

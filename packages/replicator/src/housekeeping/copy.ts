@@ -1,20 +1,24 @@
-/** What is still to be taken over: replicas, and active remnants. */
+/** The departed replicas still to be pruned: from all values (`departed`), or per CRDT type (`active`). */
 export interface Unpruned {
   readonly departed: readonly string[]
   readonly active: readonly string[]
 }
 
-/** What a stored copy says about the cluster at the time when its process ended. */
+/** The cluster's state as last recorded in one node's stored copy of the durable keys. */
 export interface Copy extends Unpruned {
   readonly writer: string
-  /** The members that may have run for longer, and may have spent or taken over rights that the copy still shows. */
+  /**
+   * The members that may have outlived the writer, and spent or taken over counter rights that this copy still shows.
+   */
   readonly survivors: readonly string[]
-  /** The survivors, and the members that were stopping together with the writer. Release 0.5 does not note them. */
+  /**
+   * The `survivors`, plus the members that were stopping together with the writer. Absent in copies from release 0.5.
+   */
   readonly peers?: readonly string[]
-  /** The writer has stopped gracefully, and has stored all its changes. */
+  /** Set if the writer stopped gracefully, with all changes stored. */
   readonly isClosed?: true | undefined
-  /** A member left before the writer, so recently that it was not pruned. It may have run again since. */
+  /** Set if a member left before the writer and was not pruned yet. That member may have restarted since. */
   readonly hasOutlived?: true | undefined
-  /** Set by the process that has restored this copy, when it announces that; see `Succession`. */
+  /** The process that restored this copy. Set only in its announcement; see `Succession`. */
   readonly successor?: string
 }

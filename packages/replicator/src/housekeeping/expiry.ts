@@ -13,7 +13,7 @@ type AfterMs = Readonly<Record<string, number>>
 export class Expiry {
   readonly #afterMs: KeyPatterns<number>
   readonly #find: (name: string) => Entry | undefined
-  /** By name, because a time can arrive before its key. */
+  /** Each key's last use. Kept by name, because the time can arrive before the key. */
   readonly #usedAt = new Map<string, number>()
   readonly #shortestMs: number
   #unswept: Iterator<string> | undefined
@@ -27,13 +27,13 @@ export class Expiry {
     this.isEnabled = Object.keys(afterMs).length > 0
   }
 
-  /** Infinity for a key that does not expire. */
+  /** Returns the key's idle timeout, or Infinity if it never expires. */
   afterMs(name: string): number {
     const afterMs = this.isEnabled ? this.#afterMs.find(name) : undefined
     return afterMs === undefined || isRuntimeKey(name) ? Infinity : afterMs
   }
 
-  /** Any key may have been used at this time. */
+  /** Treats every key as used at time `at`. */
   restartAll(at: number): void {
     this.#allUsedAt = Math.max(this.#allUsedAt, at)
   }
@@ -43,7 +43,7 @@ export class Expiry {
       this.#usedAt.set(name, Math.max(this.#usedAt.get(name) ?? at, at))
   }
 
-  /** A use on this node, of a key that expires. */
+  /** Records a local use of an expiring key. */
   usedNow(name: string, now: number): void {
     this.#usedAt.set(name, now)
   }
@@ -71,7 +71,7 @@ export class Expiry {
       if (now - usedAt >= this.#shortestMs && this.#isDue(name, now)) yield name
   }
 
-  /** The uses that still keep these keys. Default: all keys. */
+  /** Yields the uses that still keep these keys from expiring. */
   *facts(now: number, names: Iterable<string> = this.#usedAt.keys()): Generator<Fact> {
     if (this.#allUsedAt > -Infinity) yield { kind: 'AllUsed', at: this.#allUsedAt }
     for (const name of names) {
@@ -86,11 +86,11 @@ export class Expiry {
   }
 }
 
-/** The shortest expiry time of a key under the current setting and the recent ones in `facts`. */
+/** Returns a lookup of each key's shortest expiry under the current setting and those in `facts`. */
 export function shortestExpiry(current: AfterMs, facts: readonly Fact[]): (name: string) => number {
   const recent = facts.flatMap((fact) => (fact.kind === 'Expires' ? [fact.afterMs] : []))
   const all = [current, ...recent].map((afterMs) => new Expiry(afterMs, () => undefined))
-  // JSON has null for Infinity.
+  // A stored Infinity comes back from JSON as null.
   return (name) => Math.min(...all.map((expiry) => expiry.afterMs(name) ?? Infinity))
 }
 

@@ -5,16 +5,16 @@ export type Granted = readonly string[] | true
 
 /** Tracks which members grant the rights of which counters, so that a leaving node can choose one as its heir. */
 export class Granters {
-  /** What the other members have announced, by replica. */
+  /** The counters that each other member grants, by replica id. */
   readonly announced: Map<string, Granted> = new Map()
-  /** The number of this node's grant policies, by key. */
+  /** The number of active local granters, such as `grantOnDemand` calls, by key. */
   readonly #policies = new Map<string, number>()
 
   get own(): Granted {
     return this.#policies.size > NAMES_MAX || [...this.#policies.keys()]
   }
 
-  /** A `grantOnDemand` starts or ends. Returns whether `own` has changed. */
+  /** Counts the start or end of a `grantOnDemand`. Returns whether `own` changed. */
   granting(name: string, change: 1 | -1): boolean {
     const before = this.#policies.size
     const count = (this.#policies.get(name) ?? 0) + change
@@ -23,12 +23,12 @@ export class Granters {
     return this.#policies.size !== before && Math.min(before, this.#policies.size) <= NAMES_MAX
   }
 
-  /** A `grant()` outside `grantOnDemand` is the program's own policy, which has no known end. Returns like `granting`. */
+  /** Marks the key as granted indefinitely after a `grant()` outside `grantOnDemand`. Returns whether `own` changed. */
   calledGrant(name: string): boolean {
     return !this.#policies.has(name) && this.#policies.size <= NAMES_MAX && this.granting(name, 1)
   }
 
-  /** The first candidate that is known to grant this counter, or else the first. */
+  /** Returns the first candidate known to grant this counter, or else the first candidate. */
   heirOf(name: string, candidates: readonly UniqueAddress[]): UniqueAddress | undefined {
     const grants = ({ uid }: UniqueAddress): boolean => {
       const names = this.announced.get(uid) ?? []
@@ -38,5 +38,5 @@ export class Granters {
   }
 }
 
-/** This many of the longest names fit in one message. */
+/** The limit on announced counter names, so that they fit in one message even at maximum length. */
 const NAMES_MAX = 100

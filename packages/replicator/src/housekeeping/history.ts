@@ -4,11 +4,11 @@ import type { Copy } from './copy.ts'
 type Returned = Copy & { readonly fact: Fact; isOverdue?: true }
 
 /**
- * The facts by which a returning stored copy is judged, for as long as such a copy is valid.
+ * Keeps the facts needed to validate a restarted node's stored copy, for as long as that copy is restorable.
  *
- * After all nodes were down, a copy is *confirmed* when the copies of its survivors have returned, and those of
- * their survivors. No newer copy can exist then, so the counts and rights that it shows are safe to take over.
- * It is also confirmed by the copies of a majority that went down together with it.
+ * After a full cluster restart, a copy is *confirmed* once the copies of its `survivors`, and transitively of theirs,
+ * are restored. No newer copy can then exist, so its counts and rights are safe to take over. The copies of a majority
+ * that stopped together with it also confirm it.
  */
 export class History {
   /** The latest fact of each kind and name. */
@@ -28,12 +28,12 @@ export class History {
     return this.#latest.get(`${kind} ${name}`)?.at
   }
 
-  /** Another node had listed this member as outlived before it was known here. */
+  /** Clears a new member's `Outlived` fact, which a peer may have sent before this node saw the join. */
   joined(replica: string): void {
     this.#latest.delete(`Outlived ${replica}`)
   }
 
-  /** Removes and returns the confirmed copies. A survivor that is still a member confirms a copy too. */
+  /** Removes and returns the confirmed copies. A copy is also confirmed if one of its `survivors` is still a member. */
   confirm(isMember: (replica: string) => boolean): readonly Copy[] {
     return this.#remove(({ writer, survivors }) => {
       const returned = survivors.flatMap((id) => this.#copies.get(id) ?? [])
@@ -45,7 +45,7 @@ export class History {
     })
   }
 
-  /** The copies that have been unconfirmed since `at`. Reports each copy once. */
+  /** Returns the copies unconfirmed since `at`, each only once. */
   overdue(at: number): readonly Copy[] {
     const copies = [...this.#copies.values()].filter(
       (copy) => !copy.isOverdue && copy.fact.at <= at,
@@ -54,7 +54,7 @@ export class History {
     return copies
   }
 
-  /** Returns the copies that were never confirmed. */
+  /** Drops facts older than `before`, and returns the dropped, unconfirmed copies. */
   forgetBefore(before: number): readonly Copy[] {
     for (const [id, { at }] of this.#latest) if (at < before) this.#latest.delete(id)
     return this.#remove(({ fact, isOverdue }) => isOverdue === true && fact.at < before)

@@ -23,29 +23,28 @@ import { Succession } from './succession.ts'
 import { SETTLE_MS, Takeover } from './takeover.ts'
 import { type JudgedStep, verdictOn } from './verdict.ts'
 
-/** How this node stands in the cluster. */
 export interface Standing {
-  /** It acts for all, where one has to. */
+  /** Whether this node is the cluster's leader. */
   readonly leads: boolean
-  /** All members can be reached. */
+  /** Whether all members are reachable. */
   readonly isQuiet: boolean
 }
 
 type Step = Pick<MessageOf<'Step'>, 'round' | 'step' | 'names'>
 
 /**
- * Forgets what all members must forget together. The leader proposes, and any member can refuse.
+ * Coordinates garbage collection across all members. The leader proposes each step, and any member can refuse.
  *
- * - A deleted name is free when no member has a value (`Ask`), all have dropped the deletion (`Retire`), and
+ * - A deleted name is freed when no member has a value (`Ask`), all have dropped the deletion (`Retire`), and
  *   all know that (`Release`).
- * - A key expires when no member has used it (`Idle`), nor has since (`Expire`).
- * - A departed replica is forgotten when no value depends on it (`Inactive`). That is done twice (`Forget`,
- *   `Forgotten`), because a delta in flight can bring its name back.
- * - While some values do depend on it, its id is dropped from each other one in which it is `Spent` on all members.
- *   They are asked three times, over `SETTLE_MS`, so that no addition is in flight any more.
+ * - A key expires when it is idle on all members (`Idle`), and still is in the next step (`Expire`).
+ * - A departed replica's id is dropped when no value depends on it (`Inactive`). That is done twice (`Forget`,
+ *   `Forgotten`), because a delta in flight can bring it back.
+ * - Until then, the id is dropped from single values in which no member needs it (`Spent`). That is checked three
+ *   times over `SETTLE_MS`, so that no addition is still in flight.
  *
- * The facts behind these decisions outlive the process: it passes them to joiners, to the remaining members
- * when it leaves, and to its successor through the durable store. README.md in this folder states the invariants.
+ * A process passes the facts behind these decisions to joiners, to the remaining members when it leaves, and to its
+ * successor through the durable store. README.md in this folder states the invariants.
  */
 export class Housekeeping {
   readonly inheritance: Inheritance
@@ -70,7 +69,7 @@ export class Housekeeping {
   readonly #forgetting: Agreement<HousekeepingStep>
   readonly #dropping: Agreement<HousekeepingStep>
   readonly #spent: SpentIds
-  /** A node with other expiry settings has tracked other keys, so its handover is incomplete. */
+  /** A hash of `expireAfterMs`. A node with different settings tracks different keys, so its handover is incomplete. */
   readonly #expiryId: string
   readonly #handedOver = new Set<string>()
   readonly #withoutAges = new Set<string>()
@@ -78,7 +77,7 @@ export class Housekeeping {
   #isClosing = false
   /** The members that have received all data of this node. */
   readonly #caughtUp = new Map<string, UniqueAddress>()
-  /** Those of them that do not know yet which counters this node grants. */
+  /** The `#caughtUp` members that lack the current list of counters this node grants. */
   readonly #uninformed = new Set<string>()
   #rounds = 0
   #scannedAt = -Infinity
@@ -119,7 +118,10 @@ export class Housekeeping {
 
   // ---- uses of keys ----
 
-  /** A key is new on this node. Later merges are no use: they may come from pruning, and a writer has its own veto. */
+  /**
+   * Starts tracking a new key's expiry. Later merges do not count as uses: pruning causes some, and writers can veto
+   * expiry themselves.
+   */
   added(entry: Entry): void {
     entry.canExpire = this.#expiry.afterMs(entry.name) < Infinity
     this.#expiry.used(entry.name, this.#members.isComplete ? entry.changedAt : -Infinity)
@@ -129,7 +131,7 @@ export class Housekeeping {
     if (!entry.canExpire) return
     this.#expiry.usedNow(entry.name, this.#env.now())
     if (!this.#isLeaving) return
-    // The process may end before an acknowledgement, so this does not queue behind the handover.
+    // Bypass the handover queue, because the process may exit before that is acknowledged.
     const ages = [ageOf({ kind: 'Used', name: entry.name, at: 0 }, 0)]
     for (const to of this.#members.others)
       if (this.#env.sharesAges(to)) this.#env.post(to, { type: 'Ages', number: 0, ages })
@@ -140,14 +142,17 @@ export class Housekeeping {
     if (this.#copy.written(entry.name)) this.#store()
   }
 
-  // ---- who grants rights ----
+  // ---- bounded counter grants ----
 
   grantsChanged(): void {
     for (const node of this.#caughtUp.keys()) this.#uninformed.add(node)
     this.#env.soon()
   }
 
-  /** Skips a member that has facts to acknowledge, so that frequent changes do not queue up. */
+  /**
+   * Announces which counters this node grants. Skips members with unacknowledged facts, so that announcements do not
+   * pile up.
+   */
   announceGrants(): void {
     if (this.#uninformed.size === 0 || this.#isLeaving) return
     for (const node of this.#uninformed) {
@@ -162,7 +167,7 @@ export class Housekeeping {
     return { kind: 'Grants', names: this.granters.own, at }
   }
 
-  // ---- what outlives the process ----
+  // ---- sharing and storing facts ----
 
   memberChanged(change: MemberViewChange): void {
     const at = this.#env.now()
@@ -180,7 +185,7 @@ export class Housekeeping {
       this.granters.announced.delete(name)
       if (!this.#handedOver.delete(node)) this.#expiry.restartAll(at)
       if (this.#withoutAges.delete(name)) this.#learn({ kind: 'OutlivedEarlierRelease', at })
-      // A node that is downed or exiting itself cannot tell which of the two ends first.
+      // If this node is itself downed or exiting, it cannot know whether it will outlive the removed member.
       const { isMember, status } = this.#members
       if (isMember || status === 'Joining' || status === 'WeaklyUp') {
         this.#copy.survivors.delete(name)
@@ -201,14 +206,14 @@ export class Housekeeping {
     this.#store()
   }
 
-  /** `node` has received all data of this node. */
+  /** Sends the housekeeping facts to `node`, once it has all this node's data. */
   caughtUp(node: UniqueAddress): void {
     const now = this.#env.now()
-    // An earlier release does not know the uses of members that left before.
+    // A peer on an earlier release does not know when departed members last used each key.
     if (!this.#env.sharesAges(node)) {
       this.#expiry.restartAll(now)
       this.#withoutAges.add(node.uid)
-      // Its stored copy may have brought these back.
+      // The peer's store may have restored replica ids that were already pruned.
       for (const fact of this.#history.facts())
         if (fact.kind === 'Forgotten') this.#pruning.inherit(fact.name, Infinity)
     }
@@ -223,7 +228,7 @@ export class Housekeeping {
     this.inheritance.send(node, [...facts, this.#grants(now), ...this.#announcement(now)])
   }
 
-  /** This node is leaving. */
+  /** Sends this leaving node's pruning state and key access times to all members. */
   handOver(): void {
     const now = this.#env.now()
     this.#isLeaving = true
@@ -232,7 +237,7 @@ export class Housekeeping {
     for (const to of this.#members.others) this.inheritance.send(to, facts)
   }
 
-  /** The remaining members have acknowledged all writes. */
+  /** Records that the remaining members have acknowledged all this node's writes. */
   superseded(): void {
     this.#copy.unsent = new Set()
     this.#store()
@@ -246,20 +251,24 @@ export class Housekeeping {
     this.#env.post(from, { type: 'AgesTaken', number })
   }
 
-  /** Takes the facts that the previous process has stored. Copies wait until their data is restored. */
+  /** Loads the facts that the previous process stored. `Copy` facts wait until `recovered`. */
   loaded(header: Header | undefined): void {
     if (header === undefined) return this.#store()
     const now = this.#env.now()
     const awayMs = Math.max(0, this.#env.wallMs() - (header.notedAt ?? Infinity))
     this.#copy.loaded(header)
-    // Downtime counts only where `RemovalMemory` decides as well.
+    // Count downtime only towards the age of `Inactive` facts. That is safe because `RemovalMemory` must also allow
+    // their pruning.
     for (const age of header.ages ?? [])
       if (age.kind !== 'Copy')
         this.#learn(factOf(age, age.kind === 'Inactive' ? now - awayMs : now))
     this.#store()
   }
 
-  /** This node has the others' data. Returns for how long they have run on without the store's writer, if at all. */
+  /**
+   * Returns how many milliseconds the cluster has run without the store's writer, if at all. Call after the initial
+   * sync.
+   */
   rejoined({ replica, writer = replica, ages = [] }: Header): number | undefined {
     const outlivedAt = this.#history.timeOf('Outlived', writer)
     const outlivedMs = outlivedAt === undefined ? undefined : this.#env.now() - outlivedAt
@@ -268,7 +277,7 @@ export class Housekeeping {
     return outlivedMs
   }
 
-  /** `isRestored`: false if the stored copy was too old, and was discarded. */
+  /** Shares the stored facts after recovery. `isRestored` is false if the store was discarded as too old. */
   recovered({ replica, writer = replica }: Header, isRestored: boolean): void {
     const now = this.#env.now()
     const copies = this.#copy.recovered(now)
@@ -281,7 +290,7 @@ export class Housekeeping {
     this.#confirmCopies()
   }
 
-  /** Takes the predecessor's rights in these keys, if that is safe. Default: in all keys. */
+  /** Takes over the previous process's counter rights in `entries` (default: all keys), if that is safe. */
   inheritRights(entries?: readonly Entry[]): void {
     if (!this.#isEarly || this.#isLeaving) return
     const { predecessor } = this.succession
@@ -289,7 +298,10 @@ export class Housekeeping {
       this.values.inherit(predecessor, entries)
   }
 
-  /** A node of an earlier release gets no announcement, and does not say for how long it has run. */
+  /**
+   * Whether `node` has acknowledged which store this process restored. False for earlier releases, which neither
+   * receive that nor report their uptime.
+   */
   readonly #hasAnnouncement = (node: UniqueAddress): boolean =>
     this.#env.sharesAges(node) &&
     this.#caughtUp.has(nodeKey(node)) &&
@@ -313,12 +325,12 @@ export class Housekeeping {
     this.#store()
   }
 
-  /** The process ends. The last member of a cluster hands its uses over to the store. */
+  /** Updates the store's header at shutdown. The cluster's last member includes its key access times. */
   close(isLast: boolean): void {
     if (!this.#members.isComplete) return
     this.#isClosing = true
     const uses = this.#expiry.isEnabled && isLast ? this.#uses(this.#env.now()) : []
-    // The other keys end with the last member.
+    // Non-durable keys vanish with the last member, so skip their times.
     this.#store(uses.filter((fact) => fact.kind !== 'Used' || this.#durable?.isDurable(fact.name)))
   }
 
@@ -340,7 +352,7 @@ export class Housekeeping {
     })
   }
 
-  /** `from` is undefined for a fact from this node or its store. */
+  /** Applies a fact. `from` is undefined if it comes from this node or its store. */
   #learn(fact: Fact, from?: UniqueAddress): void {
     const ageMs = this.#env.now() - fact.at
     switch (fact.kind) {
@@ -381,7 +393,10 @@ export class Housekeeping {
     }
   }
 
-  /** Like `#replicas`, this includes the members, which may be gone before the receiver has seen them. */
+  /**
+   * Yields the cluster's start time. Also lists current members as `Outlived`, in case they depart before the receiver
+   * sees them.
+   */
   *#running(now: number): Generator<Fact> {
     if (this.#takeover.runningSince === Infinity) return
     yield { kind: 'Running', at: this.#takeover.runningSince }
@@ -424,7 +439,10 @@ export class Housekeeping {
     this.#lead()
   }
 
-  /** Reports the rights of unconfirmed copies, and prunes their counts once a newer copy would be discarded. */
+  /**
+   * Warns of counter rights stranded in unconfirmed stored copies. Prunes their counts once any newer copy would be too
+   * old to restore.
+   */
   #reviewCopies(now: number): void {
     const { pruneAfterMs, tombstoneMs } = this.#env.settings
     const overdue = replicasIn(this.#history.overdue(now - pruneAfterMs))
@@ -437,7 +455,7 @@ export class Housekeeping {
     if (replicas.length > 0) this.#env.log.warn({ replicas }, RIGHTS_STRANDED)
   }
 
-  /** Returns whether this node has scanned the values as the leader. */
+  /** Scans the values for departed replicas, when due. Returns whether this node, as leader, started a takeover. */
   #prune(now: number): boolean {
     const { pruneAfterMs } = this.#env.settings
     const pruning = this.#pruning
@@ -453,10 +471,11 @@ export class Housekeeping {
     return true
   }
 
-  /** The remnants that the leader can propose to forget. */
+  /** Returns the pairs of CRDT type and departed replica that the leader can propose to forget. */
   #inactive(now: number): readonly string[] {
     if (!this.#members.others.every((node) => this.#env.sharesAges(node))) return []
-    // A copy that an earlier release has stored would bring the ids back, without the facts to drop them again.
+    // Wait while a store written by an earlier release could return. It would restore the replica ids, without the
+    // facts needed to prune them again.
     if (this.#durable !== undefined && this.#history.timeOf('OutlivedEarlierRelease') !== undefined)
       return []
     return this.#pruning.remnants.filter((remnant) => this.#goesAlong('Inactive', remnant, now))
@@ -468,7 +487,10 @@ export class Housekeeping {
       : []
   }
 
-  /** Whether all members have the feature `SpentIds`. Only then do they know a counter's second slots too. */
+  /**
+   * Whether all members have the feature `SpentIds`. Only such nodes understand the second counter slot that a compact
+   * takeover uses.
+   */
   get #areAllCurrent(): boolean {
     return this.#members.others.every((node) => this.#env.dropsSpentIds(node))
   }
@@ -499,19 +521,19 @@ export class Housekeeping {
     }
   }
 
-  /** The leader has taken a step: this node takes it too, and says so. */
+  /** Applies a step from the leader, and replies with the result. */
   stepReceived(from: UniqueAddress, step: Step): void {
     const taken = this.#take(step)
     const { refused } = taken
     this.#env.post(from, { type: 'StepTaken', ...taken })
     if (refused.length === 0) return
     if (step.step === 'Idle' && this.#env.sharesAges(from)) {
-      // The leader then leaves these keys alone until they are due.
+      // Send the access times, so that the leader stops proposing these keys until they are due.
       const now = this.#env.now()
       const ages = Array.from(this.#expiry.facts(now, refused), (fact) => ageOf(fact, now))
       this.#env.post(from, { type: 'Ages', number: 0, ages })
     } else if (step.step === 'Expire') {
-      // These keys were used between the two steps, and the other members have dropped them.
+      // Resend these keys: they were used after `Idle`, but the other members have dropped them.
       const entries = refused.flatMap((name) => this.#table.find(name) ?? [])
       for (const { life } of entries) life?.keptAlive()
       for (const node of this.#dissemination.nodeKeys) this.#dissemination.push(node, entries)
@@ -544,13 +566,13 @@ export class Housekeeping {
       return { round, refused: names.filter((name) => !isSpent(name)), leftOver: [] }
     }
     const refused = names.filter((name) => !this.#goesAlong(step, name, now))
-    // A store that lacks these keys must have the ages that explain it.
+    // Update the header too, so that recovery can tell why the expired keys are missing.
     if (step === 'Expire') this.#store()
     const [leftOver = []] = step === 'Ask' ? pagesOf(this.#table.retired, String) : []
     return { round, refused, leftOver }
   }
 
-  /** Does what the step says with one name, unless this node has a reason to keep it. */
+  /** Applies the step to one name. Returns false if this node refuses. */
   #goesAlong(step: JudgedStep, name: string, now: number): boolean {
     const entry = this.#table.find(name)
     const isIdle =
@@ -558,7 +580,8 @@ export class Housekeeping {
         ? this.#pruning.isInactiveSince(name, now - this.#inactiveMinMs)
         : entry !== undefined && this.#expiry.isIdle(entry, now)
     const verdict = verdictOn(step, entry, isIdle, this.#members.isComplete)
-    // A write between the two steps is sent before this node refuses the second one.
+    // Do this already at `Idle`: a write between `Idle` and `Expire` is replicated before this node can refuse the
+    // expiry.
     if (step === 'Idle' && isIdle) entry?.life?.keptAlive()
     if (verdict === 'Expire') {
       this.#table.expire(entry as Entry)
@@ -572,14 +595,17 @@ export class Housekeeping {
     return verdict !== 'Refuse'
   }
 
-  /** A stored copy from before a takeover or removal must be too old to be restored. */
+  /**
+   * How long a replica must be inactive before being forgotten: until stored copies from before then are too old to
+   * restore.
+   */
   get #inactiveMinMs(): number {
     if (this.#durable === undefined) return SETTLE_MS
     const wallMs = this.#env.wallMs()
     return Math.max(this.#env.settings.tombstoneMs, wallMs - this.#removals.forgottenBefore(wallMs))
   }
 
-  /** Names that wait for their release, and deletions that are old enough to be forgotten. */
+  /** Yields the names awaiting `Release`, and the deletions old enough to drop. */
   *#retirable(now: number): Generator<string> {
     yield* this.#table.retired
     for (const { name, changedAt } of this.#table.deleted) {
@@ -592,7 +618,7 @@ export class Housekeeping {
 
 const RIGHTS_STRANDED =
   'bounded counter rights are withheld because a newer stored copy may exist; start the missing nodes, or call data.retire() for these replicas'
-/** So long a deletion is remembered at least, in memory: nothing that was sent before is under way any more. */
+/** How long a non-durable key's deletion is kept at least, so that no earlier delta is still in flight. */
 const DELETED_MIN_MS = 30_000
-/** Passes over all values in each `pruneAfterMs`, while there is something to prune. */
+/** The number of scans of all values per `pruneAfterMs`, while pruning is pending. */
 const SCANS = 10

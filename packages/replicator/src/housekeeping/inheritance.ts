@@ -20,7 +20,7 @@ export class Inheritance {
     this.#env = env
   }
 
-  /** A node of an earlier release gets nothing. */
+  /** Queues facts for a peer, unless it lacks the `ReplicaAges` feature. */
   send(to: UniqueAddress, facts: Iterable<Fact>): void {
     if (!this.#env.sharesAges(to)) return
     const pages = [...pagesOf(facts, nameOf)]

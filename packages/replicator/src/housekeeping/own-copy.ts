@@ -2,34 +2,37 @@ import type { Header, HeaderNotes } from '../durable/durable-record.ts'
 import { ageOf, type Fact, factOf } from './ages.ts'
 import type { Unpruned } from './copy.ts'
 
-/** What this process notes in the header of its stored copy, so that its successor can judge that copy. */
+/** Builds the notes in this node's store header, from which the next process decides whether the data is current. */
 export class OwnCopy {
-  /** See `Copy`. */
+  /** The members that may outlive this process. */
   readonly survivors: Set<string> = new Set()
   readonly peers: Set<string> = new Set()
   isClosed: true | undefined
-  /** The latest member that was removed while this process stayed. */
+  /** The uid of the member most recently removed while this node remained a member. */
   outlived: string = ''
-  /** Once the remaining members have acknowledged all writes of this leaving node: the keys written since. */
+  /**
+   * The keys that this leaving node wrote after the remaining members had acknowledged everything. Undefined until
+   * then.
+   */
   unsent: Set<string> | undefined
-  /** Until recovery ends, the store holds the keys of an earlier process, and keeps its notes. */
+  /** The previous process's notes, which stay in the header until recovery ends. */
   #loaded: HeaderNotes | undefined
 
   loaded({ replica, writer = replica, unsent, ages = [] }: Header): void {
-    // An earlier release has not noted its survivors.
+    // Earlier releases store no `Copy` fact, so supply a default.
     const copy = { writer, survivors: [], departed: [writer], active: [] }
     const all = ages.length > 0 ? ages : [ageOf({ kind: 'Copy', copy, at: 0 }, 0)]
     this.#loaded = { writer, unsent, ages: all.filter(({ kind }) => kind !== 'HandedOver') }
   }
 
-  /** Returns the copies whose data the store held. */
+  /** Ends recovery, and returns the loaded header's `Copy` facts. */
   recovered(now: number): readonly Fact[] {
     const ages = this.#loaded?.ages ?? []
     this.#loaded = undefined
     return ages.filter(({ kind }) => kind === 'Copy').map((age) => factOf(age, now))
   }
 
-  /** Returns whether the notes have changed. */
+  /** Records a local write. Returns whether the header must be stored again. */
   written(name: string): boolean {
     this.unsent?.add(name)
     if (this.#loaded?.writer === undefined) return this.unsent !== undefined
@@ -37,7 +40,9 @@ export class OwnCopy {
     return true
   }
 
-  /** `unpruned` includes the members. The bounds keep the copy within one message. */
+  /**
+   * Builds the header's notes, truncated so that the `Copy` fits in one message. `unpruned` includes current members.
+   */
   notes(writer: string, unpruned: Unpruned, facts: Fact[], now: number, wall: number): HeaderNotes {
     const departed = [writer, ...unpruned.departed].slice(0, 2_000)
     const active = unpruned.active.slice(-5_000)

@@ -8,7 +8,7 @@ import type { Entry, ReplicaTable } from '../replica-table.ts'
 import type { Granters } from './granters.ts'
 import type { ActiveReplicas } from './pruning.ts'
 
-/** The passes over all values that pruning needs. None of them counts as a use of a key. */
+/** Scans and modifies the values to prune departed replicas. These accesses do not delay a key's expiry. */
 export class PrunedValues {
   readonly #env: Environment
   readonly #table: ReplicaTable
@@ -38,7 +38,10 @@ export class PrunedValues {
     return byType
   }
 
-  /** Moves the counts and rights of departed replicas to this node, and the rights on to their heirs. `isCompact`: see `takeOver` of the CRDTs. */
+  /**
+   * Moves departed replicas' counts and rights to this node, then transfers the rights to any `heirs`. `isCompact`
+   * selects the CRDTs' `takeOver` instead of `prune`.
+   */
   takeOver(departed: ActiveReplicas, heirs: ReadonlyMap<string, string>, isCompact: boolean): void {
     const { uid } = this.#env.self
     for (const entry of this.#table.entries) {
@@ -56,18 +59,22 @@ export class PrunedValues {
     }
   }
 
-  /** Takes the rights of the process that had this node's store. */
+  /** Takes over the counter rights of the store's previous process. */
   inherit(predecessor: string, entries: Iterable<Entry> = this.#table.entries): void {
     for (const entry of entries)
       if (entry.value instanceof BoundedCounter && this.#durable?.isDurable(entry.name) === true)
         this.#write(entry, () => entry.value?.prune?.(predecessor, this.#env.self.uid))
   }
 
-  /** `heirs` are ordered from the youngest, which a rolling deploy replaces last. */
+  /**
+   * Transfers this node's counter rights to `heirs`, ordered youngest first, since a rolling deploy replaces those
+   * last.
+   */
   giveRightsTo(heirs: readonly UniqueAddress[], granters: Granters): void {
     for (const entry of this.#table.entries) {
       if (rightsIn(entry) === 0) continue
-      // An earlier release has no `returnSurplus`, so it gets no transfer that could arrive late from the store.
+      // Skip heirs on earlier releases for durable keys: without `returnSurplus`, a transfer restored late could
+      // duplicate rights.
       const isDurable = this.#durable?.isDurable(entry.name) === true
       const safe = heirs.filter((node) => !isDurable || this.#env.sharesAges(node))
       const heir = granters.heirOf(entry.name, safe)
@@ -76,8 +83,9 @@ export class PrunedValues {
   }
 
   /**
-   * A merge has raised this node's rights from `before`. If a former member is overdrawn now, its transfer has
-   * come from a stored copy after the same rights were taken over. They go back before the program can spend them.
+   * Gives back duplicated rights before they can be spent, after a merge has raised this node's rights from `before`.
+   * An overdrawn former member indicates that its transfer was restored from a store after the same rights were taken
+   * over.
    */
   returnSurplus(entry: Entry, before: number, isMember: (replica: string) => boolean): void {
     for (const [giver, amount] of (entry.value as BoundedCounter).overdrafts())
@@ -112,7 +120,7 @@ export class PrunedValues {
   }
 }
 
-/** This node's rights, if the entry is a bounded counter. */
+/** Returns this node's rights in a bounded counter, otherwise 0. */
 export function rightsIn(entry: Entry | undefined): number {
   return entry?.value instanceof BoundedCounter ? entry.value.rights : 0
 }

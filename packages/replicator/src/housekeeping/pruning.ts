@@ -15,14 +15,14 @@ export type ActiveReplicas = ReadonlyMap<string, ReadonlySet<string>>
 export class Pruning {
   readonly #pruneAfterMs: number
   readonly #dropped: () => void
-  /** The time since each departure during which all members were reachable. */
+  /** Milliseconds since each replica departed, counting only time with all members reachable. */
   readonly #waitedMs = new Map<string, number>()
-  /** Since when each remnant is inactive; Infinity while it is active. */
+  /** When each remnant (a CRDT type and departed replica) became inactive; Infinity while active. */
   readonly #inactiveAt = new Map<string, number>()
-  /** The member that has retired each replica, until its rights have passed on. */
+  /** The member that called `retire` for each replica, kept until the replica's rights are transferred. */
   readonly heirs: Map<string, string> = new Map()
 
-  /** `dropped` is called for each record that exceeds the bound. */
+  /** `dropped` is called for each record evicted beyond `RECORDS_MAX`. */
   constructor(pruneAfterMs: number, dropped: () => void) {
     this.#pruneAfterMs = pruneAfterMs
     this.#dropped = dropped
@@ -32,14 +32,14 @@ export class Pruning {
     this.#set(this.#waitedMs, replica, Math.max(this.#waitedMs.get(replica) ?? 0, waitedMs))
   }
 
-  /** The first heir that is still a member gets the rights. */
+  /** Marks `replica` as departed. Its rights go to the first `heir` that is still a member. */
   retired(replica: string, heir: string, isMember: (replica: string) => boolean): void {
     if (isMember(replica)) return
     this.departed(replica)
     if (!isMember(this.heirs.get(replica) ?? '')) this.heirs.set(replica, heir)
   }
 
-  /** Another node had listed this member before it was known here. */
+  /** Clears a new member's departure, which a peer may have listed before this node saw the join. */
   joined(replica: string): void {
     this.#waitedMs.delete(replica)
   }
@@ -49,7 +49,7 @@ export class Pruning {
     this.#set(this.#inactiveAt, remnant, Math.min(known, inactiveAt))
   }
 
-  /** All members were reachable for this long. */
+  /** Adds time during which all members were reachable to each departed replica's wait. */
   waited(elapsedMs: number): void {
     for (const [replica, ms] of this.#waitedMs) this.#waitedMs.set(replica, ms + elapsedMs)
   }
@@ -58,7 +58,7 @@ export class Pruning {
     return this.#inactiveAt.size > 0 || Math.max(...this.#waitedMs.values()) >= this.#pruneAfterMs
   }
 
-  /** Takes the result of a pass over all values. Returns whether a remnant has changed. */
+  /** Applies the result of scanning all values. Returns whether the pruning state changed. */
   scanned(active: ActiveReplicas, now: number): boolean {
     let hasChanged = false
     for (const [replica, ms] of this.#waitedMs) {
@@ -78,7 +78,7 @@ export class Pruning {
     return hasChanged
   }
 
-  /** Prunes these replicas from all `types`, but leaves them their rights. */
+  /** Schedules these replicas for pruning from all `types` except bounded counters. */
   departedInDoubt(replicas: Iterable<string>, types: Iterable<string>): void {
     for (const type of types)
       if (type !== RIGHTS)
@@ -94,7 +94,9 @@ export class Pruning {
     return [...this.#inactiveAt.keys()]
   }
 
-  /** Whether the remnant has been inactive since `at`, as far as this node knows of it. */
+  /**
+   * Whether the remnant has been inactive since `at`. An unknown one qualifies, unless its replica is still waiting.
+   */
   isInactiveSince(remnant: string, at: number): boolean {
     const inactiveAt = this.#inactiveAt.get(remnant)
     return inactiveAt === undefined ? !this.#waitedMs.has(partsOf(remnant)[1]) : inactiveAt <= at
@@ -119,7 +121,7 @@ export class Pruning {
   }
 }
 
-/** The replicas of these remnants, by type of value. */
+/** Groups the remnants' replica ids by CRDT type. */
 export function replicasByType(remnants: readonly string[]): ActiveReplicas {
   const byType = new Map<string, Set<string>>()
   for (const [type, replica] of remnants.map(partsOf))
@@ -127,7 +129,7 @@ export function replicasByType(remnants: readonly string[]): ActiveReplicas {
   return byType
 }
 
-/** The replicas that are unpruned in `type`. Default: in any type. */
+/** Returns the replicas still unpruned in `type`, or by default in any type. */
 export function replicasIn(all: readonly Unpruned[], type?: string): Set<string> {
   const replicas = new Set(all.flatMap(({ departed }) => departed))
   for (const [each, replica] of all.flatMap(({ active }) => active.map(partsOf)))
@@ -135,7 +137,10 @@ export function replicasIn(all: readonly Unpruned[], type?: string): Set<string>
   return replicas
 }
 
-/** Whether a fact is safe to take from a stale copy, because it leads to no second takeover. */
+/**
+ * Whether a fact is safe to load from a stale store, because it cannot make the leader take over a replica's counts or
+ * rights twice.
+ */
 export function isSettled(fact: Fact): boolean {
   return fact.kind === 'Inactive' && partsOf(fact.name)[0] !== RIGHTS
 }
@@ -144,6 +149,6 @@ function partsOf(remnant: string): readonly [type: string, replica: string] {
   return JSON.parse(remnant) as [string, string]
 }
 
-/** The type of value in which a takeover from a stale copy does harm. */
+/** The only CRDT type in which a takeover based on stale data is unsafe. */
 export const RIGHTS: string = BoundedCounter.typeName
 const RECORDS_MAX = 10_000

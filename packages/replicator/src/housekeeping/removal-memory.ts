@@ -1,9 +1,8 @@
 /**
- * How far back removals are remembered here.
+ * Tracks how far back this node's tombstones reach. All times are wall-clock.
  *
- * A replica that returns with old data does no harm as long as the others remember all that was removed
- * since it left. They forget after `tombstoneMs`, and only while they run: after a cluster was down for
- * a week, they know as much as on the day it went. All times on the wall clock.
+ * A replica with old data can safely return while its peers have all tombstones since it left. Tombstones are dropped
+ * after `tombstoneMs`, but only once the cluster has run that long, so downtime alone drops none.
  */
 export class RemovalMemory {
   readonly tombstoneMs: number
@@ -15,36 +14,36 @@ export class RemovalMemory {
     this.#startedAt = startedAt
   }
 
-  /** What was removed before this time may be forgotten. */
+  /** Returns the time before which tombstones may have been dropped. */
   forgottenBefore(now: number): number {
     if (now - this.#startedAt < this.tombstoneMs) return this.#inherited
     return Math.max(this.#inherited, now - this.tombstoneMs)
   }
 
   /**
-   * Removals since this time are compared with those of other nodes. It moves in steps, at the same moments on
-   * all nodes, and well before anybody forgets: else those that forget later would tell the others again.
+   * Returns the time from which tombstones count in digests. It advances in steps, simultaneously on all nodes, and
+   * well before tombstones are dropped. Otherwise anti-entropy would restore them from slower nodes.
    */
   comparedSince(now: number): number {
     const stepMs = this.tombstoneMs / STEPS
     return (Math.floor(now / stepMs) - STEPS + 2) * stepMs
   }
 
-  /** The cluster has run since this time, so its removals have aged although this process is new. */
+  /** Adopts the cluster's start time, since tombstones have aged before this process started. */
   inheritStart(startedAt: number): void {
     this.#startedAt = Math.min(this.#startedAt, startedAt)
   }
 
-  /** What is here came from somebody who had forgotten removals before this time. */
+  /** Records that merged data may lack tombstones older than `forgottenBefore`. */
   inherit(forgottenBefore: number): void {
     this.#inherited = Math.max(this.#inherited, forgottenBefore)
   }
 
-  /** The same for a store whose node was last seen alive at `aliveAt`. */
+  /** Calls `inherit` for a store whose writer was last alive at `aliveAt`. */
   inheritFromStore(aliveAt: number): void {
     this.inherit(Math.max(0, aliveAt - this.tombstoneMs))
   }
 }
 
-/** How many steps a removal is remembered; it is compared until the last but one. */
+/** The number of steps in `tombstoneMs`. Digests exclude a tombstone at least one step before it is dropped. */
 const STEPS = 24

@@ -21,11 +21,11 @@ export class SpentIds {
   readonly #table: ReplicaTable
   readonly #durable: DurableKeys | undefined
   readonly #tombstoneMs: number
-  /** Equal on nodes with the same durable keys. */
+  /** A fingerprint of the `durable.keys` setting. */
   readonly #stores: string
-  /** The members that have announced other durable keys, or are of an earlier release. */
+  /** The members with a different `durable.keys` setting, or on an earlier release. They may store any key. */
   readonly #others = new Set<string>()
-  /** When the last of them departed. */
+  /** When a member of `#others` last departed. */
   #otherLeftAt = -Infinity
   #hasCopied = false
 
@@ -36,7 +36,7 @@ export class SpentIds {
     this.#stores = `stores ${formatDigest(hashName(settings.durable?.keys.toSorted().join('\n') ?? ''))}`
   }
 
-  /** What the other members must know. */
+  /** Yields the facts that peers need to decide whether dropping ids is safe. */
   *facts(now: number): Generator<Fact> {
     yield { kind: 'Ids', name: this.#stores, at: now }
     if (this.#hasCopied) yield { kind: 'Ids', name: 'merged', at: now }
@@ -49,12 +49,12 @@ export class SpentIds {
     if (name === 'other left') this.#otherLeftAt = Math.max(this.#otherLeftAt, at)
   }
 
-  /** Returns whether that is new. */
+  /** Records that the application encoded or merged a state. Returns true the first time. */
   programCopied(): boolean {
     return !this.#hasCopied && (this.#hasCopied = true)
   }
 
-  /** This member may store any key. */
+  /** Records that `member` may store any key. */
   mayStore(member: string): void {
     this.#others.add(member)
   }
@@ -67,7 +67,7 @@ export class SpentIds {
     return now - this.#otherLeftAt < this.#tombstoneMs
   }
 
-  /** One name for each key in which one of the `departed` is spent. */
+  /** Yields an encoded pair of replica id and key wherever a `departed` id can be dropped. */
   *names(departed: ActiveReplicas, now: number): Generator<string> {
     if (this.#hasCopied || this.#mayHaveCopy(now)) return
     for (const { name, value } of this.#table.entries) {
@@ -78,7 +78,7 @@ export class SpentIds {
     }
   }
 
-  /** Whether this node holds nothing that could bring back an addition of that replica to that key. */
+  /** Whether this node holds nothing that could restore an addition for the replica and key encoded in `name`. */
   isSpent(name: string, now: number): boolean {
     if (this.#hasCopied || this.#mayHaveCopy(now)) return false
     const [id, key] = partsOf(name)

@@ -1,23 +1,23 @@
 import type { Copy } from './copy.ts'
 
 /**
- * Decides whether this process may take over at once the rights of its predecessor, the writer of its stored copy.
- * The copy has all that its writer has sold. So it is safe if:
+ * Decides whether this process may immediately take over the bounded counter rights of its predecessor, which wrote its
+ * stored copy. The copy has all the predecessor's decrements, so that is safe if:
  *
- * - The predecessor has ended.
- * - Nobody took its rights before all nodes stopped. Each of its peers, and of theirs, still names it as a peer
- *   that is not pruned.
- * - Nobody has taken them since. Each of those copies is announced by the next process to run on it.
- * - The copy may be a backup. If it is the last of nodes that stopped in turn, a node that it outlived has joined
- *   with the copy that it left with. A newer copy is no evidence, since its sales may arrive after its announcement.
- * - The store no longer shows the predecessor's header, which would let a later process decide the same.
- * - No member has announced a clone of the copy. The driver first has all members acknowledge its own announcement,
- *   so of two clones at least one hears of the other in time.
+ * - The predecessor has stopped.
+ * - No node took its rights before the cluster stopped: its peers' copies, transitively, still list it as an
+ *   unpruned peer.
+ * - No node has taken them since: each of those copies is announced by the first process to restore it.
+ * - If the predecessor outlived other nodes, one of them has rejoined with the copy that it left with. This guards
+ *   against a restored backup. A newer copy proves nothing, since its decrements may arrive after its announcement.
+ * - The predecessor's header is overwritten, so that no later process repeats the takeover.
+ * - No member has announced a clone of the copy. All members must first acknowledge this node's announcement, so at
+ *   least one of two clones detects the other.
  */
 export class Succession {
-  /** The predecessor's copy. */
+  /** The metadata that the previous process left in this node's store. */
   own: Copy | undefined
-  /** Set by a launcher that has ended the predecessor. */
+  /** Set by a launcher that has terminated the store's previous process. */
   isPredecessorGone = false
   isHeaderReplaced = false
   /** The copies that members have announced, by writer. */

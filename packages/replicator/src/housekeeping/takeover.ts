@@ -1,11 +1,11 @@
 /**
- * When the leader may take over the counts and rights of departed replicas. Rights must be taken over only once,
- * and an earlier leader's takeover may be in flight, or on the disk of a starting node.
+ * Decides when the leader may take over departed replicas' counts and rights. Rights must be taken over only once, and
+ * an earlier leader's takeover may be in flight, or on a starting node's disk.
  */
 export class Takeover {
-  /** Since when the cluster has held its data; Infinity until this node has that data. */
+  /** The time since which the cluster has run continuously; Infinity until this node has synced with it. */
   runningSince: number = Infinity
-  /** Since when this node has led the same, reachable members. */
+  /** Since when this node has been leader with all members unchanged and reachable. */
   #settledSince = Infinity
   #rollCall: { readonly round: number; readonly awaited: Set<string> } | undefined
 
@@ -26,17 +26,20 @@ export class Takeover {
     return now - this.#settledSince >= SETTLE_MS && now - this.runningSince >= pruneAfterMs
   }
 
-  /** No takeover is due on any leader yet, with a wide margin. */
+  /** Whether the cluster started so recently that no leader can be near a takeover. */
   isEarly(now: number, pruneAfterMs: number): boolean {
     return now - this.runningSince < Math.max(pruneAfterMs, SETTLE_MS) / 2
   }
 
-  /** A leader that is cut off, and does not know it yet, would store a takeover that the next leader repeats. */
+  /**
+   * Starts a roll call of all members. Without it, a partitioned leader could store a takeover that the next leader
+   * repeats.
+   */
   callRoll(round: number, members: Iterable<string>): void {
     this.#rollCall = { round, awaited: new Set(members) }
   }
 
-  /** True once for each roll call, when its last member has replied. */
+  /** Records a reply. Returns true if it completes the roll call. */
   replied(member: string, round: number): boolean {
     if (round !== this.#rollCall?.round) return false
     this.#rollCall.awaited.delete(member)

@@ -1,9 +1,12 @@
 import type { HousekeepingStep } from '../protocol.ts'
 
-/** The steps that a member judges by the age of a key or remnant. */
+/** The steps that `verdictOn` decides. */
 export type JudgedStep = Exclude<HousekeepingStep, 'Forget' | 'Forgotten' | 'Spent' | 'Drop'>
 
-/** What a member does with one name of a step. `isIdle`: the key or remnant has been unused for long enough. */
+/**
+ * Decides this member's response to a step for one name. `isIdle` means the key or departed replica has been unused
+ * long enough.
+ */
 export function verdictOn(
   step: JudgedStep,
   key: { readonly isDeleted: boolean } | undefined,
