@@ -10,20 +10,20 @@ export type WriteConsistency =
   | ({ readonly type: 'WriteMajority' } & Majority)
   | { readonly type: 'WriteAll'; readonly timeoutMs: number }
 
-/** From how many replicas a read collects before it answers. */
+/** How many replicas a read merges before it replies. */
 export type ReadConsistency =
   | { readonly type: 'ReadLocal' }
   | { readonly type: 'ReadFrom'; readonly replicas: number; readonly timeoutMs: number }
   | ({ readonly type: 'ReadMajority' } & Majority)
   | { readonly type: 'ReadAll'; readonly timeoutMs: number }
 
-/** Which majority a level means. */
+/** The parameters of a majority consistency level. */
 export interface Majority {
   /** How long to wait for the other replicas, in milliseconds, > 0. */
   readonly timeoutMs: number
   /** Replicas beyond the majority. */
   readonly additional: number
-  /** At least so many replicas, however small the cluster is; all of them when there are fewer. */
+  /** The minimum number of replicas, capped at the cluster's size. */
   readonly minCap: number
 }
 
@@ -31,20 +31,21 @@ interface Timeout {
   /** How long to wait for the other replicas, in milliseconds, > 0. */
   readonly timeoutMs: number
 }
-/** What a majority is, and how long to wait for it. */
+/** Options for {@link writeMajority} and {@link readMajority}. */
 export interface MajorityOptions extends Timeout {
-  /** At least so many replicas, however small the cluster is; all of them when there are fewer. Default 0. */
+  /** The minimum number of replicas, capped at the cluster's size. Default 0. */
   readonly minCap?: number
 }
-/** The same for a majority and some more. */
+/** Options for {@link writeMajorityPlus} and {@link readMajorityPlus}. */
 export interface MajorityPlusOptions extends MajorityOptions {
-  /** How many replicas beyond the majority: as many members may be replaced between a write and a read. */
+  /** Replicas required beyond the majority. This many members can be replaced between a write and a read. */
   readonly additional: number
 }
 
 /**
- * Confirms a write once this node has applied it, and for a durable key stored it. Other nodes get it later, so a
- * crash can lose it. It works during a partition, and is the default of `update`.
+ * Confirms a write once this node has applied it, and for a durable key stored it. Other nodes get it later, so a crash
+ * can lose it, unlike with {@link writeMajority}. It works during a partition, and is the default of
+ * {@link DistributedData.update}.
  *
  * @example
  * ```ts
@@ -52,13 +53,13 @@ export interface MajorityPlusOptions extends MajorityOptions {
  * ```
  */
 export const writeLocal: WriteConsistency = { type: 'WriteLocal' }
-/** Done when `replicas` (>= 2, this one included) have it. */
+/** Confirms a write once `replicas` nodes (at least 2, including this one) have it. */
 export function writeTo(replicas: number, { timeoutMs }: Timeout): WriteConsistency {
   return { type: 'WriteTo', replicas: checkReplicas(replicas), timeoutMs: checkTimeout(timeoutMs) }
 }
 /**
  * Confirms a write once more than half of the members have it, counting unreachable ones. The write then survives
- * the loss of a minority, and every later `readMajority` sees it. A majority that loses its peers and the store
+ * the loss of a minority, and every later {@link readMajority} sees it. A majority that loses its peers and the store
  * can be evicted. The writes that it confirms in its first second are then lost; later ones time out.
  *
  * Without a majority in `timeoutMs`, the reply is `UpdateTimeout`. The write is not undone, and still spreads.
@@ -73,27 +74,32 @@ export function writeTo(replicas: number, { timeoutMs }: Timeout): WriteConsiste
 export function writeMajority(options: MajorityOptions): WriteConsistency {
   return { type: 'WriteMajority', ...majorityOf({ ...options, additional: 0 }) }
 }
-/** Done when `additional` members more than a majority have it, or all of them if there are fewer. */
+/** Confirms a write once a majority plus `additional` members have it, capped at all members. */
 export function writeMajorityPlus(options: MajorityPlusOptions): WriteConsistency {
   return { type: 'WriteMajority', ...majorityOf(options) }
 }
 /**
- * Confirms a write once every member has it. If one is unreachable for `timeoutMs`, the reply is `UpdateTimeout`,
- * and the write still spreads.
+ * Confirms a write once every member has it. If one is unreachable for `timeoutMs`, the reply is `UpdateTimeout`, and
+ * the write still spreads. {@link writeMajority} tolerates an unreachable minority.
+ *
+ * @example
+ * ```ts
+ * await data.update(Views, (views) => views.increment(), { consistency: writeAll({ timeoutMs: 800 }) })
+ * ```
  */
 export function writeAll({ timeoutMs }: Timeout): WriteConsistency {
   return { type: 'WriteAll', timeoutMs: checkTimeout(timeoutMs) }
 }
 
-/** What this replica has. */
+/** Reads only this node's replica. */
 export const readLocal: ReadConsistency = { type: 'ReadLocal' }
-/** What `replicas` (>= 2, this one included) have together. */
+/** Merges the values of `replicas` nodes (at least 2, including this one). */
 export function readFrom(replicas: number, { timeoutMs }: Timeout): ReadConsistency {
   return { type: 'ReadFrom', replicas: checkReplicas(replicas), timeoutMs: checkTimeout(timeoutMs) }
 }
 /**
- * Merges the replicas of more than half of the members, so the read sees every earlier successful `writeMajority`.
- * Without a majority in `timeoutMs`, the reply is `GetFailure`.
+ * Merges the replicas of more than half of the members, so the read sees every earlier successful
+ * {@link writeMajority}. Without a majority in `timeoutMs`, the reply is `GetFailure`.
  *
  * @example
  * ```ts
@@ -103,28 +109,28 @@ export function readFrom(replicas: number, { timeoutMs }: Timeout): ReadConsiste
 export function readMajority(options: MajorityOptions): ReadConsistency {
   return { type: 'ReadMajority', ...majorityOf({ ...options, additional: 0 }) }
 }
-/** What `additional` members more than a majority have together, or all of them if there are fewer. */
+/** Merges the replicas of a majority plus `additional` members, capped at all members. */
 export function readMajorityPlus(options: MajorityPlusOptions): ReadConsistency {
   return { type: 'ReadMajority', ...majorityOf(options) }
 }
-/** Wait for the answers of all members. */
+/** Merges the replicas of all members. */
 export function readAll({ timeoutMs }: Timeout): ReadConsistency {
   return { type: 'ReadAll', timeoutMs: checkTimeout(timeoutMs) }
 }
 
-/** Who could answer, as this node sees it. */
+/** This node's view of the replicas available for a quorum. */
 export interface Replicas {
-  /** Members but this node, unreachable ones included. */
+  /** The number of other members, including unreachable ones. */
   readonly others: number
-  /** This node is a member: the others count it when they count a majority. */
+  /** Whether this node counts for majorities. */
   readonly isMember: boolean
-  /** What is here may be counted as an answer. */
+  /** Whether the local replica counts as one reply. */
   readonly hasOwnAnswer: boolean
-  /** Places that count although nobody fills them at the moment: see `KeptPlaces`. */
+  /** The number of restarting members that still count; see `KeptPlaces`. */
   readonly kept: number
 }
 
-/** How many of the others have to answer. More than there are: it cannot be done. */
+/** Returns how many peers must reply. A result above `others` means the level is unattainable. */
 export function neededAnswers(
   consistency: WriteConsistency | ReadConsistency,
   { others, isMember, hasOwnAnswer, kept }: Replicas,
@@ -148,7 +154,7 @@ export function neededAnswers(
   }
 }
 
-/** A majority of all places, and what was asked for beyond it, as far as there are members. */
+/** Returns a majority of `members + kept`, raised by `additional` and `minCap` up to `members`. */
 function majoritySize(members: number, kept: number, { additional, minCap }: Majority): number {
   const majority = Math.floor((members + kept) / 2) + 1
   return Math.max(majority, Math.min(members, Math.max(majority + additional, minCap)))

@@ -18,7 +18,7 @@ import { RoundTrips } from './round-trips.ts'
 /** Merges the state of another node into this replica (read repair). */
 type Merge = (name: string, part: MessageOf<'ReadPart'>) => MergeOutcome
 
-/** A read that is done when enough other nodes have told what they have. */
+/** A read that completes when `needed` of the `others` have replied. */
 export interface ReadPlan {
   readonly name: string
   readonly others: readonly string[]
@@ -29,13 +29,11 @@ export interface ReadPlan {
 }
 
 /**
- * Reads that wait for other nodes. What comes back is merged into this replica, so the value read is
- * the value here once enough have answered. Large values come in parts; an answer counts when all
- * parts are here, so that a link that broke in between leaves no hole.
+ * Runs quorum reads. Replies are merged into the local replica, which then holds the result. A reply in several parts
+ * counts only when all have arrived, since a broken link can lose some.
  *
- * Who has the same says so instead, but digests do not show the oldest removals. So the answer counts only
- * while the value here stays as it was. What comes in later, from a node that is behind, may have been removed
- * there.
+ * A peer with an equal digest replies `Same`, which counts only while the local value is unchanged. Digests omit the
+ * oldest removals, so that peer may have removed entries that arrive later from a stale node.
  */
 export class PendingReads {
   readonly #env: Environment
@@ -58,7 +56,7 @@ export class PendingReads {
     const digest = (): Digest => this.#table.find(name)?.digest ?? NO_CONTENT
     const ids: number[] = []
     const now = this.#env.now()
-    // Further replies are awaited only briefly, so that one more failed node does not fail the read.
+    // After an eviction, await extra replies only briefly, so that another failed node does not fail the read.
     const wanted = plan.isMajority ? this.#members.repliesAfterEviction(now) : 0
     const mustWait = (replies: number): boolean =>
       this.#env.isCutOff() || (replies < wanted && this.#env.now() < now + timeoutMs / 5)
@@ -71,7 +69,7 @@ export class PendingReads {
     const quorum = new PendingQuorum(this.#env.timers, {
       others: hedges ? this.#roundTrips.avoidedLast(others, now) : others,
       needed,
-      // As few as can do it: each may send the whole value.
+      // Contact as few peers as possible, since each may send the whole value.
       atOnce: Math.max(needed, wanted),
       timeoutMs,
       mustWait: plan.isMajority ? mustWait : undefined,
@@ -144,7 +142,7 @@ export class PendingReads {
   }
 }
 
-/** Counts the answer of `node`, and asks those again who had the same as was here before. */
+/** Counts the reply of `node`, and repeats the request to peers whose `Same` reply is now outdated. */
 function count({ quorum, same, digest }: Pending, node: string): void {
   const now = digest()
   const outdated = [...same].flatMap(([other, then]) => (isSameDigest(then, now) ? [] : [other]))
@@ -156,8 +154,8 @@ function count({ quorum, same, digest }: Pending, node: string): void {
 }
 
 /**
- * The other side of a read: what this node has, in as many messages as it takes. Parts after the first wait for
- * room on the link, which would drop them. Beyond the bounds they are posted anyway, and the link counts its drops.
+ * Replies to other nodes' reads. Parts after the first wait for room, since a full link would drop them. Beyond
+ * `WAIT_MS` or `WAITING_MAX` they are sent anyway, and the link counts any drops.
  */
 export class ReadReplies {
   readonly #env: Environment
@@ -172,7 +170,7 @@ export class ReadReplies {
   start(to: UniqueAddress, { id, name, digest }: MessageOf<'Read'>): void {
     const entry = this.#table.find(name)
     if (entry === undefined || entry.isDeleted || isSameDigest(entry.digest, digest)) {
-      // The answer does not say when the key was deleted, and the reader needs that to judge and store the deletion.
+      // `ReadAnswer` lacks the deletion time, which the reader needs to validate and store the deletion.
       if (entry?.isDeleted)
         this.#env.post(to, { type: 'Deletion', number: 0, name, deletedAt: entry.deletedAt })
       const answer = entry === undefined ? 'Nothing' : entry.isDeleted ? 'Deleted' : 'Same'
@@ -184,11 +182,11 @@ export class ReadReplies {
     if (this.#waiting.size > 0) this.#env.soon()
   }
 
-  /** Sends what has room by now. True while parts are left. */
+  /** Sends the waiting parts that now fit. Returns whether any remain. */
   flush(): boolean {
     for (const reply of Array.from(this.#waiting)) {
       this.#waiting.delete(reply)
-      // The reader asks again, and learns of the deletion then.
+      // Abandon the reply for a deleted key. The reader's retry finds the deletion.
       if (!reply.entry.isDeleted) this.#send(reply)
     }
     return this.#waiting.size > 0
@@ -216,9 +214,9 @@ interface Reply {
   readonly to: UniqueAddress
   readonly id: number
   readonly entry: Entry
-  /** When it stops waiting for room, on the monotonic clock. */
+  /** The monotonic time at which the reply stops waiting for room on the link. */
   readonly until: number
-  /** The next part, and the change number after which it begins. */
+  /** The index of the next part, which starts after change number `upTo`. */
   part: number
   upTo: number
 }
@@ -227,19 +225,19 @@ interface Pending {
   readonly name: string
   readonly digest: () => Digest
   readonly quorum: PendingQuorum
-  /** Who had the same, with the digest of what that was. */
+  /** The digest that each peer confirmed with `Same`. */
   readonly same: Map<string, Digest>
 }
 
 interface Question {
   readonly read: Pending
-  /** Of what was here when it was asked. */
+  /** The local value's digest when the request was sent. */
   readonly digest: Digest
-  /** Which parts of the answer are here. */
+  /** The indexes of the reply parts received. */
   readonly parts: Set<number>
-  /** How many there are; -1 before that is known. */
+  /** The number of reply parts; -1 until known. */
   total: number
-  /** Until the peer begins its reply. `hedge` asks a further peer if that takes unusually long. */
+  /** Set until the peer starts replying. The `hedge` timer contacts another peer if that takes unusually long. */
   silence:
     | { readonly node: string; readonly since: number; readonly hedge: TimerTask | undefined }
     | undefined

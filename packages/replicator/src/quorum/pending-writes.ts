@@ -7,7 +7,7 @@ import { type Outcome, PendingQuorum } from './quorum.ts'
 /** A write that is done when enough other nodes have it. */
 export interface WritePlan {
   readonly entry: Entry
-  /** The key's change number before the write, and after it. Equal: nothing new has to be sent. */
+  /** The write covers the change numbers after `from`, up to `upTo`. */
   readonly from: number
   readonly upTo: number
   readonly others: readonly string[]
@@ -18,12 +18,11 @@ export interface WritePlan {
 }
 
 /**
- * Writes that wait for other nodes. A node has a write when it has acknowledged a message that carried
- * it, or everything of the key up to it. So writes need no messages of their own: they travel with
- * what is sent to everybody anyway, and are sent apart only to nodes that are too far behind.
+ * Tracks writes that await a quorum. A peer counts once it acknowledges a delta containing the write, or all the key's
+ * changes up to it. Writes travel in ordinary deltas, and are sent separately only to lagging peers.
  *
- * Those that answer soonest are told at once, as many as are needed. So are the others, unless they were told
- * of something a moment ago: one write after the other would keep busy whom nobody waits for.
+ * The fastest `needed` peers get a write immediately. Sends to the others are batched if they follow closely, to reduce
+ * their load.
  */
 export class PendingWrites {
   readonly #env: Environment
@@ -50,7 +49,7 @@ export class PendingWrites {
       needed,
       timeoutMs,
       mustWait: plan.isMajority ? this.#env.isCutOff : undefined,
-      // A write goes to all members anyway, and the fastest decide.
+      // A write goes to all members anyway, and the fastest form the quorum.
       atOnce: others.length,
       ask: (node, attempt) => {
         if (attempt > 1)
@@ -71,7 +70,7 @@ export class PendingWrites {
     if (!quorum.isDone) this.#fresh.push(pending)
   }
 
-  /** After everything due was sent: sees to it that new writes are on their way, but for nodes that rest. */
+  /** Sends new writes that the last flush left out, except to surplus peers whose sends are being batched. */
   hurryFresh(now: number): void {
     const fresh = this.#fresh
     this.#fresh = []
@@ -113,12 +112,12 @@ export class PendingWrites {
     }
   }
 
-  /** `node` cannot take the key. */
+  /** Excludes `node` from the key's pending quorums after a refusal. */
   refused(node: string, name: string): void {
     for (const { quorum } of this.#byName.get(name) ?? []) quorum.refused(node)
   }
 
-  /** `node` has what it was sent, but could not write it to its disk. */
+  /** Excludes `node` from the quorums of the writes that it failed to store. */
   notStored(node: string, { name, from, upTo }: Sent): void {
     for (const pending of (name !== undefined && this.#byName.get(name)) || []) {
       if (pending.upTo <= from || pending.from >= upTo) continue
@@ -127,7 +126,7 @@ export class PendingWrites {
     }
   }
 
-  /** `node` is gone for good; its acknowledgements count no more. */
+  /** Excludes a removed node from all quorums, even if it has acknowledged. */
   nodeRemoved(node: string): void {
     for (const writes of this.#byName.values()) {
       for (const { quorum } of writes) quorum.refused(node)
@@ -141,8 +140,8 @@ interface Pending {
   readonly upTo: number
   readonly needed: number
   readonly quorum: PendingQuorum
-  /** How far nodes have got with a write that takes several messages. */
+  /** The change number that each peer has acknowledged, for a write spanning several messages. */
   reached?: Map<string, number>
-  /** A disk refused it somewhere. */
+  /** Whether any peer failed to store the write. */
   isNotStored: boolean
 }

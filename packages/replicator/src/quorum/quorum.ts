@@ -3,18 +3,16 @@ import { timerTask } from '@troupe/actor/spi'
 
 export type QuorumEffect =
   | { readonly type: 'Send'; readonly to: string }
-  /** Enough have replied, but the success has to wait. Call `check` later. */
+  /** Enough peers have replied, but `mustWait` delays the success. Call `check` later. */
   | { readonly type: 'Held' }
   | { readonly type: 'Done'; readonly outcome: 'Success' | 'Timeout' | 'Failure' }
 
 /**
- * Follows one question to other replicas until enough have answered or its time is up.
+ * Tracks one request to other replicas until enough have replied, or it times out.
  *
- * The first `atOnce` are asked at the start. Who has not answered is asked again a few times, because
- * links lose what is under way when they break; asking twice does no harm. With that the others get
- * their turn, ten at most each time, and one of them at once for each that cannot answer. Answers are
- * counted as a set of incarnations, so that a repeated answer never makes a majority. Emits `Done`
- * exactly once.
+ * The request first goes to `atOnce` peers. It is idempotent, and is resent because a broken link loses messages. Each
+ * retry adds up to ten more peers, and each refusal adds one. Replies count once per node incarnation, so duplicates
+ * cannot form a majority. Emits `Done` exactly once.
  */
 export class Quorum {
   readonly #others: readonly string[]
@@ -26,9 +24,8 @@ export class Quorum {
   #isDone = false
 
   /**
-   * `others`: all replicas but ours, by node key, best first. `needed`: how many of them have to answer.
-   * `atOnce`: how many of them are asked at the start, and not only when these do not suffice.
-   * `mustWait`: while it returns true, enough replies are not a success yet.
+   * `others` lists the peers' node keys in order of preference. `needed` of them must reply, and `atOnce` are contacted
+   * initially. Success is delayed while `mustWait` returns true.
    */
   constructor(
     others: readonly string[],
@@ -54,7 +51,7 @@ export class Quorum {
     return this.check()
   }
 
-  /** Counts the replies again, so those of nodes that were removed during a wait no longer count. */
+  /** Checks whether the quorum is met, without the replies of nodes removed meanwhile. */
   check(): readonly QuorumEffect[] {
     if (this.#isDone || this.#answered.size < this.#needed) return []
     return this.#mustWait?.(this.#answered.size) === true
@@ -62,14 +59,14 @@ export class Quorum {
       : this.#done('Success')
   }
 
-  /** What `by` has answered does not count any more: it is asked again at once. */
+  /** Discards the reply from `by`, and repeats the request. */
   outdated(by: string): readonly QuorumEffect[] {
     if (this.#isDone || !this.#others.includes(by) || this.#refused.has(by)) return []
     this.#answered.delete(by)
     return [send(by)]
   }
 
-  /** `by` cannot do it, or is gone with what it had: done as soon as the others are not enough. */
+  /** Replaces a peer that refused or was removed. Fails if too few peers remain. */
   refused(by: string): readonly QuorumEffect[] {
     if (this.#isDone || !this.#others.includes(by)) return []
     this.#answered.delete(by)
@@ -78,15 +75,15 @@ export class Quorum {
     return this.#others.slice(this.#asked, ++this.#asked).map(send)
   }
 
-  /** Asks one who was not asked before, because another is slow. */
+  /** Contacts one more peer, because another is slow. */
   askAnother(): readonly QuorumEffect[] {
     if (this.#isDone || this.#answered.size >= this.#needed) return []
     return this.#others.slice(this.#asked, ++this.#asked).map(send)
   }
 
-  /** Asks again whoever has said nothing yet, and some who were not asked before. */
+  /** Resends the request to peers that have not replied, and adds some new ones. */
   again(): readonly QuorumEffect[] {
-    // A held success needs no further reply, and each repeated write would be encoded again.
+    // While `mustWait` delays the success, resending would only encode the write again.
     if (this.#isDone || this.#answered.size >= this.#needed) return []
     this.#asked = Math.min(this.#asked + SECONDARIES_MAX, this.#others.length)
     return this.#others
@@ -114,22 +111,22 @@ const SECONDARIES_MAX = 10
 export type Outcome = 'Success' | 'Timeout' | 'Failure'
 
 export interface QuorumPlan {
-  /** Who is asked, by node key. */
+  /** The node keys of the peers to contact. */
   readonly others: readonly string[]
   readonly needed: number
-  /** How many of them are asked at once. */
+  /** How many peers are contacted initially. */
   readonly atOnce: number
   readonly timeoutMs: number
-  /** Set for a majority. A node that is cut off may belong to a majority that has been evicted. */
+  /** Delays success while true. Set for majorities, because a partitioned majority may have been evicted. */
   readonly mustWait?: ((replies: number) => boolean) | undefined
-  /** Asks one node; `attempt` counts from 1. */
+  /** Sends the request to one node. `attempt` starts at 1. */
   readonly ask: (node: string, attempt: number) => void
   readonly done: (outcome: Outcome) => void
 }
 
-/** Gives a quorum its time: asks again after each fifth of it, and gives up at the end. */
+/** Drives a `Quorum` with timers: retries after each fifth of `timeoutMs`, and then times out. */
 export class PendingQuorum implements TimerTask {
-  /** A test kit reports this timer if a test awaits the result without running time. */
+  /** Lets the test kit report a test that awaits the result without advancing time. */
   readonly isAwaited = true
   deadlineMs = 0
   previous: TimerTask | null = null
@@ -138,7 +135,7 @@ export class PendingQuorum implements TimerTask {
   readonly #timers: TimerService
   readonly #plan: QuorumPlan
   readonly #quorum: Quorum
-  /** Runs while the success has to wait. */
+  /** Rechecks the quorum while `mustWait` delays success. */
   #poll: TimerTask | undefined
   #attempt = 1
   #isDone = false

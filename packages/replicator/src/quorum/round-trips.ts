@@ -1,7 +1,7 @@
 /**
- * How long each peer takes to begin its reply to a read, and from that, when a read asks a further peer.
+ * Estimates each peer's read latency, to decide when a read should contact an extra peer.
  *
- * An estimate rises at once and falls slowly. It thus stays near the peer's slower replies, and jitter adds few reads.
+ * Estimates rise immediately and fall slowly, so jitter causes few extra requests.
  */
 export class RoundTrips {
   readonly #byNode = new Map<string, number>()
@@ -12,12 +12,12 @@ export class RoundTrips {
     this.#byNode.set(node, Math.max(afterMs, before + (afterMs - before) / 8))
   }
 
-  /** A read has ended without the peer's reply, which takes at least `forMs`. */
+  /** Raises the estimate to `forMs`, after a read has ended without this peer's reply. */
   silent(node: string, forMs: number): void {
     if (forMs > (this.#byNode.get(node) ?? Infinity)) this.#byNode.set(node, forMs)
   }
 
-  /** A read has lost its patience with the peer. For a while, reads ask the others first. */
+  /** Makes reads contact this slow peer last, for `AVOID_MS`. */
   avoid(node: string, now: number): void {
     this.#avoidedUntil.set(node, now + AVOID_MS)
   }
@@ -32,13 +32,13 @@ export class RoundTrips {
     this.#byNode.delete(node)
   }
 
-  /** Twice the time in which the fastest `needed` of `nodes` reply, and a margin. Infinity until that is measured. */
+  /** Returns twice the time that the fastest `needed` peers take, plus a margin. Infinity until measured. */
   patienceMs(nodes: readonly string[], needed: number): number {
     const times = nodes.flatMap((node) => this.#byNode.get(node) ?? []).toSorted((a, b) => a - b)
     return 2 * (times[needed - 1] ?? Infinity) + MARGIN_MS
   }
 }
 
-/** Covers an ordinary garbage collection. */
+/** Extra waiting time, so that an ordinary garbage collection pause on a peer causes no additional request. */
 const MARGIN_MS = 20
 const AVOID_MS = 10_000

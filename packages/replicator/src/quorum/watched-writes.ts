@@ -6,15 +6,15 @@ interface Watched {
   readonly name: string
   readonly from: number
   readonly upTo: number
-  /** The keys of the nodes that have not acknowledged it. */
+  /** The nodes that have not acknowledged the write. */
   readonly waiting: Set<string>
   readonly listener: WriteListener
 }
 
-/** Tells the timeline of `troupe dev` when each other node has a write, also one that no caller waits for. */
+/** Reports each peer's acknowledgement of a write to the call timeline of `troupe dev`, even for `writeLocal`. */
 export class WatchedWrites {
   readonly #dissemination: Dissemination
-  /** Oldest first. */
+  /** The unacknowledged writes, oldest first. */
   readonly #writes = new Set<Watched>()
 
   constructor(dissemination: Dissemination) {
@@ -29,7 +29,7 @@ export class WatchedWrites {
       if (this.#dissemination.hasArrived(node, write.name, write.upTo)) this.#reached(write, node)
   }
 
-  /** `node` has acknowledged a message. */
+  /** Reports the writes that this acknowledgement covers. */
   arrived(node: string, sent: Sent): void {
     for (const write of this.#writes) {
       const { name, from, upTo } = write
@@ -46,5 +46,5 @@ export class WatchedWrites {
   }
 }
 
-/** While a node is unreachable, older writes are given up. */
+/** Bounds the tracked writes while a node is unreachable. The oldest are dropped. */
 const WRITES_MAX = 500
