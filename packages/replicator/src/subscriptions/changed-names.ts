@@ -1,23 +1,19 @@
 import type { Crdt } from '@troupe/crdt'
 
 /**
- * Names of the entries of a value that changed since it was last heard of: keys of a map, elements of a
- * set, replicas of a counter. What happened to each is found out when it is asked for, and is true of
- * the value as it is then.
+ * The entries that changed since the last notification: keys of a map, elements of a set, or replicas of a counter.
+ * `added`, `updated` and `removed` are computed on access, from the current value.
  */
 export interface ChangedNames<Name = unknown> extends Iterable<Name> {
-  /**
-   * Entries of a map that were not there the last time, or not all the time since. Elements of a set that
-   * were added since, perhaps once more.
-   */
+  /** Map entries that were created or recreated, and set elements that were added, even if already present. */
   readonly added: readonly Name[]
-  /** Entries that are there, and not new. */
+  /** Existing entries that changed. */
   readonly updated: readonly Name[]
-  /** Entries that are not there any more, or came and went in between. */
+  /** Entries that were removed, including ones added since the last notification. */
   readonly removed: readonly Name[]
 }
 
-/** What the entries of a value that is seen as `View` are called. */
+/** The type that identifies an entry of `View`, such as a map's key. */
 export type NameIn<View> = unknown extends View
   ? unknown
   : View extends { readonly keys: () => Iterable<infer Key> }
@@ -26,7 +22,10 @@ export type NameIn<View> = unknown extends View
       ? Element
       : string
 
-/** Of `value` since its change number `since`; nothing for a value that was deleted. The listener may have heard `before` in its place. */
+/**
+ * Lists the entries changed after change number `since`; none for a deleted value. Entries only in `before`, a
+ * previously shown preview, count as removed.
+ */
 export function changedNames(value: Crdt | undefined, since: number, before?: Crdt): ChangedNames {
   return new ChangesOf(value, since, before)
 }

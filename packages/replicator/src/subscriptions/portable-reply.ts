@@ -3,7 +3,7 @@ import type { Crdt, CrdtType } from '@troupe/crdt'
 import { type SubscribeReply, UNKNOWN_TYPE } from '../replies.ts'
 import type { ChangedNames } from './changed-names.ts'
 
-/** The same notification in a form that can cross a link, for a sharded actor, which may run on another node. */
+/** Makes a notification serializable for a sharded actor, which may run on another node. */
 export function portable(reply: SubscribeReply<Crdt, unknown>): SubscribeReply<Crdt, unknown> {
   const key = new PortableKey(reply.key.name, reply.key.type)
   if (reply.type !== 'Changed') return { ...reply, key }

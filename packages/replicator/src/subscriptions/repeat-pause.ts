@@ -1,13 +1,13 @@
 /**
- * A restarted subscriber gets the current value again. If it keeps failing on that value, it gets it after growing
- * pauses: it outlasts a bad value, and still recovers from a passing failure. A backoff without a limit has pauses
- * of its own and never stops the actor, so its failures do not count.
+ * Computes growing delays for resending the current value to a restarted subscriber that keeps failing on it. The
+ * subscriber thus survives a bad value, and still recovers from a transient failure. Failures under unlimited backoff
+ * supervision do not count, since that has its own delays and never stops the actor.
  */
 export class RepeatPause {
   #failures = 0
   #repeatedAt = 0
 
-  /** The subscriber has restarted. Returns the pause in milliseconds. */
+  /** Records a subscriber's restart, and returns the delay in milliseconds. */
   restarted(hasFailedOnValue: boolean, now: number): number {
     if (!hasFailedOnValue || now - this.#repeatedAt > SURVIVED_MS) this.#failures = 0
     if (hasFailedOnValue) this.#failures++
@@ -19,5 +19,5 @@ export class RepeatPause {
 }
 
 const PAUSE_MAX_MS = 60_000
-/** A restart this long after the repeat has another cause, or is slow enough to need no pause. */
+/** A restart this long after resending the value has another cause, or is slow enough to need no delay. */
 const SURVIVED_MS = 1_000

@@ -1,26 +1,24 @@
 import type { Entry } from '../replica-table.ts'
 import { type ChangedNames, changedNames, type NameIn } from './changed-names.ts'
 
-/** What a listener hears of a key. */
+/** An internal change notification for one key. */
 export interface Heard {
   readonly name: string
   readonly entry: Entry
-  /** Names of the entries that changed since the last time. */
+  /** The entries changed since the last notification. */
   readonly changed: ChangedNames
 }
 
-/** May be async: what it rejects with is handled as what it throws. */
+/** A listener. If it is async, a rejection is handled like an exception. */
 export type Hear = (heard: Heard) => unknown
 
 /**
- * Who wants to know about which keys. Changes are collected and told once per turn: however often a
- * key changed, its listeners hear of it once, with all that changed.
+ * Tracks listeners by key and prefix. Each is notified once per turn and key, with all changes combined.
  *
- * Listeners to prefixes are found by the beginnings of the changed name, one look-up for each length
- * of prefix in use, so their cost does not grow with the number of keys or of listeners.
+ * Finding prefix listeners takes one lookup per distinct prefix length, regardless of the number of keys or listeners.
  */
 export class Subscriptions {
-  /** True while a listener is called with a preview. */
+  /** True while a listener is called with one of `#previews`. */
   isPreviewing = false
   readonly #byName = new Map<string, Set<Hear>>()
   readonly #byPrefix = new Map<string, Set<Hear>>()
@@ -28,15 +26,15 @@ export class Subscriptions {
   readonly #lengths = new Map<number, number>()
   readonly #onError: (error: unknown) => void
   #changed = new Map<Entry, number>()
-  /** Stored values that listeners have heard, although the table does not have their keys. */
+  /** Stored values shown to listeners before `Recovery` has restored their keys. */
   readonly #previews = new Map<string, Entry>()
 
-  /** `onError`: what a listener threw; the other listeners hear nothing of it. */
+  /** `onError` receives a listener's exception. Other listeners are unaffected. */
   constructor(onError: (error: unknown) => void) {
     this.#onError = onError
   }
 
-  /** Returns how to end the subscription. */
+  /** Returns a function that unsubscribes. */
   subscribe(name: string, hear: Hear): () => void {
     return add(this.#byName, name, hear)
   }
@@ -55,7 +53,7 @@ export class Subscriptions {
     }
   }
 
-  /** The name or prefix of each subscription. */
+  /** Yields each subscription's name or prefix. */
   *names(): Generator<string> {
     for (const [name, listeners] of [...this.#byName, ...this.#byPrefix])
       yield* Array.from(listeners, () => name)
@@ -65,7 +63,7 @@ export class Subscriptions {
     return this.#previews.values()
   }
 
-  /** Tells the listeners of `name` its stored value, once. */
+  /** Shows a key's stored value to its listeners once, without restoring it. */
   preview(name: string, load: () => Entry | undefined): void {
     const listeners = this.#previews.has(name) ? [] : this.#listenersOf(name)
     const entry = listeners.length > 0 ? load() : undefined
@@ -74,7 +72,7 @@ export class Subscriptions {
     for (const hear of listeners) this.tell(hear, heardOf(entry, 0))
   }
 
-  /** The previewed keys that have not reached the table have expired. */
+  /** Ends all previews, and reports the keys that were not restored as expired. */
   endPreviews(isInTable: (name: string) => boolean): void {
     if (this.#previews.size > 0) this.flush()
     for (const [name, entry] of this.#previews) {
@@ -85,12 +83,12 @@ export class Subscriptions {
     }
   }
 
-  /** True when somebody listens to the key, or waits for something of it. */
+  /** Whether the key has a listener, including a threshold read. */
   isHeard(name: string): boolean {
     return this.#listenersOf(name).length > 0
   }
 
-  /** An entry changed; `since`: its change number before. True when somebody wants to know. */
+  /** Queues a notification of the changes after `since`. Returns false if there are no subscriptions at all. */
   changed(entry: Entry, since: number): boolean {
     if (this.#byName.size === 0 && this.#byPrefix.size === 0) {
       entry.value?.nameRemovalsSince?.(Infinity)
@@ -100,7 +98,7 @@ export class Subscriptions {
     return true
   }
 
-  /** Tells everybody what has changed since the last time. */
+  /** Notifies listeners of the changes since the last flush. */
   flush(): void {
     if (this.#changed.size === 0) return
     const changed = this.#changed
@@ -118,7 +116,7 @@ export class Subscriptions {
     }
   }
 
-  /** `hear` is told now, and will be of what changes from now on. */
+  /** Calls one listener, and makes the value track removals for the next notification. */
   tell(hear: Hear, heard: Heard): void {
     const { entry } = heard
     entry.value?.nameRemovalsSince?.(this.#changed.get(entry) ?? entry.changes)
@@ -159,7 +157,7 @@ function add(all: Map<string, Set<Hear>>, name: string, hear: Hear): () => void 
   }
 }
 
-/** What a listener hears of one key, once per turn in which it changed. */
+/** A notification for one key, delivered once per turn in which it changed. */
 export interface Change<View> {
   /** The name of the key. */
   readonly name: string
@@ -169,13 +167,13 @@ export interface Change<View> {
   readonly changed: ChangedNames<NameIn<View>>
 }
 
-/** What else a listener wants to hear. */
+/** Optional callbacks of a subscription. */
 export interface ListenerOptions {
-  /** Called when a key was deleted, or has expired. Default: nothing. */
+  /** Called when a key is deleted or expires. */
   readonly onDeleted?: (name: string) => void
 }
 
-/** What the replicator calls for a listener of users. */
+/** Adapts an application's listener to the internal `Hear` signature. */
 export function hearing<View>(
   listener: (change: Change<View>) => unknown,
   { onDeleted }: ListenerOptions,

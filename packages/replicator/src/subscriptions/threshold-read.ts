@@ -7,31 +7,30 @@ import type { Replicator } from '../replicator.ts'
 import { waiting, type WaitOptions } from './waiting.ts'
 
 /**
- * A value that must be included, or a condition that stays true once it is. For what is derived only a
- * condition: it knows nothing of who wrote what, so it includes no other value.
+ * A state that the value must include, or a predicate that stays true once satisfied. Derived values support only
+ * predicates, because they have no write history.
  */
 export type Threshold<View> = View | ((view: View) => boolean)
 
-/** What has to pass what. */
+/** A source and the threshold to wait for. */
 export interface Passing<View> {
-  /** A key, or what is derived from keys. */
+  /** A key or a derived value. */
   readonly source: Replicated<View>
-  /** A value that must be included, or a condition that stays true once it is. */
+  /** A state that the value must include, or a predicate that stays true once satisfied. */
   readonly threshold: Threshold<View>
 }
 
-/** Which of several has passed its threshold, and its value. */
+/** The first source to pass its threshold, and its value. */
 export interface Passed<View> {
-  /** As it was given. */
+  /** The source, as the caller passed it. */
   readonly source: Replicated<View>
   /** The replica itself, not a copy. */
   readonly value: View
 }
 
 /**
- * Threshold reads (Lasp; LVars, Kuper and Newton 2013) of which the first wins: waits until one of the
- * local values has passed its threshold. Values only grow, so once passed is passed for ever, on this
- * replica and in time on all.
+ * Waits until any of the local values passes its threshold (Lasp; LVars, Kuper and Newton 2013). Values only grow, so a
+ * passed threshold stays passed, eventually on all replicas.
  */
 export function reached<View>(
   replicator: Replicator,
@@ -67,13 +66,13 @@ export function reached<View>(
   })
 }
 
-/** What a look at the value has shown; nothing is said while it has not passed. */
+/** The result of a threshold check. None is reported while the value is below the threshold. */
 export type Outcome<View> =
   | { readonly type: 'Passed'; readonly value: View }
   | { readonly type: 'Deleted' }
   | { readonly type: 'Threw'; readonly error: unknown }
 
-/** Looks at the value now and whenever it has changed. Returns how to end it. */
+/** Checks the threshold now and after each change. Returns a cancel function. */
 export function watch<View>(
   replicator: Replicator,
   { source, threshold }: Passing<View>,
@@ -106,12 +105,12 @@ function deleted(names: string): ReplicatorError {
   )
 }
 
-/** Calls `enforce` once, when the value here has passed its threshold. Returns how to end it. */
+/** Calls `enforce` once, when the local value passes its threshold. Returns a cancel function. */
 export function enforced<View>(
   replicator: Replicator,
   passing: Passing<View>,
   enforce: (value: View) => unknown,
-  /** Calls `act` when it is up to this node to do it; returns how to give up. */
+  /** Calls `act` once this node is responsible for enforcing. Returns a cancel function. */
   whenDue: (act: () => void) => () => void,
 ): () => void {
   let isOver = false
@@ -130,7 +129,7 @@ export function enforced<View>(
     end()
     end = whenDue(() => void act(outcome.value))
   })
-  // It may have passed while the watch began.
+  // The threshold may have been passed synchronously, inside `watch`.
   if (isOver) endWatch()
   else end = endWatch
   return () => {

@@ -1,17 +1,17 @@
 import type { TimerService } from '@troupe/actor'
 import { timerTask } from '@troupe/actor/spi'
 
-/** How long to wait for something, and how to give up. */
+/** The timeout and abort signal of a wait. */
 export interface WaitOptions {
   /** How long to wait, in milliseconds, > 0. */
   readonly timeoutMs: number
-  /** Ends the wait; the promise rejects with its reason. */
+  /** Aborts the wait, which rejects with the signal's reason. */
   readonly signal?: AbortSignal
 }
 
 /**
- * A promise that settles once: as `begin` says, with `late` after its time, or when it is cancelled.
- * `begin` returns how to end what it has begun; that happens in all three cases.
+ * Returns a promise that `begin` settles, unless it times out with `late()` or is aborted first. The cleanup function
+ * that `begin` returns runs in all three cases.
  */
 export function waiting<T>(
   timers: TimerService,
@@ -33,7 +33,7 @@ export function waiting<T>(
       act()
     }
     const onAbort = (): void => settle(() => reject(signal?.reason as Error))
-    // With `isAwaited`, a test kit reports a test that awaits the result without running time.
+    // With `isAwaited`, the test kit reports a test that awaits the result without advancing time.
     const timer = { ...timerTask(() => settle(() => reject(late()))), isAwaited: true }
     end = begin(
       (value) => settle(() => resolve(value)),
