@@ -1,6 +1,6 @@
 /**
- * Decides which written values are audited. `ValueAudit` has a budget for each key, which many busy keys multiply.
- * This one is for the node. Beyond it, a sample is audited, and one whole update of each key in every second.
+ * Limits how many written values this node audits, since `ValueAudit` only limits each key. Over budget, it admits a
+ * sample, plus one whole update per key per second.
  */
 export class AuditBudget {
   #credit = BURST
@@ -10,7 +10,7 @@ export class AuditBudget {
   admits(entry: { auditedAt: number | undefined }, now: number): boolean {
     this.#credit = Math.min(BURST, this.#credit + (now - this.#refilledAt) * VALUES_PER_MS)
     this.#refilledAt = now
-    // V8 stores a whole number in the entry itself.
+    // Rounded, because V8 stores integers inline.
     const nowMs = Math.floor(now)
     if (nowMs - (entry.auditedAt ?? -Infinity) >= QUIET_MS) entry.auditedAt = nowMs
     if (this.#credit < 1) return entry.auditedAt === nowMs || ++this.#skipped % SAMPLE_EVERY === 0

@@ -4,15 +4,16 @@ import { ReplicatorError } from './errors.ts'
 import type { Key } from './key.ts'
 
 /**
- * Has this node give others the rights they ask it for. Call it on every node that can hold rights, or they stay
- * where they are. A leaving node prefers such a node as the heir of its rights. Returns a function that ends it.
+ * Makes this node grant other nodes' requests for rights to decrement the counter. Call it on every node that can hold
+ * rights, or they cannot move. A leaving node prefers to pass its rights to a granting node. Returns a function that
+ * stops granting.
  */
 export function grantOnDemand(
   data: DistributedData,
   key: Key<BoundedCounter, ReadonlyBoundedCounter>,
 ): () => void {
   const replicator = isWrapper(data) ? undefined : replicatorOf(data)
-  // Before the listener's first `grant()`, which would otherwise count as the program's own policy.
+  // Register first, or the listener's `grant()` would be mistaken for a direct call by the application.
   replicator?.granting(key.name, 1)
   const unsubscribe = data.subscribe(key, () => {
     // Callers on this node come first. Otherwise two nodes could pass the last rights back and forth.
@@ -67,13 +68,13 @@ interface Caller {
   isServed: boolean
 }
 
-/** The callers on one node that wait for rights of one counter. It requests their sum, again after each change. */
+/** Tracks the local callers waiting for one counter's rights, and requests the missing total after each change. */
 class Demand {
   readonly #data: DistributedData
   readonly #key: Key<BoundedCounter, ReadonlyBoundedCounter>
   readonly #callers = new Set<Caller>()
   readonly #unsubscribe: () => void
-  /** The amounts of the callers that are not served yet. */
+  /** The total amount that unserved callers need. */
   #sum = 0
 
   constructor(data: DistributedData, key: Key<BoundedCounter, ReadonlyBoundedCounter>) {
@@ -105,7 +106,7 @@ class Demand {
         caller.isServed = true
         this.#sum -= caller.amount
       }
-      // A departed member may hold the most rights, and grants none.
+      // Request only from current members: a departed one may hold the most rights, but cannot grant them.
       const { others } = replicatorOf(this.#data).members
       counter.request(this.#sum - counter.rights, (id) => others.some(({ uid }) => uid === id))
     })

@@ -11,10 +11,7 @@ import type {
   UpdateReply,
 } from './replies.ts'
 
-/**
- * What the replicator's actor understands. Make those that name a key with `Replicate`, which ties the
- * types of key, function and reply address together.
- */
+/** A message for the replicator actor. Use {@link Replicate} to create type-checked commands for a key. */
 export type ReplicatorCommand =
   | {
       readonly type: 'Update'
@@ -55,12 +52,20 @@ export type ReplicatorCommand =
       readonly prefix: string
       readonly subscriber: ActorRef<never>
     }
-  /** Tells subscribers now what has changed, instead of at the end of the turn. */
+  /** Notifies subscribers of pending changes now, instead of at the end of the turn. */
   | { readonly type: 'FlushChanges' }
   | { readonly type: 'GetKeyIds'; readonly replyTo: ActorRef<KeyIds> }
   | { readonly type: 'GetReplicaCount'; readonly replyTo: ActorRef<ReplicaCount> }
 
-/** The commands of `DistributedData.replicator`, for actors. */
+/**
+ * Creates the commands that actors send to {@link DistributedData.replicator}. Subscribers receive
+ * {@link SubscribeReplyOf} messages.
+ *
+ * @example
+ * ```ts
+ * data.replicator.tell(Replicate.subscribe(Prices, context.self))
+ * ```
+ */
 export const Replicate: {
   /** Changes the value with `modify`, in the replicator's turn. */
   update<T extends Crdt, View>(
@@ -69,13 +74,13 @@ export const Replicate: {
     consistency: WriteConsistency,
     replyTo: ActorRef<UpdateReply<T, View>>,
   ): ReplicatorCommand
-  /** Reads the value; with `readLocal` what this node has, else after asking others. */
+  /** Reads the value from as many replicas as `consistency` requires. */
   get<T extends Crdt, View>(
     key: Key<T, View>,
     consistency: ReadConsistency,
     replyTo: ActorRef<GetReply<T, View>>,
   ): ReplicatorCommand
-  /** Deletes the value; its name can be used again once all members know. */
+  /** Deletes the key. Its name is reusable once all members have the deletion. */
   delete<T extends Crdt, View>(
     key: Key<T, View>,
     consistency: WriteConsistency,
@@ -95,8 +100,8 @@ export const Replicate: {
     subscriber: ActorRef<SubscribeReply<T, View>>,
   ): ReplicatorCommand
   /**
-   * The same for all keys whose names begin with `prefix`, one message for each that changed. The keys
-   * under one prefix should have one type: `View` is taken on trust.
+   * Subscribes an actor to all keys starting with `prefix`, with one message per changed key. `View` is unchecked, so
+   * these keys should share one type.
    */
   subscribePrefix<View = unknown>(
     prefix: string,

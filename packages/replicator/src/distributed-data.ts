@@ -40,39 +40,45 @@ import {
 } from './subscriptions/threshold-read.ts'
 import type { WaitOptions } from './subscriptions/waiting.ts'
 
-/** When an update counts as done, and what it has to have seen. */
+/** Consistency options for {@link DistributedData.update}. */
 export interface UpdateOptions {
-  /** How many replicas have to have the change. Default: this one. */
+  /** How many replicas must confirm the change. Default: `writeLocal`. */
   readonly consistency?: WriteConsistency
   /**
-   * Reads from so many replicas before `modify` is called, so that it sees, and what it writes beats, all that
-   * they have: whatever their clocks say, and also if this node has missed it. With `readMajority` here and
-   * `writeMajority` as `consistency` what is removed stays removed. Should too few answer, the change is made
-   * here all the same, and the reply is `UpdateTimeout`. Default: the change is made at once.
+   * Reads at this level before calling `modify`, so that the update sees and supersedes those replicas' writes, despite
+   * clock skew or missed messages. With `readMajority` here and `writeMajority` as `consistency`, removed entries stay
+   * removed. If too few replicas reply, the change is still applied locally, and the reply is `UpdateTimeout`. Default:
+   * no read.
    */
   readonly readFirst?: ReadConsistency
 }
 
-/** The protocol behind the facade, for Troupe's own packages. */
+/** Returns the internal `Replicator`, for Troupe's own packages. */
 export let replicatorOf: (data: DistributedData) => Replicator
 export let inPlaceCheckOf: (data: DistributedData) => ReplicatorActor['inPlaceCheck']
 /** True for an application's proxy or stand-in, which has no replicator of its own. */
 export let isWrapper: (data: DistributedData) => boolean
 
 /**
- * A node's replicator. Every node holds a replica of every key, reads it synchronously, and writes without a
- * leader. An app gets it as `data`.
+ * A node's replicator. Every node holds a replica of every key, reads it synchronously, and writes without a leader. An
+ * app gets it as `data`.
  *
- * - A local read sees all writes of this node at once.
- * - Every write is applied locally at once, and spreads to all members. Its consistency level only decides when it
- *   is confirmed.
+ * - A local {@link read} sees all writes of this node at once.
+ * - Every {@link update} is applied locally at once, and spreads to all members. Its consistency level only decides
+ *   when it is confirmed.
  * - Replicas that have received the same writes are equal, whatever the order.
+ *
+ * @example
+ * ```ts
+ * await data.update(Views, (views) => views.increment())
+ * console.log(data.read(Views)?.value)
+ * ```
  */
 export class DistributedData {
   readonly #node: ReplicatorActor
-  /** The same as a protocol, for actors: make commands with `Replicate`. */
+  /** The replicator actor. Create its commands with {@link Replicate}. */
   readonly replicator: ActorRef<ReplicatorCommand>
-  /** Names this replica: another run of the same node is another one. */
+  /** This replica's id, which changes when the node restarts. */
   readonly self: string
 
   private constructor(system: ActorSystem, settings: ReplicatorSettings) {
@@ -95,7 +101,7 @@ export class DistributedData {
     return this.#node.replicator
   }
 
-  /** Starts replication on this node, which must be in a cluster. REPLICATOR_STARTED when it was started before. */
+  /** Starts replication on this node, which must be in a cluster. Throws REPLICATOR_STARTED if already started. */
   static start(system: ActorSystem, settings: Partial<ReplicatorSettings> = {}): DistributedData {
     try {
       const data = new DistributedData(system, replicatorSettings(settings))
@@ -111,7 +117,7 @@ export class DistributedData {
     }
   }
 
-  /** The replicated data of this node, started with default settings if it was not started before. */
+  /** Returns this node's replicator, starting it with default settings if necessary. */
   static get(system: ActorSystem): DistributedData {
     return system.extension(extension)
   }
@@ -129,9 +135,9 @@ export class DistributedData {
   // ---- reading ----
 
   /**
-   * Returns this node's replica of a key, or a derived value, without contacting another node. It is `undefined`
-   * if the node does not know the key, or the key is deleted. The result is a live view, so copy what you need
-   * before an `await`. Throws KEY_HAS_OTHER_TYPE.
+   * Returns this node's replica of a key, or a derived value. Unlike {@link get}, it never contacts other nodes. The
+   * result is `undefined` for an unknown or deleted key. Otherwise it is a live view, so copy what you need before an
+   * `await`. Throws KEY_HAS_OTHER_TYPE.
    *
    * @example
    * ```ts
@@ -142,7 +148,16 @@ export class DistributedData {
     return this.#replicator.look(source as AnySource)?.value as View | undefined
   }
 
-  /** Reads from as many replicas as `consistency` says; default: this one. Rejects with KEY_HAS_OTHER_TYPE. */
+  /**
+   * Reads a key from as many replicas as `consistency` requires (default {@link readLocal}). Rejects with
+   * KEY_HAS_OTHER_TYPE. For a synchronous local read, use {@link read}.
+   *
+   * @example
+   * ```ts
+   * const reply = await data.get(Prices, { consistency: readMajority({ timeoutMs: 800 }) })
+   * if (reply.type === 'GetSuccess') console.log(reply.value.get('tea'))
+   * ```
+   */
   get<T extends Crdt, View>(
     key: Key<T, View>,
     options: { readonly consistency?: ReadConsistency } = {},
@@ -168,7 +183,7 @@ export class DistributedData {
 
   /**
    * Changes a key with `modify`, on this node at once, and resolves when as many replicas have the change as
-   * `consistency` requires (default `writeLocal`). Check that the reply's `type` is `UpdateSuccess`: a timeout
+   * `consistency` requires (default {@link writeLocal}). Check that the reply's `type` is `UpdateSuccess`: a timeout
    * resolves too, and does not undo the change.
    *
    * If `modify` changes nothing, the update succeeds when enough replicas have the value that it saw. If it
@@ -222,9 +237,8 @@ export class DistributedData {
   }
 
   /**
-   * Deletes the key on all nodes. Its name can be used again once all members know, half a minute later
-   * at the earliest (a durable key: after `tombstoneMs`); updates get `DataDeleted` until then. Rejects
-   * with KEY_HAS_OTHER_TYPE.
+   * Deletes the key on all nodes. Its name is reusable once all members have the deletion, after at least 30 seconds
+   * (`tombstoneMs` for a durable key). Until then, updates get `DataDeleted`. Rejects with KEY_HAS_OTHER_TYPE.
    */
   delete<T extends Crdt, View>(
     key: Key<T, View>,
@@ -242,9 +256,9 @@ export class DistributedData {
   }
 
   /**
-   * Declares that `replica` will never write again: a client that has synced and is gone, or a node whose departure
-   * only an earlier release saw. After `pruneAfterMs` its counts are pruned, and this node gets its rights.
-   * If several nodes call this, one of them does. The id of a current member is ignored.
+   * Declares that `replica` will never write again: a departed client, or a node whose departure only an earlier
+   * release saw. After `pruneAfterMs` its counts are pruned, and its bounded counter rights pass to one of the nodes
+   * that called this. A current member's id is ignored.
    */
   retire(replica: string): void {
     // No replica has a longer id, and the other members could not decode it.
@@ -258,7 +272,7 @@ export class DistributedData {
   /**
    * Calls `listener` with the current value, if there is one, and after changes from any node. Changes that happen
    * together are reported once. Returns a function that ends the subscription. A listener outlives the actor that
-   * added it, so use `Replicate.subscribe` in an actor.
+   * added it, so use {@link Replicate.subscribe} in an actor.
    *
    * An error of the listener is logged and counted (`FunctionFailed`). Throws KEY_HAS_OTHER_TYPE.
    *
@@ -276,8 +290,8 @@ export class DistributedData {
   }
 
   /**
-   * The same for all keys whose name starts with `prefix`; '' for all. Costs the same at any number of
-   * keys. The keys under one prefix should have one type: `View` is taken on trust.
+   * Subscribes to all keys starting with `prefix`; '' matches every key. A notification's cost is independent of the
+   * number of keys. `View` is unchecked, so these keys should share one type.
    */
   subscribePrefix<View = unknown>(
     prefix: string,
@@ -300,7 +314,7 @@ export class DistributedData {
     return (await this.whenAnyReached([{ source, threshold }], options)).value
   }
 
-  /** The same for several: resolves with the first that has passed, and waits for none of the others then. */
+  /** Waits like {@link whenReached} for several sources, and resolves with the first to pass its threshold. */
   whenAnyReached<View>(
     waits: readonly Passing<View>[],
     options: WaitOptions,
@@ -309,9 +323,8 @@ export class DistributedData {
   }
 
   /**
-   * Resolves when somebody on this node listens to `key`, or waits for a threshold of it or of what is
-   * derived from it: for values that are worth their making only then. Rejects with NOT_NEEDED after
-   * `timeoutMs`, or with the reason of `signal`.
+   * Resolves once `key`, or a value derived from it, has a local subscriber or threshold read. Use it to compute values
+   * on demand. Rejects with NOT_NEEDED after `timeoutMs`, or with the reason of `signal`.
    */
   whenNeeded(key: AnyKey, options: WaitOptions): Promise<void> {
     return this.#node.when(
@@ -328,9 +341,8 @@ export class DistributedData {
   // ---- invariants ----
 
   /**
-   * Calls `enforce` once, when the value here has passed `threshold`; on every node that says so, each
-   * in its time. What it throws or rejects with is logged and counted (`FunctionFailed`), and it is not
-   * called again. Returns how to end it.
+   * Calls `enforce` once, when the local value passes `threshold`. Each node that calls this acts independently. Errors
+   * are logged and counted (`FunctionFailed`), without a retry. Returns a function that cancels the invariant.
    */
   invariant<View>(
     source: Replicated<View>,
@@ -344,9 +356,8 @@ export class DistributedData {
   }
 
   /**
-   * The same for what one node should do for all. Install it on every node: the member with the lowest
-   * address acts, or the next one should that one go before. Each does so at most once, but after one has
-   * acted another may come to be the lowest: `enforce` must be idempotent.
+   * Works like {@link invariant}, but only the member with the lowest address calls `enforce`. Install it on every
+   * node. Each node acts at most once, but another may become the lowest later, so `enforce` must be idempotent.
    */
   enforceOnce<View>(
     source: Replicated<View>,
@@ -359,24 +370,24 @@ export class DistributedData {
     )
   }
 
-  // ---- the whole ----
+  // ---- status ----
 
   /** The names of all keys that are not deleted, including the runtime's own, such as `sharding|cart`. */
   keys(): IterableIterator<string> {
     return this.#replicator.names()
   }
 
-  /** How many replicas majorities are counted among, this one included; 0 until this node is a member. */
+  /** The number of replicas that count for majorities, including this one; 0 until this node is a member. */
   get replicaCount(): number {
     return this.#replicator.members.count
   }
 
-  /** Tells listeners now what has changed, instead of at the end of the turn. */
+  /** Notifies listeners of pending changes now, instead of at the end of the turn. */
   flushChanges(): void {
     this.#replicator.subscriptions.flush()
   }
 
-  /** One text for everything in this replica: equal on replicas that agree. */
+  /** Returns a hash of all local data. Converged replicas have equal digests. */
   digest(): string {
     return formatDigest(this.#replicator.table.tree.root)
   }
@@ -390,7 +401,7 @@ export class DistributedData {
     return this.#replicator.isComplete
   }
 
-  /** Resolves when this node is complete; rejects with NOT_COMPLETE after `timeoutMs`. For readiness checks. */
+  /** Resolves once `isComplete` is true, or rejects with NOT_COMPLETE after `timeoutMs`. Use it in readiness checks. */
   whenComplete({ timeoutMs }: { readonly timeoutMs: number }): Promise<void> {
     const { members } = this.#replicator
     return this.#node.whenLoaded(() =>
@@ -408,25 +419,25 @@ export class DistributedData {
     )
   }
 
-  /** What this replica holds and has counted; counting keys and entries takes time. */
+  /** This replica's sizes and counters. Each access scans all keys. */
   get metrics(): ReplicatorMetrics {
     return metricsOf(this.#replicator)
   }
 
   /**
-   * Until durable keys are loaded, however long the disk refuses: resolves when they are. Undefined from then on,
-   * and without any.
+   * Resolves once durable keys are loaded, however many attempts that takes. Undefined afterwards, or without a durable
+   * store.
    */
   get loading(): Promise<void> | undefined {
     return this.#node.loading
   }
 
-  /** Whether the store of durable keys can be used, and the clock of this node is not far off. For alarms. */
+  /** Whether the durable store works and this node's clock skew is tolerable. Use it for alerts. */
   get health(): ReplicatorHealth {
     return this.#node.health
   }
 
-  /** For the extension: replicated data with default settings. */
+  /** Creates an instance with default settings, for the actor system's extension registry. */
   static create(system: ActorSystem): DistributedData {
     return new DistributedData(system, replicatorSettings())
   }
@@ -437,7 +448,7 @@ const extension: Extension<DistributedData> = {
   create: (system) => DistributedData.create(system),
 }
 
-/** Misspelled, it would silently be the local level. */
+/** Returns the consistency level. Throws on unknown options, since a typo would silently select the local level. */
 function consistencyOf<C>(
   options: { readonly consistency?: C },
   otherwise: C,

@@ -5,18 +5,18 @@ import type { Replica } from '@troupe/crdt'
 import type { ReplicatorMessage } from './protocol.ts'
 import type { ReplicatorSettings } from './settings.ts'
 
-/** What the replicator takes from its node. The driver and all its parts share one such object. */
+/** The node's services, shared by `Replicator` and all its components. */
 export interface Environment {
   readonly self: UniqueAddress
   readonly replica: Replica
   readonly settings: ReplicatorSettings
   readonly timers: TimerService
   readonly log: Logger
-  /** For failures that can repeat. */
+  /** A rate-limited log for recurring failures. */
   readonly limitedLog: SparingLog
-  /** `limitedLog` for the exceptions of the application's callbacks, which a test also prints. */
+  /** A rate-limited log for exceptions from the application's callbacks. Tests also print these. */
   readonly callbackLog?: MistakeLog
-  /** Only a test with `strict: 'warnings'` gets these lines. */
+  /** Logs suspected mistakes, only in tests with `strict: 'warnings'`. */
   readonly suspicionLog?: MistakeLog
   /** Like `suspicionLog`, but the test does not fail. */
   readonly adviceLog?: MistakeLog
@@ -28,14 +28,14 @@ export interface Environment {
   now(): number
   /** Milliseconds on the wall clock. */
   wallMs(): number
-  /** A random number in [0, bound). */
+  /** Returns a random integer in [0, bound). */
   below(bound: number): number
   post(to: UniqueAddress, message: ReplicatorMessage): void
   /** Backpressure: false while the link to the node is filling up. */
   hasRoom(to: UniqueAddress): boolean
-  /** Whether this node and that one both have the feature `ReplicaAges`. False before their first handshake. */
+  /** Whether both this node and `node` support `ReplicaAges`. False before their first handshake. */
   sharesAges(node: UniqueAddress): boolean
-  /** The same for the feature `SpentIds`. */
+  /** Whether both this node and `node` support `SpentIds`. */
   dropsSpentIds(node: UniqueAddress): boolean
   /** See `Cluster.isCutOff`. */
   readonly isCutOff: () => boolean
@@ -64,7 +64,7 @@ export const REFUSED_REASONS = [
   'UnknownType',
 ] as const
 
-/** What one replicator has counted since it started. */
+/** One replicator's totals since it started. */
 export class Counters {
   updates = 0
   derivedReads = 0
@@ -78,7 +78,7 @@ export class Counters {
   /** Rejected changes and calls, by reason. */
   readonly refused: Map<string, number> = new Map()
 
-  /** Returns how often that was. */
+  /** Counts a refusal, and returns the total for `reason`. */
   refuse(reason: (typeof REFUSED_REASONS)[number]): number {
     const count = (this.refused.get(reason) ?? 0) + 1
     this.refused.set(reason, count)

@@ -16,7 +16,7 @@ export type ReplicatorErrorCode =
 /** A failure of the replicator. `code` is stable; the text says what was expected and what to do. */
 export class ReplicatorError extends Error {
   override readonly name = 'ReplicatorError'
-  /** Which failure it is; the same in every release. */
+  /** Identifies the failure. Stable across releases. */
   readonly code: ReplicatorErrorCode
 
   constructor(code: ReplicatorErrorCode, message: string, options?: { readonly cause?: unknown }) {

@@ -7,7 +7,7 @@ export interface HeapUsage {
   readonly bytes: number
   /** The part of `bytes` that tombstones take. */
   readonly tombstoneBytes: number
-  /** By group of keys, such as `session-*`. */
+  /** Bytes per group of keys, such as `session-*`. */
   readonly groups: ReadonlyMap<string, number>
 }
 
@@ -21,7 +21,7 @@ export function heapUsageOf(table: ReplicaTable): HeapUsage {
   for (const { weight } of table.entries) weights += weight
   for (const { name, weight, value, life } of table.entries) {
     const chance = Math.min(1, SAMPLED_KEYS * (1 / table.size + weight / weights))
-    // Steps of the golden ratio spread evenly, whatever pattern the keys were created in.
+    // Stepping by the golden ratio samples evenly, even if the keys were created in a repeating pattern.
     draw += draw < 1 - GOLDEN ? GOLDEN : GOLDEN - 1
     if (draw >= chance) continue
     const keyBytes = KEY_BYTES + name.length + (life ? LIFE_BYTES : 0)
@@ -54,7 +54,7 @@ export class HeapWatch {
     this.#table = table
   }
 
-  /** New keys can fill the heap between two ticks. */
+  /** Counts a change, and checks early if keys have multiplied: they can fill the heap between ticks. */
   changed(): void {
     this.#changes++
     if (this.#table.size >= this.#dueKeys) this.check()
@@ -81,7 +81,8 @@ export class HeapWatch {
 
 function crdtBytes(value: Crdt): number {
   try {
-    // An application's own type may have a `sample` with another meaning, such as one that records a value.
+    // Check the signature and result, because a custom CRDT may have an unrelated `sample`, such as one that records a
+    // value.
     const sample = value.sample?.length === 0 ? value.sample() : undefined
     const bytes =
       sample && Array.isArray(sample.values)
@@ -89,7 +90,7 @@ function crdtBytes(value: Crdt): number {
         : NaN
     return Number.isFinite(bytes) ? bytes : REGISTER_BYTES + dataBytes(value.toJSON(), 0)
   } catch {
-    // An application's own type must not fail a write or a scrape.
+    // An exception from a custom CRDT must not fail a write or a metrics scrape.
     return REGISTER_BYTES
   }
 }
@@ -107,7 +108,7 @@ function dataBytes(data: unknown, depth: number): number {
   return 48 + scaled(items.slice(0, Array.isArray(data) ? 4 : 32), items.length, depth + 1)
 }
 
-/** The size of `count` values that are like those in `sample`. */
+/** Extrapolates the size of `count` values from `sample`. */
 function scaled(sample: readonly unknown[], count: number, depth: number): number {
   const bytes = sample.reduce<number>((sum, data) => sum + dataBytes(data, depth), 0)
   return (bytes * count) / Math.max(1, sample.length)

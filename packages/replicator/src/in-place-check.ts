@@ -13,28 +13,28 @@ interface Place {
 }
 
 interface Suspect extends Place {
-  /** Each write stores a new copy and hash, so these two identify the write. */
+  /** Identifies the write, together with `valueHash`: each write stores a new copy and hash. */
   readonly value: unknown
   readonly valueHash: number
   readonly since: number
 }
 
 interface ChangedObject {
-  /** False once it has been written back, removed or reported. */
+  /** Returns false once the object is written back, removed or reported. */
   remains(): boolean
   report(): void
 }
 
 /**
- * Finds the objects that the application has changed inside a replicated value without writing them back.
- * "Get, change, put" is correct even across an `await`, so a sampled object is only a suspect for a minute.
+ * Finds objects that the application has mutated inside a replicated value without writing them back. "Get, change,
+ * put" is correct even across an `await`, so an object is reported only after a minute.
  */
 export class InPlaceCheck {
   readonly #system: ActorSystem
   readonly #table: ReplicaTable
   readonly #counters: Counters
   readonly #log: SparingLog
-  /** At most the samples of one minute. */
+  /** Mutated objects sampled in the last minute, which may still be written back. */
   readonly #suspects = new Map<HeldValue, Suspect>()
   readonly #reported = new WeakSet<object>()
   #pass: Iterator<Place | undefined> | undefined
@@ -47,7 +47,7 @@ export class InPlaceCheck {
     table.onOutsideChange = (entry) => this.#reportOutsideChange(entry)
   }
 
-  /** Decides on the suspects that are due, and samples the next entries. */
+  /** Reports objects still mutated after `SUSPECT_MS`, and samples the next entries. */
   tick(): void {
     const now = this.#system.platform.clock.monotonicMs()
     for (const [held, suspect] of this.#suspects) {
@@ -72,7 +72,7 @@ export class InPlaceCheck {
     }
   }
 
-  /** All objects that are changed now and have not been reported. A test decides how long they have to be put back. */
+  /** Returns all mutated, unreported objects. The calling test decides when to report them. */
   findAll(): ChangedObject[] {
     const found: ChangedObject[] = []
     for (const place of this.#places()) {
@@ -86,9 +86,9 @@ export class InPlaceCheck {
     return found
   }
 
-  /** Also yields undefined for each key, so that keys without objects use up the budget too. */
+  /** Yields every held object, plus undefined per key, so that keys without objects consume budget too. */
   *#places(): Generator<Place | undefined> {
-    // New keys must not keep a pass from ending.
+    // Bound the scan by the current size, so that it ends even while keys are being added.
     let keysLeft = this.#table.size
     for (const entry of this.#table.entries) {
       if (keysLeft-- === 0) return
@@ -123,7 +123,8 @@ export class InPlaceCheck {
     const { entry, crdt, held } = place
     this.#reported.add(held.value as object)
     const count = ++this.#counters.changedInPlace
-    // A fault can end a handler between its change and its put.
+    // Set `mayFollowFault`, because an injected fault can interrupt a handler between mutating an object and writing it
+    // back.
     mistakeLog(this.#system, { log: this.#log, subject: entry.name, mayFollowFault: true }).warn(
       { key: entry.name, entry: entryName(crdt, held), count },
       'replicated value was changed in place, so other nodes do not get the change. Change a copy, and write it with put, set or add in an update',

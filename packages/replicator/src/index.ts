@@ -1,4 +1,4 @@
-// What keys and replicas are made of, so that programs can name them without a package more.
+// Re-exported so that programs can name these types without depending on `@troupe/crdt`.
 export type {
   BoundedCounter,
   Crdt,

@@ -40,11 +40,11 @@ import { ReplicatorError } from './errors.ts'
 
 declare const view: unique symbol
 
-/** What readers see as `View`: the value of a key, or what follows from such values (`Derive`). */
+/** A key or derived value that can be read as `View`. */
 export interface Replicated<out View> {
-  /** The same on all nodes. */
+  /** Identifies the value on all nodes. */
   readonly name: string
-  /** Carries the type; has no value. @internal */
+  /** Carries the type `View`; absent at run time. @internal */
   readonly [view]?: View
 }
 
@@ -53,20 +53,21 @@ export interface Replicated<out View> {
  * updates change, `View` what readers see.
  */
 export interface Key<in out T extends Crdt, out View> extends Replicated<View> {
-  /** How to make a value of it. */
+  /** The value's CRDT type. */
   readonly type: CrdtType<T>
 }
 
-/** Some key, whatever its type. */
+/** A key of any type. */
 export interface AnyKey {
-  /** The same on all nodes. */
+  /** Identifies the value on all nodes. */
   readonly name: string
-  /** How to make a value of it. */
+  /** The value's CRDT type. */
   readonly type: CrdtType<Crdt>
 }
 
 /**
- * Creates the key of a replicated counter that only grows. Concurrent increments on different nodes all count.
+ * Creates the key of a replicated counter that only grows. Concurrent increments on different nodes all count. To
+ * decrement too, use {@link PNCounterKey}.
  *
  * @example
  * ```ts
@@ -75,26 +76,23 @@ export interface AnyKey {
  * ```
  */
 export const GCounterKey: {
-  /**
-   * Creates the key. The same `name` is the same value on every node. A name has 1 to 1,000 characters; otherwise
-   * this throws INVALID_KEY.
-   */
+  /** Creates a key with this cluster-wide name. Throws INVALID_KEY unless it has 1 to 1,000 characters. */
   create(name: string): Key<GCounter, ReadonlyGCounter>
 } = {
   create: (name) => keyOf(name, GCounter),
 }
 
-/** Makes keys of counters that go up and down. */
+/** Creates keys for counters that go up and down. */
 export const PNCounterKey: {
-  /** `name`: the same on all nodes. */
+  /** Creates a key with this cluster-wide name. */
   create(name: string): Key<PNCounter, ReadonlyPNCounter>
 } = {
   create: (name) => keyOf(name, PNCounter),
 }
 
-/** Makes keys of counters that never go below 0: see `grantOnDemand`. */
+/** Creates keys for counters that never go below 0; see {@link grantOnDemand}. */
 export const BoundedCounterKey: {
-  /** `name`: the same on all nodes. */
+  /** Creates a key with this cluster-wide name. */
   create(name: string): Key<BoundedCounter, ReadonlyBoundedCounter>
 } = {
   create: (name) => keyOf(name, BoundedCounter),
@@ -111,42 +109,39 @@ export const BoundedCounterKey: {
  * ```
  */
 export const MaxRegisterKey: {
-  /**
-   * Creates the key. The same `name` is the same value on every node. A name has 1 to 1,000 characters; otherwise
-   * this throws INVALID_KEY.
-   */
+  /** Creates a key with this cluster-wide name. Throws INVALID_KEY unless it has 1 to 1,000 characters. */
   create(name: string): Key<MaxRegister, ReadonlyMaxRegister>
 } = {
   create: (name) => keyOf(name, MaxRegister),
 }
 
-/** Makes keys of variables that are set once. */
+/** Creates keys for write-once variables. */
 export const IVarKey: {
-  /** `name`: the same on all nodes. */
+  /** Creates a key with this cluster-wide name. */
   create<V>(name: string): Key<IVar<V>, ReadonlyIVar<V>>
 } = {
   create: <V>(name: string) => keyOf<IVar<V>, ReadonlyIVar<V>>(name, IVar),
 }
 
-/** Makes keys of sets that only grow. */
+/** Creates keys for grow-only sets. */
 export const GSetKey: {
-  /** `name`: the same on all nodes. */
+  /** Creates a key with this cluster-wide name. */
   create<E>(name: string): Key<GSet<E>, ReadonlyGSet<E>>
 } = {
   create: <E>(name: string) => keyOf<GSet<E>, ReadonlyGSet<E>>(name, GSet),
 }
 
-/** Makes keys of single values of which the last writer wins. */
+/** Creates keys for last-writer-wins registers. */
 export const LWWRegisterKey: {
-  /** `name`: the same on all nodes. */
+  /** Creates a key with this cluster-wide name. */
   create<V>(name: string): Key<LWWRegister<V>, ReadonlyLWWRegister<V>>
 } = {
   create: <V>(name: string) => keyOf<LWWRegister<V>, ReadonlyLWWRegister<V>>(name, LWWRegister),
 }
 
 /**
- * Creates the key of a replicated last-writer-wins map. If two nodes put or remove the same entry, the later
- * timestamp wins. Each entry replicates by itself.
+ * Creates the key of a replicated last-writer-wins map. If two nodes put or remove the same entry, the later timestamp
+ * wins. Each entry replicates by itself. To merge concurrent writes instead, use {@link ORMapKey}.
  *
  * @example
  * ```ts
@@ -155,10 +150,7 @@ export const LWWRegisterKey: {
  * ```
  */
 export const LWWMapKey: {
-  /**
-   * Creates the key. The same `name` is the same value on every node. A name has 1 to 1,000 characters; otherwise
-   * this throws INVALID_KEY.
-   */
+  /** Creates a key with this cluster-wide name. Throws INVALID_KEY unless it has 1 to 1,000 characters. */
   create<K extends string, V>(name: string): Key<LWWMap<K, V>, ReadonlyLWWMap<K, V>>
 } = {
   create: <K extends string, V>(name: string) =>
@@ -176,68 +168,67 @@ export const LWWMapKey: {
  * ```
  */
 export const ORSetKey: {
-  /**
-   * Creates the key. The same `name` is the same value on every node. A name has 1 to 1,000 characters; otherwise
-   * this throws INVALID_KEY.
-   */
+  /** Creates a key with this cluster-wide name. Throws INVALID_KEY unless it has 1 to 1,000 characters. */
   create<E>(name: string): Key<ORSet<E>, ReadonlyORSet<E>>
 } = {
   create: <E>(name: string) => keyOf<ORSet<E>, ReadonlyORSet<E>>(name, ORSet),
 }
 
-/** Makes keys of registers that keep values side by side that were set at the same time. */
+/** Creates keys for registers that keep all concurrently written values. */
 export const MVRegisterKey: {
-  /** `name`: the same on all nodes. */
+  /** Creates a key with this cluster-wide name. */
   create<V>(name: string): Key<MVRegister<V>, ReadonlyMVRegister<V>>
 } = {
   create: <V>(name: string) => keyOf<MVRegister<V>, ReadonlyMVRegister<V>>(name, MVRegister),
 }
 
-/** Makes keys of flags that are on when switched on and off at the same time. */
+/** Creates keys for flags where enabling wins over concurrent disabling. */
 export const EnableWinsFlagKey: {
-  /** `name`: the same on all nodes. */
+  /** Creates a key with this cluster-wide name. */
   create(name: string): Key<EnableWinsFlag, ReadonlyFlag>
 } = {
   create: (name) => keyOf(name, EnableWinsFlag),
 }
 
-/** Makes keys of flags that are off when switched on and off at the same time. */
+/** Creates keys for flags where disabling wins over concurrent enabling. */
 export const DisableWinsFlagKey: {
-  /** `name`: the same on all nodes. */
+  /** Creates a key with this cluster-wide name. */
   create(name: string): Key<DisableWinsFlag, ReadonlyFlag>
 } = {
   create: (name) => keyOf(name, DisableWinsFlag),
 }
 
-/** Makes keys of counters that can be set back to 0. */
+/** Creates keys for counters that can be reset to 0. */
 export const ResettableCounterKey: {
-  /** `name`: the same on all nodes. */
+  /** Creates a key with this cluster-wide name. */
   create(name: string): Key<ResettableCounter, ReadonlyResettableCounter>
 } = {
   create: (name) => keyOf(name, ResettableCounter),
 }
 
-/** Makes keys of maps of counters. */
+/** Creates keys for maps of counters. */
 export const PNCounterMapKey: {
-  /** `name`: the same on all nodes. */
+  /** Creates a key with this cluster-wide name. */
   create<K extends string>(name: string): Key<PNCounterMap<K>, ReadonlyPNCounterMap<K>>
 } = {
   create: <K extends string>(name: string) =>
     keyOf<PNCounterMap<K>, ReadonlyPNCounterMap<K>>(name, PNCounterMap),
 }
 
-/** Makes keys of maps of sets. */
+/** Creates keys for maps of sets. */
 export const ORMultiMapKey: {
-  /** `name`: the same on all nodes. */
+  /** Creates a key with this cluster-wide name. */
   create<K extends string, E>(name: string): Key<ORMultiMap<K, E>, ReadonlyORMultiMap<K, E>>
 } = {
   create: <K extends string, E>(name: string) =>
     keyOf<ORMultiMap<K, E>, ReadonlyORMultiMap<K, E>>(name, ORMultiMap),
 }
 
-/** Makes keys of maps whose values are replicated values themselves. */
+/** Creates keys for maps whose values are CRDTs. */
 export const ORMapKey: {
-  /** `name`: the same on all nodes; `type`: that of the values, such as `ORSet` or `ORMap.of(ORSet)`. */
+  /**
+   * Creates a key with this cluster-wide name. `type` is the values' CRDT type, such as `ORSet` or `ORMap.of(ORSet)`.
+   */
   create<K extends string, V extends Dotted>(
     name: string,
     type: DottedType<V>,

@@ -5,11 +5,11 @@ import { ReplicatorError } from './errors.ts'
 
 /** Where and how `lmdbStore` keeps its records. */
 export interface LmdbStoreOptions {
-  /** The file; its folder is made when it is missing. Lock files lie beside it. A second node on one file is refused. */
+  /** The database file. Its folder is created if missing, and also holds lock files. Only one node can open it. */
   readonly path: string
   /**
-   * Whether a write waits until the disk has it, and not only the operating system. Without it a crash
-   * of the process loses nothing, a power cut may. Default true.
+   * Whether each write waits to be flushed to disk. If false, a power failure can lose writes, but a process crash
+   * cannot. Default true.
    */
   readonly fsync?: boolean
 }
@@ -30,7 +30,7 @@ class LmdbStore implements DurableStore {
   constructor(options: LmdbStoreOptions) {
     checkNames(options, { path: true, fsync: true }, ReplicatorError)
     const { path } = options
-    // LMDB would take a file of its own then, and remove it in the end.
+    // Without a path, LMDB would use a temporary file and delete it on close.
     if (typeof path !== 'string' || path === '') {
       throw new ReplicatorError(
         'INVALID_SETTING',
@@ -61,8 +61,8 @@ class LmdbStore implements DurableStore {
       path,
       noSubdir: true,
       encoding: 'binary',
-      // Writes are collected before they come here; and for what LMDB collects itself, it makes a promise
-      // that nobody gets to see, and that ends the process when the disk is full.
+      // Writes are already batched. LMDB's own batching creates a hidden promise, whose unhandled rejection crashes the
+      // process when the disk is full.
       eventTurnBatching: false,
     })
     return new Map(this.#database.getRange({}).map(({ key, value }) => [key, value] as const))
@@ -77,7 +77,7 @@ class LmdbStore implements DurableStore {
       }
     })
     try {
-      // All of them, for each that is rejected and not waited for would end the process.
+      // Await every promise, because an unhandled rejection would crash the process.
       await Promise.all([committed, ...written])
       if (this.#options.fsync ?? true) await database.flushed
     } catch (error) {
@@ -101,8 +101,8 @@ class LmdbStore implements DurableStore {
 }
 
 /**
- * Takes an exclusive lock that ends with the process, however that ends: the owner is the only reader of an
- * empty LMDB file, and LMDB tracks live readers with locks of the operating system. Returns its release.
+ * Takes an exclusive lock that even a crash releases, and returns the unlock function. The owner is the only reader of
+ * an empty LMDB file, and LMDB tracks readers with operating system locks.
  */
 async function lock(path: string): Promise<() => Promise<void>> {
   checkLmdbFile(path)
@@ -127,7 +127,7 @@ async function lock(path: string): Promise<() => Promise<void>> {
   }
 }
 
-/** LMDB says why in a promise of its own, a little later; it too has to be looked at. */
+/** Returns a failed commit's cause, which LMDB reports later in a separate promise that must be handled. */
 function reasonOf(error: unknown): Promise<unknown> {
   const { commitError } = error as { readonly commitError?: Promise<never> }
   return new Promise((resolve) => {

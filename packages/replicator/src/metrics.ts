@@ -4,31 +4,31 @@ import type { PeerMetrics } from './exchange/peer.ts'
 import { heapUsageOf, tombstonesOf } from './heap-usage.ts'
 import { Replicator } from './replicator.ts'
 
-/** What a replicator holds and has counted since it started. */
+/** A replicator's current sizes, and its totals since it started. */
 export interface ReplicatorMetrics {
   /** Keys that are not deleted. */
   readonly keys: number
-  /** Entries of maps, elements of sets; a counter or a register is one. */
+  /** The number of map entries and set elements. A counter or register counts as one. */
   readonly entries: number
   /** Removed entries that `LWWMap`s remember. Always set by `DistributedData`. */
   readonly tombstones?: number
-  /** How many bytes all values take when they are written down, estimated from a hundred of them. */
+  /** The encoded size of all values, estimated from about 100 keys. */
   readonly bytes: number
   /** The memory of all keys on this node, estimated from a sample. Always set by `DistributedData`. */
   readonly heapBytes?: number
-  /** Updates that were made here. */
+  /** Updates made on this node. */
   readonly updates: number
-  /** Messages with changes, to one node each. */
+  /** Delta messages sent, counted per recipient. */
   readonly deltasSent: number
-  /** Messages with changes that came. */
+  /** Delta messages received. */
   readonly deltasReceived: number
-  /** Bytes of state and names, without the frames around them. */
+  /** Bytes of state and key names sent, excluding framing. */
   readonly bytesSent: number
-  /** The same of what came. */
+  /** Bytes of state and key names received, excluding framing. */
   readonly bytesReceived: number
-  /** Rounds of comparing digests that this node began. */
+  /** Anti-entropy rounds that this node started. */
   readonly digestRounds: number
-  /** Keys sent to others because digests differed. */
+  /** Keys or entries that anti-entropy found to differ. */
   readonly repairs: number
   /** Objects that were found changed in place. Always set by `DistributedData`. */
   readonly changedInPlace?: number
@@ -37,15 +37,15 @@ export interface ReplicatorMetrics {
   /** Failed writes to the durable store. */
   readonly storeFailures: number
   /**
-   * How long the last probe took until every member had it, in milliseconds, or the age of one that is
-   * not everywhere, if that is more; undefined without `probeIntervalMs`.
+   * Milliseconds that the last probe write took to reach every member, or the pending probe's age if greater. Undefined
+   * without `probeIntervalMs`.
    */
   readonly convergenceMs: number | undefined
   /** How well each of the other nodes keeps up with this one. */
   readonly peers: readonly PeerMetrics[]
 }
 
-/** Counts keys and entries when asked: not for hot paths. */
+/** Collects the metrics by scanning all keys. Avoid on hot paths. */
 export function metricsOf(replicator: Replicator): ReplicatorMetrics {
   const { table } = replicator
   let keys = 0
@@ -91,18 +91,18 @@ export function metricsOf(replicator: Replicator): ReplicatorMetrics {
 const SAMPLE_KEYS = 100
 const SAMPLE_CHANGES = 100
 
-/** Whether a node can take and keep what it has to. */
+/** Whether a node can replicate and store data. */
 export interface ReplicatorHealth {
   /**
-   * False while durable keys cannot be loaded, after a write that the store has refused until one succeeds, and
-   * while its clock is so far off that this node lacks what others have written, or most others what it writes.
+   * False while durable keys are not loaded, while store writes fail, or while clock skew makes this node reject most
+   * peers' writes or vice versa.
    */
   readonly isHealthy: boolean
-  /** Why not. */
+  /** Why the node is unhealthy. */
   readonly reason?: string
 }
 
-/** What a monitoring system sees of the replicated data of a node. */
+/** The replicator metrics exported for monitoring. */
 export const REPLICATOR_FIGURES: readonly Figure<ReplicatorMetrics & ReplicatorHealth>[] = [
   [
     'replicator_healthy',

@@ -11,28 +11,28 @@ import pg from 'pg'
 import type { DurableStore } from './durable/durable-store.ts'
 import { ReplicatorError } from './errors.ts'
 
-/** Which database `postgresStore` uses, and whose records it keeps there. */
+/** Options for `postgresStore`. */
 export interface PostgresStoreOptions {
-  /** `postgresql://user:password@host:5432/database`, with `?sslmode=verify-full` and the like. */
+  /** The connection URL, such as `postgresql://user:password@host:5432/database?sslmode=verify-full`. */
   readonly url: string
   /**
-   * The name of this node's place, which stays when the process does not: that of a pod of a StatefulSet, or of
-   * the machine. Each running node needs another one.
+   * A node name that is stable across restarts, such as a StatefulSet pod name or a hostname. It must be unique among
+   * running nodes.
    */
   readonly node: string
-  /** The schema of its tables, created if it is missing. Any legal name, case-sensitive. Default `troupe`. */
+  /** The tables' schema, created if missing. Any legal name, case-sensitive. Default `troupe`. */
   readonly schema?: string
 }
 
 type Options = Parameters<typeof postgresStore>[0]
 
 /**
- * Durable keys in PostgreSQL (13 or later), for nodes without a disk of their own. Needs the package `pg` (8.11 or
- * later), which nothing else of this package loads: install it beside this one.
+ * Stores durable keys in PostgreSQL 13 or later, for nodes without their own disk. Install `pg` 8.11 or later, which
+ * only this store loads.
  *
- * Nodes share a database and no records: each keeps all durable keys, as it would on its disk. Of two processes
- * with the same `node` the one that started last may write, and the other's writes fail.
- * Instead of `url` it takes the application's `pg.Pool` as `pool`, which it never closes.
+ * Each node keeps its own copy of all durable keys in the shared database. If two processes use the same `node`, only
+ * the one that started last can write. Instead of `url`, you can pass a `pg.Pool` as `pool`, which the store never
+ * closes.
  */
 export function postgresStore(
   options:
@@ -56,7 +56,7 @@ export function migrationSql(
 class PostgresStore implements DurableStore {
   readonly #database: PostgresDatabase
   readonly #node: string
-  /** Which opening of the records this is; the database knows the latest. */
+  /** This process's fencing token. Each load increments it in the database. */
   #opening = 0
   /** Numbers the writes, so that one that timed out and arrives late cannot undo a later one. */
   #writes = 0
@@ -136,7 +136,7 @@ class PostgresStore implements DurableStore {
   }
 }
 
-/** Returns a row if it has written: not after a later opening, and not after a later write. */
+/** Returns a row on success, or none if a later load or write has superseded this write. */
 const WRITE = postgresFunction(
   'write_replica',
   'writer text, its_opening bigint, write_number bigint, removed bigint[], ids bigint[], records bytea[]',
@@ -175,7 +175,7 @@ const LAYOUT: PostgresLayout = {
 
 const OPENING = 'select opening from SCHEMA.replicas where node = $1'
 
-/** Conditional, so that an opening that arrives late does not fence the one that replaced it. */
+/** Raises the fencing token conditionally, so that a delayed attempt cannot fence a newer one. */
 const OPEN = `
   insert into SCHEMA.replicas as replica (node, opening) values ($1, $2)
   on conflict (node) do update set opening = $2, last_write = 0 where replica.opening < $2

@@ -21,10 +21,10 @@ import { KEY_LENGTH_MAX } from './key.ts'
 import { REFUSAL_REASONS, type RefusalReason } from './replica-table.ts'
 import { MESSAGE_BYTES_LIMIT } from './settings.ts'
 
-/** `NotStored`: it is taken, but its key is durable and the disk refused. It will be asked for again. */
+/** Why a change was refused. `NotStored` means that it was merged but not persisted, so the sender retries. */
 export type NotTakenReason = RefusalReason | 'NotStored'
 
-/** See `Housekeeping`. `Inactive` to `Forgotten` need the feature `ReplicaAges`, and the rest `SpentIds`. */
+/** See `Housekeeping`. `Inactive` to `Forgotten` need the feature `ReplicaAges`; `Spent` and `Drop` need `SpentIds`. */
 export type HousekeepingStep = (typeof STEPS)[number]
 const STEPS = [
   'Ask',
@@ -39,11 +39,11 @@ const STEPS = [
   'Drop',
 ] as const
 
-/** What replicators say to each other. The sender is known from the link. */
+/** A message between replicators. The link identifies the sender. */
 export type ReplicatorMessage =
   /**
-   * Some changes of a key. Numbered messages are acknowledged or refused, else they come again.
-   * `pieces`: how many came before this one, which is the last; 0 for nearly all.
+   * Changes of one key, resent until acknowledged or refused. `pieces` counts the preceding `Piece` messages, usually
+   * 0.
    */
   | {
       readonly type: 'Delta'
@@ -52,12 +52,12 @@ export type ReplicatorMessage =
       readonly valueType: string
       readonly pieces: number
       readonly state: Uint8Array
-      /** Of the whole state, with its pieces. */
+      /** The layout (see `LayoutWriter`) of the whole reassembled state. */
       readonly layout?: Uint8Array | undefined
     }
   /** Part of the state of the delta with this number, which is too large for one message. */
   | { readonly type: 'Piece'; readonly number: number; readonly state: Uint8Array }
-  /** The key was deleted; `deletedAt`: see `Entry`. */
+  /** The key was deleted at wall-clock time `deletedAt` (0 if unknown). */
   | {
       readonly type: 'Deletion'
       readonly number: number
@@ -65,9 +65,8 @@ export type ReplicatorMessage =
       readonly deletedAt: number
     }
   /**
-   * You have everything that was here when you became a member, but for what was removed before
-   * `forgottenBefore`, on the wall clock: of that nothing may be left. The rest are settings of mine, which
-   * should be yours too.
+   * Ends the initial sync: the receiver has all the sender's data, except possibly tombstones from before the
+   * wall-clock time `forgottenBefore`. Also carries the sender's settings, to detect mismatches.
    */
   | ({
       readonly type: 'Complete'
@@ -77,13 +76,13 @@ export type ReplicatorMessage =
   | { readonly type: 'Ack'; readonly numbers: readonly number[] }
   | { readonly type: 'Refused'; readonly number: number; readonly reason: NotTakenReason }
   /**
-   * The digest of all I have. If you have something else, look for it. `isNew`: I have just become a
-   * member, or could not take all you had then, and wait for `Complete`.
+   * The sender's root digest. On a mismatch, the receiver starts a comparison. `isNew` requests an initial sync ending
+   * in `Complete`, after joining or after refusing data.
    */
   | { readonly type: 'Root'; readonly digest: Digest; readonly isNew: boolean }
   /**
-   * What do you have there? Ranges of ids by their first `bits` bits; `of`: the key whose entries are
-   * meant, or '' for the keys themselves.
+   * Requests digests for the id ranges with these `bits`-bit prefixes. `of` names the key whose entries are compared,
+   * or is '' to compare keys.
    */
   | {
       readonly type: 'Look'
@@ -92,41 +91,43 @@ export type ReplicatorMessage =
       readonly bits: number
       readonly prefixes: readonly number[]
     }
-  /** So much that I divide each range into 16 parts: their digests. */
+  /** Replies to `Look` for large ranges, with the digests of 16 subranges each. */
   | { readonly type: 'Parts'; readonly number: number; readonly digests: readonly number[] }
-  /** This, in the first `ranges` of them: four words each, two of the id and two of the digest. */
+  /**
+   * Replies to `Look` with the items of the first `ranges` ranges. Each has two 32-bit words of id, then two of digest.
+   */
   | {
       readonly type: 'Items'
       readonly number: number
       readonly ranges: number
       readonly items: readonly number[]
     }
-  /** Send me what you have of these; two words each. */
+  /** Requests the state of these keys or entries. Each id is two 32-bit words. */
   | { readonly type: 'Wanted'; readonly of: string; readonly ids: readonly number[] }
-  /** Something on which all members have to agree, step by step; see `Housekeeping`. */
+  /** One step of an agreement among all members; see `Housekeeping`. */
   | {
       readonly type: 'Step'
       readonly round: number
       readonly step: HousekeepingStep
       readonly names: readonly string[]
     }
-  /** The step is taken here; see `StepTaken` of agreements. */
+  /** The reply to `Step`. */
   | {
       readonly type: 'StepTaken'
       readonly round: number
       readonly refused: readonly string[]
       readonly leftOver: readonly string[]
     }
-  /** What these wrote was taken over by another replica, and everybody knows: drop their names. */
+  /** Tells the receiver to drop these replica ids, whose writes another replica has taken over. */
   | { readonly type: 'Forget'; readonly replicas: readonly string[] }
-  /** What do you have of the key? `digest`: what I have. */
+  /** Requests a key's state. `digest` describes the sender's own value. */
   | {
       readonly type: 'Read'
       readonly id: number
       readonly name: string
       readonly digest: Digest
     }
-  /** One of several parts of the answer; `parts` is known with the last one, 0 before. */
+  /** One part of the reply to `Read`. `parts` is the total in the last part, otherwise 0. */
   | {
       readonly type: 'ReadPart'
       readonly id: number
@@ -136,13 +137,16 @@ export type ReplicatorMessage =
       readonly state: Uint8Array
       readonly layout?: Uint8Array | undefined
     }
-  /** The whole answer, where no state has to be sent. `Same`: but for the oldest removals, perhaps. */
+  /** A reply to `Read` without state. `Same` means equal digests, which ignore the oldest removals. */
   | {
       readonly type: 'ReadAnswer'
       readonly id: number
       readonly answer: 'Same' | 'Nothing' | 'Deleted'
     }
-  /** Facts for housekeeping; needs the feature `ReplicaAges`. Repeated until acknowledged, unless `number` is 0. */
+  /**
+   * Timestamped facts for `Housekeeping`. Requires the feature `ReplicaAges`. Resent until acknowledged, unless
+   * `number` is 0.
+   */
   | { readonly type: 'Ages'; readonly number: number; readonly ages: readonly Age[] }
   | { readonly type: 'AgesTaken'; readonly number: number }
 
@@ -164,7 +168,7 @@ const digest: Codec<Digest> = record<Digest>({ high: word, low: word })
 /** A key's name, or '' for all keys. */
 const of = string({ maxBytes: KEY_LENGTH_MAX * 4 })
 
-/** Numbers that are random, so that shorter spellings of small ones would not help. */
+/** Encodes hashes as fixed 32-bit words, since varints would not shorten random numbers. */
 const words: Codec<readonly number[]> = {
   write: (writer, values) => {
     const view = new DataView(new ArrayBuffer(values.length * WORD_BYTES))
@@ -180,7 +184,7 @@ const words: Codec<readonly number[]> = {
   },
 }
 
-/** Written out, because nearly all messages are deltas. Its reader also takes the layout. */
+/** Specialized for speed, because nearly all messages are deltas. `read` also decodes the trailing layout. */
 const delta: Codec<MessageOf<'Delta'>> = {
   write: (writer, message) => {
     writer.uint(message.number)
@@ -204,7 +208,8 @@ const delta: Codec<MessageOf<'Delta'>> = {
             ? NO_BYTES
             : new Uint8Array(reader.view()),
     }
-    // A copy, since the message may outlive its frame. Without a layout, bytes in values keep the frame's class.
+    // Copy, since the message may outlive its frame. Without a layout, decoded byte arrays keep the frame's class, such
+    // as Buffer.
     const view = message.state
     message.state = message.layout ? new Uint8Array(view) : Uint8Array.prototype.slice.call(view)
     return message
@@ -270,7 +275,7 @@ const withoutLayout: Codec<ReplicatorMessage> = union<ReplicatorMessage>({
   AgesTaken: record({ type: literal('AgesTaken'), number: uint() }),
 })
 
-/** The layout of a state is the rest of its message. */
+/** Encodes a message, with any `layout` as a trailing field. */
 const messageCodec: Codec<ReplicatorMessage> = {
   write: (writer, message) => {
     withoutLayout.write(writer, message)
@@ -284,8 +289,8 @@ const messageCodec: Codec<ReplicatorMessage> = {
 }
 
 /**
- * What waits this long for a link is of no use: whatever is not acknowledged or answered is sent again
- * anyway, and in a better version.
+ * The replicator's wire protocol. Queued messages expire quickly, because unacknowledged ones are resent anyway, with
+ * newer data.
  */
 export const replicatorProtocol: Protocol<ReplicatorMessage> = {
   name: 'replicator',

@@ -15,32 +15,32 @@ import { CounterLife } from './durable/counter-life.ts'
 import { ReplicatorError } from './errors.ts'
 import type { AnyKey } from './key.ts'
 
-/** One replicated value of this node, or the memory of one that was deleted. */
+/** One key's local replica, or the tombstone of a deleted key. */
 export class Entry implements Hashed {
   readonly name: string
   /** Undefined for a key that was deleted before its value was ever seen here. */
   readonly type: CrdtType<Crdt> | undefined
   /** Undefined once deleted. */
   value: Crdt | undefined
-  /** Up to this number all others have been sent every change from here, or will be, whoever made it. */
+  /** All changes up to this number, local or merged, have been sent or queued to all neighbours. */
   toldUpTo = 0
-  /** When it last changed, whoever changed it; on the monotonic clock. */
+  /** The monotonic time of the last local or merged change. */
   changedAt = 0
-  /** See `AuditBudget`. */
+  /** When `AuditBudget` last granted this key its once-per-second audit. */
   auditedAt: number | undefined
   /**
-   * `changes` as of the replicator's last change, for passes over all keys that must not touch each value. If `changes`
-   * is higher, the application has changed the value outside an update.
+   * `changes` as last recorded by the replicator, so that scans need not touch the value. If `changes` is higher, the
+   * application has changed the value outside an update.
    */
   weight = 0
   hashHigh = 0
   hashLow = 0
-  /** `Expiry` tracks its uses. */
+  /** Whether `expireAfterMs` applies to this key. */
   canExpire = false
-  /** Set for a durable counter. */
+  /** Separates a durable counter's totals from those before its key was recreated. Undefined for other keys. */
   life: CounterLife | undefined
   #deletion: { readonly change: number; readonly at: number | 'Expired' } | undefined
-  // Signed, so that V8 stores them in the entry itself.
+  // The id's halves are signed, so that V8 stores them inline.
   readonly #idHigh: number
   readonly #idLow: number
 
@@ -58,7 +58,7 @@ export class Entry implements Hashed {
     return { high: this.#idHigh >>> 0, low: this.#idLow >>> 0 }
   }
 
-  /** Grows with everything that happens to the key. */
+  /** The key's change number, which grows with every change, including deletion. */
   get changes(): number {
     return this.value?.changes ?? this.#deletion?.change ?? 0
   }
@@ -67,17 +67,17 @@ export class Entry implements Hashed {
     return this.value === undefined
   }
 
-  /** When it was deleted, on the wall clock of the node that deleted it; 0: not known, so long ago. */
+  /** The deletion time on the deleting node's wall clock, or 0 if unknown. */
   get deletedAt(): number {
     return typeof this.#deletion?.at === 'number' ? this.#deletion.at : 0
   }
 
-  /** It was removed because it was unused, and not deleted by a caller. */
+  /** Whether the key expired, rather than being deleted by a caller. */
   get isExpired(): boolean {
     return this.#deletion?.at === 'Expired'
   }
 
-  /** Equal on replicas with equal content; zero for a key without content, as if it were not there. */
+  /** A hash of the content. Zero for an empty value, as for a missing key. */
   get digest(): Digest {
     return this.value?.digest ?? DELETED
   }
@@ -89,7 +89,7 @@ export class Entry implements Hashed {
   }
 }
 
-/** What became of changes that came from elsewhere. */
+/** The result of merging received changes. */
 export type MergeOutcome = 'Changed' | 'Same' | 'Deleted' | RefusalReason
 export const REFUSAL_REASONS = [
   'Undecodable',
@@ -97,7 +97,7 @@ export const REFUSAL_REASONS = [
   'OtherType',
   'StampTooFarAhead',
 ] as const
-/** Why changes from elsewhere were not (or not all) taken. */
+/** Why received changes were partly or wholly rejected. */
 export type RefusalReason = (typeof REFUSAL_REASONS)[number]
 
 export function isRefusal(outcome: MergeOutcome): outcome is RefusalReason {
@@ -119,12 +119,10 @@ export interface TableSettings {
 }
 
 /**
- * All values of this node, by key, with digests over all of them. The one owner of the values:
- * everybody else reads.
+ * Owns this node's values, by key, and the digest tree over them. Other components only read the values.
  *
- * A deleted key stays deleted: the entry remains without its value, and whatever arrives for it is
- * answered with the deletion, until all members know of it (see `Housekeeping`). A key keeps the type
- * under which it was first seen here.
+ * A deleted key keeps an entry without a value, which rejects merges until all members have the deletion (see
+ * `Housekeeping`). A key keeps the type with which this node first saw it.
  */
 export class ReplicaTable {
   readonly #entries = new Map<string, Entry>()
@@ -139,11 +137,11 @@ export class ReplicaTable {
   readonly #bytesMax: number
   readonly #keysMax: number
   readonly #writer = new LayoutWriter(4_096)
-  /** When changes from elsewhere last came in, on the monotonic clock. */
+  /** The monotonic time when a merge last changed a value. */
   mergedAt: number = -Infinity
   readonly #audit: ValueAudit | undefined
   readonly #auditBudget = new AuditBudget()
-  /** The key and the time of the running update. */
+  /** The entry whose update callback is running. */
   #updating: Entry | undefined
   #updatingAt = 0
   #refusedStamps = 0
@@ -154,10 +152,10 @@ export class ReplicaTable {
   onProgramCopy: () => void = () => {}
   /** Called when a write or merge finds that the value was changed outside an update. */
   onOutsideChange: (entry: Entry) => void = () => {}
-  /** Of the counters that recovery has set aside and not decided on. */
+  /** The metadata of counters that `Recovery` has set aside, by key. */
   readonly livesAside: Map<string, CounterLife> = new Map()
 
-  /** `onChange`: called after an entry changed, with its change number before. */
+  /** `onChange` is called after each change, with the entry's previous change number. */
   constructor(
     replica: Replica,
     settings: TableSettings,
@@ -193,7 +191,7 @@ export class ReplicaTable {
     return this.#entries.size
   }
 
-  /** No new key may be made here. What others have made is taken all the same, or replicas would differ. */
+  /** Whether `keysMax` is reached. Keys from other nodes are still accepted, or replicas would diverge. */
   get isFull(): boolean {
     return this.#entries.size >= this.#keysMax
   }
@@ -202,17 +200,17 @@ export class ReplicaTable {
     return this.#entries.values()
   }
 
-  /** Includes the deleted keys. */
+  /** The names of all keys, including deleted ones. */
   get allNames(): readonly string[] {
     return [...this.#entries.keys()]
   }
 
-  /** Names of all keys that are not deleted. */
+  /** Yields the names of all undeleted keys. */
   *names(): Generator<string> {
     for (const entry of this.#entries.values()) if (!entry.isDeleted) yield entry.name
   }
 
-  /** Digests over all keys as they are now. Hashing waits until somebody asks, so that hot keys are hashed once. */
+  /** The current digest tree over all keys. Hashing is lazy, so that a hot key is hashed once per access. */
   get tree(): DigestTree<Entry> {
     for (const entry of this.#unhashed) {
       const { digest } = entry
@@ -229,7 +227,7 @@ export class ReplicaTable {
     return this.#entries.get(name)
   }
 
-  /** The entry of `key`; KEY_HAS_OTHER_TYPE when the name is in use for another type. */
+  /** Returns the key's entry. Throws KEY_HAS_OTHER_TYPE if the name belongs to another type. */
   entryOf(key: AnyKey): Entry | undefined {
     const entry = this.#entries.get(key.name)
     const type = entry?.type
@@ -240,7 +238,7 @@ export class ReplicaTable {
     )
   }
 
-  /** Has `modify` change the value. What it changed stays, also when it throws afterwards. False: the key is deleted. */
+  /** Runs `modify` on the value. Its changes stay even if it throws. Returns false for a deleted key. */
   update(key: AnyKey, modify: (value: never) => unknown, now: number): boolean {
     let entry = this.entryOf(key)
     if (entry?.isDeleted === true || this.#retired.has(key.name)) return false
@@ -261,14 +259,14 @@ export class ReplicaTable {
         entry.life?.written()
         this.#changed(entry, from, now)
       } else if (!isNew) {
-        // `forgetTombstones` changes the digest, and counts as no change.
+        // Rehash anyway: `forgetTombstones` changes the digest without raising `changes`.
         this.#unhashed.add(entry)
       }
     }
     return true
   }
 
-  /** Deletes the key; `deletedAt`: see `Entry`. Undefined when it was deleted before. */
+  /** Deletes the key and returns its entry, or undefined if already deleted. `deletedAt` is a wall-clock time. */
   delete(name: string, now: number, deletedAt: number = 0): Entry | undefined {
     if (this.#retired.has(name)) return undefined
     let entry = this.#entries.get(name)
@@ -283,25 +281,24 @@ export class ReplicaTable {
     return entry
   }
 
-  /** Another node has known of the deletion since `at`, on the monotonic clock. */
+  /** Backdates a deletion to the monotonic time `at`, when another node learned of it. */
   deletedSince(name: string, at: number): void {
     const entry = this.#entries.get(name)
     if (entry?.isDeleted === true) entry.changedAt = Math.min(entry.changedAt, at)
   }
 
-  /** Keys that were deleted and are remembered, oldest deletion first. */
+  /** The tombstones of deleted keys, oldest first. */
   get deleted(): Iterable<Entry> {
     return this.#deleted
   }
 
-  /** Names that are forgotten but not free yet. */
+  /** Names whose tombstones are dropped, but which await `release`. */
   get retired(): ReadonlySet<string> {
     return this.#retired
   }
 
   /**
-   * Forgets the deletion: from now on a value that comes from elsewhere is a new one. This node makes
-   * none before `release`.
+   * Drops a deleted key's tombstone. Received values then create a new key, but local updates cannot until `release`.
    */
   retire(name: string): void {
     const entry = this.#entries.get(name)
@@ -310,7 +307,7 @@ export class ReplicaTable {
     if (entry !== undefined) this.#drop(entry)
   }
 
-  /** Drops a key that nobody uses any more, as if it had never been there. */
+  /** Drops an idle key without leaving a tombstone. */
   expire(entry: Entry): void {
     const from = entry.changes
     entry.delete('Expired')
@@ -318,19 +315,19 @@ export class ReplicaTable {
     this.#onChange(entry, from)
   }
 
-  /** Removes an entry and leaves it its value. Nobody is told. */
+  /** Removes and returns an entry, without clearing its value or calling `onChange`. */
   take(name: string): Entry | undefined {
     const entry = this.#entries.get(name)
     if (entry !== undefined) this.#drop(entry)
     return entry
   }
 
-  /** The name can be used like any other. */
+  /** Makes a retired name usable again. */
   release(name: string): void {
     this.#retired.delete(name)
   }
 
-  /** Takes changes that another replica sent. Bad ones change nothing, or as little as the value's type allows. */
+  /** Merges another replica's changes. Invalid input changes nothing, or as little as the CRDT type allows. */
   merge(
     name: string,
     typeName: string,
@@ -369,7 +366,7 @@ export class ReplicaTable {
     return hasChanged ? 'Changed' : 'Same'
   }
 
-  /** Whether all that `state` says is known here, if only as deleted. False when it cannot be read. */
+  /** Whether the local value includes `state`, or the key is deleted. False if `state` is undecodable. */
   includes(name: string, typeName: string, state: Uint8Array): boolean {
     const entry = this.#entries.get(name)
     if (entry?.type?.typeName !== typeName) return entry?.isDeleted === true
@@ -382,7 +379,7 @@ export class ReplicaTable {
     return entry.value?.includes(other) ?? true
   }
 
-  /** The changes after `from`, oldest first, as many as fit into a message; `upTo`: how far they go. */
+  /** Encodes the changes after `from`, oldest first, up to about `bytesMax`. `upTo` is the last one included. */
   changesOf(entry: Entry, from: number, bytesMax: number = this.#bytesMax): Changes {
     const { value } = entry
     if (value === undefined) return { state: NO_BYTES, upTo: entry.changes }
@@ -391,14 +388,14 @@ export class ReplicaTable {
     const upTo = value.writeChanges(writer, from, bytesMax)
     let layout = entry.life?.layout(from) ?? writer.layout()
     if (layout.length > LAYOUT_BYTES_MAX) {
-      // Fewer entries may fit. A state far beyond `bytesMax` is a single entry already.
+      // Retry with fewer entries, unless the state is far beyond `bytesMax`, which indicates a single entry.
       if (writer.length < 2 * bytesMax) return this.changesOf(entry, from, writer.length >> 2)
       const lost =
         'order, undefined properties and the class of Buffers are dropped; split the value'
       this.#audit?.report('replicated', entry.name, lost)
       layout = NO_BYTES
     }
-    // What stands still though there is something left would be sent for ever.
+    // If `writeChanges` made no progress, skip to the end, or callers would loop forever.
     return {
       state: writer.finish(),
       layout,
@@ -406,14 +403,14 @@ export class ReplicaTable {
     }
   }
 
-  /** The encoded state of a key, for a caller that only measures it. Unlike `encodeState`, it counts as no copy. */
+  /** Encodes a key's state for measuring. Unlike `encodeState`, it does not trigger `onProgramCopy`. */
   inspect(name: string): Uint8Array {
     this.#writer.reset()
     this.#entries.get(name)?.value?.writeState(this.#writer)
     return this.#writer.finish()
   }
 
-  /** See `Crdt`. */
+  /** Excludes removals older than `wallMs` from all digests. */
   compareRemovalsSince(wallMs: number): void {
     if (wallMs === this.#comparedSinceWallMs) return
     this.#comparedSinceWallMs = wallMs
@@ -424,13 +421,13 @@ export class ReplicaTable {
     }
   }
 
-  /** The value has forgotten a replica, without counting it as a change. */
+  /** Schedules rehashing after a value has dropped a replica id, without reporting a change. */
   hasForgotten(entry: Entry): void {
     entry.weight = entry.changes
     this.#unhashed.add(entry)
   }
 
-  /** Drops what values keep of removals before the wall-clock time `beforeMs`; returns how many. */
+  /** Drops tombstones older than the wall-clock time `beforeMs`, and returns their number. */
   collect(beforeMs: number): number {
     let collected = 0
     for (const { value } of this.#entries.values()) {
@@ -450,7 +447,8 @@ export class ReplicaTable {
   }
 
   #drop(entry: Entry): void {
-    // Each event was a change. One sum for all keys needs no memory of those that are gone.
+    // A recreated key must not reuse event numbers. `changes` bounds them, and one total avoids remembering dropped
+    // keys.
     this.#replica.eventsUsed += entry.changes
     this.#entries.delete(entry.name)
     this.#deleted.delete(entry)
@@ -473,7 +471,6 @@ export class ReplicaTable {
   }
 }
 
-/** Digests over keys. */
 class KeyTree extends DigestTree<Entry> {
   readonly #entries: ReadonlyMap<string, Entry>
 
@@ -494,11 +491,11 @@ class KeyTree extends DigestTree<Entry> {
 /** The digest of a value, or a table, without content. */
 export const NO_CONTENT: Digest = { high: 0, low: 0 }
 const DELETED: Digest = { high: 0xdead, low: 0xdead }
-/** With the largest state, this still fits in a frame. */
+/** A layout of this size still fits in a frame with the largest state. */
 const LAYOUT_BYTES_MAX = 2 * 1_024 * 1_024
 const NO_BYTES = new Uint8Array()
 
-/** A key's name as two words, so that keys do not take each other's place: FNV-1a over code units with two starts, mixed at the end. */
+/** Hashes a name to 64 bits to avoid collisions: FNV-1a over code units with two seeds, then mixed. */
 export function hashName(name: string): Digest {
   let high = 0x811c9dc5
   let low = 0x9e3779b9
@@ -510,7 +507,7 @@ export function hashName(name: string): Digest {
   return { high: mixed(high ^ name.length), low: mixed(low + name.length) }
 }
 
-/** What a key with this content contributes. Depends on both, so that contents cannot swap places unseen. */
+/** Combines a key's name and content hashes, so that swapping two keys' contents changes the root digest. */
 export function contribution(name: Digest, content: Digest): Digest {
   return {
     high: mixed((name.high ^ content.high) + Math.imul(content.low, 0x27d4eb2f)),
@@ -518,7 +515,7 @@ export function contribution(name: Digest, content: Digest): Digest {
   }
 }
 
-/** Spreads every bit over the whole word (the finish of MurmurHash3). */
+/** Spreads every bit over the whole word (MurmurHash3's finalizer). */
 function mixed(word: number): number {
   let hash = Math.imul(word ^ (word >>> 16), 0x85ebca6b)
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)

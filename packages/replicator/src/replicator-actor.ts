@@ -53,7 +53,7 @@ import { waiting, type WaitOptions } from './subscriptions/waiting.ts'
 
 type Message =
   | ReplicatorCommand
-  /** The end of a turn in which something happened. */
+  /** Triggers `Replicator.flush` after a turn that left work pending. */
   | { readonly type: 'Flush' }
   | { readonly type: 'GossipTick' }
   | { readonly type: 'SweepTick' }
@@ -61,37 +61,37 @@ type Message =
   | { readonly type: 'HousekeepingTick' }
   | { readonly type: 'Loaded' }
   | { readonly type: 'Repeat'; readonly subscribe: () => void }
-  /** A look at whether this node lacks something. */
+  /** Triggers the check for an incomplete initial sync or clock skew. */
   | { readonly type: 'CompleteTick' }
   | { readonly type: 'Cluster'; readonly event: ClusterEvent }
 
 /**
- * Runs a `Replicator` on a node. It builds the environment, and its actor supplies the turns: commands,
- * flushes, ticks and cluster events. A failed turn loses no state. Commands wait until durable keys are loaded.
+ * Hosts a `Replicator` in an actor, which feeds it commands, flushes, ticks and cluster events. A failed handler loses
+ * no state. Commands wait until durable keys are loaded.
  */
 export class ReplicatorActor {
   readonly replicator: Replicator
   readonly inPlaceCheck: InPlaceCheck
   readonly actor: ActorRef<ReplicatorCommand>
-  /** Names this replica. */
+  /** This replica's id. */
   readonly self: string
   readonly #system: ActorSystem
   readonly #cluster: Cluster
   readonly #settings: ReplicatorSettings
-  /** How to end each subscription, by subscriber and by key or prefix. */
+  /** The actors' subscriptions, by subscriber and then by key or prefix. */
   readonly #endings = new Map<unknown, Map<string, Subscription>>()
   /** Set when the actor starts, and used only in its turns. */
   #context!: ActorContext<Message>
   #isFlushDue = false
-  /** The node shuts down as the only member of its cluster. */
+  /** Whether the node is shutting down as the cluster's only member. */
   #isLast = false
-  /** If the first wait for the last writes has timed out, the handover does not wait for them again. */
+  /** Whether peers acknowledged all writes at shutdown. If that timed out, the handover does not wait again. */
   #hasDrained = false
   /** The first attempt to load durable keys, which calls wait for. */
   #firstLoad: Promise<void> = Promise.resolve()
-  /** Why the last attempt has failed. */
+  /** The error of the last failed attempt to load durable keys. */
   #notLoaded: unknown
-  /** Until durable keys are loaded, however long that takes. */
+  /** Resolves once durable keys are loaded; undefined afterwards. */
   loading: Promise<void> | undefined
 
   constructor(system: ActorSystem, settings: ReplicatorSettings) {
@@ -137,7 +137,7 @@ export class ReplicatorActor {
     this.replicator = replicator
     this.inPlaceCheck = new InPlaceCheck(system, replicator.table, replicator.counters)
     replicator.members.keepsPlaces = cluster.settings.arbiter === undefined
-    // Not before there is an actor: a second start is refused there, and must leave the store alone.
+    // Load only after spawning the actor: a duplicate start fails there, and must not touch the store.
     let load = (): void => {}
     this.loading =
       settings.durable &&
@@ -164,7 +164,7 @@ export class ReplicatorActor {
     system.coordinatedShutdown.addTask('before-cluster-shutdown', 'send the last changes', () =>
       this.#drained(),
     )
-    // Singletons and the actors of an app can write until they stop, in steps 0 and 1.
+    // Use step 2, because singletons and app actors can write until they stop in steps 0 and 1.
     addShutdownStep(
       system.coordinatedShutdown,
       'cluster-exiting',
@@ -181,7 +181,7 @@ export class ReplicatorActor {
     return this.#system.platform.timers
   }
 
-  /** Tries until it works: what is wrong may be mended, and others need this node. */
+  /** Loads durable keys, retrying indefinitely: the store may be repaired, and peers need this node. */
   async #load(): Promise<void> {
     const { log, platform } = this.#system
     const limitedLog = new SparingLog(log, platform.clock)
@@ -204,8 +204,8 @@ export class ReplicatorActor {
   }
 
   /**
-   * Whatever needs the durable keys waits for them; without any, nothing waits. While they cannot be loaded it
-   * gets what `refuse` makes of STORE_NOT_LOADED; default: it rejects with that.
+   * Runs `act` once any durable keys are loaded. While loading fails, passes STORE_NOT_LOADED to `refuse`, or by
+   * default rejects with it.
    */
   whenLoaded<T>(act: () => Promise<T>, refuse?: (error: unknown) => T): Promise<T> {
     if (this.loading === undefined) return act()
@@ -226,7 +226,7 @@ export class ReplicatorActor {
       : { isHealthy: true }
   }
 
-  /** Resolves at the end of the turn in which `isReached` holds; rejects with `late` after its time. */
+  /** Resolves once `isReached` holds, checking after each turn. Rejects with `late()` on timeout. */
   when(isReached: () => boolean, options: WaitOptions, late: () => Error): Promise<void> {
     if (isReached()) return Promise.resolve()
     return waiting(this.timers, options, late, (resolve) =>
@@ -236,7 +236,7 @@ export class ReplicatorActor {
 
   async #drained(): Promise<void> {
     const { replicator } = this
-    // Nobody listens to a node that its cluster has written off.
+    // Peers ignore a downed node, so waiting is pointless.
     const isOut = this.#cluster.isShutDown
     if (isOut || replicator.members.others.length === 0) return
     await this.when(
@@ -251,7 +251,7 @@ export class ReplicatorActor {
     this.#hasDrained = true
   }
 
-  /** Runs after the shards have left, since their entities use keys and rights until then. */
+  /** Hands over housekeeping facts and counter rights. Runs after shard handoff, since entities use keys until then. */
   async #handOver(): Promise<void> {
     const { state, self, isShutDown } = this.#cluster
     if (isShutDown || this.loading !== undefined) return
@@ -317,7 +317,7 @@ export class ReplicatorActor {
     timers.startTimerWithFixedDelay('gossip', { type: 'GossipTick' }, gossipIntervalMs)
     const sweepMs = Math.min(Math.max(tombstoneMs / 10, SWEEP_MIN_MS), SWEEP_MAX_MS)
     timers.startTimerWithFixedDelay('sweep', { type: 'SweepTick' }, sweepMs)
-    // The test kit tells the two apart when it skips time.
+    // The test kit uses the timer's name when it skips time.
     const key = Object.keys(this.#settings.expireAfterMs).length > 0 ? 'expiry' : 'housekeeping'
     timers.startTimerWithFixedDelay(key, { type: 'HousekeepingTick' }, HOUSEKEEPING_MS)
     timers.startTimerWithFixedDelay('complete', { type: 'CompleteTick' }, INCOMPLETE_WARN_MS)
@@ -402,12 +402,14 @@ export class ReplicatorActor {
     }
   }
 
-  /** A value is hashed when it is first sent. A single node sends none, so a test would miss a change in place. */
+  /**
+   * Hashes the values on a lone node. Sending normally does that, and tests need the hashes to detect in-place changes.
+   */
   #hashIfAlone(): void {
     if (this.replicator.members.others.length === 0) void this.replicator.table.tree
   }
 
-  /** A wrong clock, or a member that runs no replicator, would keep it waiting: somebody should know. */
+  /** Warns of clock skew or a stalled initial sync, as when a member runs no replicator. */
   #warnOfWhatIsMissing(): void {
     const { members, isComplete } = this.replicator
     const { clock } = this.#context.system.platform
@@ -422,8 +424,8 @@ export class ReplicatorActor {
   }
 
   #clusterEvent(event: ClusterEvent): void {
-    // The state, not the event, is what counts: events of one change come one by one, and in between
-    // the picture would be half old and half new.
+    // Use the full cluster state: one change emits several events, and applying them singly would give inconsistent
+    // views.
     this.#membersChanged()
     if (event.type === 'ReachableMember') this.replicator.reachable(event.member.node)
   }
@@ -467,7 +469,7 @@ export class ReplicatorActor {
     try {
       this.#addSubscription(subscriber, `key ${key.name}`, () => this.replicator.hear(key, hear))
     } catch (error) {
-      // There is no reply for it; the text names the key, its type, and the type that was asked for.
+      // `Subscribe` has no failure reply, so log the error, which names the key and both types.
       const fields = { subscriber: subscriber.path, reason: reasonOf(error) }
       this.#context.log.warn(fields, 'subscription refused')
     }
@@ -481,7 +483,10 @@ export class ReplicatorActor {
     )
   }
 
-  /** Calls `begin`, which returns how to end it, unless `subscriber` has subscribed to `what` since it last restarted. */
+  /**
+   * Subscribes with `begin`, which returns the unsubscribe function, unless `subscriber` has subscribed to `what` since
+   * its last restart.
+   */
   #addSubscription(subscriber: ActorRef<never>, what: string, begin: () => () => void): void {
     const { identity } = internal(subscriber)
     const endings = this.#endings.get(identity)
@@ -508,7 +513,10 @@ export class ReplicatorActor {
     ReceptionistCore.of(this.#system).claim(what, subscriber, end)
   }
 
-  /** Whether a restarted subscriber gets the current value only later. It gets changes in the meantime. */
+  /**
+   * Delays resending the current value to a subscriber that keeps failing on it, and returns whether it did. Changes
+   * are still delivered.
+   */
   #postpones(
     subscriber: ActorRef<never>,
     what: string,
@@ -576,11 +584,11 @@ function tell(to: ActorRef<never>, reply: Reply | SubscribeReply<Crdt, unknown>)
   ;(to as ActorRef<unknown>).tell(reply)
 }
 
-/** Messages that wait until durable keys are loaded. */
+/** The maximum number of messages stashed while durable keys load. */
 const WAITING_MAX = 100_000
 const INCOMPLETE_WARN_MS = 10_000
 const PROBE_TICK_MS = 1_000
-/** Between two steps, long enough for what was sent before the first to have arrived. */
+/** The interval between housekeeping steps, long enough for messages sent before one step to arrive. */
 const HOUSEKEEPING_MS = 10_000
 const SWEEP_MIN_MS = 1_000
 const SWEEP_MAX_MS = 600_000

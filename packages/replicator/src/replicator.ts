@@ -35,11 +35,10 @@ import { type Hear, heardOf, Subscriptions } from './subscriptions/subscriptions
 import { adviseOnType, UpdateCallback } from './update-callback.ts'
 
 /**
- * One node's replica of all replicated data, and its part in keeping all replicas the same.
+ * Holds one node's replicas, and drives the replication protocol.
  *
- * This is the protocol's only driver: local calls, messages from other replicas, ticks and membership
- * changes all enter here and are passed to the machines. Writes and what arrives are applied at once; sending,
- * acknowledging and telling listeners happen in `flush`, once per turn.
+ * Local calls, peer messages, ticks and membership changes all enter here, and are dispatched to the components.
+ * Changes are applied immediately. Sending, acknowledging and notifying listeners happen in `flush`, once per turn.
  */
 export class Replicator {
   readonly table: ReplicaTable
@@ -63,7 +62,7 @@ export class Replicator {
   readonly #reads: PendingReads
   readonly #readReplies: ReadReplies
   readonly #repair: Repair
-  /** Values that may still hold removed elements. */
+  /** The values whose removed elements may still need `compactRemovals`. */
   readonly #uncompacted = new Set<Crdt>()
   readonly #recovery: Recovery | undefined
   readonly #staleDeletions: StaleDeletions
@@ -77,7 +76,7 @@ export class Replicator {
     this.#dissemination.giveUpOverdue(this.#env.now())
     this.#env.soon()
   })
-  /** Sends to the peers that were resting, or whose link had no room. */
+  /** Flushes again for sends delayed by batching or a full link. */
   readonly #goOn = timerTask(() => {
     this.#isGoingOn = false
     this.#env.soon()
@@ -136,7 +135,7 @@ export class Replicator {
 
   // ---- local reads and subscriptions ----
 
-  /** What `source` is now: a key's entry, or what follows from several. */
+  /** Returns the current entry of a key or derived value. */
   look(source: AnySource): Entry | undefined {
     if (isDerived(source)) {
       this.counters.derivedReads++
@@ -145,15 +144,13 @@ export class Replicator {
     return (this.subscriptions.isPreviewing && this.#previewOf(source)) || this.find(source)
   }
 
-  /** A listener that reads while it hears a preview gets the stored value, and does not restore the key. */
+  /** Returns a key's stored value without restoring it, for listeners called by `showStoredKeys`. */
   #previewOf({ name, type }: AnyKey): Entry | undefined {
     const entry = this.table.find(name) ? undefined : this.#recovery?.storedEntry(name)
     return entry?.type?.typeName === type.typeName ? entry : undefined
   }
 
-  /**
-   * The entry of `key`, for readers. KEY_HAS_OTHER_TYPE is counted and thrown. Undefined: never heard of.
-   */
+  /** Returns the key's entry, if any, and records the access. Counts and throws KEY_HAS_OTHER_TYPE. */
   find(key: AnyKey): Entry | undefined {
     if (!this.members.hasRecovered) this.#recovery?.use(key.name)
     try {
@@ -172,12 +169,12 @@ export class Replicator {
     return stored.length === 0 ? this.table.names() : [...this.table.names(), ...stored].values()
   }
 
-  /** Calls `hear` at once if there is a value or was one, and from then on whenever it changed. */
+  /** Calls `hear` now if the key exists or is deleted, and after each change. Returns a function that unsubscribes. */
   hear(source: AnySource, hear: Hear): () => void {
     const end = isDerived(source)
       ? this.#derivations.hear(source, hear)
       : this.#hearKey(source, hear)
-    // Somebody may have waited until there is a listener.
+    // A `whenNeeded` call may be waiting for this listener.
     this.#env.soon()
     return end
   }
@@ -193,7 +190,7 @@ export class Replicator {
     return end
   }
 
-  /** The same for all keys whose names begin with `prefix`, of whatever type. */
+  /** Subscribes `hear` to all keys starting with `prefix`, of any type. */
   hearPrefix(prefix: string, hear: Hear): () => void {
     const end = this.subscriptions.subscribePrefix(prefix, hear)
     const previews = [...this.subscriptions.previews].filter(({ name }) => !this.table.find(name))
@@ -204,9 +201,9 @@ export class Replicator {
   }
 
   /**
-   * For a node that is slow to become complete: shows listeners the stored keys that may have expired. A
-   * listener gets only a preview, because a restored key returns on all nodes. A `BoundedCounter` has no preview:
-   * its listeners grant rights, and that update would restore stock that was sold since.
+   * Shows listeners a preview of stored keys that may have expired, when the initial sync is slow. Restoring them would
+   * resurrect them on all nodes. Bounded counters are skipped: their listeners grant rights, and that update would
+   * restore rights spent since.
    */
   showStoredKeys(): void {
     for (const name of this.#recovery?.unusedNames ?? [])
@@ -249,7 +246,7 @@ export class Replicator {
       }
     } catch (cause) {
       thrown = { cause }
-      // The reply says it too, and is easily ignored.
+      // Log the error too, because callers easily ignore the reply.
       this.functionFailed(cause)
     }
     const entry = known ?? this.table.find(key.name)
@@ -262,14 +259,14 @@ export class Replicator {
     if (thrown !== undefined) done({ type: 'Threw', cause: thrown.cause })
     else if (entry === undefined) done({ type: 'Success' })
     else {
-      // What it wanted may be here because somebody else wrote it, who has told nobody but this node. So a
-      // write that changed nothing is on the others once all that is here is there.
+      // An update may change nothing because another node's equal write has reached only this node. So the quorum must
+      // acknowledge the whole local value.
       if (!hasChanged && consistency.type !== 'WriteLocal') this.#share(entry)
       this.#startWrite(entry, hasChanged ? from : 0, entry.changes, consistency, done)
     }
   }
 
-  /** Deletes `key`, with everything that was written to it by now. */
+  /** Deletes `key`, and calls `done` with the result. */
   delete(key: AnyKey, consistency: WriteConsistency, done: (result: WriteResult) => void): void {
     this.find(key)
     const from = this.table.find(key.name)?.changes ?? 0
@@ -282,7 +279,7 @@ export class Replicator {
     this.#startWrite(entry, from, entry.changes, consistency, done)
   }
 
-  /** Collects from others what they have of `key`; afterwards it is here. */
+  /** Merges the peers' values of `key` into the local replica, then calls `done`. */
   read(key: AnyKey, consistency: ReadConsistency, done: (result: ReadResult) => void): void {
     const { name } = key
     const isDeleted = this.find(key)?.isDeleted === true
@@ -301,7 +298,7 @@ export class Replicator {
     })
   }
 
-  /** Under `strict: 'warnings'`, a reply that is used as the value throws an error with the cure. */
+  /** Under `strict: 'warnings'`, makes the reply throw a helpful error if it is mistaken for the value. */
   explained<Reply extends { readonly type: string }>(reply: Reply): Reply {
     return this.#env.tracer?.listener.isStrict ? refuseReads(reply) : reply
   }
@@ -337,7 +334,7 @@ export class Replicator {
       this.#env.tracer === undefined
         ? reply
         : this.#watch({ name: entry.name, from, upTo }, consistency, reply)
-    // What the others say comes first, so that the disk has worked meanwhile.
+    // Await the local store after the quorum, since its write runs in the meantime.
     const doneHere = (result: WriteResult): void => {
       if (this.durable === undefined) done(result)
       else {
@@ -401,7 +398,7 @@ export class Replicator {
 
   // ---- sending ----
 
-  /** The end of a turn: sends what is due, acknowledges what came, tells listeners what changed. */
+  /** Ends a turn: sends queued changes and acknowledgements, and notifies listeners. */
   flush(): void {
     this.#send()
     if (!this.#isResendRunning && this.#dissemination.isWaiting) {
@@ -447,7 +444,7 @@ export class Replicator {
   // ---- messages from other replicas ----
 
   receive(from: UniqueAddress, message: ReplicatorMessage): void {
-    // Messages come in runs from one link, and a new key would be hashed for each of them.
+    // Cache the node key: consecutive messages usually share a sender, and each new string would need hashing.
     if (from !== this.#sender?.from) this.#sender = { from, node: nodeKey(from) }
     const { node } = this.#sender
     if (!this.members.accepts(node)) {
@@ -478,7 +475,7 @@ export class Replicator {
         this.#refusedBy(node, message)
         return
       case 'Read':
-        // A node that is not complete keeps silent: it may have lost what it would have answered.
+        // Do not reply before the initial sync ends: a restart may have lost acknowledged writes.
         if (this.members.isComplete) this.#readReplies.start(from, message)
         return
       case 'ReadPart':
@@ -524,7 +521,7 @@ export class Replicator {
     }
   }
 
-  /** `source`: the node it came from; undefined when several have answered. */
+  /** Merges received state. `source` is the sending node, or undefined for a read reply. */
   #merge(name: string, message: MessageOf<'Delta' | 'ReadPart'>, source?: string): MergeOutcome {
     const { valueType, state, layout } = message
     const hasRights = valueType === BoundedCounter.typeName
@@ -542,18 +539,18 @@ export class Replicator {
     const entry = hasRights && this.table.find(name)
     if (entry && rightsIn(entry) > before)
       this.#housekeeping.values.returnSurplus(entry, before, this.#housekeeping.isMember)
-    // A transfer to the predecessor may arrive late, from another node's copy.
+    // Rights transferred to this node's previous process may arrive late, from another node's store.
     if (entry && outcome === 'Changed') this.#housekeeping.inheritRights([entry])
     return outcome
   }
 
-  /** Does what may change the key, and sees to it that what is new goes on to others where it has to. */
+  /** Runs `take` to apply a received change, and forwards anything new if `areNeighbours` is set. */
   #taking<T>(name: string, source: string | undefined, take: () => T): T {
-    // What a node sends so that this one catches up, the others have.
+    // Data from the initial sync needs no forwarding, since the other nodes have it.
     const isNews =
       this.members.isComplete || (source !== undefined && this.members.hasAllOf(source))
     if (!this.#dissemination.passesOn || !isNews) return take()
-    // What is sent reaches up to the latest change: so first what is due, or it would take this back with it.
+    // Flush first: deltas extend to the latest change, and would echo this one to its source.
     this.#dissemination.flush(this.#env.now())
     const from = this.table.find(name)?.changes ?? 0
     const result = take()
@@ -565,7 +562,7 @@ export class Replicator {
     return result
   }
 
-  /** `node` has sent all it had. */
+  /** Handles the end of the initial sync from `node`. */
   #completed(from: UniqueAddress, node: string, message: MessageOf<'Complete'>): void {
     this.members.gotAllFrom(node)
     this.#removals.inherit(message.forgottenBefore)
@@ -574,7 +571,7 @@ export class Replicator {
       this.#env.log.warn(fields, SETTINGS_DIFFER[name])
     }
     this.#acknowledge(from, message.number)
-    // It has looked at what is here, and asked for what it lacked.
+    // The peer has already compared both replicas, and requested what it lacked.
     this.#dissemination.peer(node)?.wasCompared()
     this.#catchUp.goOn()
   }
@@ -582,7 +579,7 @@ export class Replicator {
   #deltaReceived(from: UniqueAddress, node: string, message: MessageOf<'Delta'>): void {
     const { name, number, pieces, layout } = message
     const state = this.#pieces.end(node, number, pieces, message.state)
-    // Something was lost on the way: it is not acknowledged, and comes again.
+    // A piece was lost. Without an acknowledgement, the sender resends the delta.
     if (state === undefined) return
     this.counters.deltasReceived++
     this.counters.bytesReceived += state.length + (layout?.length ?? 0) + name.length
@@ -600,7 +597,7 @@ export class Replicator {
     this.#taken(from, message)
   }
 
-  /** Acknowledged means as safe as the key has to be: on disk, if it is durable. */
+  /** Acknowledges a received change, after storing it if the key is durable. */
   #taken(from: UniqueAddress, { name, number }: MessageOf<'Delta' | 'Deletion'>): void {
     const entry = this.durable && this.table.find(name)
     if (entry === undefined) {
@@ -631,7 +628,7 @@ export class Replicator {
 
   #refusedBy(node: string, { number, reason }: MessageOf<'Refused'>): void {
     if (reason === 'NotStored') {
-      // It stays unacknowledged, so it comes again in its time.
+      // The message stays unacknowledged, so it is resent later.
       const sent = this.#dissemination.peer(node)?.sentAs(number)
       if (sent !== undefined) this.#writes.notStored(node, sent)
       return
@@ -645,8 +642,7 @@ export class Replicator {
   // ---- loading durable keys ----
 
   /**
-   * Brings back durable keys; before that nothing else may be asked of it. Rejects with STORE_NOT_LOADED, and may
-   * be called again then.
+   * Loads durable keys, and must finish before any other call. Rejects with STORE_NOT_LOADED, and can then be retried.
    */
   async load(): Promise<void> {
     const recovery = this.#recovery
@@ -661,7 +657,7 @@ export class Replicator {
     )
   }
 
-  /** What the others have is here; now it can be said what the store of this node is still good for. */
+  /** Restores or discards the remaining stored records, once the peers' data has arrived. */
   async #recover(recovery: Recovery, before: Header): Promise<void> {
     const outlivedMs = this.#housekeeping.rejoined(before)
     const outcome = await recovery.decide(this.#forgottenBefore, outlivedMs)
@@ -689,14 +685,14 @@ export class Replicator {
     this.#housekeeping.inheritRights()
   }
 
-  /** For a launcher that has ended the process that last had this node's store. Call it before the node joins. */
+  /** Declares that the store's previous process has been terminated. A launcher calls this before the node joins. */
   predecessorIsGone(): void {
     this.#housekeeping.succession.isPredecessorGone = true
   }
 
   // ---- ticks ----
 
-  /** One round of repair with one random node; not with those that much is on its way to anyway. */
+  /** Starts an anti-entropy round with a random peer that has no large backlog. */
   gossipTick(): void {
     this.#repair.tick()
     this.#housekeeping.inheritance.resend()
@@ -710,16 +706,16 @@ export class Replicator {
     const others = this.members.others.filter((each) => this.#dissemination.isQuiet(each))
     const node = others[this.#env.below(others.length)]
     if (node === undefined) return
-    // A second member would send everything too. A WeaklyUp node has no other way to get the data.
+    // During the initial sync, a second peer would send everything again. But a WeaklyUp node gets data no other way.
     if (!this.#catchUp.mayCompareWith(nodeKey(node)) && this.members.status !== 'WeaklyUp') return
     this.counters.repairRounds++
     this.#repair.begin(nodeKey(node), false)
   }
 
-  /** Forgets removals that are old enough, and notes on disk that this node runs. */
+  /** Drops old tombstones, and refreshes the store's liveness timestamp. */
   sweepTick(): void {
     this.table.collect(this.#forgottenBefore)
-    // Until the node has heard what was removed meanwhile, its store is as old as it was.
+    // Until the initial sync delivers the missed removals, the store must keep its old timestamp.
     if (this.isComplete) this.durable?.alive()
   }
 
@@ -732,7 +728,7 @@ export class Replicator {
     this.update(Probe, count, PROBED, ({ type }) => done(type === 'Success'))
   }
 
-  /** Forgets what all have to forget together. */
+  /** Runs cluster-wide garbage collection, the heap check and compaction. */
   housekeepingTick(standing: Standing): void {
     this.#housekeeping.tick(standing)
     this.#heapWatch.check()
@@ -741,12 +737,12 @@ export class Replicator {
     }
   }
 
-  /** A `grantOnDemand` for this key starts or ends. */
+  /** Records the start or end of a `grantOnDemand` for this key. */
   granting(name: string, change: 1 | -1): void {
     if (this.#housekeeping.granters.granting(name, change)) this.#housekeeping.grantsChanged()
   }
 
-  /** See `DistributedData`. */
+  /** See `DistributedData.retire`. */
   retire(replica: string): void {
     this.#housekeeping.retire(replica)
   }
@@ -759,7 +755,7 @@ export class Replicator {
       this.#housekeeping.memberChanged(change)
       if (change.type === 'Joined') {
         this.#dissemination.add(change.node, change.isNeighbour)
-        // It may have asked before it was known here.
+        // Prompt the new member, whose sync request was ignored if it came before this node saw the join.
         if (this.members.isComplete) this.#repair.begin(nodeKey(change.node), false)
       } else {
         this.#dissemination.remove(change.node)
@@ -773,25 +769,25 @@ export class Replicator {
     this.#env.soon()
   }
 
-  /** `node` can be reached again. */
+  /** Resumes sending to a node that is reachable again. */
   reachable(node: UniqueAddress): void {
     this.#dissemination.peer(nodeKey(node))?.reachable()
     this.#env.soon()
   }
 
-  /** All that was there before this node is here. */
+  /** Whether this node has finished its initial sync. */
   get isComplete(): boolean {
     return this.members.isComplete && !this.members.wasClockBehind
   }
 
-  /** True when all nodes have acknowledged everything that was written here. */
+  /** Whether all peers have acknowledged all local writes. */
   get isDrained(): boolean {
     return this.#dissemination.isDone
   }
 
   /**
-   * This node is leaving: passes on its facts, and its rights to one of `staying`. Returns a test of whether
-   * the node can go. It skips members without a replicator.
+   * Passes this leaving node's housekeeping facts to its peers, and its counter rights to one of `staying`. Returns a
+   * completion check, which ignores members without a replicator.
    */
   handOver(staying: readonly UniqueAddress[], awaitsWrites: boolean): () => boolean {
     const housekeeping = this.#housekeeping
@@ -813,7 +809,7 @@ export class Replicator {
       })
   }
 
-  /** Calls `resolve` at the end of the turn in which `isReached` holds; returns how to give up. */
+  /** Calls `resolve` at the end of the turn in which `isReached` holds. Returns a cancel function. */
   when(isReached: () => boolean, resolve: () => void): () => void {
     this.#env.soon()
     const waiter = { isReached, resolve }
@@ -823,7 +819,7 @@ export class Replicator {
     }
   }
 
-  /** Resolves when what changed until now is on disk, as far as it has to be, and the store is closed. */
+  /** Stores the pending changes of durable keys, then closes the store. */
   async close(isLast: boolean): Promise<void> {
     this.#housekeeping.close(isLast)
     this.#recovery?.stop()
@@ -831,7 +827,7 @@ export class Replicator {
     await this.durable?.close()
   }
 
-  /** No timers, no messages any more. */
+  /** Cancels the send timers permanently. */
   stop(): void {
     this.#isResendRunning = true
     this.#isGoingOn = true
@@ -839,7 +835,7 @@ export class Replicator {
     this.#env.timers.cancel(this.#goOn)
   }
 
-  /** How well the other nodes keep up. */
+  /** Returns each peer's replication lag. */
   lags(): Iterable<PeerMetrics> {
     return this.#dissemination.lags(this.#env.now())
   }

@@ -7,27 +7,27 @@ import type { Entry } from './replica-table.ts'
 import type { ChangedNames, NameIn } from './subscriptions/changed-names.ts'
 import type { Heard } from './subscriptions/subscriptions.ts'
 
-/** Why a write or a read did not get the answers it asked for. */
+/** Why a write or read missed its consistency level. */
 export type ShortfallReason =
-  /** Not in time. */
+  /** Too few replicas replied within `timeoutMs`. */
   | 'Timeout'
-  /** There are not enough members, or too many of them cannot. */
+  /** There are too few members, or too many refused. */
   | 'NotEnoughReplicas'
 
-/** Why nothing was asked of anybody. */
+/** Why this node rejected a call locally. */
 export type RefusalOfCall =
   | 'KeyHasOtherType'
   /** This node cannot load its durable keys, and takes no part in replication until it can. */
   | 'StoreNotLoaded'
 
-/** The write is on as many nodes as it asked for. */
+/** The write has reached its consistency level. */
 export interface UpdateSuccess<T extends Crdt, View> {
   readonly type: 'UpdateSuccess'
   readonly key: Key<T, View>
 }
 /**
- * Unknown, not failed: the write is applied here, still spreads, and may be on enough nodes already.
- * Nothing is rolled back.
+ * The write was not confirmed, but is not rolled back. It is applied locally, still spreads, and may already be on
+ * enough nodes.
  */
 export interface UpdateTimeout<T extends Crdt, View> {
   readonly type: 'UpdateTimeout'
@@ -35,22 +35,22 @@ export interface UpdateTimeout<T extends Crdt, View> {
   readonly reason: ShortfallReason
 }
 /**
- * The function given to the update threw, and what it changed before stays; or the update was refused, and
- * nothing has changed: the `cause` is a `ReplicatorError` then, such as STORE_NOT_LOADED or TOO_MANY_KEYS.
+ * Either the update's callback threw, and its earlier changes stay, or the update was rejected without effect. After a
+ * rejection, `cause` is a `ReplicatorError`, such as STORE_NOT_LOADED or TOO_MANY_KEYS.
  */
 export interface ModifyFailure<T extends Crdt, View> {
   readonly type: 'ModifyFailure'
   readonly key: Key<T, View>
   readonly cause: unknown
 }
-/** The key was deleted, and cannot be used again before all members know. */
+/** The key was deleted, and is unusable until all members have the deletion. */
 export interface DataDeleted<T extends Crdt, View> {
   readonly type: 'DataDeleted'
   readonly key: Key<T, View>
 }
 /**
- * The key is durable, and the disk of this node, or of too many others, could not take the write. It is
- * applied here, still spreads, and is written as soon as that works: unknown, not failed.
+ * This node, or too many others, failed to store a write to a durable key. The write is applied locally, still spreads,
+ * and is stored once the store recovers.
  */
 export interface StoreFailure<T extends Crdt, View> {
   readonly type: 'StoreFailure'
@@ -64,18 +64,18 @@ export type UpdateReply<T extends Crdt, View> =
   | ModifyFailure<T, View>
   | DataDeleted<T, View>
 
-/** `value` is the replica itself, not a copy: it goes on changing. */
+/** The read succeeded. `value` is the live replica, not a copy. */
 export interface GetSuccess<T extends Crdt, View> {
   readonly type: 'GetSuccess'
   readonly key: Key<T, View>
   readonly value: View
 }
-/** Nobody who was asked has ever heard of the key. */
+/** None of the replicas that were read has the key. */
 export interface NotFound<T extends Crdt, View> {
   readonly type: 'NotFound'
   readonly key: Key<T, View>
 }
-/** Too few members answered, or the read was refused. */
+/** Too few members replied, or the read was refused. */
 export interface GetFailure<T extends Crdt, View> {
   readonly type: 'GetFailure'
   readonly key: Key<T, View>
@@ -88,14 +88,14 @@ export type GetReply<T extends Crdt, View> =
   | GetFailure<T, View>
   | DataDeleted<T, View>
 
-/** The deletion is on as many nodes as it asked for. */
+/** The deletion has reached its consistency level. */
 export interface DeleteSuccess<T extends Crdt, View> {
   readonly type: 'DeleteSuccess'
   readonly key: Key<T, View>
 }
 /**
- * Unknown, not failed: the deletion is done here and still spreads. Except when it was refused
- * (`RefusalOfCall`): then the key is left alone.
+ * The deletion was not confirmed, but is applied locally and still spreads. If `reason` is a `RefusalOfCall`, nothing
+ * was deleted.
  */
 export interface ReplicationDeleteFailure<T extends Crdt, View> {
   readonly type: 'ReplicationDeleteFailure'
@@ -109,7 +109,7 @@ export type DeleteReply<T extends Crdt, View> =
   | StoreFailure<T, View>
   | DataDeleted<T, View>
 
-/** What a subscriber hears. `value` is the replica itself; `changed` names the entries that changed. */
+/** A notification to a subscriber. `value` is the live replica; `changed` names the changed entries. */
 export type SubscribeReply<T extends Crdt, View> =
   | {
       readonly type: 'Changed'
@@ -118,11 +118,11 @@ export type SubscribeReply<T extends Crdt, View> =
       readonly changed: ChangedNames<NameIn<View>>
     }
   | { readonly type: 'Deleted'; readonly key: Key<T, View> }
-  /** Nobody has used the key for as long as the settings say; it may come into being again. */
+  /** No node used the key for `expireAfterMs`. It can be created again. */
   | { readonly type: 'Expired'; readonly key: Key<T, View> }
 
 /**
- * The messages that a subscriber of a key receives: `Changed`, `Deleted` and `Expired`.
+ * The messages that an actor receives after {@link Replicate.subscribe}: `Changed`, `Deleted` and `Expired`.
  *
  * @typeParam K - The type of the key, or a union of several.
  * @example
@@ -134,32 +134,32 @@ export type SubscribeReply<T extends Crdt, View> =
 export type SubscribeReplyOf<K extends AnyKey> =
   K extends Key<infer T, infer View> ? SubscribeReply<T, View> : never
 
-/** The answer to `GetKeyIds`: names of all keys that are not deleted. */
+/** The reply to `GetKeyIds`: the names of all undeleted keys. */
 export interface KeyIds {
   readonly type: 'KeyIds'
   readonly keyIds: ReadonlySet<string>
 }
 /**
- * The answer to `GetReplicaCount`: how many replicas majorities are counted among, the one that answers
- * included; 0 until its node is a member.
+ * The reply to `GetReplicaCount`: how many replicas count for majorities, including this one; 0 until this node is a
+ * member.
  */
 export interface ReplicaCount {
   readonly type: 'ReplicaCount'
   readonly count: number
 }
 
-/** What became of a write: applied or not, and on how many nodes. */
+/** The internal outcome of an update or deletion. */
 export type WriteResult =
   | ReadResult
   | { readonly type: 'StoreFailure' }
   | { readonly type: 'Deleted' }
   | { readonly type: 'Threw'; readonly cause: unknown }
-/** What became of a read. The value itself is then read here. */
+/** The internal outcome of a read. The value is in the local replica. */
 export type ReadResult =
   | { readonly type: 'Success' }
   | { readonly type: 'Shortfall'; readonly reason: ShortfallReason }
 
-/** What the outcome of a quorum means for who asked for it. */
+/** Converts a quorum's outcome to a read or write result. */
 export function resultOf(outcome: Outcome): ReadResult
 export function resultOf(outcome: Outcome | 'StoreFailure'): WriteResult
 export function resultOf(outcome: Outcome | 'StoreFailure'): WriteResult {
@@ -167,7 +167,7 @@ export function resultOf(outcome: Outcome | 'StoreFailure'): WriteResult {
   return { type: 'Shortfall', reason: outcome === 'Timeout' ? outcome : 'NotEnoughReplicas' }
 }
 
-// Inside, nothing knows the types of keys; replies get them back where they leave this package.
+// These replies are untyped. The public API casts them to the key's type.
 
 export function updateReply(key: AnyKey, result: WriteResult): UpdateReply<Crdt, unknown> {
   switch (result.type) {
@@ -205,7 +205,7 @@ export function deleteReply(key: AnyKey, result: WriteResult): DeleteReply<Crdt,
   }
 }
 
-/** Reads the value here, after a read has collected what others have. */
+/** Builds the reply from the local replica, after a read has merged the peers' values. */
 export function getReply(
   key: AnyKey,
   result: ReadResult,
@@ -245,7 +245,7 @@ export function subscribeReply(
   return { type: entry.isExpired ? 'Expired' : 'Deleted', key }
 }
 
-/** The key of what a listener to a prefix hears. A key that was deleted before it was seen here has no type. */
+/** Builds the key for a prefix subscriber's notification. The type is unknown if this node saw only the deletion. */
 export function keyHeardOf({ name, entry }: Heard): Key<Crdt, unknown> {
   return { name, type: entry.type ?? UNKNOWN_TYPE }
 }
@@ -257,7 +257,10 @@ export const UNKNOWN_TYPE: CrdtType<Crdt> = {
   },
 }
 
-/** Adds the read methods of the CRDTs, which throw. They are not enumerable, so the reply compares and prints as before. */
+/**
+ * Adds throwing stubs of the CRDTs' read methods to a reply. They are non-enumerable, so comparing and printing are
+ * unaffected.
+ */
 export function refuseReads<Reply extends { readonly type: string }>(reply: Reply): Reply {
   const value = (): never => {
     throw new TypeError(

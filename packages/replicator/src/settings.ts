@@ -4,63 +4,58 @@ import { type Crdt, type CrdtType, VALUE_BYTES_LIMIT, VALUE_BYTES_MAX } from '@t
 import type { DurableSettings } from './durable/durable-store.ts'
 import { ReplicatorError } from './errors.ts'
 
-/** Settings of one replica; what cannot work is refused (INVALID_SETTING). */
+/** The settings of one node's replicator. Invalid values throw INVALID_SETTING. */
 export interface ReplicatorSettings {
   /** How often to compare digests with one random node, in milliseconds. Repairs what deltas missed. */
   readonly gossipIntervalMs: number
-  /** What was sent and not acknowledged for this long is sent again, in milliseconds; doubles while nothing comes back. */
+  /** Milliseconds before unacknowledged changes are resent. The delay doubles while the peer is unresponsive. */
   readonly resendMs: number
-  /** Most bytes of state in one message; larger values travel in several. */
+  /** The maximum bytes of state per message. Larger values are split. */
   readonly messageBytesMax: number
   /**
-   * Most bytes of one value that this node puts into a register or map, or adds to a set: from 1 KiB to
-   * 960 KiB. An update with a larger one gets a `ModifyFailure` (INVALID_VALUE); everything else goes on.
-   * What others have written is taken all the same. Default 512 KiB.
+   * The maximum size of one value written to a register, map or set: 1 to 960 KiB, in bytes. A larger value fails only
+   * its own update, with `ModifyFailure` (INVALID_VALUE). Values from other nodes are still accepted. Default 512 KiB.
    */
   readonly valueBytesMax: number
-  /** Most bytes on their way to one node; what does not fit waits for acknowledgements. */
+  /** The maximum unacknowledged bytes in flight to one node. Further changes wait. */
   readonly windowBytes: number
   /**
-   * Most keys of this node, deleted ones included until they are forgotten. An update that would make
-   * another one gets a `ModifyFailure` (TOO_MANY_KEYS). Keys that others have made are taken all the same.
+   * The maximum number of keys on this node, including tombstones of deleted keys. Creating another gives
+   * `ModifyFailure` (TOO_MANY_KEYS). Keys from other nodes are still accepted.
    */
   readonly keysMax: number
-  /**
-   * How often to write something small and see how long it takes until all members have it, in
-   * milliseconds: `convergenceMs` of the metrics. Default: never.
-   */
+  /** Milliseconds between the small test writes that measure the `convergenceMs` metric. Default: no such writes. */
   readonly probeIntervalMs?: number
   /**
-   * How long removals are remembered, in milliseconds: longer than any node should be away. The same on all
-   * nodes; who meets one with another value logs a warning.
+   * How long removals are remembered, in milliseconds. It should exceed any node's downtime. Use the same value on all
+   * nodes; a mismatch logs a warning.
    */
   readonly tombstoneMs: number
   /**
-   * How long after its removal the leader takes over what a member wrote into counters and the like, in
-   * milliseconds during which all members could be reached: by then it has spread.
+   * Milliseconds before the leader takes over a removed member's share of counters and similar values. Only time with
+   * all members reachable counts, so that its writes have spread.
    */
   readonly pruneAfterMs: number
   /**
-   * Keys that go when no node has read or written them for so many milliseconds, by name or, with a `*`
-   * at the end, by how their names begin. Default: none. The same on all nodes; who meets one with others
-   * logs a warning. After a member has crashed, the time starts again for all keys.
+   * Expires keys that no node has read or written for the given milliseconds, by key name. A trailing `*` matches any
+   * suffix. Default: none. Use the same value on all nodes; a mismatch logs a warning. A member's crash restarts the
+   * time for all keys.
    */
   readonly expireAfterMs: Readonly<Record<string, number>>
   /**
-   * Whether two members tell each other of changes; what one hears it passes on to its other neighbours.
-   * For clusters in which not every two nodes should talk much, such as those of several regions. The same
-   * on all nodes, for `(a, b)` as for `(b, a)`; every member should be reached over neighbours, or it
-   * depends on repair. Two nodes that do not agree on it log a warning. Default: everybody tells everybody, which
-   * takes the fewest bytes in all.
+   * Whether two members send changes directly to each other. Each forwards received changes to its other neighbours.
+   * Use it to limit traffic, such as between regions. It must be symmetric and equal on all nodes; a mismatch logs a
+   * warning. Members not connected through neighbours depend on anti-entropy. Default: all members are neighbours,
+   * which sends the fewest bytes overall.
    */
   readonly areNeighbours?: (a: Member, b: Member) => boolean
-  /** Types of values beyond those this package brings, so that replicas of them are taken from others. */
+  /** Custom CRDT types, so that this node can decode their values from other nodes. */
   readonly types: readonly CrdtType<Crdt>[]
   /** Keys that are also kept on disk. Default: none. */
   readonly durable?: DurableSettings
 }
 
-/** What holds unless it was started with other settings. */
+/** The defaults for omitted replicator settings. */
 export const defaultReplicatorSettings: ReplicatorSettings = {
   gossipIntervalMs: 2_000,
   resendMs: 500,
@@ -74,7 +69,9 @@ export const defaultReplicatorSettings: ReplicatorSettings = {
   types: [],
 }
 
-/** Fills in defaults and refuses what cannot work, unknown names included: `durabel` would store nothing. */
+/**
+ * Fills in defaults and validates. Unknown names throw too, since a typo like `durabel` would silently store nothing.
+ */
 export function replicatorSettings(
   overrides: Partial<ReplicatorSettings> = {},
 ): ReplicatorSettings {
@@ -129,13 +126,16 @@ export function replicatorSettings(
   return settings
 }
 
-/** Smaller values are not always measured. */
+/** The lowest allowed `valueBytesMax`, because smaller values are not always measured. */
 const VALUE_BYTES_LEAST = 1_024
 
-/** A message larger than this is never sent: the frame around it would break the link. */
+/** The hard limit on a message's state. A larger frame would break the link. */
 export const MESSAGE_BYTES_LIMIT: number = 1_024 * 1_024
 
-/** Whether Troupe itself owns the key: shard homes, remembered entities, the probe. Expiry and `keysMax` spare these. */
+/**
+ * Whether the key is internal to Troupe: shard allocations, remembered entities or the convergence probe. These are
+ * exempt from expiry and `keysMax`.
+ */
 export function isRuntimeKey(name: string): boolean {
   return RUNTIME_KEY.test(name)
 }
@@ -143,8 +143,8 @@ export function isRuntimeKey(name: string): boolean {
 const RUNTIME_KEY = /^(sharding(-locations)?\||shard-\|daemon\||shard-.+\|\d+\|\d+$|troupe\/probe$)/
 
 /**
- * What was said about keys, by name, or by pattern: one that ends with `*` means all keys that begin
- * with what comes before it. The name itself counts first, then the longest pattern.
+ * Maps key names or patterns to values. A trailing `*` matches any suffix. An exact name wins, then the longest
+ * pattern.
  */
 export class KeyPatterns<T> {
   readonly #names: ReadonlyMap<string, T>

@@ -1,3 +1,3 @@
-// For Troupe's own packages. It may change in any release.
+// Internal API for Troupe's own packages, which may change in any release.
 export { inPlaceCheckOf, replicatorOf } from './distributed-data.ts'
 export { isRuntimeKey } from './settings.ts'

@@ -44,7 +44,7 @@ export class UpdateCallback {
   }
 }
 
-/** In a test, advises listing the custom type of a new key. */
+/** Warns in tests if a new key's custom CRDT type is missing from the setting `types`. */
 export function adviseOnType(env: Environment, { name, type: { typeName } }: AnyKey): void {
   if (env.tracer === undefined || crdtTypeNamed(typeName) !== undefined) return
   if (env.settings.types.some((type) => type.typeName === typeName)) return
@@ -54,7 +54,7 @@ export function adviseOnType(env: Environment, { name, type: { typeName } }: Any
   )
 }
 
-/** What it changes after its first `await` would be on this node alone, and nobody would notice. */
+/** Creates the error for an async callback, whose changes after an `await` would silently stay local. */
 function asyncUpdate(name: string): ReplicatorError {
   return new ReplicatorError(
     'ASYNC_UPDATE',
