@@ -10,26 +10,26 @@ import type {
   ShardHost,
 } from './shard-allocation.ts'
 
-/** An allocation that has to ask somebody: an actor, a database, a service. */
+/** An allocation strategy that consults an actor, a database or a service. */
 export interface AsyncAllocation {
-  /** The node for a shard without a home, one of those of `hosts`. Undefined: the one with the fewest shards. */
+  /** Chooses one of `hosts` for an unallocated shard. Undefined selects the node with the fewest shards. */
   allocate(shard: ShardId, hosts: readonly ShardHost[]): Promise<UniqueAddress | undefined>
-  /** Which shards should leave their home, the most urgent first. Default: none. */
+  /** Returns the shards to move, most urgent first. Default: none. */
   rebalance?(hosts: readonly ShardHost[]): Promise<readonly ShardId[]>
-  /** How long each answer may take, in milliseconds; messages for the shard wait meanwhile. */
+  /** The timeout of each call, in milliseconds. A shard's messages are buffered while `allocate` runs. */
   readonly timeoutMs: number
 }
 
 /**
- * Has an allocation that takes its time decide. Without an answer in time, or with one that makes no
- * sense by then, a shard goes to the node with the fewest, and the log says so. What `rebalance` finds is
- * done one `rebalanceMs` later.
+ * Adapts an asynchronous allocation strategy. If `allocate` fails or times out, a warning is logged, and the shard goes
+ * to the node with the fewest shards. It also goes there if the chosen node is unavailable. The result of `rebalance`
+ * is applied one `rebalanceMs` later.
  */
 export function asyncAllocation(asked: AsyncAllocation): AllocationStrategy {
   return (context) => new Answers(asked, context)
 }
 
-/** Questions that are open, and answers that were not used yet. */
+/** Tracks pending calls of the strategy, and caches their results until the coordinator collects them. */
 class Answers implements ShardAllocation {
   readonly #asked: AsyncAllocation
   readonly #context: AllocationContext
@@ -72,7 +72,7 @@ class Answers implements ShardAllocation {
     return []
   }
 
-  /** Calls `answered` once: with the answer, or with undefined when there is none in time. */
+  /** Calls `answered` once: with the result, or with undefined after a failure or timeout. */
   #ask<T>(question: () => Promise<T>, what: string, answered: (answer?: T) => void): void {
     const { system, typeName } = this.#context
     const { timers } = system.platform
@@ -90,7 +90,7 @@ class Answers implements ShardAllocation {
     const fire = (): void => end(undefined, late)
     const timer = timerTask(fire)
     timers.start(timer, this.#asked.timeoutMs)
-    // An allocation that throws at once has failed like any other.
+    // The async wrapper turns a synchronous exception into a rejection.
     void (async () => question())().then(
       (answer) => end(answer),
       (error: unknown) => end(undefined, error ?? late),

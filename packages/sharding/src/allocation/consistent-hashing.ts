@@ -2,13 +2,11 @@ import { hashOf, type ShardId } from '../shard-id.ts'
 import type { ShardAllocation, ShardHost } from './shard-allocation.ts'
 
 /**
- * A shard lives where the hash of its number and the nodes' addresses says. Types with the same number of
- * shards, role and this allocation have entities of equal ids on the same node, always: an order beside
- * its customer. When a node comes or goes only its own shards move. Nodes get about as many shards, not
- * exactly; more shards even it out.
+ * Allocates shards by hashing their number with the nodes' addresses. If two types use it with the same shard count and
+ * role, entities with equal ids share a node, such as an order and its customer. When a node joins or leaves, only its
+ * own shards move. The distribution is approximately even, and improves with more shards.
  *
- * Source: highest random weight (Thaler and Ravishankar, 1998): each node draws a number for the shard,
- * the highest wins. It needs no ring.
+ * Uses rendezvous hashing (Thaler and Ravishankar, 1998), which needs no ring: the node with the highest hash wins.
  */
 export function consistentHashing(): ShardAllocation {
   return {
@@ -39,7 +37,7 @@ function winner(shard: ShardId, hosts: Weighed): ShardHost | undefined {
   return best
 }
 
-/** Every bit of the number changes about half of the result's: the finalizer of MurmurHash3. */
+/** Applies MurmurHash3's finalizer, so that each input bit flips about half the output bits. */
 function mix(number: number): number {
   let hash = number
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)

@@ -4,8 +4,8 @@ import { leastLoaded } from './least-shards.ts'
 import type { AllocationContext, ShardAllocation, ShardHost } from './shard-allocation.ts'
 
 /**
- * The replicated map from which `externalAllocation` reads where the shards of a type should live: the
- * number of the shard as text, and the address of the node. Write to it from any node.
+ * Returns the key of the replicated map that {@link externalAllocation} reads. It maps shard numbers, as strings, to
+ * node addresses. Any node can write to it.
  */
 export function shardLocations(type: {
   readonly name: string
@@ -14,9 +14,9 @@ export function shardLocations(type: {
 }
 
 /**
- * Shards live where `shardLocations` says: close to what they read, say, or away from a node that will
- * be stopped. They follow when it changes. One that it says nothing of, or whose node cannot take it,
- * lives on the node with the fewest shards meanwhile, and is left there.
+ * Places shards as {@link shardLocations} specifies, such as near their data or away from a node to be stopped. Shards
+ * move when that map changes. A shard with no entry, or whose node is unavailable, goes to the node with the fewest
+ * shards and stays there meanwhile.
  */
 export function externalAllocation({ system, typeName }: AllocationContext): ShardAllocation {
   const data = DistributedData.get(system)

@@ -2,10 +2,9 @@ import type { ShardId } from '../shard-id.ts'
 import type { AllocationContext, ShardAllocation, ShardHost } from './shard-allocation.ts'
 
 /**
- * Every node gets as many shards as any other: a new home is the node with the fewest. During a rolling
- * update it is one that runs the newest version already, so that shards move once and not with every
- * node that is replaced. Such a node gets at most a quarter more than an even share, so that a canary does not
- * take all the shards of crashed nodes. The default.
+ * Allocates each shard to the node with the fewest. This is the default strategy. During a rolling update it prefers
+ * nodes on the newest version, so that shards move only once. Such a node gets at most a quarter more than an even
+ * share, so that a canary does not take all the shards of crashed nodes.
  */
 export function leastShards(context?: Pick<AllocationContext, 'shards'>): ShardAllocation {
   const total = context?.shards ?? Infinity
@@ -16,7 +15,7 @@ export function leastShards(context?: Pick<AllocationContext, 'shards'>): ShardA
 
 const SHARE_MAX = 1.25
 
-/** The node with the fewest shards among those of the newest version; the first among equals. */
+/** Returns the host with the fewest shards among those on the newest version. The first wins ties. */
 export function leastLoaded(hosts: readonly ShardHost[]): ShardHost | undefined {
   let best = hosts[0]
   for (const host of hosts) {
@@ -30,8 +29,8 @@ function compare(a: ShardHost, b: ShardHost): number {
 }
 
 /**
- * The shards beyond each node's fair share, from the fullest nodes first. Shares differ by at most one,
- * and who has more now keeps the larger share, so nothing moves that would not have to.
+ * Returns the shards beyond each node's fair share, fullest nodes first. Shares differ by at most one, and fuller nodes
+ * keep the larger share, to minimize moves.
  */
 function surplus(hosts: readonly ShardHost[]): readonly ShardId[] {
   const fullestFirst = [...hosts].sort((a, b) => b.shards.length - a.shards.length)
@@ -45,8 +44,8 @@ function surplus(hosts: readonly ShardHost[]): readonly ShardId[] {
 }
 
 /**
- * Orders versions of an application: numbers by value, so 1.10 is after 1.9, and everything else as
- * text. Below 0: `a` is the older one.
+ * Compares application versions: numeric parts by value, so 1.10 follows 1.9, and other parts as text. The result is
+ * negative if `a` is older.
  */
 export function compareVersions(a: string, b: string): number {
   if (a === b) return 0

@@ -4,43 +4,43 @@ import type { ShardId } from '../shard-id.ts'
 
 /** A node that may get shards: Up, reachable, and not leaving. */
 export interface ShardHost {
-  /** Which node it is. */
+  /** The node's address and uid. */
   readonly node: UniqueAddress
-  /** The version of the application there, as its cluster settings say. */
+  /** The `appVersion` in the node's cluster settings. */
   readonly appVersion: string
-  /** What lives there, or is on its way there. */
+  /** The shards allocated to the node, including pending allocations. */
   readonly shards: readonly ShardId[]
 }
 
 /**
- * Decides on which node a shard lives. Asked by the one coordinator of a type, which sees to everything
- * else: order, epochs, how many move at once, and that nothing moves while nodes join, leave, cannot be
- * reached, or run different versions of the application.
+ * Chooses the node for each shard. The entity type's coordinator calls it, and handles message order, epochs and the
+ * limit on concurrent moves. The coordinator does not rebalance while nodes join, leave, are unreachable or run
+ * different application versions.
  */
 export interface ShardAllocation {
   /**
-   * One of `hosts` (in a fixed order, never empty) for a shard that has no home. Undefined: not known
-   * yet; the shard's messages wait, and it is asked again within `retryMs`.
+   * Chooses one of `hosts` (sorted, never empty) for an unallocated shard. Return undefined to defer: the shard's
+   * messages are buffered, and the call is repeated within `retryMs`.
    */
   allocate(shard: ShardId, hosts: readonly ShardHost[]): ShardHost | undefined
   /**
-   * Which shards should leave their home, the most urgent first. Each goes where `allocate` says once
-   * its entities have stopped. Asked every `rebalanceMs` while nothing moves.
+   * Returns the shards to move, most urgent first. Each is passed to `allocate` once its entities have stopped. Called
+   * every `rebalanceMs` while no shard is moving.
    */
   rebalance(hosts: readonly ShardHost[]): readonly ShardId[]
 }
 
-/** What an allocation may know of the type it decides for. */
+/** Describes the entity type to its allocation strategy. */
 export interface AllocationContext {
-  /** Of the node that decides. */
+  /** The actor system of the coordinator's node. */
   readonly system: ActorSystem
   /** The name of the entity type. */
   readonly typeName: string
   /** How many shards the type has. */
   readonly shards: number
-  /** Has the coordinator ask at once for shards that wait for a home. */
+  /** Makes the coordinator retry deferred allocations immediately. */
   readonly decided: () => void
 }
 
-/** Makes the allocation of a coordinator; called once on each node that becomes one. */
+/** Creates a {@link ShardAllocation}. Called when a node becomes the coordinator. */
 export type AllocationStrategy = (context: AllocationContext) => ShardAllocation
