@@ -166,9 +166,8 @@ export const shardReportMutants: readonly Mutant[] = [
     name: 'both sides of a split run the same entities',
     report: 'akka #22870',
     file: at('coordinator/lost-shards'),
-    search: '    this.#lost.set(shard, { address, stoppedAt })\n  }\n\n  /** Somebody',
-    replacement:
-      '    this.#lost.set(shard, { address, stoppedAt: 0 * stoppedAt })\n  }\n\n  /** Somebody',
+    search: '    this.#lost.set(shard, { address, stoppedAt })\n  }',
+    replacement: '    this.#lost.set(shard, { address, stoppedAt: 0 * stoppedAt })\n  }',
     tests: recovery,
   },
 ]

@@ -26,9 +26,9 @@ import { ReplicatedHomes } from './replicated-homes.ts'
 import type { HomesToStore, StoredHomes } from './stored-homes.ts'
 import { Succession, type SuccessionEffect } from './succession.ts'
 
-/** What others may tell the coordinator of their node. */
+/** A command for the coordinator actor on the same node. */
 export type CoordinatorCommand =
-  /** The node leaves: somebody else has to decide from now on. Answered when he does, or nobody can. */
+  /** Hands over the coordinator role before this node leaves. Replies once a successor has taken over, or none can. */
   { readonly type: 'Resign'; readonly replyTo: ActorRef<'Done'> }
 
 type Message =
@@ -45,23 +45,23 @@ type Message =
   | { readonly type: 'RebalanceTick' }
   | { readonly type: 'ResignTimeout' }
 
-/** What a region tells the one that coordinates, once it has registered. */
+/** A message from a registered region to the acting coordinator. */
 type Request = Exclude<RegionMessage, { readonly type: 'Register' | 'TakeOver' | 'TookOver' }>
 
-/** What the coordinator and the rest of its node know of each other. */
+/** State shared between the coordinator actor and its node's other sharding actors. */
 export interface CoordinatorStatus {
-  /** Whether this node's region has had no reply from the node it takes for the coordinator. */
+  /** Whether this node's region has had no reply from the presumed coordinator. */
   readonly isUnanswered: () => boolean
-  /** Set by the coordinator: how many milliseconds each shard of a removed node still waits. */
+  /** Returns the milliseconds until each shard of a removed node can be reallocated. Set by the coordinator. */
   waiting: () => ReadonlyMap<ShardId, number>
 }
 
 /**
- * Runs on every node that may coordinate, and does nothing until it is this node's turn (see `Succession`).
- * Then it goes on with what its predecessors have stored.
+ * Creates the coordinator actor, which runs on every eligible node. It is idle until `Succession` elects this node, and
+ * then continues from its predecessors' stored allocations.
  *
- * A coordinator whose node leaves resigns before: it names the oldest node that stays, and waits until
- * that one coordinates. One that crashes is followed by the oldest node, once it is removed.
+ * A leaving coordinator hands over to the oldest remaining node, and waits for its confirmation. After a crash, the
+ * oldest node takes over once the crashed one is removed.
  */
 export function coordinatorActor(
   env: Environment,
@@ -86,20 +86,22 @@ export function coordinatorActor(
 class CoordinatorDriver {
   readonly #context: ActorContext<Message>
   readonly #env: Environment
-  /** The last registration of each node that cannot be accepted yet. Nodes beyond `EARLY_MAX` register again. */
+  /**
+   * The latest registration of each node that cannot be accepted yet. Beyond `EARLY_MAX`, nodes must register again.
+   */
   readonly #early = new Map<string, Registered>()
   readonly #removedNodes: RemovedNodes
   readonly #succession: Succession
   readonly #stored: ReplicatedHomes
   readonly #writer = new HomesWriter()
   readonly #status: CoordinatorStatus
-  /** There while it is our turn. */
+  /** Set while this node is the acting coordinator. */
   #acting: Coordinator | undefined
   #isOver = false
   #unansweredTicks = 0
-  /** How long moves that are under way are waited for; there once our node leaves. */
+  /** Until when the resignation waits for running handoffs. Set once this node is leaving. */
   #movesUntil: number | undefined
-  /** Who wants to know when somebody else coordinates; undefined once he does. */
+  /** The pending `Resign` request's reply address. */
   #resignReplyTo: ActorRef<'Done'> | undefined
   #successor: UniqueAddress | undefined
 
@@ -109,7 +111,7 @@ class CoordinatorDriver {
     this.#env = env
     this.#status = status
     const { network } = context.system.platform
-    // Under `troupe dev`, `retryMs` is shorter than a round trip to a slow node.
+    // Add the network delay that `troupe dev` injects, which can exceed `retryMs`.
     const timeoutMs = (): number =>
       2 * (settings.retryMs + ((network && injectedDelayMs.get(network)) ?? 0))
     this.#stored = new ReplicatedHomes(data, type.name, timeoutMs)
@@ -178,7 +180,9 @@ class CoordinatorDriver {
     }
   }
 
-  /** Without its coordinator the node would be in the way of everybody else's as long as it is a member. */
+  /**
+   * Shuts the node down after an unexpected stop, since it would block other coordinators while it remains a member.
+   */
   stopped(): void {
     const { cluster, type } = this.#env
     const { system } = cluster
@@ -192,7 +196,7 @@ class CoordinatorDriver {
   #clusterEvent(event: ClusterEvent): void {
     if (event.type === 'ClusterShuttingDown') {
       this.#isOver = true
-      // Nobody hears this node any more.
+      // Peers now ignore this node, so no handover can complete.
       this.#endResignation()
       return
     }
@@ -250,7 +254,7 @@ class CoordinatorDriver {
     }
   }
 
-  /** A failed call has the result undefined. */
+  /** Pipes the result of `call` to this actor, with undefined for a failure. */
   #pipe<T>(call: Promise<T>, toMessage: (result: T | undefined) => Message): void {
     this.#context.pipeToSelf(call, toMessage, () => toMessage(undefined))
   }
@@ -259,7 +263,7 @@ class CoordinatorDriver {
     const { term, predecessor } = this.#succession
     const { cluster, settings, type, rememberEntities: hostsAll } = this.#env
     const { self, log } = this.#context
-    // A new type that the oldest node has not started: its region was awaited already, and will not register.
+    // Wait less for a new type that the oldest node has not started, since its region will never register.
     const oldest = oldestHost(cluster.state, this.#env.coordinatorRole)
     const isAdded = homes.size === 0 && oldest?.uid !== cluster.self.uid
     const opensAt = this.#now() + settings.retryMs * (isAdded ? 0.5 : OPEN_AFTER_RETRIES)
@@ -270,7 +274,7 @@ class CoordinatorDriver {
       shards: settings.shards,
       decided: () => self.tell({ type: 'Tick' }),
     })
-    // A longer rebalanceMs than the default asks for few moves, so it is not overridden.
+    // A `rebalanceMs` above the default signals that few moves are wanted, so skip eager rebalancing then.
     const isEager = homes.size === 0 && settings.rebalanceMs <= defaultShardingSettings.rebalanceMs
     const coldStartUntil = isEager ? this.#now() + COLD_START_MS : -Infinity
     const start = { term, opensAt, allocation, hostsAll, coldStartUntil }
@@ -285,7 +289,7 @@ class CoordinatorDriver {
     }
     this.#takeEarly()
     if (predecessor !== undefined) this.#tookOver(predecessor)
-    // Nobody can know by himself that it is our turn already, or again.
+    // Regions cannot infer from membership alone that this node now coordinates.
     for (const { node } of this.#env.cluster.state.members) this.#sayWhoCoordinates(node)
   }
 
@@ -294,7 +298,7 @@ class CoordinatorDriver {
     this.#env.links.toCoordinator(predecessor, { type: 'TookOver', term })
   }
 
-  /** Has the region of `to` register where it should, if we know where that is. */
+  /** Tells the region on `to` which node coordinates, if that is known. */
   #sayWhoCoordinates(to: UniqueAddress): void {
     const { links, cluster } = this.#env
     const { holder, term } = this.#succession
@@ -344,7 +348,7 @@ class CoordinatorDriver {
     this.#carryOut(this.#acting.hostsChanged(view, this.#now()))
   }
 
-  /** `effects` is undefined while another node coordinates. */
+  /** Executes the coordinator's effects, which are undefined unless this node coordinates. */
   #carryOut(effects: readonly CoordinatorEffect[] | undefined): void {
     if (effects === undefined) return
     const homes: HomesToStore[] = []
@@ -399,7 +403,6 @@ class CoordinatorDriver {
 
   // ---- leaving ----
 
-  /** Our node leaves. */
   get #isResigning(): boolean {
     return this.#movesUntil !== undefined
   }
@@ -423,9 +426,9 @@ class CoordinatorDriver {
   }
 
   /**
-   * Also one whose turn comes while its node leaves hands on as soon as there is somebody who stays. Not
-   * while homes are being stored: the successor has to find them. And, if it does not take long, not while
-   * shards move: the successor would not know who holds messages back.
+   * Hands the coordinator role to a staying node if this node is leaving, even if it was elected only after `Resign`.
+   * Waits for pending writes, which the successor must read. Also waits briefly for running handoffs, since the
+   * successor would not know which regions are buffering.
    */
   #handOnIfReady(): void {
     if (this.#succession.stage === 'Resigned') {
@@ -440,7 +443,7 @@ class CoordinatorDriver {
     this.#handOn(this.#successor)
   }
 
-  /** There is nothing more to wait for. */
+  /** Replies to the pending `Resign`, and cancels its timeout. */
   #endResignation(): void {
     this.#resignReplyTo?.tell('Done')
     this.#resignReplyTo = undefined
@@ -477,11 +480,11 @@ class CoordinatorDriver {
     }
     if (message.type === 'Register') this.#registered({ from, message })
     else if (this.#acting?.knows(from) === true) this.#request(this.#acting, from, message)
-    // It takes us for its coordinator, and we are not, or do not know it (any more).
+    // This node is not the coordinator, or the region is unregistered, so prompt it to register.
     else this.#sayWhoCoordinates(from)
   }
 
-  /** Others may know earlier than we that it is our turn, or that they are members. */
+  /** Handles a registration, or defers it if this node is not yet coordinating or has not seen the sender join. */
   #registered(registered: Registered): void {
     const { from, message } = registered
     if (this.#acting === undefined) {
@@ -529,8 +532,8 @@ class CoordinatorDriver {
   }
 
   /**
-   * The oldest node may not have started this type, as in a rolling deploy that adds it. Other nodes then
-   * claim the coordinator's role, older ones first. `Succession` lets at most one of them succeed.
+   * Claims the coordinator role if the oldest node does not respond, as when a rolling deploy adds a type that it
+   * lacks. Older nodes try first, and `Succession` lets at most one succeed.
    */
   #volunteer(): void {
     const { cluster, coordinatorRole } = this.#env
@@ -544,7 +547,10 @@ class CoordinatorDriver {
     this.#perform(this.#succession.membersChanged(true))
   }
 
-  /** Regions look for the coordinator on the oldest node, which cannot redirect them without the type. */
+  /**
+   * Announces this coordinator to unregistered regions. They try the oldest node, which cannot redirect them if it
+   * lacks the type.
+   */
   #announce(acting: Coordinator): void {
     const { cluster, coordinatorRole } = this.#env
     const oldest = oldestHost(cluster.state, coordinatorRole)
@@ -558,18 +564,21 @@ class CoordinatorDriver {
   }
 }
 
-/** What a region has said of itself. */
+/** A region's registration and its sender. */
 interface Registered {
   readonly from: UniqueAddress
   readonly message: RegisterMessage
 }
 
 const EARLY_MAX = 1_000
-/** How long a new coordinator waits for regions that do not register, in retries. */
+/** How long a new coordinator waits for regions to register, in multiples of `retryMs`. */
 const OPEN_AFTER_RETRIES = 3
-/** How long after the first coordinator began a joining node counts as part of the cold start. */
+/**
+ * The length of a new cluster's cold start, during which joining nodes get their shards without waiting for
+ * `rebalanceMs`.
+ */
 const COLD_START_MS = 30_000
-/** How long one that leaves waits for its successor, in retries. */
+/** How long a leaving coordinator waits for its successor, in multiples of `retryMs`. */
 const RESIGN_RETRIES = 2
-/** Retries for which the oldest node is awaited. */
+/** The minimum ticks to wait for the oldest node before claiming the coordinator role. */
 const VOLUNTEER_TICKS = 2

@@ -23,36 +23,33 @@ export interface CoordinatorSettings {
   readonly handOffTimeoutMs: number
 }
 
-/** What a coordinator begins with. */
 export interface CoordinatorStart {
-  /** Higher than that of any predecessor. */
+  /** This coordinator's term, higher than any predecessor's. */
   readonly term: number
-  /** How long to wait at most for regions that do not register. */
+  /** The monotonic time at which to stop waiting for unregistered regions. */
   readonly opensAt: number
   readonly allocation: ShardAllocation
-  /** Every shard gets a home, also without messages: its entities start by themselves. */
+  /** Whether to allocate shards that have no messages too, so that remembered entities start. */
   readonly hostsAll: boolean
   /** A host that registers before this time gets its share of the shards without waiting for `rebalanceMs`. */
   readonly coldStartUntil?: number
 }
 
 /**
- * Decides where shards live: the one place that does. Runs on the oldest node.
+ * Allocates one entity type's shards to nodes, usually from the oldest node. A shard's *home* is its owner and epoch.
  *
- * A home is stored on a majority of nodes before anybody is told, so a successor knows it, and two
- * coordinators cannot both succeed. A shard moves in steps: everybody keeps its messages back and
- * tells the old home so, behind the last one that is still on its way; when the home has heard that
- * from all, it stops its entities; only then is there a new home. So nothing is lost and nothing
- * overtakes. A shard whose node was removed stays without a home until that node has certainly stopped.
+ * A home is stored on a majority before it is announced, so a successor knows it, and two coordinators cannot both
+ * succeed. In a handoff, each region buffers the shard's messages and sends the old owner a final `Drained` marker.
+ * After all markers, the owner stops its entities, and only then is the shard reallocated, so no message is lost or
+ * reordered. A removed node's shards stay unallocated until that node has certainly stopped.
  *
- * Life of a shard: no home → storing → home → moving (holding back, then stopping) → storing → …; and
- * from a home whose node was removed: lost → no home.
+ * Shard states: unallocated → storing → allocated → moving (draining, then stopping) → storing → …. If the owner is
+ * removed: lost → unallocated.
  *
- * A successor is *open*, that is, gives homes to shards without one and moves shards, once all nodes
- * that may host have told it what they host, or their time for that is up.
+ * A new coordinator becomes *open*, and starts allocating and moving shards, once all possible hosts have registered or
+ * `opensAt` has passed.
  *
- * Pure: messages and time in, effects out.
- * Invariant: a lost shard is not among the homes; one that moves has a home.
+ * Does no I/O: methods return effects. Invariant: a lost shard has no home, and a moving shard has one.
  */
 export class Coordinator {
   readonly #settings: CoordinatorSettings
@@ -62,20 +59,23 @@ export class Coordinator {
   readonly #homes: ShardHomes
   readonly #moves: Moves
   readonly #lost = new LostShards()
-  /** Shards without a home that somebody has messages for. */
+  /** Shards for which a region is awaiting an owner. */
   readonly #wanted = new Set<ShardId>()
   readonly #isNewCluster: boolean
   #isOpen = false
-  /** Rebalance rounds that may still follow each other without a pause. */
+  /** The number of remaining cold-start rebalance rounds, which do not wait for `rebalanceMs`. */
   #eagerRounds = 0
-  /** By node key: when its region was first seen on standby. */
+  /** When each region was first seen on standby, by node key. */
   #standbySince: ReadonlyMap<string, number> = new Map()
-  /** During a cold start, new shards wait briefly for a region on standby. They would otherwise move to it at once. */
+  /**
+   * Whether allocation briefly waits for a standby region during a cold start, to avoid moving shards to it right
+   * afterwards.
+   */
   #awaitsStandby = false
   /** Since when leaving regions have had no host to hand their shards to. */
   #hostlessSince: number | undefined
 
-  /** `stored`: what predecessors have stored. */
+  /** `stored` holds the earlier coordinators' allocations. */
   constructor(
     stored: ReadonlyMap<ShardId, StoredHome>,
     settings: CoordinatorSettings,
@@ -86,7 +86,7 @@ export class Coordinator {
     this.#isNewCluster = stored.size === 0
     this.#moves = new Moves(settings.handOffTimeoutMs)
     this.#homes = new ShardHomes(stored, start.term)
-    // A cluster that has run before may go on with fewer nodes than it began with, or with none but leaving ones.
+    // `hostsMin` applies only to a new cluster. An existing one may have shrunk, even to only leaving nodes.
     this.#hostsMin = stored.size === 0 ? settings.hostsMin : 0
   }
 
@@ -94,7 +94,7 @@ export class Coordinator {
     return this.#homes.settled
   }
 
-  /** Shards whose node was removed, and for how many milliseconds they still wait. */
+  /** Returns the milliseconds until each shard of a removed node can be reallocated. */
   waiting(now: number): ReadonlyMap<ShardId, number> {
     return this.#lost.waiting(now)
   }
@@ -109,17 +109,17 @@ export class Coordinator {
 
   // ---- regions and their nodes ----
 
-  /** The region of `node` has registered. */
+  /** Whether the region on `node` has registered. */
   knows(node: UniqueAddress): boolean {
     return this.#regions.has(node)
   }
 
-  /** Its region does not leave, as far as we have heard: its node could be the next coordinator. */
+  /** Whether `node` is registered and not leaving, and so could be the next coordinator. */
   isStaying(node: UniqueAddress): boolean {
     return this.#regions.has(node) && !this.#regions.isLeaving(node)
   }
 
-  /** A region has said that it exists, and which shards it hosts in which epoch. */
+  /** Registers a region, and reconciles the shards and epochs that it reports. */
   registered(node: UniqueAddress, region: Registration, now: number): readonly CoordinatorEffect[] {
     const { shards } = this.#settings
     if (region.shards !== shards) return [send(node, { type: 'Refused', shards })]
@@ -142,7 +142,8 @@ export class Coordinator {
   }
 
   /**
-   * Where all others are, but those that move. So a region finds every shard also while there is no coordinator.
+   * Sends a region the owners of other nodes' shards, except moving ones, so that it can route during a coordinator
+   * outage.
    */
   #tellHomes(node: UniqueAddress): readonly CoordinatorEffect[] {
     const settled = [...this.homes].filter(
@@ -156,7 +157,7 @@ export class Coordinator {
     return effects
   }
 
-  /** A region hosts `shard`. That is what we think, or it knows more than what was stored, or it is overruled. */
+  /** Reconciles a shard that a region reports: adopts a newer epoch than the known one, and stops an outdated owner. */
   #reported(node: UniqueAddress, shard: ShardId, epoch: number): readonly CoordinatorEffect[] {
     const home = this.#homes.nextOf(shard)
     if (home !== undefined && sameNode(home.node, node) && home.epoch === epoch) return []
@@ -167,22 +168,22 @@ export class Coordinator {
     return this.#homes.store(shard, { home: { node, epoch }, isRunning: true })
   }
 
-  /** The region hands over all its shards before its node leaves. */
+  /** Marks a region as leaving, and starts handing off all its shards. */
   leaving(node: UniqueAddress, now: number): readonly CoordinatorEffect[] {
     if (!this.#regions.has(node)) return []
     this.#regions.leaves(node)
     return [send(node, { type: 'LeavingAck' }), ...this.#moveFromLeaving(now)]
   }
 
-  /** Members have come, gone or become (un)reachable. */
+  /** Applies a change of membership or reachability. */
   hostsChanged(hosts: HostsView, now: number): readonly CoordinatorEffect[] {
     this.#regions.hostsChanged(hosts)
     return this.tick(now)
   }
 
   /**
-   * The node of a region is gone for good. `stoppedAt`: from when on its entities have certainly
-   * stopped; now for one that left or was replaced, later for one that was downed.
+   * Handles a node's removal. Its shards can be reallocated from `stoppedAt`, when its entities have certainly stopped:
+   * now if it was replaced, otherwise after the removal margin.
    */
   removed(node: UniqueAddress, stoppedAt: number, now: number): readonly CoordinatorEffect[] {
     this.#regions.remove(node)
@@ -197,23 +198,23 @@ export class Coordinator {
     return [{ type: 'Log', phrase: WAITING, fields, until: stoppedAt }, ...effects]
   }
 
-  /** A new process runs at its address: whatever ran there before has ended. */
+  /** Releases a removed node's shards early, because a new process at its address proves that it has stopped. */
   replaced(by: UniqueAddress, now: number): readonly CoordinatorEffect[] {
     this.#lost.replaced(by, now)
     return this.tick(now)
   }
 
-  /** Homes on nodes that are no members: removed before this coordinator began. */
+  /** Returns the stored owners that were removed before this coordinator started. */
   homesWithout(isMember: (node: UniqueAddress) => boolean): readonly UniqueAddress[] {
     const gone = new Map<string, UniqueAddress>()
     for (const { node } of this.homes.values()) if (!isMember(node)) gone.set(nodeKey(node), node)
     return [...gone.values()]
   }
 
-  // ---- questions ----
+  // ---- allocation ----
 
   asked(by: UniqueAddress, shard: ShardId): readonly CoordinatorEffect[] {
-    // Who has not registered (any more) asks again when it has.
+    // An unregistered region repeats its request after registering.
     if (!this.#regions.has(by)) return []
     const home = this.homes.get(shard)
     if (home !== undefined && !this.#moves.has(shard)) {
@@ -223,21 +224,21 @@ export class Coordinator {
     return this.#allocate(shard)
   }
 
-  /** Gives a shard without a home one, if that is possible now. */
+  /** Allocates a shard that has no owner, if that is possible now. */
   #allocate(shard: ShardId): readonly CoordinatorEffect[] {
     const isBusy = this.#homes.isTaken(shard) || this.#lost.has(shard)
     const home = isBusy || this.#awaitsStandby ? undefined : this.#nextHome(shard)
     return home === undefined ? [] : this.#homes.store(shard, { home, isRunning: false })
   }
 
-  /** The best home for one more shard, in an epoch of its own. */
+  /** Chooses the shard's next owner, with a new epoch. */
   #nextHome(shard: ShardId): ShardHome | undefined {
     const hosts = this.#isOpen ? this.#choice() : []
     const host = hosts.length === 0 ? undefined : this.#start.allocation.allocate(shard, hosts)
     return host && this.#homes.on(host.node)
   }
 
-  /** A home is stored. Now, not earlier, the world may know. */
+  /** Announces an allocation, now that a majority has stored it. */
   persisted(
     shard: ShardId,
     home: ShardHome | undefined,
@@ -247,7 +248,7 @@ export class Coordinator {
     if (storing === undefined) return []
     if (home === undefined) return this.#wanted.has(shard) ? this.#allocate(shard) : []
     const isLeaving = this.#regions.isLeaving(home.node)
-    // It has been promised that no more shards come, and nobody has been told of this one.
+    // A leaving region was promised no more shards. This allocation is still unannounced, so choose again.
     if (isLeaving && !storing.isRunning) return this.#allocate(shard)
     this.#homes.settle(shard, home)
     this.#wanted.delete(shard)
@@ -262,18 +263,18 @@ export class Coordinator {
 
   // ---- time ----
 
-  /** Time has passed: lost homes may have stopped, moves may need a reminder or have taken too long. */
+  /** Releases the shards of stopped nodes, retries allocations, and resends or times out handoff steps. */
   tick(now: number): readonly CoordinatorEffect[] {
     this.#openIfReady(now)
     this.#reviewStandby(now)
     const ended = this.#lost.tick(now)
     const effects: CoordinatorEffect[] = []
-    // Shards that nobody asks for get a home when somebody does.
+    // Allocation is lazy: other shards wait until a region requests them.
     for (const shard of this.#wanted) effects.push(...this.#allocate(shard))
-    // The first node of a new cluster would otherwise take every shard.
+    // Delay allocating all shards while a new cluster forms, or its first node would get every one.
     const isEarly = this.#isNewCluster && this.#regions.isForming && now < this.#start.opensAt
     if (this.#start.hostsAll && !isEarly) effects.push(...this.#allocateAll())
-    // A successor that has not seen their node go would wait for it again.
+    // Store that these shards have no owner, or a successor that missed the removal would wait again.
     for (const shard of ended) {
       if (this.#homes.isTaken(shard)) continue
       effects.push(...this.#homes.store(shard, { home: undefined, isRunning: false }))
@@ -286,7 +287,7 @@ export class Coordinator {
     ]
   }
 
-  /** Homes for all shards without one; a few at a time, as each has to weigh all others. */
+  /** Allocates the shards without an owner, in batches, because each allocation scans all shards. */
   #allocateAll(): readonly CoordinatorEffect[] {
     const effects: CoordinatorEffect[] = []
     for (let shard = 0; shard < this.#settings.shards && effects.length < BATCH; shard++) {
@@ -310,7 +311,7 @@ export class Coordinator {
 
   // ---- moving ----
 
-  /** Starts moves that even out the load. Not while anything else is under way. */
+  /** Starts handoffs that even out the load, unless shards or members are already in transition. */
   rebalance(now: number): readonly CoordinatorEffect[] {
     if (!this.#isOpen || !this.#isCalm) return []
     const effects: CoordinatorEffect[] = []
@@ -340,7 +341,7 @@ export class Coordinator {
     this.#hostlessSince = isHostless ? (this.#hostlessSince ?? now) : undefined
     if (!this.#isOpen || leaving.length === 0) return []
     if (this.#hostlessSince !== undefined) {
-      // A region on standby takes shards as soon as it notices that no host is ready.
+      // Wait briefly, because a standby region accepts shards once it notices that no other host is ready.
       if (this.#regions.onStandby.length > 0 && now - this.#hostlessSince < TAKEOVER_MS) return []
       return leaving.map((node) => send(node, { type: 'NobodyTakesOver' }))
     }
@@ -357,15 +358,15 @@ export class Coordinator {
   }
 
   /**
-   * Ends the entities of shards, as if they were to move, and says which still have some that began in
-   * `epoch` or before. Afterwards a shard gets a home when somebody asks for it.
+   * Stops shards as in a handoff, and replies with those still running in `epoch` or an earlier one. A stopped shard is
+   * reallocated when a region requests it.
    */
   stopShards(
     by: UniqueAddress,
     { request, shards, epoch }: StopShards,
     now: number,
   ): readonly CoordinatorEffect[] {
-    // Who has not heard of all regions does not know what runs.
+    // Until the regions have registered, the running shards are not all known.
     if (!this.#isOpen) return []
     const latest = epoch === 0 ? this.#homes.latestEpoch : epoch
     const running = shards.filter(
@@ -383,29 +384,29 @@ export class Coordinator {
     return [...effects, send(by, answer)]
   }
 
-  /** There may be entities of it, or soon. */
+  /** Whether the shard's entities may be running, or about to start. */
   #isRunning(shard: ShardId): boolean {
     return this.#homes.nextOf(shard) !== undefined || this.#lost.has(shard)
   }
 
-  /** The old home, of that epoch, has got the last message of node `by`. */
+  /** Records that the shard's owner in `epoch` has received the last message from node `by`. */
   drained(by: UniqueAddress, shard: ShardId, epoch: number): readonly CoordinatorEffect[] {
     return this.#moves.drained(by, shard, epoch)
   }
 
-  /** The home has stopped all entities of the shard, asked to or not: it has no home, and gets a new one. */
+  /** Handles an owner's report that a shard has stopped, requested or not, and reallocates the shard if needed. */
   stopped(by: UniqueAddress, shard: ShardId, epoch: number): readonly CoordinatorEffect[] {
     const home = this.homes.get(shard)
     if (home === undefined || !sameNode(home.node, by) || home.epoch !== epoch) return []
     const mayRest = this.#moves.end(shard)
     this.#homes.leave(shard)
-    // Also when it cannot have one yet: others believe that it is still there.
+    // Keep the shard wanted even if no host is available yet, because regions may still route to the old owner.
     if (!mayRest) this.#wanted.add(shard)
     const next = this.#wanted.has(shard) ? this.#nextHome(shard) : undefined
     return this.#homes.store(shard, { home: next, isRunning: false })
   }
 
-  // ---- the picture ----
+  // ---- available hosts ----
 
   #choice(): readonly ShardHost[] {
     return this.#regions.choice(this.#homes.all)
@@ -418,7 +419,7 @@ function send(to: UniqueAddress, message: CoordinatorMessage): CoordinatorEffect
 
 const WAITING =
   'shards of a removed node are reallocated after the removal margin; their messages are buffered until then'
-/** Homes found in one turn for shards that nobody has asked for. */
+/** The maximum number of unrequested shards allocated per tick. */
 const BATCH = 200
 const COLD_STANDBY_MS = 500
 const TAKEOVER_MS = 3_000

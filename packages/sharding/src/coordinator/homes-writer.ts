@@ -2,15 +2,15 @@ import type { ShardId } from '../shard-id.ts'
 import type { HomesToStore } from './stored-homes.ts'
 
 /**
- * Which homes have to be stored, in batches: what comes while one is being written waits for the next.
- * Pure: says what to write, and is told how that went.
+ * Batches the writes of shard allocations: those added during one write wait for the next. The caller does the I/O, and
+ * reports the result.
  */
 export class HomesWriter {
-  /** Not being written; by shard, the newest only. */
+  /** Each shard's latest allocation that is not being written yet. */
   #waiting = new Map<ShardId, HomesToStore>()
   #isWriting = false
 
-  /** Everything is stored. */
+  /** Whether all allocations are stored. */
   get isIdle(): boolean {
     return !this.#isWriting && this.#waiting.size === 0
   }
@@ -19,7 +19,7 @@ export class HomesWriter {
     this.#waiting.set(home.shard, home)
   }
 
-  /** Everything that waits, to be written now. Undefined when there is nothing, or a batch is on its way. */
+  /** Takes the next batch to write. Returns undefined if none is queued, or a write is in flight. */
   next(): readonly HomesToStore[] | undefined {
     if (this.#isWriting || this.#waiting.size === 0) return undefined
     const homes = [...this.#waiting.values()]
@@ -28,7 +28,7 @@ export class HomesWriter {
     return homes
   }
 
-  /** A batch may have reached a majority or not: writing it again settles it. */
+  /** Requeues a failed batch, which may or may not have reached a majority. */
   failed(homes: readonly HomesToStore[]): void {
     this.#isWriting = false
     for (const each of homes)
@@ -39,7 +39,7 @@ export class HomesWriter {
     this.#isWriting = false
   }
 
-  /** Nothing more is to be written. A batch that is on its way still is. */
+  /** Drops the queued allocations. A write in flight continues. */
   discard(): void {
     this.#waiting.clear()
   }

@@ -2,8 +2,8 @@ import type { UniqueAddress } from '@troupe/cluster'
 import type { ShardId } from '../shard-id.ts'
 
 /**
- * Shards whose node was removed: they have no home until its entities have certainly stopped. That is when
- * the time for it is over, or when another process runs at the node's address.
+ * Tracks the shards of removed nodes, which stay unallocated until their entities have certainly stopped: at
+ * `stoppedAt`, or once a new process runs at the node's address.
  */
 export class LostShards {
   readonly #lost = new Map<ShardId, { readonly address: string; readonly stoppedAt: number }>()
@@ -20,7 +20,7 @@ export class LostShards {
     this.#lost.set(shard, { address, stoppedAt })
   }
 
-  /** Somebody runs it after all. */
+  /** Stops tracking a shard that a region turns out to host. */
   delete(shard: ShardId): void {
     this.#lost.delete(shard)
   }
@@ -32,7 +32,7 @@ export class LostShards {
     }
   }
 
-  /** Returns those whose entities have certainly stopped by now: they are not lost any more. */
+  /** Removes and returns the shards whose entities have certainly stopped. */
   tick(now: number): readonly ShardId[] {
     const ended: ShardId[] = []
     for (const [shard, { stoppedAt }] of this.#lost) if (now >= stoppedAt) ended.push(shard)
@@ -40,7 +40,7 @@ export class LostShards {
     return ended
   }
 
-  /** For how many milliseconds each still has to wait. */
+  /** Returns each shard's remaining wait, in milliseconds. */
   waiting(now: number): ReadonlyMap<ShardId, number> {
     const waiting = new Map<ShardId, number>()
     for (const [shard, { stoppedAt }] of this.#lost) {

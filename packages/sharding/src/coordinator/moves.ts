@@ -5,21 +5,19 @@ import type { ShardId } from '../shard-id.ts'
 
 interface Move {
   readonly home: ShardHome
-  /** Nodes whose last message may still be on its way to the old home, by key. */
+  /** The nodes that may still have messages in flight to the old owner, by node key. */
   readonly waitingFor: Map<string, UniqueAddress>
   readonly startedAt: number
   isStopping: boolean
-  /** It needs no new home unless somebody asks for it. */
+  /** Whether the shard may stay unallocated until a region requests it. */
   mayRest: boolean
 }
 
 /**
- * The shards that are leaving their homes.
+ * Tracks the shard handoffs in progress, and returns the messages to send.
  *
- * Holding back (until every region has said that it keeps the shard's messages, or time is up) → stopping
- * (until the home has ended its entities) → gone from here. Every step is ordered again until it is done.
- *
- * Pure: says what to send.
+ * A handoff first drains, until every region buffers the shard's messages or the timeout passes. Then the owner stops
+ * the entities. Each step's command is resent until it is confirmed.
  */
 export class Moves {
   readonly #moves = new Map<ShardId, Move>()
@@ -37,7 +35,7 @@ export class Moves {
     return this.#moves.has(shard)
   }
 
-  /** `regions`: all that may have messages under way to `home`. */
+  /** Starts a handoff. `regions` lists all nodes that may have messages in flight to the owner. */
   begin(
     shard: ShardId,
     home: ShardHome,
@@ -50,20 +48,20 @@ export class Moves {
     return this.#remind(shard, move)
   }
 
-  /** The shard, if it moves, was only meant to stop. */
+  /** Marks a handoff as a plain stop, which needs no reallocation. */
   rests(shard: ShardId): void {
     const move = this.#moves.get(shard)
     if (move !== undefined) move.mayRest = true
   }
 
-  /** The shard has left, or its home is gone. Returns true when it need not go anywhere. */
+  /** Ends the shard's handoff. Returns true if the shard may stay unallocated. */
   end(shard: ShardId): boolean {
     const mayRest = this.#moves.get(shard)?.mayRest === true
     this.#moves.delete(shard)
     return mayRest
   }
 
-  /** A region has registered: it may have messages under way, and has to hold back further ones. */
+  /** Adds a registering region to the running handoffs, since it too must drain and buffer. */
   registered(node: UniqueAddress): readonly CoordinatorEffect[] {
     return Array.from(this.#moves, ([shard, { home, isStopping, waitingFor }]) => {
       if (!isStopping) waitingFor.set(nodeKey(node), node)
@@ -71,19 +69,19 @@ export class Moves {
     })
   }
 
-  /** Nothing more comes from node `by`: it is gone. */
+  /** Treats a removed node as drained in all handoffs. */
   removed(by: UniqueAddress): readonly CoordinatorEffect[] {
     return [...this.#moves].flatMap(([shard, { home }]) => this.drained(by, shard, home.epoch))
   }
 
-  /** The old home has got the last message of node `by`. An earlier home may say so late: that counts for nothing. */
+  /** Records that the owner has received the last message from `by`. Ignores late reports from earlier epochs. */
   drained(by: UniqueAddress, shard: ShardId, epoch: number): readonly CoordinatorEffect[] {
     const move = this.#moves.get(shard)
     if (move?.home.epoch !== epoch || !move.waitingFor.delete(nodeKey(by))) return []
     return this.#handOffIfReady(shard, move)
   }
 
-  /** Time has passed: moves may need a reminder, or have taken too long. */
+  /** Resends pending commands, and stops waiting for regions after `handOffTimeoutMs`. */
   tick(now: number): readonly CoordinatorEffect[] {
     const late = new Set<Move>()
     const waitedFor = new Set<string>()
@@ -97,7 +95,7 @@ export class Moves {
       late.has(move) ? this.#handOffIfReady(shard, move) : this.#remind(shard, move),
     )
     if (late.size === 0) return effects
-    // Who is away is awaited by many shards at once: one line tells of all.
+    // Log once for all shards, since one unresponsive node delays many.
     const fields = { shards: late.size, waitedFor: [...waitedFor] }
     return [{ type: 'Log', phrase: NOT_AWAITED, fields }, ...effects]
   }

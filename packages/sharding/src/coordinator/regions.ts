@@ -4,21 +4,21 @@ import type { ShardHost } from '../allocation/shard-allocation.ts'
 import type { Registration, ShardHome } from '../messages.ts'
 import type { ShardId } from '../shard-id.ts'
 
-/** What a coordinator has to know of the members that may host. By node key. */
+/** The coordinator's view of the members that may host shards, by node key. */
 export interface HostsView {
-  /** Members that are Up, also when the cluster is going to be shut down. */
+  /** The members that are Up, or preparing for a full cluster shutdown. */
   readonly up: ReadonlySet<string>
-  /** Those of them that everybody can reach, with their version of the application: only they get new shards. */
+  /** The application version of each reachable member in `up`. Only these get new shards. */
   readonly reachable: ReadonlyMap<string, string>
-  /** Nobody joins, leaves, is unreachable or runs another version: a good time to even out the load. */
+  /** Whether all members are Up and reachable, with all hosts on one version, which allows rebalancing. */
   readonly isSettled: boolean
-  /** More nodes are expected soon. */
+  /** Whether more nodes are expected soon. */
   readonly isForming?: boolean
 }
 
 interface Region {
   readonly node: UniqueAddress
-  /** False for nodes that only send to entities. */
+  /** False if the region currently accepts no shards, and only routes. */
   readonly isHosting: boolean
   isLeaving: boolean
 }
@@ -40,17 +40,17 @@ export class Regions {
     return [...this.#regions.values()].filter(({ isLeaving }) => isLeaving).map(({ node }) => node)
   }
 
-  /** Nobody joins, leaves, is unreachable or runs another version. */
+  /** Whether membership is stable enough for rebalancing. */
   get isSettled(): boolean {
     return this.#hosts.isSettled
   }
 
-  /** Everybody who may host has registered. */
+  /** Whether all possible hosts have registered. */
   get isComplete(): boolean {
     return [...this.#hosts.up].every((key) => this.#regions.has(key))
   }
 
-  /** More regions are expected to register soon. */
+  /** Whether more regions are expected to register soon. */
   get isForming(): boolean {
     return this.#hosts.isForming === true || !this.isComplete
   }
@@ -71,7 +71,7 @@ export class Regions {
     return this.#regions.get(nodeKey(node))?.isLeaving === true
   }
 
-  /** Once one leaves it does, whatever it says later. */
+  /** Registers or updates a region. Once set, `isLeaving` is never cleared. */
   add(node: UniqueAddress, region: Pick<Registration, 'isHosting' | 'isLeaving'>): void {
     const isLeaving = region.isLeaving || this.isLeaving(node)
     this.#regions.set(nodeKey(node), { node, isHosting: region.isHosting, isLeaving })
@@ -90,7 +90,7 @@ export class Regions {
     this.#hosts = hosts
   }
 
-  /** The nodes that may get shards, in order, with what lives there or is on its way there. */
+  /** Returns the nodes that may get shards, sorted by key, each with its allocated shards. */
   choice(homes: Iterable<readonly [ShardId, ShardHome | undefined]>): readonly ShardHost[] {
     const hosts = new Map<string, ShardHost & { readonly shards: ShardId[] }>()
     for (const key of [...this.#regions.keys()].sort(compareText)) {

@@ -2,11 +2,11 @@ import type { ClusterState, UniqueAddress } from '@troupe/cluster'
 import { nodeKey, RemovalMargin } from '@troupe/cluster/spi'
 
 /**
- * When the entities of removed nodes have certainly stopped.
+ * Computes when the entities of removed nodes have certainly stopped.
  *
- * One that was replaced has ended, also if that happens after its removal. Any other may still run on its
- * side of a split, for as long as `RemovalMargin` says. One that left in order has handed over all its
- * shards before, so for it the margin costs nothing.
+ * A node that a new process has replaced, even after its removal, has stopped. Any other may keep running behind a
+ * partition for the `RemovalMargin`. The margin delays nothing after a graceful leave, which hands off all shards
+ * first.
  */
 export class RemovedNodes {
   readonly #marginMs: number
@@ -18,19 +18,19 @@ export class RemovedNodes {
     this.#margin = new RemovalMargin(marginMs)
   }
 
-  /** To be told of every change of the members. */
+  /** Records the cluster state. Call on every membership change. */
   viewed({ members, unreachable }: ClusterState, now: number): void {
     this.#margin.viewed(members, unreachable, now)
   }
 
-  /** Returns when it has stopped. */
+  /** Records a removal, and returns the time by which the node has certainly stopped. */
   removed(node: UniqueAddress, isReplaced: boolean, now: number): number {
     const at = isReplaced ? now : this.#margin.stoppedAt(node, now)
     this.#stopped.set(nodeKey(node), { address: node.address, at })
     return at
   }
 
-  /** A new process runs at its address: whatever ran there before has ended. */
+  /** Marks earlier processes at this address as stopped, because a new one runs there. */
   replaced({ address }: UniqueAddress, now: number): void {
     for (const [key, stopped] of this.#stopped) {
       if (stopped.address === address && stopped.at > now)
@@ -38,7 +38,7 @@ export class RemovedNodes {
     }
   }
 
-  /** For one that we have not seen go, it is the margin from now on. */
+  /** Returns when `node` has certainly stopped: a full margin from now if this node missed the removal. */
   stoppedAt(node: UniqueAddress, now: number): number {
     return this.#stopped.get(nodeKey(node))?.at ?? now + this.#marginMs
   }

@@ -14,11 +14,11 @@ import {
 } from './stored-homes.ts'
 
 /**
- * The memory of the coordinators of one type: a replicated map, read from and written to a majority of
- * the nodes. Without a majority nobody may decide where shards live, so whoever fails here tries again.
+ * Stores one entity type's coordinator state in a replicated map, with majority reads and writes. No shard may be
+ * allocated without a majority, so callers retry on failure.
  *
- * Its type goes by what a writer has seen and not by the time: members refuse what is stamped far ahead of
- * their clocks, and a coordinator whose clock is wrong could give no shard a home.
+ * The map uses causal ordering instead of timestamps. Members reject timestamps far in the future, which would block a
+ * coordinator with a wrong clock.
  */
 export class ReplicatedHomes {
   readonly #data: DistributedData
@@ -31,7 +31,7 @@ export class ReplicatedHomes {
     this.#timeoutMs = timeoutMs
   }
 
-  /** Undefined without a majority. */
+  /** Reads the state from a majority, or returns undefined on failure. */
   async load(): Promise<StoredHomes | undefined> {
     const consistency = readMajority({ timeoutMs: this.#timeoutMs() })
     const reply = await this.#data.get(this.#key, { consistency })
@@ -42,18 +42,21 @@ export class ReplicatedHomes {
     return reply.type === 'NotFound' ? readHomes([]) : undefined
   }
 
-  /** Stores the claim, and returns what is stored then: who claims at the same time is in it, or sees us. */
+  /**
+   * Stores a claim to the coordinator role, and rereads the state. Of two concurrent claimants, at least one sees the
+   * other.
+   */
   async claim(claim: Claim, outdated: readonly Claim[]): Promise<StoredHomes | undefined> {
     const isDone = await this.#update((map) => writeClaim(map, claim, outdated))
     return isDone ? this.load() : undefined
   }
 
-  /** Takes the claim of `node` back. False when it may still be on a majority. */
+  /** Removes the claim of `node`. Returns false unless a majority confirms. */
   withdraw(node: UniqueAddress): Promise<boolean> {
     return this.#update((map) => removeClaim(map, node))
   }
 
-  /** False when they may be on a majority or not: writing them again settles it. */
+  /** Stores allocations. Returns false if the outcome is unknown, so the caller must retry. */
   write(term: number, homes: readonly HomesToStore[]): Promise<boolean> {
     return this.#update((map) => writeHomes(map, term, homes))
   }
@@ -67,7 +70,7 @@ export class ReplicatedHomes {
   }
 }
 
-/** Only one node writes under a key, so there is one value as a rule. */
+/** A map entry. It normally has one value, since only one node writes each key. */
 type Entry = MVRegister<StoredValue>
 
 function writable(map: ORMap<string, Entry>): WritableMap {

@@ -6,24 +6,24 @@ import { firstEpochOf, type StoredHome } from './stored-homes.ts'
 
 export interface Storing {
   readonly home: ShardHome | undefined
-  /** The region hosts it already: it told us so, and what was stored lags behind. */
+  /** Whether the region has reported that it already hosts the shard. */
   readonly isRunning: boolean
 }
 
 /**
- * Which shard lives where, in which epoch, and which homes are just being stored: nobody hears of them before
- * that is done. Epochs only rise, each home has one of its own.
+ * Tracks each shard's *home*: its owner and epoch. A home is not announced until it is stored. Epochs only increase,
+ * and are unique per allocation.
  *
- * Invariant: a shard that is being stored has no home.
+ * Invariant: a shard in `#storing` is not in `#homes`.
  */
 export class ShardHomes {
   readonly #homes = new Map<ShardId, ShardHome>()
   readonly #storing = new Map<ShardId, Storing>()
-  /** The highest epoch of each shard that we know of. */
+  /** Each shard's highest known epoch. */
   readonly #epochs = new Map<ShardId, number>()
   #latestEpoch: number
 
-  /** `stored`: what predecessors have stored. `term`: of the coordinator that begins. */
+  /** `stored` holds the earlier coordinators' allocations, and `term` is the new coordinator's. */
   constructor(stored: ReadonlyMap<ShardId, StoredHome>, term: number) {
     this.#latestEpoch = firstEpochOf(term) - 1
     for (const [shard, { home, epoch }] of stored) {
@@ -32,18 +32,18 @@ export class ShardHomes {
     }
   }
 
-  /** A predecessor that lived for years may have used up the epochs of its term, and some of ours. */
+  /** Records an epoch. A long-lived predecessor's epochs may have overflowed into this term's range. */
   #knows(shard: ShardId, epoch: number): void {
     this.#epochs.set(shard, epoch)
     this.#latestEpoch = Math.max(this.#latestEpoch, epoch)
   }
 
-  /** Those that are stored. */
+  /** The allocations that are stored. */
   get settled(): ReadonlyMap<ShardId, ShardHome> {
     return this.#homes
   }
 
-  /** With those that are being stored, some of which are none. */
+  /** The stored and pending allocations. A pending deallocation has the value undefined. */
   get all(): readonly (readonly [ShardId, ShardHome | undefined])[] {
     return [
       ...this.#homes,
@@ -55,7 +55,7 @@ export class ShardHomes {
     return this.#storing.size > 0
   }
 
-  /** The highest that any shard has had. */
+  /** The highest epoch of any shard so far. */
   get latestEpoch(): number {
     return this.#latestEpoch
   }
@@ -64,17 +64,17 @@ export class ShardHomes {
     return this.#epochs.get(shard) ?? 0
   }
 
-  /** Has a home, or its next one is being stored. */
+  /** Whether the shard has an owner or a pending write. */
   isTaken(shard: ShardId): boolean {
     return this.#homes.has(shard) || this.#storing.has(shard)
   }
 
-  /** Its home, also one that nobody knows of yet. */
+  /** Returns the shard's owner, even if the allocation is still being stored. */
   nextOf(shard: ShardId): ShardHome | undefined {
     return this.#homes.get(shard) ?? this.#storing.get(shard)?.home
   }
 
-  /** A new home on `node`, not yet that of any shard. */
+  /** Creates an allocation on `node` with a new epoch, without assigning a shard. */
   on(node: UniqueAddress): ShardHome {
     return { node, epoch: ++this.#latestEpoch }
   }
@@ -91,7 +91,7 @@ export class ShardHomes {
     return [{ type: 'Persist', shard, home, epoch }]
   }
 
-  /** Returns what was being stored, unless something else is by now. */
+  /** Completes and returns the pending write, unless another has superseded it. */
   stored(shard: ShardId, home: ShardHome | undefined): Storing | undefined {
     const storing = this.#storing.get(shard)
     if (storing === undefined || storing.home !== home) return undefined
@@ -99,12 +99,12 @@ export class ShardHomes {
     return storing
   }
 
-  /** The home of a shard is known from now on. */
+  /** Makes a stored allocation current. */
   settle(shard: ShardId, home: ShardHome): void {
     this.#homes.set(shard, home)
   }
 
-  /** `node` is gone. Returns the shards that may have run there. */
+  /** Drops a removed node's allocations. Returns the shards that may have run there. */
   removed(node: UniqueAddress): readonly ShardId[] {
     const lost: ShardId[] = []
     for (const [shard, home] of this.#homes) {
@@ -115,7 +115,7 @@ export class ShardHomes {
     for (const [shard, { home, isRunning }] of this.#storing) {
       if (home === undefined || !sameNode(home.node, node)) continue
       this.#storing.delete(shard)
-      // One that was to become the home was never told, so nothing runs there.
+      // A pending allocation was never announced, so the shard ran only if the region reported it.
       if (isRunning) lost.push(shard)
     }
     return lost

@@ -3,16 +3,15 @@ import type { ShardHome } from '../messages.ts'
 import type { ShardId } from '../shard-id.ts'
 
 /**
- * How homes stand in the replicated map that outlives coordinators.
+ * A shard allocation or coordinator claim, as encoded in the coordinators' replicated map.
  *
- * An entry that a coordinator in the minority could not store must not win over one of its successor, and
- * the map cannot know which of the two is later. So every coordinator has a *term*, higher than all before it, and writes under
- * keys of its own (`shard|term`); what counts is the entry of the highest term. Its epochs begin above
- * all those of earlier terms.
+ * A failed write by a partitioned coordinator must not override its successor's, but the map cannot order the two. So
+ * each coordinator has a higher *term* than its predecessors, and writes under its own keys (`shard|term`). The highest
+ * term wins, and its epochs start above those of all earlier terms.
  */
 export type StoredValue = readonly (string | number)[]
 
-/** What is known of one shard. Without a home its epoch is the last one, which has ended. */
+/** A shard's stored allocation. Without a `home`, `epoch` is that of its last owner. */
 export interface StoredHome {
   readonly home: ShardHome | undefined
   readonly epoch: number
@@ -24,7 +23,7 @@ export interface HomesToStore {
   readonly epoch: number
 }
 
-/** A replicated map, as far as coordinators write to it. */
+/** The operations that coordinators use to write the replicated map. */
 export interface WritableMap {
   keys(): Iterable<string>
   put(key: string, value: StoredValue): unknown
@@ -32,36 +31,35 @@ export interface WritableMap {
 }
 
 /**
- * The term after `term`, on a member of that `age`. Databases remember epochs when the cluster does not: one
- * that starts anew after all nodes were down must not be taken for an older owner. Ages begin with the
- * second in which a cluster was founded, so its terms are above those of an earlier one.
+ * Returns the next coordinator term, at least the member's `upNumber` (`age`). Databases keep epochs across a full
+ * cluster restart, and must not fence the new cluster. Up numbers start at the cluster's founding time in seconds, so
+ * its terms exceed an earlier cluster's.
  */
 export function nextTerm(term: number, age: number): number {
   return Math.max(term + 1, age)
 }
 
-/** The first epoch of a term. */
 export function firstEpochOf(term: number): number {
   return term * EPOCHS_PER_TERM + 1
 }
 
-/** The term that an epoch is of; of one that no term has, 0. */
+/** Returns the term containing `epoch`, or 0 if the epoch is too large to be valid. */
 export function termOf(epoch: number): number {
   const term = Math.floor(epoch / EPOCHS_PER_TERM)
   return Number.isSafeInteger(firstEpochOf(term + 2)) ? term : 0
 }
 
-/** A node says that it coordinates, or is about to. */
+/** A node's claim to be the coordinator in `term`. */
 export interface Claim {
   readonly node: UniqueAddress
   readonly term: number
 }
 
-/** What a coordinator finds when it begins. */
+/** The stored state that a new coordinator loads. */
 export interface StoredHomes {
-  /** The highest term of which there is a trace, 0 when there is none. */
+  /** The highest term in any entry, or 0. */
   readonly term: number
-  /** One for each node that has claimed a term, until a successor removes it. */
+  /** Each node's claim to the coordinator role, until it is withdrawn or superseded. */
   readonly claims: readonly Claim[]
   /** The newest entry of each shard. */
   readonly homes: ReadonlyMap<ShardId, StoredHome>
@@ -91,8 +89,8 @@ export function readHomes(entries: Iterable<readonly [string, unknown]>): Stored
 }
 
 /**
- * Puts down a claim, in place of `outdated` ones. Every node has a key of its own: of two that claim at the
- * same time neither covers the other's, so that at least one of them sees both.
+ * Writes a claim, and removes the `outdated` ones. Each node has its own key, so concurrent claims cannot overwrite
+ * each other, and at least one claimant sees both.
  */
 export function writeClaim(
   map: WritableMap,
@@ -107,7 +105,7 @@ export function removeClaim(map: WritableMap, { uid }: UniqueAddress): void {
   map.remove(`${CLAIM}${uid}`)
 }
 
-/** Puts down homes, in place of what earlier terms have said of these shards. */
+/** Writes allocations, and removes these shards' entries from earlier terms. */
 export function writeHomes(map: WritableMap, term: number, homes: Iterable<HomesToStore>): void {
   const changed = new Map([...homes].map((each) => [each.shard, each]))
   const outdated = [...map.keys()].filter((key) => {
@@ -143,5 +141,8 @@ function isCount(value: unknown): value is number {
 }
 
 const CLAIM = 'claim|'
-/** More moves than any coordinator makes in a second; with a term for each second, exact until the year 2242. */
+/**
+ * Exceeds the moves that a coordinator can make per second. At one term per second, epochs are safe integers until
+ * 2242.
+ */
 const EPOCHS_PER_TERM = 2 ** 20

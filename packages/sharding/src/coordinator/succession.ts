@@ -7,24 +7,23 @@ export type SuccessionEffect =
   | { readonly type: 'Load'; readonly isLater: boolean }
   /** Store the claim on a majority in place of `outdated` ones, read again, then call `claimed`. */
   | { readonly type: 'Claim'; readonly claim: Claim; readonly outdated: readonly Claim[] }
-  /** Take the claim of this node back, then call `withdrawn`. */
+  /** Remove this node's claim, then call `withdrawn`. */
   | { readonly type: 'Withdraw'; readonly isLater: boolean }
   /** This node coordinates from now on. */
   | { readonly type: 'Begin'; readonly stored: StoredHomes }
-  /** Somebody else does, and has to be known to who takes us for the coordinator. */
+  /** Another node coordinates. Redirect the regions that tried to register with this one. */
   | { readonly type: 'Redirect' }
 
 /**
- * Whose turn it is to coordinate the shards of one type.
+ * Elects the shard coordinator of one entity type. Does no I/O.
  *
- * It is the turn of the oldest node when nobody coordinates, and of whom a leaving coordinator names. Both can
- * be at the same time, and neither knows of the other. So a node claims a *term* before it decides anything:
- * it stores its claim on a majority, next to all others, and reads them again from a majority. Of two nodes at
- * least one then sees both claims. Whoever does takes its own back and starts anew; so two never coordinate,
- * and the one that does not come back at once leaves the other its turn.
+ * The oldest node runs for a vacant role, and so does a leaving coordinator's chosen successor, possibly concurrently.
+ * So a candidate first claims a *term*: it writes its claim to a majority, then reads all claims from a majority. Of
+ * two candidates, at least one sees both claims, withdraws and retries, so two never coordinate. Only the lower uid
+ * retries immediately, which breaks the tie.
  *
- * Idle → loading → coordinating → resigned. Back to loading when a region knows of a later term.
- * Pure. Invariant: who is idle has no claim that others could wait for.
+ * Stages: Idle → Loading → Coordinating → Resigned, and back to Loading if a region reports a later term. Invariant: an
+ * idle node has no claim that could block others.
  */
 export class Succession {
   readonly #self: UniqueAddress
@@ -44,30 +43,30 @@ export class Succession {
     return this.#stage
   }
 
-  /** That of this node, or the highest it has heard of. */
+  /** This node's term, or the highest one that it has seen. */
   get term(): number {
     return this.#term
   }
 
-  /** Somebody else who coordinates, as far as we know, and is a member. */
+  /** The claim of another member that is believed to coordinate. */
   get holder(): Claim | undefined {
     return this.#holder !== undefined && this.#isMember(this.#holder.node)
       ? this.#holder
       : undefined
   }
 
-  /** Who has resigned in our favour. */
+  /** The coordinator that chose this node as its successor. */
   get predecessor(): UniqueAddress | undefined {
     return this.#predecessor?.node
   }
 
-  /** Members have come or gone. `isOldest`: of those that may host, this node is the oldest. */
+  /** Starts an election if the role is vacant and this is the oldest eligible node. */
   membersChanged(isOldest: boolean): readonly SuccessionEffect[] {
     const isOurTurn = isOldest && this.#stage === 'Idle' && this.holder === undefined
     return isOurTurn ? this.#load() : []
   }
 
-  /** The coordinator of `term` leaves, and wants us to follow. */
+  /** Handles a leaving coordinator's request that this node succeed it. */
   takeOver(from: UniqueAddress, term: number): readonly SuccessionEffect[] {
     if (this.#stage === 'Coordinating') return []
     this.#predecessor = { node: from, term }
@@ -80,26 +79,26 @@ export class Succession {
   }
 
   /**
-   * Undefined: there is no majority, and without one nobody may decide where shards live. `age`: the number
-   * that this node has become Up with.
+   * Handles the result of `Load`. `stored` is undefined without a majority, which forces a retry. `age` is this node's
+   * `upNumber`.
    */
   loaded(stored: StoredHomes | undefined, age: number): readonly SuccessionEffect[] {
     if (stored === undefined) return [{ type: 'Load', isLater: true }]
-    // Claims that are taken back leave no trace; their terms are over all the same.
+    // Never lower the term: withdrawn claims vanish from the store, but their terms are spent.
     this.#term = Math.max(this.#term, stored.term)
     const [rival] = this.#rivals(stored)
     if (rival === undefined) {
       const term = nextTerm(this.#term, age)
       return [{ type: 'Claim', claim: { node: this.#self, term }, outdated: stored.claims }]
     }
-    // A claim of ours of which we did not hear whether it was stored, or of before we were overruled.
+    // Withdraw this node's leftover claim, from an unconfirmed write or a superseded term.
     if (stored.claims.some(({ node }) => sameNode(node, this.#self))) return this.#withdraw(false)
     this.#holder = rival
     this.#stage = 'Idle'
     return [{ type: 'Redirect' }]
   }
 
-  /** What is stored now that our claim of `term` is. Undefined: it may be or not. */
+  /** Handles the state read back after claiming `term`. `stored` is undefined if the outcome is unknown. */
   claimed(stored: StoredHomes | undefined, term: number): readonly SuccessionEffect[] {
     if (stored === undefined) return [{ type: 'Load', isLater: true }]
     const rivals = this.#rivals(stored)
@@ -111,7 +110,7 @@ export class Succession {
     return [{ type: 'Begin', stored }]
   }
 
-  /** Members that claim to coordinate, the latest first; not the one that has resigned in our favour. */
+  /** Returns other members' claims, highest term first, except that of the resigned predecessor. */
   #rivals({ claims }: StoredHomes): readonly Claim[] {
     const predecessor = this.#predecessor
     const hasResigned = ({ node, term }: Claim): boolean =>
@@ -127,25 +126,25 @@ export class Succession {
     return [{ type: 'Withdraw', isLater: false }]
   }
 
-  /** Not before it is certain that nobody waits for our claim we look again who else has one. */
+  /** Retries the withdrawal until it is confirmed, so that the claim blocks no other node, and then reloads. */
   withdrawn(isDone: boolean): readonly SuccessionEffect[] {
     if (!isDone) return [{ type: 'Withdraw', isLater: true }]
     return [{ type: 'Load', isLater: !this.#comesBackAtOnce }]
   }
 
-  /** There is a later term than ours: its coordinator lives, or what it has stored is lost. */
+  /** Restarts the election on seeing a later term. Either that coordinator is active, or its stored state was lost. */
   overruled(term: number): readonly SuccessionEffect[] {
     this.#term = term
     this.#predecessor = undefined
     return this.#load()
   }
 
-  /** Our node leaves, and somebody else was asked to follow. */
+  /** Records that this leaving node has asked a successor to take over. */
   resigned(): void {
     this.#stage = 'Resigned'
   }
 
-  /** `node` has followed us. False when that is no news. */
+  /** Records that `node` has taken over. Returns false for an unexpected or outdated report. */
   followedBy(node: UniqueAddress, term: number): boolean {
     if (this.#stage !== 'Resigned' || term <= this.#term) return false
     this.#holder = { node, term }
