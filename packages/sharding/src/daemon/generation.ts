@@ -3,29 +3,28 @@ import type { ShardAllocation, ShardHost } from '../allocation/shard-allocation.
 import type { ShardId } from '../shard-id.ts'
 
 /**
- * All workers that were started with one number of them. Every change of the number makes a new
- * generation, and its workers begin when all earlier ones have ended: two that share out the same work
- * differently never run at once.
+ * The workers started for one worker count. Each rescale creates a new generation, which starts only after all earlier
+ * workers have stopped, so two different divisions of the work never run at once.
  */
 export interface Generation {
-  /** 0 at first, one more with each change. */
+  /** Starts at 0, and increases with each rescale. */
   readonly revision: number
-  /** How many workers it has. */
+  /** The number of workers. */
   readonly count: number
 }
 
-/** What has to be done so that the workers of one generation run, and no others. */
+/** The workers to stop and start, so that only the wanted generation runs. */
 export interface Correction {
   readonly end: readonly string[]
   readonly begin: readonly string[]
 }
 
-/** The entity id of a worker. */
+/** Builds a worker's entity id. */
 export function workerId({ revision, count }: Generation, index: number): string {
   return `${revision}|${count}|${index}`
 }
 
-/** Which worker an entity id names. */
+/** Parses a worker's entity id. */
 export function workerOf(id: string): Generation & { readonly index: number } {
   const [revision = 0, count = 0, index = 0] = id.split('|').map(Number)
   return { revision, count, index }
@@ -36,7 +35,7 @@ export function isOf({ revision, count }: Generation, id: string): boolean {
   return worker.revision === revision && worker.count === count
 }
 
-/** `running`: the workers that run, or will without anybody's doing. */
+/** Returns the workers to stop or start. `running` includes those that will restart automatically. */
 export function correct(wanted: Generation, running: ReadonlySet<string>): Correction {
   const end = [...running].filter((id) => !isOf(wanted, id))
   if (end.length > 0) return { end, begin: [] }
@@ -45,9 +44,9 @@ export function correct(wanted: Generation, running: ReadonlySet<string>): Corre
 }
 
 /**
- * Every node gets as many workers as any other. Each worker has a shard of its own, the first ones, and
- * shards without a worker weigh nothing. Where there are more workers than `shards`, the first shards have one
- * more than the others, and both kinds are spread evenly. `count`: how many workers there are at the moment.
+ * Spreads workers evenly over the nodes. Worker `i` is in shard `i % shards`, and empty shards are ignored. With more
+ * workers than shards, the shards with an extra worker are balanced separately from the rest. `count` returns the
+ * current number of workers.
  */
 export function workerAllocation(count: () => number, shards: number): ShardAllocation {
   const even = leastShards()

@@ -6,10 +6,10 @@ import type { Shards } from '../shards.ts'
 import { MemoryKeys } from '../remembering/memory-keys.ts'
 import { correct, type Generation } from './generation.ts'
 
-/** Which generation of workers should run. */
+/** The replicated key that holds the wanted worker count and revision. */
 export type GenerationKey = Key<LWWRegister<Generation>, ReadonlyLWWRegister<Generation>>
 
-/** To a worker, beside its own messages. */
+/** A control message that starts or stops a worker. */
 export interface Order {
   readonly daemon: 'Begin' | 'End'
 }
@@ -17,9 +17,9 @@ export interface Order {
 type Message = { readonly type: 'Check' }
 
 /**
- * Sees to it that the right workers run. There is one keeper in the cluster. Workers are remembered
- * entities, so they stay alive by themselves; the keeper only compares who is remembered with who should
- * be, and has them begin or end. It keeps nothing in mind, so its successor goes on where it stopped.
+ * Creates the cluster singleton that keeps the right workers running. Workers are remembered entities, and restart by
+ * themselves. The keeper only compares the remembered ids with the wanted ones, and starts or stops the difference. It
+ * is stateless, so a successor can continue at any point.
  */
 export function keeper(
   data: DistributedData,
@@ -36,13 +36,13 @@ export function keeper(
     const { end, begin } = correct(wanted, remembered())
     for (const id of end) workers.entityRef(id).tell({ daemon: 'End' })
     if (begin.length === 0 || !(await isUpToDate())) return
-    // What this node did not know yet may change who has to begin.
+    // Recompute, because the majority read may have brought newer data.
     for (const id of correct(data.read(key)?.value ?? wanted, remembered()).begin) {
       workers.entityRef(id).tell({ daemon: 'Begin' })
     }
   }
 
-  /** What was decided earlier, or the beginning; undefined while no majority answers. */
+  /** Reads the stored generation, or stores the initial one. Returns undefined without a majority. */
   async function firstGeneration(): Promise<Generation | undefined> {
     const known = await data.get(key, { consistency: readMajority({ timeoutMs: TIMEOUT_MS }) })
     if (known.type === 'GetSuccess' && known.value.value !== undefined) return known.value.value
@@ -61,7 +61,7 @@ export function keeper(
     return ids
   }
 
-  /** Reads from a majority who is remembered: nobody who still runs may be overlooked. */
+  /** Reads the remembered ids from a majority, so that no running worker is missed. Returns whether that succeeded. */
   async function isUpToDate(): Promise<boolean> {
     const consistency = readMajority({ timeoutMs: TIMEOUT_MS })
     const reads = Array.from({ length: shards }, (_, shard) =>

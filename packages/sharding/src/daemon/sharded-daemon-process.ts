@@ -9,35 +9,35 @@ import { shardingSettings, type ShardingSettings } from '../settings.ts'
 import { type Generation, isOf, workerAllocation, workerOf } from './generation.ts'
 import { type GenerationKey, keeper, type Order } from './keeper.ts'
 
-/** What a worker knows of itself. */
+/** The identity that a worker receives when it starts. */
 export interface DaemonWorker {
-  /** Which part of the work is its own: 0 to `count` - 1. */
+  /** This worker's index, from 0 to `count` - 1. */
   readonly index: number
-  /** Into how many parts the work is divided. */
+  /** The total number of workers. */
   readonly count: number
-  /** Higher with every move of the worker: a store that has seen a higher one refuses this one. */
+  /** A fencing token that increases whenever the worker moves. A store that has seen a higher one rejects this one. */
   readonly epoch: number
 }
 
-/** What is run, how often, and where. The same on every node. */
+/** Options for {@link ShardedDaemonProcess.init}. Must be the same on all nodes. */
 export interface DaemonOptions<M> {
-  /** The same on all nodes; fit for the name of an actor. */
+  /** Identifies the daemon on all nodes. Must be a valid actor name. */
   readonly name: string
-  /** How many workers there are, until `rescale` says otherwise. */
+  /** The number of workers, until `rescale` changes it. */
   readonly count: number
-  /** Makes a worker. One that stops or fails starts again after `restartAfterMs` of the settings. */
+  /** Creates a worker's behavior. A worker that stops or fails restarts after the setting `restartAfterMs`. */
   readonly behavior: (worker: DaemonWorker) => Behavior<M>
-  /** Told to a worker that has to end; it stops itself then. Default: it is stopped after what it has. */
+  /** The message that asks a worker to stop itself. By default, it is stopped after handling its queued messages. */
   readonly stopMessage?: M
   /** Workers run on nodes with this role only. Default: on every node. */
   readonly role?: string
-  /** What should differ from `defaultShardingSettings`. */
+  /** Overrides for `defaultShardingSettings`. */
   readonly settings?: Partial<ShardingSettings>
 }
 
 /**
- * A fixed number of workers, spread evenly over the nodes and always running: one for each part of some
- * work that goes on for ever, like the partitions of a queue.
+ * Keeps a fixed number of workers running, spread evenly over the nodes. Use it for continuous, partitioned work, such
+ * as consuming a queue's partitions.
  */
 export class ShardedDaemonProcess {
   readonly #data: DistributedData
@@ -50,13 +50,13 @@ export class ShardedDaemonProcess {
     this.#key = key
   }
 
-  /** Takes part in running the workers, or without the role just in saying how many there are. */
+  /** Starts the daemon on this node. A node without `role` runs no workers, but can `rescale`. */
   static init<M>(system: ActorSystem, options: DaemonOptions<M>): ShardedDaemonProcess {
     const { name, count, role, settings } = options
     checkName(name)
     checkCount(count)
     const data = DistributedData.get(system)
-    // No type of entities has an empty name, so no other key that may be durable is called so.
+    // This name cannot collide with remembered entities' keys, since no entity type has an empty name.
     const key = LWWRegisterKey.create<Generation>(`shard-|daemon|${name}`)
     const wanted = (): Generation | undefined => data.read(key)?.value
     const workers = ClusterSharding.get(system).start(workerType(options, wanted), {
@@ -73,15 +73,14 @@ export class ShardedDaemonProcess {
     return new ShardedDaemonProcess(data, name, key)
   }
 
-  /** How many workers should run, as far as this node knows; undefined before the first have begun. */
+  /** The wanted number of workers, as known on this node. Undefined before the first workers start. */
   get count(): number | undefined {
     return this.#data.read(this.#key)?.value?.count
   }
 
   /**
-   * Divides the work anew. The present workers end, and when all of them have, others begin. Resolves when
-   * a majority of nodes knows of it; rejects with RESCALE_TIMED_OUT when that is not known in time, and it
-   * may happen all the same.
+   * Changes the number of workers. All current workers stop before the new ones start. Resolves once a majority has the
+   * new count. Rejects with RESCALE_TIMED_OUT otherwise, but the change may still take effect.
    */
   async rescale(count: number, { timeoutMs }: { readonly timeoutMs: number }): Promise<void> {
     checkCount(count)
@@ -98,7 +97,7 @@ export class ShardedDaemonProcess {
   }
 }
 
-/** Workers are entities with a shard each. */
+/** Defines the workers as entities, sharded by their index. */
 function workerType<M>(
   { name, behavior, stopMessage }: DaemonOptions<M>,
   wanted: () => Generation | undefined,
@@ -110,10 +109,10 @@ function workerType<M>(
     shardOf: (id, shards) => workerOf(id).index % shards,
     behavior: (entity) => {
       const generation = wanted()
-      // A late order to begin, from before the number has changed.
+      // This worker was started late, and belongs to a generation from before a rescale.
       if (generation !== undefined && !isOf(generation, entity.id)) {
         entity.passivate()
-        // If it ignored the stop message, the keeper's next order would arrive first, and start it again.
+        // Obey the stop message promptly, or the keeper's next command would arrive first and restart the worker.
         return Behaviors.receive((message) =>
           message === stopMessage ? Behaviors.stopped : Behaviors.same,
         )
@@ -125,7 +124,7 @@ function workerType<M>(
   }
 }
 
-/** Takes out the keeper's orders. */
+/** Intercepts the keeper's control messages, so that the worker never sees them. */
 function obeying<M>(entity: EntityContext): Interceptor<M> {
   return {
     aroundReceive: (message, _context, receive) => {
