@@ -2,15 +2,15 @@ import type { ActorSystem, Extension } from '@troupe/actor'
 import { type Figure, MetricSources } from '@troupe/actor/spi'
 import type { Outbox } from './outbox.ts'
 
-/** What the producers of one system have sent reliably to the entities of one type. */
+/** The reliable delivery metrics of one actor system and entity type. */
 export class DeliveryTally {
-  /** Of the controllers that run. */
+  /** The outboxes of the running producer controllers. */
   readonly outboxes: Set<Pick<Outbox<never>, 'size' | 'waiting'>> = new Set()
   readonly refused: Map<string, number> = new Map()
   confirmed = 0
   reminders = 0
 
-  /** The one of `system` for the entities of `typeName`. */
+  /** Returns the tally for `typeName`, creating it on first use. */
   static of(system: ActorSystem, typeName: string): DeliveryTally {
     const tallies = system.extension(extension)
     const known = tallies.get(typeName)

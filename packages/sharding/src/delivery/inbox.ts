@@ -1,14 +1,14 @@
-/** What the inbox needs to know of a message. */
+/** A message's position in its producer's sequence. */
 export interface Numbered {
   readonly seqNr: number
-  /** Of the one that has to come before it; 0: none. */
+  /** The `seqNr` of the message that must precede this one, or 0. */
   readonly previousSeqNr: number
 }
 
 export type InboxEffect<T> =
-  /** Hand this to the consumer; `confirmed` says when it is done. */
+  /** Pass the message to the consumer, and call `confirmed` when it confirms. */
   | { readonly type: 'Deliver'; readonly message: T }
-  /** Tell the sender. */
+  /** Send this acknowledgement to the producer. */
   | {
       readonly type: 'Receipt'
       readonly confirmedSeqNr: number
@@ -17,26 +17,25 @@ export type InboxEffect<T> =
     }
 
 /**
- * What an entity has of one sender: takes its messages in order, once, and hands over one at a time. It has
- * no timers and need not outlive the entity: it is the sender who remembers, and who reminds.
+ * Orders and deduplicates one producer's messages to an entity, and delivers them one at a time. It needs no timers or
+ * persistence, because the producer keeps unconfirmed messages and drives retries.
  *
- * Invariants: `#confirmed` <= `#received`; of the sender's messages for this entity up to `#received` each is
- * confirmed, delivered, or waits here.
+ * Invariants: `#confirmed` <= `#received`, and each message up to `#received` is confirmed, delivered or in `#waiting`.
  */
 export class Inbox<T extends Numbered> {
   #waiting: T[] = []
   #delivered: T | undefined
   #received = 0
   #confirmed = 0
-  /** What is missing behind this number was asked for: once is enough, however many come behind a gap. */
+  /** The `seqNr` after which a resend was last requested, so that each gap causes only one request. */
   #askedAfter: number | undefined
 
-  /** Nothing is here that is not confirmed. */
+  /** Whether all received messages are confirmed. */
   get isEmpty(): boolean {
     return this.#delivered === undefined && this.#waiting.length === 0
   }
 
-  /** The consumer is free, and something waits for it. */
+  /** Whether a message is waiting, and the consumer is ready for it. */
   get hasNext(): boolean {
     return this.#delivered === undefined && this.#waiting.length > 0
   }
@@ -54,12 +53,12 @@ export class Inbox<T extends Numbered> {
     return [this.#receipt(this.#received)]
   }
 
-  /** The sender asks whether everything up to `seqNr` is here. */
+  /** Replies to the producer's check whether all messages up to `seqNr` have arrived. */
   reminded(seqNr: number): InboxEffect<T>[] {
     return [this.#receipt(seqNr > this.#received ? this.#received : undefined, true)]
   }
 
-  /** The consumer is done with the delivery of this number. `next` may follow, in another turn. */
+  /** Records the consumer's confirmation. Call `next` in a later turn for the following message. */
   confirmed(seqNr: number): InboxEffect<T>[] {
     if (this.#delivered?.seqNr !== seqNr) return []
     this.#delivered = undefined
@@ -73,7 +72,10 @@ export class Inbox<T extends Numbered> {
     return this.#delivered === undefined ? [] : [{ type: 'Deliver', message: this.#delivered }]
   }
 
-  /** The consumer has failed or started again: what it had not confirmed comes again with a reminder. */
+  /**
+   * Discards unconfirmed messages after the consumer fails or restarts. The producer's next reminder triggers their
+   * resend.
+   */
   interrupted(): void {
     this.#waiting = []
     this.#delivered = undefined
@@ -81,7 +83,7 @@ export class Inbox<T extends Numbered> {
     this.#askedAfter = this.#received
   }
 
-  /** The entity ends: what is not confirmed is for the next one. */
+  /** Requests a resend of a stopping entity's unconfirmed messages, for its next incarnation. */
   ended(): InboxEffect<T>[] {
     const effects = this.isEmpty ? [] : [this.#receipt(this.#confirmed)]
     this.#waiting = []
@@ -93,5 +95,5 @@ export class Inbox<T extends Numbered> {
   }
 }
 
-/** More than a sender has on its way to one entity, unless it was told to have more. */
+/** The buffer limit per producer, far above the default `windowMax`. */
 const WAITING_MAX = 10_000

@@ -2,11 +2,11 @@ import type { ActorRef, StatusReply } from '@troupe/actor'
 
 // ---- between a producer and its controller ----
 
-/** A message and the entity it is for: what a durable queue keeps. */
+/** A message with its target entity, as stored in a durable queue. */
 export interface Addressed<out A> {
-  /** Which entity of the type. */
+  /** The target entity's id. */
   readonly entityId: string
-  /** What it is to get. */
+  /** The message to deliver. */
   readonly message: A
 }
 
@@ -14,33 +14,30 @@ export interface Addressed<out A> {
 export interface Deliver<in out A> extends Addressed<A> {
   readonly type: 'Deliver'
   /**
-   * Gets the number of the message once the entity has confirmed it, with a durable queue once it is
-   * stored; or the reason why it was refused. Without it a message that is refused becomes a dead letter.
+   * Receives the message's sequence number once the entity has confirmed it, or once the durable queue, if any, has
+   * stored it. Receives an error if the message is refused. Without `replyTo`, a refused message becomes a dead letter.
    */
   readonly replyTo?: ActorRef<StatusReply<number>>
 }
 
-/**
- * There is room for one more message. Send it now or later to `sendNextTo`; it will not be refused for
- * want of room.
- */
+/** Permits the producer to send one message to `sendNextTo`, now or later. Buffer space is reserved for it. */
 export interface EntityRequestNext<in out A> {
   readonly type: 'RequestNext'
   readonly sendNextTo: ActorRef<Deliver<A>>
   /**
-   * Entities that would be sent one more at once. One that is in neither of the two was not sent anything for
-   * a while, and would be, too. Both show how things stand when they are read, not when this was sent.
+   * The entities to which another message would be sent immediately. That also holds for entities in neither
+   * collection, which have had no recent messages. Both collections are live views.
    */
   readonly entitiesWithDemand: ReadonlySet<string>
-  /** Entities that have enough to do, and how many messages wait here for each. */
+  /** The number of buffered messages for each entity whose send window is full. */
   readonly bufferedForEntitiesWithoutDemand: ReadonlyMap<string, number>
 }
 
 // ---- between controllers ----
 
 /**
- * What controllers of producers send to an entity. An entity type that takes `Deliverable<Order>` gets orders
- * reliably; `ShardingConsumerController` makes a `Delivery<Order>` of each.
+ * A message from a producer controller to an entity. To receive orders reliably, an entity type accepts
+ * `Deliverable<Order>`, which `ShardingConsumerController` turns into `Delivery<Order>`.
  */
 export type Deliverable<A> = Dispatch<A> | Reminder
 
@@ -50,19 +47,18 @@ export interface Dispatch<in out A> {
   readonly entityId: string
   readonly message: A
   readonly producerId: string
-  /** Names one life of the producer's controller. */
+  /** Identifies one run of the producer controller. */
   readonly incarnation: string
-  /** Rises from message to message, over all entities. */
+  /** The sequence number, counted across all entities. */
   readonly seqNr: number
-  /** The one before it for the same entity; 0 when the entity has confirmed all before. */
+  /** The `seqNr` of the previous message to this entity, or 0 if all earlier ones are confirmed. */
   readonly previousSeqNr: number
   readonly producer: ActorRef<Receipt>
 }
 
 /**
- * Nothing was heard of an entity for a while: it has to say whether it has all up to `seqNr`. This also starts
- * an entity that has gone. It carries no message: a second copy could come to a successor of the entity that
- * has confirmed the first.
+ * Asks a silent entity whether it has all messages up to `seqNr`, and starts it if necessary. It carries no payload,
+ * because a duplicate could reach a new incarnation after the old one has confirmed the original.
  */
 export interface Reminder {
   readonly type: 'DeliveryReminder'
@@ -72,15 +68,15 @@ export interface Reminder {
   readonly producer: ActorRef<Receipt>
 }
 
-/** What an entity has of one life of a controller. */
+/** An entity's acknowledgement to one run of a producer controller. */
 export interface Receipt {
   readonly type: 'Receipt'
   readonly entityId: string
   readonly incarnation: string
-  /** It has confirmed all its messages up to this number; 0: none. */
+  /** The entity has confirmed all its messages up to this number; 0 means none. */
   readonly confirmedSeqNr: number
-  /** It has none behind this number, and wants them again; 0: it has none at all. Undefined: it lacks nothing. */
+  /** Requests a resend of the messages after this number, or of all if 0. Undefined if none are missing. */
   readonly resendAfterSeqNr: number | undefined
-  /** To a reminder: the entity has seen everything that was sent before that. */
+  /** Whether this replies to a `Reminder`, and so reflects everything sent before that. */
   readonly isAnswer: boolean
 }

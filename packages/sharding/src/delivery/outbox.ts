@@ -1,9 +1,9 @@
 import { assert } from '@troupe/actor'
 import type { Addressed } from './messages.ts'
 
-/** A message with its number. */
+/** A message with its target entity and sequence number. */
 export interface Letter<out A> extends Addressed<A> {
-  /** From 1, without gaps, over all entities. */
+  /** The sequence number, counted from 1 without gaps across all entities. */
   readonly seqNr: number
 }
 
@@ -13,11 +13,11 @@ export type OutboxEffect<A> =
       readonly letter: Letter<A>
       readonly previousSeqNr: number
     }
-  /** The entity is silent: ask whether it has all up to this number, the last one that was sent to it. */
+  /** Ask a silent entity whether it has all messages up to `seqNr`, the last one sent to it. */
   | { readonly type: 'Remind'; readonly entityId: string; readonly seqNr: number }
-  /** To be made durable; `stored` says when it is. */
+  /** Persist the message, then call `stored`. */
   | { readonly type: 'Store'; readonly letter: Letter<A> }
-  /** The entity has confirmed these. */
+  /** The entity has confirmed these messages. */
   | { readonly type: 'Confirmed'; readonly letters: readonly Letter<A>[] }
 
 export interface OutboxSettings {
@@ -28,15 +28,15 @@ export interface OutboxSettings {
   readonly forgetAfterMs: number
 }
 
-/** Where a durable queue left off. */
+/** The state loaded from a durable queue. */
 export interface Kept<A> {
-  /** The last number that was given to a letter; 0: none yet. */
+  /** The last assigned sequence number, or 0. */
   readonly currentSeqNr: number
-  /** In order. */
+  /** The unconfirmed messages, oldest first. */
   readonly unconfirmed: readonly Letter<A>[]
 }
 
-/** What an entity says that it has. */
+/** An entity's acknowledgement; see `Receipt`. */
 export interface Progress {
   readonly entityId: string
   readonly confirmedSeqNr: number
@@ -45,30 +45,26 @@ export interface Progress {
 }
 
 /**
- * All letters of one sender that are not confirmed, by entity. Of each entity's letters so many are sent as
- * its window allows; the others wait.
+ * Holds one producer's unconfirmed messages, by entity. Up to `windowMax` per entity are in flight; the rest wait.
  *
- * The entity need not remember anything: each letter names the one that has to come before it, and none
- * when all before it are confirmed. So whoever knows nothing can begin with the oldest letter, and nowhere
- * else. All waiting is done here: an entity that is silent for a while is asked what it has, which also
- * starts one that has gone.
+ * Entities need no persistent state: each message names its unconfirmed predecessor, so a new incarnation can only
+ * begin with the oldest. The outbox drives all timeouts, by sending a silent entity a reminder, which also restarts it.
  *
- * A letter is sent again only when an entity says that it lacks it. A copy too many could come to a successor
- * of the entity that has confirmed it, and be done twice. Hence two rules:
+ * A message is resent only at the entity's request, since a duplicate could reach a new incarnation and be processed
+ * twice. Two rules follow:
  *
- * - What was sent again is sent once more only when the entity has got on since, or answers a reminder. Who asks
- *   before that has not seen the copy that is on its way. Nor does one that fails with every letter get the
- *   next one at once, for ever.
- * - Who has nothing at all has just begun, perhaps on another node, and what its predecessor has confirmed may
- *   still be on its way from there. It gets its letters a moment later.
+ * - A second resend requires progress or a reply to a reminder. An earlier request predates the copy in flight.
+ *   This also keeps an entity that always fails from causing a busy loop.
+ * - A resend to an entity that has no messages is delayed briefly. It has just started, perhaps on another node, and
+ *   its predecessor's confirmations may still be in flight.
  *
- * Invariants: a letter is confirmed once, and never sent afterwards; the first `sent` letters of a stream
- * are on their way or with the entity; every known entity is in exactly one of `open` and `busy`.
+ * Invariants: a message is confirmed once, and never sent afterwards. A stream's first `sent` messages are in flight or
+ * at the entity. Each tracked entity is in exactly one of `open` and `busy`.
  */
 export class Outbox<A> {
-  /** Entities that would be sent one more at once. */
+  /** The entities with room in their send window. */
   readonly open: Set<string> = new Set()
-  /** The others that are known, and how many letters wait here for each. */
+  /** The number of buffered messages for each entity whose window is full. */
   readonly busy: Map<string, number> = new Map()
   readonly #settings: OutboxSettings
   readonly #isDurable: boolean
@@ -78,33 +74,33 @@ export class Outbox<A> {
   #size = 0
   #waiting = 0
 
-  /** `isDurable`: letters are sent when they are `stored`, not before. */
+  /** If `isDurable`, a message is sent only after `stored` is called for it. */
   constructor(settings: OutboxSettings, isDurable = false) {
     this.#settings = settings
     this.#isDurable = isDurable
   }
 
-  /** Letters that are not confirmed. */
+  /** The number of unconfirmed messages. */
   get size(): number {
     return this.#size
   }
 
-  /** Letters that wait for their entities to confirm others. */
+  /** The number of messages waiting for room in their entity's window. */
   get waiting(): number {
     return this.#waiting
   }
 
-  /** Entities that are known: because something was sent to them not long ago. */
+  /** The number of entities with recent or unconfirmed messages. */
   get entities(): number {
     return this.#streams.size
   }
 
-  /** What is not confirmed, by entity and in order. */
+  /** The unconfirmed messages, grouped by entity and in order. */
   get unconfirmed(): readonly Letter<A>[] {
     return [...this.#streams.values()].flatMap(({ letters }) => letters)
   }
 
-  /** Goes on with what a durable queue has kept, however much it is. */
+  /** Resumes with a durable queue's messages, even beyond `bufferMax`. */
   restore({ currentSeqNr, unconfirmed }: Kept<A>, now: number): OutboxEffect<A>[] {
     assert(this.#last === 0, 'stored messages are restored first')
     this.#last = currentSeqNr
@@ -112,7 +108,7 @@ export class Outbox<A> {
     return [...this.#streams].flatMap(([id, stream]) => this.#pump(id, stream, now, []))
   }
 
-  /** There has to be room: fewer than `bufferMax`. Returns the letter as well, for its number. */
+  /** Queues a message, and returns its sequence number and effects. Requires `size` < `bufferMax`. */
   accept(
     { entityId, message }: Addressed<A>,
     now: number,
@@ -128,14 +124,14 @@ export class Outbox<A> {
     return { seqNr: letter.seqNr, effects: this.#pump(entityId, stream, now, effects) }
   }
 
-  /** The letter is durable now. */
+  /** Marks a message as persisted, so that it can be sent. */
   stored({ entityId, seqNr }: Letter<A>, now: number): OutboxEffect<A>[] {
     this.#unstored.delete(seqNr)
     const stream = this.#streams.get(entityId)
     return stream === undefined ? [] : this.#pump(entityId, stream, now, [])
   }
 
-  /** What an entity has and lacks. What makes no sense is ignored: it came late. */
+  /** Applies an entity's confirmations and resend request. Outdated ones are ignored. */
   heard(progress: Progress, now: number): OutboxEffect<A>[] {
     const { entityId, confirmedSeqNr, resendAfterSeqNr, isAnswer } = progress
     const stream = this.#streams.get(entityId)
@@ -159,7 +155,7 @@ export class Outbox<A> {
     return this.#pump(entityId, stream, now, effects)
   }
 
-  /** To be called at a steady rate, some times in `resendMinMs`. */
+  /** Sends due reminders and resends. Call regularly, several times per `resendMinMs`. */
   tick(now: number): OutboxEffect<A>[] {
     const { resendMinMs, resendMaxMs, forgetAfterMs } = this.#settings
     const effects: OutboxEffect<A>[] = []
@@ -201,7 +197,7 @@ export class Outbox<A> {
     return stream
   }
 
-  /** Sends what may be sent and was not yet. */
+  /** Sends unsent messages as far as the window allows. */
   #pump(
     entityId: string,
     stream: Stream<A>,
@@ -210,7 +206,7 @@ export class Outbox<A> {
   ): OutboxEffect<A>[] {
     const { letters } = stream
     const { windowMax } = this.#settings
-    // Until now there was nothing to wait for.
+    // The reminder timeout starts with the first message in flight.
     if (stream.sent === 0) stream.heardAt = now
     while (stream.sent < windowMax) {
       const letter = letters[stream.sent]
@@ -223,7 +219,7 @@ export class Outbox<A> {
     return effects
   }
 
-  /** `excess`: by how many letters the entity has more than its window allows. */
+  /** Updates `open` and `busy`. `excess` is the entity's message count minus `windowMax`. */
   #show(entityId: string, excess: number): void {
     this.#waiting -= this.busy.get(entityId) ?? 0
     if (excess < 0) {
@@ -243,22 +239,22 @@ export class Outbox<A> {
 }
 
 interface Stream<A> {
-  /** Not confirmed, oldest first. */
+  /** The unconfirmed messages, oldest first. */
   readonly letters: Letter<A>[]
-  /** How many of them are sent. */
+  /** How many of `letters` have been sent. */
   sent: number
-  /** The oldest of them when some were sent again for the last time; undefined: not since an answer to a reminder. */
+  /** The oldest unconfirmed `seqNr` at the last resend. A reply to a reminder clears it. */
   resentFrom: number | undefined
-  /** When an entity has said that it has nothing at all; undefined: it was sent everything since. */
+  /** When the entity reported having no messages. The next resend clears it. */
   begunAt: number | undefined
-  /** When the entity last confirmed something, was sent something again, or was reminded. */
+  /** The time of the last confirmation, resend or reminder. */
   heardAt: number
-  /** When it was last sent something new, or confirmed something. */
+  /** The time of the last new message or confirmation. */
   usedAt: number
   pauseMs: number
 }
 
-/** The entity has nothing behind this number: what was sent of that counts as not sent. */
+/** Marks the messages after `seqNr` as unsent, so that they are resent. */
 function takeBack(stream: Stream<unknown>, seqNr: number, now: number): void {
   stream.sent = sentUpTo(stream, seqNr)
   stream.resentFrom = stream.letters[0]?.seqNr
@@ -266,12 +262,12 @@ function takeBack(stream: Stream<unknown>, seqNr: number, now: number): void {
   stream.heardAt = now
 }
 
-/** How many of the letters that were sent have this number or a lower one. */
+/** Counts the sent messages numbered up to `seqNr`. */
 function sentUpTo({ letters, sent }: Stream<unknown>, seqNr: number): number {
   let count = 0
   while (count < sent && (letters[count]?.seqNr ?? Infinity) <= seqNr) count++
   return count
 }
 
-/** How much later than its successor an entity may be heard of, as a part of `resendMinMs`. */
+/** How long to wait for a previous incarnation's late confirmations, as a fraction of `resendMinMs`. */
 const MOMENT = 1 / 8

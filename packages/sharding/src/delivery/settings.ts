@@ -1,28 +1,28 @@
 import { unknownName } from '@troupe/actor/spi'
 import { ShardingError } from '../errors.ts'
 
-/** Settings of the controller of a producer for entities; what cannot work is refused (INVALID_SETTING). */
+/** Settings of a `ShardingProducerController`. Invalid values throw INVALID_SETTING. */
 export interface ShardingProducerSettings {
   /**
-   * Most messages that are not confirmed, for all entities together; further ones are refused. When a node
-   * dies, what is for its entities waits here for as long as they are away.
+   * The maximum number of unconfirmed messages across all entities; further ones are refused. After a node crashes,
+   * messages for its entities fill this buffer until they restart.
    */
   readonly bufferMax: number
-  /** Most messages sent ahead to an entity before it has confirmed the first of them. */
+  /** The maximum number of unconfirmed messages in flight to one entity. */
   readonly windowMax: number
-  /** After this long without a confirmation the first message is sent again, in milliseconds; doubles each time. */
+  /** Milliseconds without a confirmation before the entity is asked which messages to resend. Doubles each time. */
   readonly resendMinMs: number
-  /** The longest of these pauses, in milliseconds. */
+  /** The upper limit for the doubling of `resendMinMs`, in milliseconds. */
   readonly resendMaxMs: number
-  /** An entity that was sent nothing for this long, and owes no confirmation, is forgotten, in milliseconds. */
+  /** Milliseconds after which an idle entity without unconfirmed messages is no longer tracked. */
   readonly forgetAfterMs: number
-  /** How long the durable queue may take for one request before it is asked again, in milliseconds. */
+  /** Milliseconds before a request to the durable queue is retried. */
   readonly queueTimeoutMs: number
-  /** How often the durable queue is asked before the controller fails with QUEUE_FAILED. */
+  /** The number of attempts per durable queue request before the controller fails with QUEUE_FAILED. */
   readonly queueAttempts: number
 }
 
-/** What holds unless the options of the controller say otherwise. */
+/** The defaults for omitted producer controller settings. */
 export const defaultShardingProducerSettings: ShardingProducerSettings = {
   bufferMax: 10_000,
   windowMax: 50,
@@ -33,7 +33,7 @@ export const defaultShardingProducerSettings: ShardingProducerSettings = {
   queueAttempts: 10,
 }
 
-/** Fills in defaults and refuses what cannot work, unknown names included. */
+/** Fills in defaults, and throws on invalid values or unknown names. */
 export function shardingProducerSettings(
   overrides: Partial<ShardingProducerSettings> = {},
 ): ShardingProducerSettings {

@@ -14,17 +14,17 @@ import { EntityCell } from '../region/entity-cell.ts'
 import { Inbox, type InboxEffect } from './inbox.ts'
 import type { Deliverable, Dispatch, Reminder } from './messages.ts'
 
-/** What has to be sent to an entity that understands `M`: a `Deliverable` for each `Delivery`, the rest as it is. */
+/** The message type of a wrapped entity: `M`, with each `Delivery` replaced by `Deliverable`. */
 export type Delivered<M> = M extends Delivery<infer A> ? Deliverable<A> : M
 
-/** Makes entities that get messages reliably. */
+/** Wraps entities so that they receive messages reliably. */
 export const ShardingConsumerController: {
   /**
-   * The receiving end of reliable delivery to entities: see docs/delivery.md. `consumer` is the entity. It gets
-   * a `Delivery` for each message, as the consumer of a `ConsumerController` does, and the next one of the same
-   * producer when it has confirmed the last one. What else it understands it gets as ever.
+   * Wraps an entity's behavior as the receiving end of reliable delivery; see docs/delivery.md. As with
+   * `ConsumerController`, `consumer` gets a `Delivery` for each message, and must confirm it to get that producer's
+   * next one. Other messages pass through unchanged.
    *
-   * What the entity had not confirmed when it failed, was passivated or moved, comes again.
+   * Unconfirmed messages are redelivered after the entity fails, is passivated or moves.
    */
   create<M>(consumer: Behavior<M>): Behavior<Delivered<M>>
 } = {
@@ -34,7 +34,7 @@ export const ShardingConsumerController: {
     ),
 }
 
-/** To an entity from itself: it is free for what waits. When it ends before that, its successor gets it. */
+/** An entity's message to itself that triggers the next buffered delivery. If it stops first, the producer resends. */
 interface NextDelivery {
   readonly type: 'NextDelivery'
   readonly incarnation: string
@@ -44,11 +44,11 @@ interface NextDelivery {
 /** The trace in which each buffered message arrived. */
 const traces = new WeakMap<Dispatch<unknown>, unknown>()
 
-/** Stands around an entity and turns what arrives into deliveries. */
+/** Converts an entity's incoming `Dispatch` messages into deliveries. */
 class DeliveryInterceptor implements Interceptor<unknown> {
   readonly #cell: ActorCell
   readonly #self: ActorRef<NextDelivery>
-  /** By incarnation, as each numbers its messages anew; longest known first. */
+  /** The producers, oldest first. Keyed by incarnation, because sequence numbers can restart with each. */
   readonly #senders = new Map<string, Sender>()
 
   constructor(context: ActorContext<unknown>) {
@@ -57,7 +57,7 @@ class DeliveryInterceptor implements Interceptor<unknown> {
   }
 
   aroundStart(_context: unknown, start: () => Behavior<unknown>): Behavior<unknown> {
-    // After a restart nobody knows any more what was delivered.
+    // A restarted behavior has lost its unconfirmed delivery, so it must be resent.
     for (const { inbox } of this.#senders.values()) inbox.interrupted()
     return start()
   }
@@ -110,7 +110,7 @@ class DeliveryInterceptor implements Interceptor<unknown> {
       const { observer } = this.#cell.system
       const deliver = (): Next<unknown> => this.#deliver(sender, message, receive)
       if (message === arrived || observer?.handling === undefined) return deliver()
-      // A buffered message is delivered in the turn of another one, whose trace is not its own.
+      // A buffered message is delivered in another message's turn, so restore its own trace.
       return observer.handling(
         message,
         this.#cell,
@@ -133,9 +133,9 @@ class DeliveryInterceptor implements Interceptor<unknown> {
       seqNr,
       confirmTo,
     }
-    // A stashed delivery must not move: the producer resends it.
+    // Keep a stashed delivery from being passed to the next incarnation, since the producer resends it.
     if (this.#cell instanceof EntityCell) this.#cell.direct = delivery
-    // Also an entity that goes on after a failure gets the message again.
+    // Redeliver after a failure even if supervision resumes the entity without a restart.
     const failed = (error: unknown): never => {
       inbox.interrupted()
       throw error
@@ -164,7 +164,7 @@ class DeliveryInterceptor implements Interceptor<unknown> {
     return sender
   }
 
-  /** One that is forgotten and sends again is as good as new; it may only have to repeat itself. */
+  /** Evicts the oldest idle producer at `SENDERS_MAX`. If it sends again, at worst it has to resend. */
   #forgetOne(): void {
     if (this.#senders.size < SENDERS_MAX) return
     for (const [incarnation, { inbox }] of this.#senders) {
@@ -175,17 +175,17 @@ class DeliveryInterceptor implements Interceptor<unknown> {
   }
 }
 
-/** One life of a producer's controller, as an entity knows it. */
+/** An entity's state for one run of a producer controller. */
 interface Sender {
-  /** Says who it is. */
+  /** The first message received, which identifies the producer. */
   readonly first: Deliverable<unknown>
   readonly inbox: Inbox<Dispatch<unknown>>
   readonly confirmTo: ActorRef<Confirmed>
 }
 
 /**
- * Takes confirmations at once instead of in the entity's turn: an entity that is told to end after its last
- * message has no other turn, and what it has done would be done again.
+ * Handles confirmations synchronously, bypassing the mailbox. An entity that stops after its last message gets no
+ * further turn, so that message would be processed twice.
  */
 class ConfirmationRef extends FunctionRef {
   readonly #confirmed: (seqNr: number) => void
@@ -218,5 +218,5 @@ function isOf<T extends { readonly type: string }>(
     : false
 }
 
-/** Lives of producers; more than there are nodes, and than start again while an entity lives. */
+/** The number of producer incarnations tracked per entity, chosen to exceed the nodes and their restarts. */
 const SENDERS_MAX = 1_000

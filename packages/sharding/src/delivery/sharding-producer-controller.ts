@@ -26,31 +26,31 @@ import type { Addressed, Deliver, Deliverable, EntityRequestNext, Receipt } from
 import { type Letter, Outbox, type OutboxEffect } from './outbox.ts'
 import { type ShardingProducerSettings, shardingProducerSettings } from './settings.ts'
 
-/** What the controller of a producer for entities understands. Entities say `Receipt`, applications the rest. */
+/** A message for a producer controller. Entities send `Receipt`, and the application sends the others. */
 export type ShardingProducerCommand<A> =
   | Deliver<A>
-  /** Ask this actor for messages, one `RequestNext` at a time. The controller stops when it does. */
+  /** Registers the producer, which gets one `RequestNext` at a time. The controller stops when the producer stops. */
   | { readonly type: 'Start'; readonly producer: ActorRef<EntityRequestNext<A>> }
   | Receipt
 
-/** How a controller of a producer for entities works. */
+/** Options for `ShardingProducerController.create`. */
 export interface ShardingProducerOptions<in out A> {
-  /** What should differ from `defaultShardingProducerSettings`. */
+  /** Overrides for `defaultShardingProducerSettings`. */
   readonly settings?: Partial<ShardingProducerSettings>
-  /** Keeps unconfirmed messages over the end of the controller. Default: they end with it. */
+  /** Persists unconfirmed messages. By default, they are lost when the controller stops. */
   readonly durableQueue?: DurableProducerQueue<Addressed<A>>
 }
 
-/** Makes controllers of producers whose messages are for entities. */
+/** Creates controllers that send messages reliably to entities. */
 export const ShardingProducerController: {
   /**
-   * The sending end of reliable delivery to the entities of one type: see docs/delivery.md. One on each node that
-   * sends is enough. `producerId` names the sender for entities; give each node its own. With a durable queue, keep it
-   * over restarts. Without one, use a new id for each controller: it numbers its messages from 1 again, and an
+   * Creates the sending end of reliable delivery to one entity type; see docs/delivery.md. One per sending node is
+   * enough. `producerId` identifies the sender to entities, so give each node its own. With a durable queue, keep the
+   * id across restarts. Without one, use a new id for each controller: it numbers its messages from 1 again, and an
    * entity that deduplicates by `producerId` and `seqNr` would discard them.
    *
-   * Do not have it restarted by supervision: watch it, and start another when it stops. When it stops without
-   * a durable queue, every message that is not confirmed becomes a dead letter (Unconfirmed).
+   * Do not restart the controller through supervision: watch it, and start another when it stops. If it stops without a
+   * durable queue, its unconfirmed messages become dead letters (Unconfirmed).
    */
   create<A>(
     producerId: string,
@@ -83,10 +83,10 @@ export const ShardingProducerController: {
 
 type Message<A> =
   | ShardingProducerCommand<A>
-  /** From the producer, which was asked for it. */
+  /** The producer's response to `RequestNext`. */
   | { readonly type: 'Asked'; readonly command: Deliver<A> }
   | { readonly type: 'Tick' }
-  /** The node leaves: say when everything is confirmed. */
+  /** Sent at shutdown. Replies once all messages are confirmed. */
   | { readonly type: 'Drain'; readonly replyTo: ActorRef<'Done'> }
   | QueueEvent<Addressed<A>>
 
@@ -101,18 +101,18 @@ class ProducerDriver<A> {
   readonly #tally: DeliveryTally
   readonly #queue: QueueClient<Addressed<A>> | undefined
   readonly #sendNextTo: ActorRef<Deliver<A>>
-  /** Who waits to hear of which number. */
+  /** The pending `replyTo` addresses, by sequence number. */
   readonly #receipts = new Map<number, ActorRef<StatusReply<number>>>()
   /** The trace in which each unconfirmed message was accepted. */
   readonly #traces = new Map<number, unknown>()
   #producer: ActorRef<EntityRequestNext<A>> | undefined
-  /** The producer may send one message, for which there is room. */
+  /** Whether a `RequestNext` is outstanding, which reserves room for one message. */
   #isAsked = false
-  /** What came before the durable queue was loaded. Undefined: it is, or there is none. */
+  /** Messages received while the durable queue loads. Undefined at other times. */
   #early: (Deliver<A> & { readonly carried: unknown })[] | undefined
-  /** The node leaves: its producer is not asked any more. */
+  /** Whether the node is leaving, so that no more `RequestNext` is sent. */
   #isLeaving = false
-  /** Waits until everything is confirmed. */
+  /** The pending `Drain` request's reply address. */
   #drained: ActorRef<'Done'> | undefined
   readonly #endTask: () => boolean
 
@@ -140,14 +140,14 @@ class ProducerDriver<A> {
       'service-stop',
       `have entities confirm what ${producerId} has sent`,
       async ({ timeoutMs }) => {
-        // No entity answers a node that its cluster has written off.
+        // Entities do not reply to a downed node, so skip the wait.
         const isOut = Cluster.get(system).isShutDown
         await self
           .ask<'Done'>((replyTo) => ({ type: 'Drain', replyTo }), {
             timeoutMs: isOut ? 1 : timeoutMs * PATIENCE,
           })
           .catch(() => {
-            // What is left is on disk, or will be reported.
+            // The remaining messages are in the durable queue, or will become dead letters.
             const fields = { producerId, messages: this.#outbox.size }
             system.log.warn(fields, 'node leaves before entities have confirmed all messages')
           })
@@ -248,14 +248,14 @@ class ProducerDriver<A> {
   }
 
   #asked(command: Deliver<A>): void {
-    // Whoever sends more than was asked for has no room kept for him.
+    // This uses up the reserved room, so extra messages from the producer may be refused.
     this.#isAsked = false
     this.#deliver(command, false)
   }
 
-  // ---- its messages ----
+  // ---- sending messages ----
 
-  /** `isRoomKept`: the last place belongs to the producer that was asked. */
+  /** Accepts or refuses a message. `isRoomKept` reserves the buffer's last place for an outstanding `RequestNext`. */
   #deliver(command: Deliver<A>, isRoomKept: boolean): void {
     const { entityId, replyTo } = command
     const bufferMax = this.#bufferMax
@@ -381,7 +381,7 @@ class ProducerDriver<A> {
   }
 }
 
-/** Which part of its phase entities may take. */
+/** The fraction of the shutdown phase's timeout spent waiting for confirmations. */
 const PATIENCE = 0.9
 
 const STOPPED: StatusReply<never> = StatusReply.error(
