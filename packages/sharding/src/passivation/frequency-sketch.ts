@@ -1,9 +1,7 @@
 /**
- * Guesses how often something was seen lately, in little memory for any number of things. Each raises four
- * counters out of many; the lowest of them has been raised by others the least. When much has been counted
- * everything is halved, so that what was popular once is forgotten.
- * Source: count-min sketch (Cormode, Muthukrishnan, 2005) with the ageing of TinyLFU (Einziger, Friedman,
- * Manes, 2017).
+ * Estimates the recent frequency of any number of items in fixed memory. Each item increments four shared counters, of
+ * which the lowest has the fewest collisions. All counters are periodically halved, so that old popularity fades.
+ * Source: count-min sketch (Cormode, Muthukrishnan, 2005) with the ageing of TinyLFU (Einziger, Friedman, Manes, 2017).
  */
 export class FrequencySketch {
   readonly #counters: Uint8Array
@@ -11,7 +9,7 @@ export class FrequencySketch {
   readonly #sampleSize: number
   #counted = 0
 
-  /** `capacity`: how many different things are to be told apart well. */
+  /** `capacity` is the number of distinct items to estimate accurately. */
   constructor(capacity: number) {
     const width = 2 ** Math.ceil(Math.log2(Math.max(capacity * WIDTH, 16)))
     this.#counters = new Uint8Array(width)
@@ -19,7 +17,7 @@ export class FrequencySketch {
     this.#sampleSize = capacity * SAMPLES
   }
 
-  /** `hash`: a whole number that is well spread over 32 bits. */
+  /** Counts one occurrence. `hash` must be well distributed over 32 bits. */
   count(hash: number): void {
     for (let row = 0; row < ROWS; row++) {
       const at = this.#at(hash, row)
@@ -31,7 +29,7 @@ export class FrequencySketch {
     for (let at = 0; at <= this.#mask; at++) this.#counters[at] = (this.#counters[at] ?? 0) >>> 1
   }
 
-  /** How often it was seen, 0 to 15; rather too much than too little. */
+  /** Estimates the hash's frequency, from 0 to 15. Collisions can only raise it. */
   estimate(hash: number): number {
     let lowest = COUNT_MAX
     for (let row = 0; row < ROWS; row++) {
@@ -48,8 +46,8 @@ export class FrequencySketch {
 
 const ROWS = 4
 const COUNT_MAX = 15
-/** Counters for each thing to be told apart. */
+/** Counters per unit of `capacity`. */
 const WIDTH = 8
-/** Halved after so many sightings for each thing to be told apart. */
+/** The counters are halved when the occurrences reach `capacity` times this. */
 const SAMPLES = 10
 const SEEDS: readonly number[] = [0x9e3779b1, 0x85ebca77, 0xc2b2ae3d, 0x27d4eb2f]

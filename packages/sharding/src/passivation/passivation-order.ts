@@ -14,9 +14,12 @@ const STRATEGIES: Readonly<Record<PassivationOrder, new (max: number) => Passiva
 }
 
 /**
- * Who ends first when too many entities run on a node: who got no message for the longest time, who got
- * the fewest since it started, who got one last (for those that are visited in turn), or (`TinyLfu`) who
- * got the fewest lately, with some room for newcomers.
+ * Selects the entity to passivate when a node exceeds `entitiesMax`:
+ *
+ * - `LeastRecentlyUsed`: the one idle the longest.
+ * - `LeastFrequentlyUsed`: the one with the fewest messages since it started.
+ * - `MostRecentlyUsed`: the one used last, which suits cyclic access.
+ * - `TinyLfu`: the one with the fewest recent messages, with some room reserved for new entities.
  */
 export type PassivationOrder =
   | 'LeastFrequentlyUsed'
@@ -26,7 +29,7 @@ export type PassivationOrder =
 
 export const PASSIVATION_ORDERS: readonly string[] = Object.keys(STRATEGIES)
 
-/** Keeps at most `entitiesMax` entities running. */
+/** Creates a strategy that keeps at most `entitiesMax` entities running. */
 export function passivationBy(order: PassivationOrder, entitiesMax: number): PassivationStrategy {
   return new STRATEGIES[order](entitiesMax)
 }

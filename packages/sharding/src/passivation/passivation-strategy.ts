@@ -1,16 +1,16 @@
 import { type HasWork, preferIdle, RecencyList, type Slot } from './recency-list.ts'
 
-/** Decides which entities end when more run on a node than should. */
+/** Chooses the entities to passivate when a node exceeds `entitiesMax`. */
 export interface PassivationStrategy {
-  /** An entity has started. Returns who has to make room, if there is none left; it counts as removed. */
+  /** Adds a started entity. If that exceeds the limit, removes and returns the entity to passivate. */
   add(slot: Slot, hasWork?: HasWork): Slot | undefined
-  /** A running entity got a message. */
+  /** Records a message to a running entity. */
   use(slot: Slot): void
-  /** An entity ends for another reason. */
+  /** Removes an entity that stops without being chosen by `add`. */
   remove(slot: Slot): void
 }
 
-/** Who got no message for the longest time goes first. One look at everything there is drives out all others. */
+/** Passivates the entity that has been idle the longest. A scan over all ids displaces even frequently used ones. */
 export class LeastRecentlyUsed implements PassivationStrategy {
   readonly #max: number
   readonly #running = new RecencyList()
@@ -37,8 +37,8 @@ export class LeastRecentlyUsed implements PassivationStrategy {
 }
 
 /**
- * Who got a message last goes first, but for the one that has just started. For rounds through more entities
- * than there is room for: whose turn was a moment ago is needed again after all others.
+ * Passivates the most recently used entity, other than the new one. This suits cycles through more entities than fit,
+ * where the one just used is needed last.
  */
 export class MostRecentlyUsed implements PassivationStrategy {
   readonly #max: number
@@ -66,14 +66,14 @@ export class MostRecentlyUsed implements PassivationStrategy {
 }
 
 /**
- * Who got the fewest messages since it started goes first; among equals, who got the last one the longest
- * ago. Who was popular once stays long after that has passed.
+ * Passivates the entity with the fewest messages since it started, and on a tie the least recently used. Counts never
+ * decay, so formerly popular entities linger.
  *
- * Invariant: `#lowest` is the smallest number of messages that any entity got, while there are any.
+ * Invariant: while there are entities, `#lowest` is their smallest message count.
  */
 export class LeastFrequentlyUsed implements PassivationStrategy {
   readonly #max: number
-  /** By number of messages; none of them is empty. */
+  /** The entities grouped by message count. No list is empty. */
   readonly #ranks = new Map<number, RecencyList>()
   #lowest = 1
   #size = 0
@@ -102,7 +102,7 @@ export class LeastFrequentlyUsed implements PassivationStrategy {
     const uses = slot.list?.rank ?? 0
     slot.list?.remove(slot)
     this.#size--
-    // Not when somebody makes room: then a newcomer is the lowest already.
+    // This scan never runs during `add`, where the new entity already has the lowest count.
     if (this.#dropIfEmpty(uses) && this.#lowest === uses) {
       this.#lowest = Math.min(...this.#ranks.keys())
     }

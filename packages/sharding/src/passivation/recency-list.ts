@@ -1,11 +1,11 @@
 import { hashOf } from '../shard-id.ts'
 
-/** An entity in the eyes of a passivation strategy, which may put it where it likes. */
+/** An entity's node in a passivation strategy's linked lists. */
 export class Slot {
   readonly entityId: string
-  /** Of the id. */
+  /** The hash of `entityId`. */
   readonly hash: number
-  /** Where it is, and its neighbours there. */
+  /** The list that currently contains this entity. */
   list: RecencyList | undefined
   newer: Slot | undefined
   older: Slot | undefined
@@ -16,9 +16,9 @@ export class Slot {
   }
 }
 
-/** Entities in the order in which they were last used. Everything takes the same short time at any size. */
+/** A linked list of entities, ordered by last use. All operations take constant time. */
 export class RecencyList {
-  /** For strategies with several lists. */
+  /** The message count of this list's entities, for `LeastFrequentlyUsed`. */
   readonly rank: number
   #newest: Slot | undefined
   #oldest: Slot | undefined
@@ -32,17 +32,17 @@ export class RecencyList {
     return this.#size
   }
 
-  /** The one that was used last. */
+  /** The most recently used entity. */
   get newest(): Slot | undefined {
     return this.#newest
   }
 
-  /** The one that was used the longest ago. */
+  /** The least recently used entity. */
   get oldest(): Slot | undefined {
     return this.#oldest
   }
 
-  /** Puts `slot`, which may be in this list, in another or in none, before all others. */
+  /** Makes `slot` this list's newest entry, unlinking it from any list first. */
   use(slot: Slot): void {
     if (this.#newest === slot) return
     slot.list?.remove(slot)
@@ -54,7 +54,7 @@ export class RecencyList {
     this.#size++
   }
 
-  /** Takes out `slot`, which is in this list. */
+  /** Unlinks `slot`, which must be in this list. */
   remove(slot: Slot): void {
     const { newer, older } = slot
     if (newer === undefined) this.#newest = older
@@ -69,7 +69,7 @@ export class RecencyList {
 /** Whether the entity has pending work, so that another should be evicted instead. */
 export type HasWork = (slot: Slot) => boolean
 
-/** `first`, or if that has work, a near neighbour without any. Never `newcomer`. */
+/** Returns the nearest entity from `first` on that has no pending work, skipping `newcomer`. Falls back to `first`. */
 export function preferIdle(
   first: Slot | undefined,
   direction: 'newer' | 'older',

@@ -3,17 +3,14 @@ import type { PassivationStrategy } from './passivation-strategy.ts'
 import { type HasWork, preferIdle, RecencyList, type Slot } from './recency-list.ts'
 
 /**
- * Who got the fewest messages lately goes first, with some room for newcomers.
+ * Passivates the entity with the fewest recent messages, with some room reserved for new entities.
  *
- * Intuition: a club with a waiting room. Whoever is new sits there; who has been there the longest when it
- * is full may go in only if it is asked for more often than the member that has been quiet the longest. So
- * a crowd that passes through once does not drive out the regulars. Members that were asked for again have
- * the better seats, and are not compared before the others. How large the waiting room should be depends on
- * how fast tastes change: it is tried out all the time, by making it larger or smaller and keeping to what
- * has helped.
+ * New entities enter an LRU window. When it overflows, its oldest entity displaces the main area's least recently used
+ * one only if it is used more often, so a scan cannot displace popular entities. In the main area, another use promotes
+ * an entity from probation to the protected segment, which is evicted last. Hill climbing continuously adapts the
+ * window's size to the workload.
  *
- * Source: W-TinyLFU (Einziger, Friedman, Manes, 2017) with hill climbing (Einziger, Eytan, Friedman,
- * Manes, 2018).
+ * Source: W-TinyLFU (Einziger, Friedman, Manes, 2017) with hill climbing (Einziger, Eytan, Friedman, Manes, 2018).
  */
 export class TinyLfu implements PassivationStrategy {
   readonly #max: number
@@ -48,7 +45,7 @@ export class TinyLfu implements PassivationStrategy {
     const { oldest } = this.#probation
     const first = (oldest === newcomer ? undefined : oldest) ?? this.#protected.oldest
     const quiet = preferIdle(first, 'newer', newcomer, hasWork)
-    // Who has only just come in is never compared: its first message is still to be handled.
+    // The entity just added to the window is never a candidate, because its first message is still unhandled.
     if (newcomer === undefined || quiet === undefined) return quiet ?? newcomer
     if (hasWork && hasWork(newcomer) !== hasWork(quiet)) return hasWork(quiet) ? newcomer : quiet
     return this.#frequency(newcomer) > this.#frequency(quiet) ? quiet : newcomer
@@ -80,7 +77,7 @@ export class TinyLfu implements PassivationStrategy {
   }
 }
 
-/** Finds the better size by trying: goes on in a direction as long as more messages find their entity running. */
+/** Tunes the window's size, by stepping in one direction as long as the hit rate improves. */
 class HillClimber {
   readonly #max: number
   #hits = 0
@@ -93,7 +90,7 @@ class HillClimber {
     this.#step = max * STEP_SHARE
   }
 
-  /** By how much the size should change now; mostly 0. */
+  /** Records a hit or miss. Returns the change in window size, usually 0. */
   count(isHit: boolean): number {
     if (isHit) this.#hits++
     if (++this.#count < this.#max * SAMPLES) return 0
@@ -102,19 +99,19 @@ class HillClimber {
     this.#hits = this.#count = 0
     this.#lastRate = rate
     const direction = change >= 0 ? Math.sign(this.#step) : -Math.sign(this.#step)
-    // Another load has begun: look around in large steps again.
+    // A large change in hit rate indicates a new workload, so restart with large steps.
     const size = Math.abs(change) >= RESTART_CHANGE ? this.#max * STEP_SHARE : Math.abs(this.#step)
     this.#step = direction * size * STEP_DECAY
     return Math.round(this.#step)
   }
 }
 
-/** The waiting room at first, and at most. */
+/** The window's initial share of the capacity. */
 const WINDOW_SHARE = 0.01
 const WINDOW_SHARE_MAX = 0.8
-/** The better seats, of those that are not in the waiting room. */
+/** The protected segment's share of the capacity outside the window. */
 const PROTECTED_SHARE = 0.8
-/** Messages between two tries, for each entity that fits. */
+/** Messages between two window adjustments, per unit of capacity. */
 const SAMPLES = 10
 const STEP_SHARE = 0.0625
 const STEP_DECAY = 0.98
