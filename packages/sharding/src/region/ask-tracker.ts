@@ -2,15 +2,15 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import type { ActorSystem, Extension } from '@troupe/actor'
 import { addressIn } from '@troupe/actor/spi'
 
-/** What is known about the asks of an entity that a shard handoff waits for. */
+/** Tracks the asks of an entity that a shard handoff is waiting for. */
 export interface Blocker {
-  /** It was running when the handoff began. */
+  /** Whether the entity was running when the handoff began. */
   readonly isOriginal: boolean
-  /** All its current work started under the tracker, so its asks are recognized. */
+  /** Whether all the entity's current work started under `AskTracker`, so that its asks are recognized. */
   isTracked: boolean
-  /** When that work last sent an ask to an entity. */
+  /** When the entity's current work last sent an ask to an entity. */
   askedAt: number | undefined
-  /** The type of the message that started that work, and when. */
+  /** The type and start time of the message being handled. */
   handling?: { readonly type: string; readonly since: number }
 }
 
@@ -24,11 +24,11 @@ const current = new AsyncLocalStorage<{ readonly onAsk: (() => void) | undefined
 let activeTrackers = 0
 
 /**
- * Tells asks sent by entities, which a handoff may have to serve, from new requests, which it must buffer.
- * One per node, because entities ask across types.
+ * Distinguishes asks sent by entities, which a handoff may have to serve, from new requests, which it must buffer.
+ * There is one tracker per node, because entities ask across types.
  *
- * On Node.js 20 an enabled `AsyncLocalStorage` slows down every promise, so the tracker is only on during
- * handoffs that have had to serve an ask.
+ * On Node.js 20 an enabled `AsyncLocalStorage` slows down every promise, so the tracker is only on during handoffs that
+ * have had to serve an ask.
  */
 export class AskTracker {
   isOn = false
@@ -38,7 +38,7 @@ export class AskTracker {
     return system.extension(trackerExtension)
   }
 
-  /** The tracker is on while any `user` needs it. */
+  /** Adds or removes a `user`. The tracker is on while it has any. */
   need(user: object, isNeeded: boolean): void {
     if (isNeeded) this.#users.add(user)
     else this.#users.delete(user)
@@ -48,17 +48,20 @@ export class AskTracker {
     if (activeTrackers === 0) current.disable()
   }
 
-  /** Runs an entity's handler. A stopping entity has `onAsk`, called for each ask it sends to an entity. */
+  /**
+   * Runs an entity's handler with ask tracking. `onAsk` is set for a stopping entity, and is called whenever it asks an
+   * entity.
+   */
   run<T>(onAsk: (() => void) | undefined, handler: () => T): T {
     return this.isOn ? current.run({ onAsk }, handler) : handler()
   }
 
-  /** The origin of a message that the calling code is sending; undefined if it is not an ask. */
+  /** Classifies the message that the calling code is sending. Returns undefined if it is not an ask. */
   originOf(message: unknown): AskOrigin | undefined {
     try {
       if ((addressIn(message) ?? addressIn([message])) === undefined) return undefined
     } catch {
-      // A getter of the message threw, and `tell` must not.
+      // A getter of the message threw, but `tell` must never throw.
       return undefined
     }
     if (!this.isOn) return 'Other'

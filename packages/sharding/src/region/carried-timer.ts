@@ -4,7 +4,7 @@ import { type ActorTimer, singleTimers, Special, stopAfterMailbox } from '@troup
 import { registerWireValue } from '@troupe/cluster/spi'
 import type { EntityCell } from './entity-cell.ts'
 
-/** A single timer on its way to the next incarnation of its entity. It travels in place of a message. */
+/** A pending one-shot timer, routed like a message to its entity's next incarnation. */
 export class CarriedTimer {
   readonly key: string
   readonly message: unknown
@@ -35,7 +35,7 @@ export function resumeTimers(
   timers: readonly CarriedTimer[],
   loadMs: number,
 ): void {
-  // A stop that is always postponed runs this in the entity's turn.
+  // To run in the entity's turn, this poses as a stop marker's callback. Returning true cancels the stop.
   const keeps = (): boolean => {
     const own = singleTimers(cell)
     const delayMinMs = (cell.extras?.pendingPipes ?? 0) > 0 ? loadMs : 0
@@ -52,7 +52,7 @@ export function resumeTimers(
     for (const timer of singleTimers(cell)) if (!own.includes(timer)) inheritedTimers.add(timer)
     return true
   }
-  // The signal that makes a persistent entity recover goes first, and its commands last.
+  // Queue the timers' start after the signal that makes a persistent entity recover, but before its commands.
   const afterSetup = (): boolean => {
     const entries = cell.takeMailbox()
     cell.putBack(entries.filter((entry) => !isSignal(entry)))

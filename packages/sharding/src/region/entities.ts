@@ -7,38 +7,39 @@ import type { PassivationStrategy } from '../passivation/passivation-strategy.ts
 import { Slot } from '../passivation/recency-list.ts'
 import type { ShardId } from '../shard-id.ts'
 
-/** One entity that runs here. */
+/** An entity running on this node. */
 export interface Entity {
   readonly id: string
   readonly shard: ShardId
   readonly ref: EntityCell
-  /** The number of the idle check at which it last got a message; `~check` if a timer started it and it got none. */
+  /**
+   * The idle check count at the entity's last message. Bitwise inverted if a timer started it and no message followed.
+   */
   usedAt: number
-  /** Its place among those that run, where their number is limited; until it has to end. */
+  /** The entity's entry in the passivation strategy, if `entitiesMax` is set. Cleared when it begins to stop. */
   slot: Slot | undefined
-  /** There once it was told to end: what comes now waits for its successor. */
+  /** Set once the entity is stopping. Later messages wait for its next incarnation. */
   ending: GracefulStop | undefined
 }
 
 /**
- * The entities of one region: which run, which are ending, and what waits for the next one of an id.
- * Running → ending → gone. An id has at most one entity at any time; the next one starts after the
- * end of the last.
+ * Indexes a region's running and stopping entities, and buffers messages for their next incarnations. Each id has at
+ * most one incarnation: the next starts only after the previous one has stopped.
  */
 export class Entities {
   readonly #byId = new Map<string, Entity>()
-  /** By identity of its actor: paths of a million entities would be a hundred megabytes. */
+  /** Keyed by actor identity, because a million entities' paths would take 100 MB. */
   readonly #byActor = new Map<unknown, Entity>()
   readonly #byShard = new Map<ShardId, Set<Entity>>()
   readonly #ending = new Set<Entity>()
-  /** By id: what its next entity gets first. */
+  /** The messages buffered for each entity's next incarnation. */
   readonly #waiting = new Map<string, Envelope[]>()
   readonly #limit: PassivationStrategy | undefined
   #waitingCount = 0
   #waitedTotal = 0
   #checks = 0
 
-  /** `limit`: decides who ends when too many run. Default: there may be any number. */
+  /** `limit` chooses the entities to passivate when too many run. Default: no limit. */
   constructor(limit?: PassivationStrategy) {
     this.#limit = limit
   }
@@ -47,12 +48,12 @@ export class Entities {
     return this.#byId.size
   }
 
-  /** How many messages wait for the next entity of their id. */
+  /** The number of messages waiting for their entity's next incarnation. */
   get waitingCount(): number {
     return this.#waitingCount
   }
 
-  /** All that have ever waited. */
+  /** The number of messages ever buffered by `wait`. */
   get waitedTotal(): number {
     return this.#waitedTotal
   }
@@ -73,7 +74,7 @@ export class Entities {
     return [...(this.#byShard.get(shard) ?? [])]
   }
 
-  /** How many there are, by shard. Shards without entities are not in it. */
+  /** The number of entities in each non-empty shard. */
   get counts(): ReadonlyMap<ShardId, number> {
     return new Map([...this.#byShard].map(([shard, { size }]) => [shard, size]))
   }
@@ -83,7 +84,7 @@ export class Entities {
   }
 
   started(id: string, shard: ShardId, ref: EntityCell): Entity {
-    // What each message needs comes first: so it is in one line of the processor's cache.
+    // The fields that every message needs come first, so that they share a CPU cache line.
     const entity: Entity = {
       ref,
       shard,
@@ -100,7 +101,7 @@ export class Entities {
     return entity
   }
 
-  /** Gives a new entity its place. Returns who has to end for it, if too many run. */
+  /** Adds a new entity to the passivation strategy. Returns the entity to passivate, if too many run. */
   makeRoomFor(entity: Entity, hasWork: (entity: Entity) => boolean): Entity | undefined {
     if (this.#limit === undefined) return undefined
     entity.slot = new Slot(entity.id)
@@ -113,19 +114,19 @@ export class Entities {
   }
 
   used(entity: Entity): void {
-    // Memory that is only read stays in more than one cache, and need not be written back.
+    // Skip redundant writes, which would dirty the CPU cache line.
     if (entity.usedAt !== this.#checks) entity.usedAt = this.#checks
     if (entity.slot !== undefined) this.#limit?.use(entity.slot)
   }
 
-  /** The entity was told to stop. */
+  /** Marks the entity as stopping. */
   ends(entity: Entity, ending: GracefulStop): void {
     this.#leaveSlot(entity)
     entity.ending = ending
     this.#ending.add(entity)
   }
 
-  /** Keeps a message for the next entity of its id, which cannot start yet. */
+  /** Buffers a message for an incarnation that cannot start yet. */
   wait(envelope: Envelope): void {
     const waiting = this.#waiting.get(envelope.entityId)
     if (waiting === undefined) this.#waiting.set(envelope.entityId, [envelope])
@@ -145,14 +146,14 @@ export class Entities {
     return waiting
   }
 
-  /** Everything that waits; or, of one shard, what waits for anything but the end of an entity. */
+  /** Takes all buffered messages. Given a `shard`, takes only those for its entities without a live incarnation. */
   takeAllWaiting(shard?: ShardId): readonly Envelope[] {
     const isMeant = ([id, [first]]: [string, Envelope[]]): boolean =>
       shard === undefined || (first?.shard === shard && !this.#byId.has(id))
     return [...this.#waiting].filter(isMeant).flatMap(([id]) => this.takeWaiting(id))
   }
 
-  /** The actor `ref` has ended. Returns the entity that it was. */
+  /** Removes and returns the entity of a terminated actor. */
   ended(ref: ActorRef<never>): Entity | undefined {
     const { identity } = internal(ref)
     const entity = this.#byActor.get(identity)
@@ -178,8 +179,8 @@ export class Entities {
   }
 
   /**
-   * Entities that got no message between the last `checks` calls. Called at a steady rate it finds
-   * idle entities without a clock reading per message.
+   * Returns the entities that got no message during the last `checks` intervals between calls. Calling this
+   * periodically avoids reading the clock for each message.
    */
   idleFor(checks: number): readonly Entity[] {
     this.#checks++
@@ -191,7 +192,7 @@ export class Entities {
     return idle
   }
 
-  /** Whether an entity has been used within the last `checks` checks. */
+  /** Whether any entity was used within the last `checks` idle checks. */
   hasRecent(checks: number): boolean {
     for (const { usedAt } of this.#byId.values())
       if (this.#checks - Math.max(usedAt, ~usedAt) <= checks) return true

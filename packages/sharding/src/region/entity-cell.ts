@@ -1,9 +1,9 @@
 import { ActorCell, type Gate, mailboxSize, Special, stopAfterMailbox } from '@troupe/actor/spi'
 
 /**
- * The cell of an entity. It tells *routed* messages, sent to the entity's id, from *direct* ones, sent to this
- * incarnation's ref. Only routed messages may go to the next incarnation: a direct one could be a stale result,
- * or the tick of a loop that the next incarnation starts again.
+ * An entity's actor cell. It distinguishes *routed* messages, sent to the entity's id, from *direct* ones, sent to this
+ * incarnation's ref. Only routed messages may go to the next incarnation: a direct one could be a stale result, or the
+ * tick of a loop that the next incarnation starts again.
  */
 export class EntityCell extends ActorCell {
   /** The direct message that was handled last, in case the handler stashes it. */
@@ -15,7 +15,8 @@ export class EntityCell extends ActorCell {
   route(message: unknown): void {
     const { tap } = this.dispatcher
     tap?.tracer?.routed(this, message)
-    // An intake sheds load itself, and relies on getting each message that it has admitted.
+    // Exempt the message from the dispatcher's load shedding: `intake` does its own, and needs every admitted message
+    // delivered.
     if (this.intake !== undefined) this.dispatcher.attempts.forget(message)
     if (this.intake?.admits(message) === false) return
     if (this.dispatcher.current === this) this.noteOwn()
@@ -34,7 +35,9 @@ export class EntityCell extends ActorCell {
     return sentInSetup.get(this)?.has(index) === true
   }
 
-  /** Whether the entity has got just this many routed messages, besides those of its setup, and has consumed none. */
+  /**
+   * Whether the entity has received exactly `count` routed messages, excluding those from its setup, and consumed none.
+   */
   holdsOnly(count: number | undefined): boolean {
     const waiting = mailboxSize(this) + (this.extras?.stash?.size ?? 0)
     return waiting >= this.routed && this.routed - (sentInSetup.get(this)?.size ?? 0) === count
@@ -46,7 +49,7 @@ export class EntityCell extends ActorCell {
 
   override run(throughput: number): void {
     super.run(throughput)
-    // Only a handler that is still running can stash it. An idle entity must not keep a large result alive.
+    // Only a running handler can still stash `direct`. Clear it, so that an idle entity retains no large message.
     if (this.extras?.held === undefined) this.direct = undefined
   }
 
@@ -71,7 +74,7 @@ export class EntityCell extends ActorCell {
     return new Special('Observed', DIRECT, message, this.dispatcher.tap?.stashed(this, message))
   }
 
-  /** To be polled. False once the routed messages have been handled. */
+  /** Whether routed messages are still unhandled. Queues a marker to find out, so callers must poll. */
   hasRouted(): boolean {
     const last = markers.get(this) ?? { routed: 0, isQueued: false }
     if (last.routed === this.routed) return last.isQueued
@@ -87,7 +90,9 @@ export class EntityCell extends ActorCell {
     return true
   }
 
-  /** Empties the mailbox. Entries of the runtime must be returned with `putBack`. */
+  /**
+   * Removes and returns all mailbox entries. The caller must restore internal ones, such as signals, with `putBack`.
+   */
   takeMailbox(): unknown[] {
     return Array.from({ length: mailboxSize(this) }, () => {
       const entry = this.first !== undefined ? this.first : this.queue?.take()
@@ -98,7 +103,10 @@ export class EntityCell extends ActorCell {
   }
 }
 
-/** For an entry of a mailbox or stash. Direct messages have a gate, also those from other nodes. */
+/**
+ * Whether a mailbox or stash entry was sent to the entity's id. Direct messages, even remote ones, have a `Gate` as
+ * `subject`.
+ */
 export function isRouted(entry: unknown): boolean {
   return !(entry instanceof Special) || (entry.type === 'Observed' && entry.subject === undefined)
 }

@@ -42,35 +42,35 @@ import { BRIEF_MS, GracefulStop, isAsk, type StopCause } from './graceful-stop.t
 import { ParkedWork, type Wake } from './parked-work.ts'
 import { Restarts } from './restarts.ts'
 
-/** A request of an entity to its region. */
+/** An entity's request that its region passivate it. */
 export interface Passivate {
   readonly type: 'Passivate'
   readonly entityId: string
   readonly ref: ActorRef<never>
 }
 
-/** What entities and their memory tell the region. */
+/** A message to the region from an entity or from `Remembering`. */
 export type HostCommand = Passivate | ToRemembering
 
-/** What there is to know of an entity after its end. */
+/** The outcome of an entity's termination. */
 export interface Ended {
   readonly shard: ShardId
-  /** Messages that came too late for it. */
+  /** Messages that arrived while the entity was stopping. */
   readonly waiting: readonly Envelope[]
-  /** It was not given the time to end by itself. */
+  /** Whether the entity was stopped by force. */
   readonly isStopped: boolean
 }
 
 /**
- * Starts and ends the entities of a region as its children.
+ * Starts and stops a region's entities, which are its child actors.
  *
- * An entity that has to end gets what it was told before, then the stop message or its end; what comes
- * meanwhile waits for the next entity of that id. So passivation loses and reorders nothing. What an
- * entity leaves undone is parked for its next incarnation, also if it fails. An entity loses its mailbox, to
- * dead letters, only if it stops itself, its supervisor stops it, or it may be running elsewhere already.
+ * A stopping entity first handles its queued messages, then gets the stop message or is stopped. Later messages wait
+ * for its next incarnation, so passivation loses and reorders nothing. Unhandled messages (its *backlog*) and timers
+ * are *parked* for the next incarnation, even after a failure. The mailbox goes to dead letters only if the entity
+ * stops itself, its supervisor stops it, or it may already be running elsewhere.
  *
- * When the node has stood still for long, entities wait with all their messages until it is known to be
- * a member still: others may have started them meanwhile.
+ * After a long process pause, entities handle no messages until this node's membership is confirmed, because other
+ * nodes may have started them.
  */
 export class EntityHost<M> {
   /** Set when the region has started. */
@@ -90,20 +90,20 @@ export class EntityHost<M> {
   readonly #blockers = new Map<unknown, Blocker>()
   #leaveDeadline = Infinity
   #transferAt = Infinity
-  /** Set by `finishRunning`: the entities of that moment that have not stopped yet. */
+  /** The entities that were running when `finishRunning` was called, and have not stopped yet. */
   #unfinished: Set<Entity> | undefined
-  /** When `hasBacklog` last saw a routed message, or a descendant's backlog. */
+  /** When `hasBacklog` last found a queued message sent to an entity's id, or to a descendant. */
   #routedAt: number | undefined
   #hasWarnedOfTimer = false
   readonly #env: Environment<M>
   readonly #parked: ParkedWork
-  /** The first timer of each key that has kept an entity from passivating since its last message. */
+  /** The first timer seen under each key since an entity's last message. Only these timers delay passivation. */
   readonly #idleTimers = new WeakMap<Entity, { usedAt: number; first: Map<string, ActorTimer> }>()
-  /** The backlog of an idle entity's descendants at its last check. */
+  /** The number of messages queued at an idle entity's descendants at its last check. */
   readonly #idleBacklogs = new WeakMap<Entity, { usedAt: number; size: number }>()
-  /** For incarnations that were started with the backlog of one that failed. */
+  /** The failure history of incarnations that inherited a failed predecessor's messages. */
   readonly #restarts = new WeakMap<Entity, Restarts>()
-  /** For types whose entities come back by themselves. */
+  /** Set if the type uses `rememberEntities`. */
   readonly #remembering: Remembering | undefined
 
   constructor(context: ActorContext<HostCommand | Wake>, env: Environment<M>) {
@@ -165,23 +165,23 @@ export class EntityHost<M> {
     return this.#tracker.run(() => void (blocker.askedAt = this.#now()), handler)
   }
 
-  /** Whether a shard that was to end has not yet. */
+  /** Whether a stopping shard still has entities, or remembered ids to store. */
   hasShard(shard: ShardId): boolean {
     return this.#entities.hasShard(shard) || this.#remembering?.holds(shard) === true
   }
 
-  /** The entity, if it runs and has not been told to end: its shard lives here then. */
+  /** Returns the entity if it is running and not stopping, which implies that this node owns its shard. */
   running(entityId: string): Entity | undefined {
     const entity = this.#entities.get(entityId)
     return entity !== undefined && this.isRunning(entity) ? entity : undefined
   }
 
-  /** The same for an entity of which it was true before. */
+  /** Whether the entity is neither stopping nor terminated. */
   isRunning(entity: Entity): boolean {
     return entity.ending === undefined && !entity.ref.isTerminated
   }
 
-  /** To one that is running. For all others there is `deliver`, in the region's turn. */
+  /** Sends a message to a running entity. For other entities, call `deliver` in the region's turn. */
   tell(entity: Entity, message: unknown): void {
     this.#entities.used(entity)
     if (message instanceof StartEntity) message.replyTo.tell('Started')
@@ -189,20 +189,23 @@ export class EntityHost<M> {
       entity.ref.route(message)
   }
 
-  /** When a test delivers the message later, the entity may have passivated or moved. So it is routed again. */
+  /**
+   * Whether a test is holding back the message. It is routed again on release, since the entity may have passivated or
+   * moved.
+   */
   #isIntercepted({ id, ref }: Entity, message: unknown): boolean {
     const via = { tell: (held: unknown) => void this.routes?.route(id, held, undefined) }
     return this.#tracer?.holds(ref, message, via) === true
   }
 
-  /** True when a message for `entityId` would have to be kept until its entity can start. */
+  /** Whether a message for `entityId` would have to be buffered until the entity can start. */
   mustWait(entityId: string): boolean {
     const entity = this.#entities.get(entityId)
     if (entity === undefined) return this.#remembering?.isKnown(entityId) === false
     return entity.ending !== undefined || entity.ref.isTerminated
   }
 
-  /** Delivers to the entity, starting it if need be. `epoch`: of its shard. */
+  /** Delivers a message, starting its entity if necessary. `epoch` is the shard's. */
   deliver(envelope: Envelope, epoch: number): void {
     const { entityId, shard } = envelope
     if (this.#unfinished !== undefined) return this.#hold(envelope)
@@ -219,7 +222,7 @@ export class EntityHost<M> {
       return
     }
     const entity = running ?? this.#start(entityId, shard, epoch)
-    // It has stopped by itself, and we have not been told yet.
+    // The entity stopped itself, and its `Terminated` signal has not arrived yet.
     if (entity.ref.isTerminated) this.#end(entity, 'Idle')
     if (entity.ending !== undefined) {
       this.#entities.wait(envelope)
@@ -228,7 +231,9 @@ export class EntityHost<M> {
     this.#handOn(entity, envelope)
   }
 
-  /** During the pause after a failure, tells wait too. An ask ends the pause, and so does a full buffer. */
+  /**
+   * Whether the message must wait for a failed entity's restart delay. An ask or a full buffer ends the delay early.
+   */
   #awaitsRestart({ entityId, message }: Envelope): boolean {
     const { restarts, size } = this.#parked
     const isPaused = restarts.size > 0 && (restarts.get(entityId)?.pauseMs ?? 0) > 0
@@ -280,7 +285,7 @@ export class EntityHost<M> {
     for (const each of work) if (!(each.message instanceof CarriedTimer)) this.#handOn(entity, each)
   }
 
-  /** Starts an entity of an open shard for its parked work. */
+  /** Starts an entity whose parked messages or timers are due. Its shard must be open. */
   wake({ entityId, shard }: Wake, epoch: number): void {
     if (this.#unfinished !== undefined) return this.#serveNested(entityId, shard, epoch)
     if (
@@ -292,7 +297,7 @@ export class EntityHost<M> {
     } else this.#entities.wait(this.#wakeUp(entityId, shard))
   }
 
-  /** A message that only starts its entity. */
+  /** Builds a message that only starts its entity. */
   #wakeUp(entityId: string, shard: ShardId): Envelope {
     return { shard, entityId, message: new StartEntity(this.#context.system.ignoreRef) }
   }
@@ -318,7 +323,7 @@ export class EntityHost<M> {
     return (isWorking && now - (this.#routedAt ??= now) < BRIEF_MS) || hasWaiting
   }
 
-  // ---- ending ----
+  // ---- stopping ----
 
   receive(command: HostCommand): void {
     if (command.type === 'Remembering') {
@@ -329,7 +334,7 @@ export class EntityHost<M> {
     if (entity?.ref.equals(command.ref) === true) this.#passivate(entity, 'Wish')
   }
 
-  /** Ends entities that got no message between the last `checks` calls, unless they are remembered or have work. */
+  /** Passivates entities that got no message for `checks` idle checks, unless they are remembered or have work. */
   endIdle(checks: number): void {
     if (this.#remembering !== undefined) return
     for (const entity of this.#entities.idleFor(checks)) {
@@ -342,7 +347,7 @@ export class EntityHost<M> {
     }
   }
 
-  /** A periodic timer keeps no entity active, so one that is slower than passivation never fires while it is idle. */
+  /** Warns if passivation comes before a periodic timer's first tick. Periodic timers do not keep an entity active. */
   #warnOfUnfiredTimer({ id, ref }: Entity): void {
     const { passivateAfterMs } = this.#env.settings
     const timer = unfiredPeriodicTimer(ref, passivateAfterMs)
@@ -355,13 +360,16 @@ export class EntityHost<M> {
     )
   }
 
-  /** Whether a behavior is becoming idle. Its passivation erases its memory, so a test must not skip the checks. */
+  /**
+   * Whether a test that skips time must still run idle checks, because passivation would erase a behavior's in-memory
+   * state.
+   */
   needsIdleChecks(checks: number): boolean {
     const isVisible = this.#remembering === undefined && this.#env.type.intake === undefined
     return isVisible && this.#entities.hasRecent(checks)
   }
 
-  /** The backlog of its descendants keeps an entity active only while it shrinks. */
+  /** Whether messages queued at descendants keep the entity active. They do so only while their number shrinks. */
   #awaitsChildren(entity: Entity): boolean {
     const size = descendantBacklog(entity.ref)
     if (size === 0) return false
@@ -370,7 +378,9 @@ export class EntityHost<M> {
     return last?.usedAt !== entity.usedAt || size < last.size
   }
 
-  /** A timer that an idle entity starts again is periodic in effect, and does not keep it active. */
+  /**
+   * Whether a one-shot timer keeps the entity active. One that it restarts while idle counts as periodic, and does not.
+   */
   #awaitsTimer(entity: Entity): boolean {
     const timers = singleTimers(entity.ref)
     if (timers.length === 0) return false
@@ -384,12 +394,12 @@ export class EntityHost<M> {
     return timers.some((timer) => first.get(timer.key) === timer)
   }
 
-  /** The shard lives here from now on: its remembered entities start. */
+  /** Starts the remembered entities of a newly hosted shard. */
   openShard(shard: ShardId, epoch: number): void {
     this.#remembering?.open(shard, epoch)
   }
 
-  /** Ends all entities of the shard. */
+  /** Stops the shard's entities: immediately if `isHard`, otherwise gracefully. */
   endShard(shard: ShardId, isHard: boolean): void {
     if (isHard) this.#remembering?.close(shard)
     else this.#remembering?.leave(shard)
@@ -406,7 +416,7 @@ export class EntityHost<M> {
     this.#blockers.set(ref, { isOriginal, isTracked, askedAt: undefined })
   }
 
-  /** The entities that a stopping shard waits for, by id. */
+  /** Returns the entities that a stopping shard is waiting for, by id. */
   blockersOf(shard: ShardId): ReadonlyMap<string, Blocker> {
     const blockers = new Map<string, Blocker>()
     for (const { id, ref } of this.#entities.ofShard(shard)) {
@@ -416,7 +426,7 @@ export class EntityHost<M> {
     return blockers
   }
 
-  /** Serves messages in a stopping shard, each entity's with one temporary incarnation. */
+  /** Delivers messages in a stopping shard, using one temporary incarnation per entity. */
   serveWhileStopping(envelopes: readonly Envelope[], shard: ShardId, epoch: number): void {
     if (envelopes.length > 0) this.#tracker.need(this, true)
     if (this.#unfinished !== undefined) {
@@ -436,7 +446,7 @@ export class EntityHost<M> {
     }
   }
 
-  /** The shard has ended. Returns its parked work, and what still waits for entities to start. */
+  /** Closes a stopped shard, and returns its undelivered messages and timers. */
   closeShard(shard: ShardId): readonly Envelope[] {
     this.#remembering?.close(shard)
     if (this.#blockers.size === 0) this.#tracker.need(this, false)
@@ -452,15 +462,19 @@ export class EntityHost<M> {
     return [...this.#entities.ending].some(({ ref }) => isClosing(ref))
   }
 
-  /** The node is leaving: stopping entities give up their backlog at `transferAt`, and must stop by `deadline`. */
+  /**
+   * Sets a leaving node's deadlines: stopping entities hand off their queued messages at `transferAt`, and must stop by
+   * `deadline`.
+   */
   leaveBy(transferAt: number, deadline: number): void {
     this.#transferAt = transferAt
     this.#leaveDeadline = deadline
   }
 
   /**
-   * The node is leaving: each entity stops after its current handler. From now on all messages are parked for
-   * the next owner, except nested ones, which temporary incarnations serve. Needs the option `finishing`.
+   * Stops each entity after its current handler, because the node is leaving. Later messages are parked for the next
+   * owner, except calls that running handlers may await, which temporary incarnations serve. Requires the option
+   * `finishing`.
    */
   finishRunning(): void {
     const { finishing } = this.#env
@@ -473,7 +487,7 @@ export class EntityHost<M> {
     }
   }
 
-  /** `finishRunning` was called, and the handlers of that moment have finished. */
+  /** Whether `finishRunning` was called, and the entities running then have all stopped. */
   get hasFinished(): boolean {
     return this.#unfinished?.size === 0
   }
@@ -481,14 +495,14 @@ export class EntityHost<M> {
   #hold(envelope: Envelope): void {
     const { settings, finishing, links } = this.#env
     const isFull = this.#parked.size >= settings.bufferMax
-    // The backlog of a running entity is older, and has to be parked first.
+    // A live entity's queued messages are older, and must be parked before this one.
     if (this.#entities.get(envelope.entityId) !== undefined) this.#entities.wait(envelope)
     else if (isFull && finishing?.isNested(envelope.message) === false)
       links.drop(envelope, 'ShardBufferFull')
     else this.#parked.add(envelope, 0)
   }
 
-  /** Serves the nested messages that are parked in a stopping shard. */
+  /** Delivers a stopping shard's parked calls that running handlers may be awaiting. */
   serveParkedNested(shard: ShardId, epoch: number): void {
     if (this.#unfinished === undefined) return
     for (const id of this.#parked.dueIn(shard)) this.#serveNested(id, shard, epoch)
@@ -501,7 +515,7 @@ export class EntityHost<M> {
     this.#blocks(entity, false)
   }
 
-  /** Advances graceful stops, and stops entities by force whose time is up. */
+  /** Advances graceful stops, and forces those that have timed out. */
   stopOverdue(): void {
     const now = this.#now()
     for (const entity of this.#entities.ending) {
@@ -522,11 +536,11 @@ export class EntityHost<M> {
     }
   }
 
-  /** Collects what a stopping entity leaves undone. Runs in the entity's turn. */
+  /** Collects a stopping entity's unhandled messages and timers. Runs in the entity's turn. */
   #stopping(ref: ActorRef<never>): void {
     const entity = this.#entities.ofActor(ref)
     const ending = entity?.ending
-    // While an entity that stopped by itself closes its resource, new messages wait for the next one.
+    // While an entity that stopped itself closes its resource, new messages must wait for its next incarnation.
     if (entity !== undefined && holdsResource(entity.ref)) this.#end(entity, 'Idle')
     if (entity === undefined || this.#type.isDaemon === true) return
     if (ending?.stopping() !== true) return this.#failing(entity)
@@ -540,18 +554,18 @@ export class EntityHost<M> {
     const { clock } = cell.system.platform
     const timers: CarriedTimer[] = []
     for (const timer of singleTimers(cell)) {
-      // An entity that only its own timers keep starting would never free its memory.
+      // Drop timers that alone would keep restarting the entity, or its memory would never be freed.
       const isLoop =
         cause === 'Idle' ||
         (cause === 'Evicted' && entity.usedAt < 0 && !inheritedTimers.has(timer))
       if (isLoop) this.#env.links.timerLost(entity.id, timer.key, 'Passivated')
       else timers.push(new CarriedTimer(timer.key, timer.message, remainingMs(timer), clock))
     }
-    // Timers go first, because a message of the backlog may cancel one.
+    // Timers go first, because a queued message may cancel one.
     ending.unhandled = [...timers, ...ending.unhandled]
   }
 
-  /** New messages wait for the successor of an entity that stops because of a failure which no supervisor has handled. */
+  /** Marks an entity with an unsupervised failure as stopping, so that new messages wait for its next incarnation. */
   #failing(entity: Entity): void {
     const failure = entity.ref.extras?.failure as Failure | undefined
     if (failure === undefined || failure.isSupervised) return
@@ -559,7 +573,10 @@ export class EntityHost<M> {
     if (entity.ending !== undefined) entity.ending.failure = failure
   }
 
-  /** Waits for the `PostStop` and the resources of such an entity, which may refuse or complete the stashed messages. */
+  /**
+   * Saves a failed entity's unhandled messages. Runs after `PostStop` and resource cleanup, which may reject or
+   * complete stashed ones.
+   */
   #keepBacklog(entity: Entity | undefined): void {
     if (entity?.ending?.failure === undefined) return
     const restarts = this.#restarts.get(entity) ?? new Restarts()
@@ -582,7 +599,8 @@ export class EntityHost<M> {
       carried: entry instanceof Special ? entry.carried : undefined,
       isBacklog: true,
     }))
-    // Restarting an evicted entity at once for its stash would evict the next one, in a busy loop.
+    // Delay an evicted entity's restart for its stashed messages, or it would immediately evict another, in a busy
+    // loop.
     const rests = cause === 'Evicted' && !isStopped
     if (isAbandoned) this.#drop(work, 'ShardRegionStopped')
     else if (restarts !== undefined) {
@@ -597,7 +615,7 @@ export class EntityHost<M> {
     for (const each of work) this.#env.links.drop(each, reason)
   }
 
-  /** Stops all entities, whatever they are doing, and returns what waited for their successors. */
+  /** Stops all entities immediately, and returns the messages buffered for their next incarnations. */
   stopAll(): readonly Envelope[] {
     this.#remembering?.stop()
     for (const entity of this.#entities.all()) {
@@ -625,8 +643,8 @@ export class EntityHost<M> {
   }
 
   /**
-   * Starts the next entity of an id for what waited for it, and ends it at once, because its shard is
-   * moving. Stopping entities may be awaiting the replies.
+   * Starts a temporary incarnation in a moving shard, which handles `waiting` and then stops. Other stopping entities
+   * may be awaiting the replies.
    */
   finish(waiting: readonly [Envelope, ...Envelope[]], epoch: number): void {
     const [{ entityId, shard }] = waiting
@@ -636,7 +654,7 @@ export class EntityHost<M> {
     this.#blocks(last, false)
   }
 
-  /** The actor `ref` has ended. Returns whose it was, and what waits for the next one. */
+  /** Handles an entity's termination. Returns its shard, and the messages for its next incarnation. */
   ended(ref: ActorRef<never>): Ended | undefined {
     this.#held.ended(ref)
     this.#blockers.delete(internal(ref).identity)
@@ -652,7 +670,8 @@ export class EntityHost<M> {
       for (const each of waiting) this.#parked.add(each, 0)
       return { shard, waiting: [], isStopped: ending.isStopped }
     }
-    // A stopping shard ignores `Wake`, but its other entities may be waiting for this backlog.
+    // Restart the failed entity directly: a stopping shard ignores `Wake`, but other entities may be awaiting its
+    // replies.
     const mustGoOn = ending?.restarts?.pauseMs === 0 && this.#now() < this.#transferAt
     if (mustGoOn && !ending.isStopped && waiting.length === 0)
       return { shard, waiting: [this.#wakeUp(id, shard)], isStopped: false }
@@ -662,7 +681,7 @@ export class EntityHost<M> {
     return { shard, waiting: [], isStopped: true }
   }
 
-  /** The region has ended, and all entities before it. */
+  /** Cleans up after the region and all its entities have stopped. */
   stopped(): void {
     this.#held.allEnded()
     this.#tracker.need(this, false)
@@ -681,7 +700,7 @@ function hasStash({ extras }: ActorCell): boolean {
   return (extras?.stash?.size ?? 0) > 0
 }
 
-/** Work that outlasts the entity's next turn. */
+/** Whether the entity has work that outlasts its next turn. */
 function hasPendingWork({ ref: cell }: Entity): boolean {
   if (cell.intake?.hasWork === true || hasWorkingDescendant(cell)) return true
   const isWaiting = cell.extras?.held === 'Awaiting' || (cell.extras?.pendingPipes ?? 0) > 0
@@ -690,7 +709,7 @@ function hasPendingWork({ ref: cell }: Entity): boolean {
 
 /** How long before its forced stop an entity stops waiting for its descendants. */
 const STOP_MARGIN_MS = 250
-/** Ends a loop that uses a new key for each timer. */
+/** Limits the timer keys that delay passivation, so that a timer loop with ever new keys cannot prevent it. */
 const IDLE_TIMER_KEYS_MAX = 16
 const PASSIVATED = {
   Idle: 'it was idle for passivateAfterMs',

@@ -11,34 +11,34 @@ import type { Envelope, RegionEffect, RegionTraffic } from '../messages.ts'
 import type { Region } from './region.ts'
 import { type ShardId, tryShardOf } from '../shard-id.ts'
 
-/** A message for an entity that cannot be handed on directly, and which node it came from if another one. */
+/** An entity message that the region actor must route. `from` is set if it came from another node. */
 export interface Route {
   readonly type: 'Route'
   readonly envelope: Envelope
   readonly from: UniqueAddress | undefined
 }
 
-/** Where messages for entities of this node end up. */
+/** The part of `EntityHost` that the router uses for local delivery. */
 export type Recipients = Pick<
   EntityHost<never>,
   'deliver' | 'isRunning' | 'running' | 'tell' | 'mustWait' | 'stopAll' | 'totals' | 'routes'
 >
 
 /**
- * The way of a message to its entity.
+ * Routes messages to entities.
  *
- * A message for a running entity, or for a shard whose home is known, goes there at once, without
- * passing the region's mailbox. Everything else becomes a command to the region. As long as commands
- * for a shard are waiting there, later messages for it queue up behind them: order holds.
+ * A message for a running local entity, or for a shard with a known remote owner, bypasses the region's mailbox. Any
+ * other becomes a `Route` command to the region. While a shard has such commands queued, its later messages queue
+ * behind them, which preserves order.
  *
- * Open → closed, for good: then everything is dropped with the reason of the closing.
+ * After `close`, all messages are dropped with the given reason.
  */
 export class EnvelopeRouter implements EntityRoutes {
   readonly #env: Environment
   readonly #region: Region
   readonly #tracker: AskTracker
   readonly #tellRegion: (route: Route) => void
-  /** Commands waiting in the region's mailbox, by shard. */
+  /** The number of `Route` commands in the region's mailbox, by shard. */
   readonly #queued: Int32Array
   #entities: Recipients | undefined
   /** Room beyond `bufferMax` for messages that a mailbox or the buffer of another node has already accepted. */
@@ -53,7 +53,7 @@ export class EnvelopeRouter implements EntityRoutes {
     this.#queued = new Int32Array(env.settings.shards)
   }
 
-  /** The region has started: from now on entities run here. */
+  /** Enables local delivery, once the region actor has started. */
   open(entities: Recipients): void {
     this.#entities = entities
     entities.routes = this
@@ -71,13 +71,13 @@ export class EnvelopeRouter implements EntityRoutes {
     return this.#closedBecause !== undefined
   }
 
-  /** Messages that wait for an owner, for room on a link, or for the end of an entity's predecessor. */
+  /** The number of messages waiting for a shard owner, for room on a link, or for an entity's next incarnation. */
   get keptMessages(): number {
     const { links } = this.#env
     return this.#region.keptCount + links.backlogSize + (this.#entities?.totals.waitingCount ?? 0)
   }
 
-  /** From an entity ref of this node; see `EntityRoutes`. */
+  /** Routes a message from a local `EntityRef`; see `EntityRoutes`. */
   route(entityId: string, message: unknown, last?: Entity): Entity | undefined {
     const entity = this.#deliveredTo(entityId, message, last)
     if (entity !== undefined) return entity
@@ -107,13 +107,13 @@ export class EnvelopeRouter implements EntityRoutes {
     return typeof where === 'string' ? undefined : where
   }
 
-  /** The trace of the code that is sending `message`. */
+  /** Captures the trace of the code that is sending `message`. */
   #capture(entityId: string, message: unknown): unknown {
     const system = this.#env.cluster.system as SystemCore
     return system.tap?.told(new DeadRef(system, entityPath(this.#env.type.name, entityId)), message)
   }
 
-  /** From the region of another node. */
+  /** Routes a message from another node's region. */
   arrived(
     from: UniqueAddress,
     { shard, entityId, message }: RegionTraffic & { readonly type: 'Envelope' },
@@ -127,8 +127,8 @@ export class EnvelopeRouter implements EntityRoutes {
   }
 
   /**
-   * The way of most messages, and the shortest: an entity that runs here and does not have to end is in the
-   * right place, so nobody has to look for its shard. `last`: where the last message for the id went.
+   * Tries the fast path: delivers directly to a running local entity, without looking up its shard. `last` is the
+   * entity that got this id's previous message.
    */
   #deliveredTo(entityId: string, message: unknown, last: Entity | undefined): Entity | undefined {
     const entities = this.#entities
@@ -140,7 +140,7 @@ export class EnvelopeRouter implements EntityRoutes {
     return entity
   }
 
-  /** Nothing for the shard is waiting in front of what comes now. */
+  /** Whether a message for `shard` can bypass the region's mailbox without overtaking others. */
   #isNext(shard: ShardId): boolean {
     return this.#queued[shard] === 0 && this.#closedBecause === undefined
   }
@@ -158,13 +158,13 @@ export class EnvelopeRouter implements EntityRoutes {
     this.#queued[shard] = (this.#queued[shard] ?? 0) + difference
   }
 
-  /** A command's turn has come. */
+  /** Handles a `Route` command in the region's turn. */
   routed({ envelope, from }: Route): readonly RegionEffect[] {
     this.#count(envelope.shard, -1)
     return this.dispatch(envelope, from)
   }
 
-  /** Where to with a message, in the region's turn. */
+  /** Delivers, forwards, buffers or drops a message, in the region's turn. */
   dispatch(envelope: Envelope, from: UniqueAddress | undefined): readonly RegionEffect[] {
     const { links } = this.#env
     if (this.#closedBecause !== undefined) {
@@ -186,8 +186,8 @@ export class EnvelopeRouter implements EntityRoutes {
       this.extraRoom++
       return this.#region.keep(envelope, from)
     }
-    // One node sent it here because it believes the shard is here. Sending it on by what we believe
-    // could go round in circles; the coordinator knows.
+    // Buffer the message until the coordinator names the owner. Forwarding another node's message by this node's cached
+    // owner could create a loop.
     if (!this.#isFull) return this.#region.keep(envelope, from)
     links.drop(envelope, BUFFER_FULL)
     return []
@@ -201,7 +201,7 @@ export class EnvelopeRouter implements EntityRoutes {
     this.#entities?.deliver(envelope, this.#region.epochOf(envelope.shard) ?? 0)
   }
 
-  /** Drops what is kept and all that comes, and stops all entities. */
+  /** Stops all entities, and drops all buffered and future messages. */
   close(reason: string): void {
     if (this.#closedBecause !== undefined) return
     this.#closedBecause = reason

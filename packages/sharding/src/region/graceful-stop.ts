@@ -29,11 +29,11 @@ export type StopCause = 'Idle' | 'Evicted' | 'Wish' | 'Shard'
  */
 export class GracefulStop implements Gate {
   readonly cause: StopCause
-  /** It was stopped by force. */
+  /** Whether the entity was stopped by force. */
   isStopped = false
-  /** Another node may run the entity already, so its work is not passed on. */
+  /** Whether the entity's unhandled work is dropped, because another node may already be running it. */
   isAbandoned = false
-  /** A failure that no supervisor has handled, until `failed` has taken the backlog. */
+  /** The entity's unsupervised failure, until `failed` has handled it. */
   failure: Failure | undefined
   /** Mailbox entries for the next incarnation, oldest first. */
   unhandled: readonly unknown[] = []
@@ -48,7 +48,7 @@ export class GracefulStop implements Gate {
   #isDone = false
   #ignoresResults = false
   #ignoresChildren = false
-  /** Its descendants have had a backlog during the stop, so they have jobs and do not only poll. */
+  /** Whether descendants had queued messages during the stop, which indicates real work rather than polling. */
   #hasDelegated = false
   #awaitsResults = false
   #wasRequeued = false
@@ -75,7 +75,7 @@ export class GracefulStop implements Gate {
     const cell = this.#cell
     this.#awaitsResults =
       (cell.extras?.pendingPipes ?? 0) > 0 || (!this.#ignoresChildren && hasWorkingDescendant(cell))
-    // A result may already be queued behind the marker. Only once: timers can refill a mailbox endlessly.
+    // Requeue the stop marker, since a result may be behind it. Do so only once: timers can refill a mailbox endlessly.
     this.#wasRequeued = !this.#awaitsResults && !this.#wasRequeued && isBusy(cell)
     if (this.#wasRequeued) stopAfterMailbox(cell, this)
     if (this.#awaitsResults || this.#wasRequeued) return true
@@ -83,8 +83,8 @@ export class GracefulStop implements Gate {
   }
 
   /**
-   * Retries a postponed stop. Returns the milliseconds since the entity last made progress. `isAwaited`:
-   * messages wait for the next incarnation.
+   * Retries a postponed stop, and returns the milliseconds since the entity last made progress. `isAwaited` means that
+   * messages are waiting for its next incarnation.
    */
   poll(now: number, isAwaited: boolean): number {
     const { extras } = this.#cell
@@ -92,10 +92,11 @@ export class GracefulStop implements Gate {
     const isWorking = extras?.held !== 'Restarting' && extras?.held !== 'Stopping'
     const stashed = hasBacklog ? Infinity : (extras?.stash?.size ?? 0)
     if ((hasBacklog && isWorking) || stashed < this.#stashedMin) this.#progressAt = now
-    // Closing a resource has a time limit of its own.
+    // Closing a resource has its own timeout, so it does not count as stalled.
     if (extras?.held === 'Stopping' && holdsResource(this.#cell)) this.#progressAt = now
     this.#stashedMin = Math.min(stashed, this.#stashedMin)
-    // These may pipe in an endless loop, which must not hold up their successor.
+    // Daemons and self-passivating entities may call `pipeToSelf` endlessly, which must not delay their next
+    // incarnation.
     const isUrgent = this.#type.isDaemon === true || (this.cause === 'Wish' && isAwaited)
     this.#hasDelegated ||= descendantBacklog(this.#cell) > 0
     const awaitsJobs =
@@ -108,19 +109,19 @@ export class GracefulStop implements Gate {
     return now - this.#progressAt
   }
 
-  /** Ends the wait for descendants. They may poll endlessly, which is no reason to stop the entity by force. */
+  /** Stops waiting for descendant actors, so that one that polls endlessly does not cause a forced stop. */
   giveUpChildren(): void {
     this.#ignoresChildren = true
   }
 
-  /** Takes the backlog away once the current handler has finished, so that the stop comes next. */
+  /** Removes the queued messages after the current handler, so that the entity stops next. */
   cutShort(now: number): void {
-    // A temporary incarnation must get to the ask that it was started for.
+    // Give a temporary incarnation time to handle the ask that it was started for.
     if (now - this.#beganAt < BRIEF_MS || this.#type.isDaemon === true) return
     this.cutShortNow()
   }
 
-  /** The same, however recently the stop began. */
+  /** Works like `cutShort`, but without the initial grace period. */
   cutShortNow(): void {
     if (this.#isCutPending) return
     this.#isCutPending = true
@@ -132,25 +133,25 @@ export class GracefulStop implements Gate {
     this.#cell.giveBack(new Special('Stop', { keeps }))
   }
 
-  /** Called when the actor begins to stop. Returns false if it failed or stopped on its own account. */
+  /** Collects unhandled messages as the actor begins to stop. Returns false if it failed or stopped itself unasked. */
   stopping(): boolean {
     if (this.isAbandoned) return true
     if (this.isStopped) this.#takeBacklog()
-    // The handler of a stop message may have forwarded or refused the stash, so that one stays.
+    // After a stop message, leave the stash alone: its handler may have forwarded or rejected those messages.
     else if (this.#isDone && (this.cause !== 'Wish' || this.#ignoresResults)) this.#takeBacklog()
     return this.isStopped || this.#isDone || this.#stopMessage?.opened !== undefined
   }
 
   /**
-   * Called after the cleanup of an entity that has failed. Takes its backlog, except for messages that are
-   * given up: those stay in the mailbox, and become dead letters. Returns how many of them are tells.
+   * Collects a failed entity's messages after its cleanup. Those that will not be retried stay in the mailbox, and
+   * become dead letters. Returns the number of tells that ran out of retries.
    */
   failed({ message }: Failure, restarts: Restarts, now: number): number {
     this.failure = undefined
     this.#takeBacklog(this.#cell.takeMailbox(), this.#cell.extras?.stash?.drainUnvisited())
     const backlog = this.unhandled
     const hasConsumed = backlog.length !== this.#cell.routed
-    // The handler may have stashed the ask that it failed on. Its caller is told of the failure.
+    // Do not retry the ask that failed, even if the handler stashed it, because its caller gets the failure.
     const isRefused = (entry: unknown, index: number): boolean =>
       hasConsumed
         ? untold(entry) === message && isAsk(message)
@@ -164,7 +165,7 @@ export class GracefulStop implements Gate {
     return tells.length
   }
 
-  /** Takes the routed messages out of `stash` and `mailbox`. */
+  /** Moves the messages sent to the entity's id from `stash` and `mailbox` to `unhandled`. */
   #takeBacklog(
     mailbox: readonly unknown[] = this.#cell.takeMailbox(),
     stash: readonly unknown[] = this.#cell.extras?.stash?.drain() ?? [],
@@ -190,5 +191,5 @@ export function askerOf(message: unknown): InternalRef | undefined {
   }
 }
 
-/** The time for work that may be endless. */
+/** The grace period for work that may never end, such as a polling loop. */
 export const BRIEF_MS = 1_000

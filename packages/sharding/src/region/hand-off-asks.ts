@@ -5,7 +5,10 @@ import { BUSY_IDS_MAX } from '../protocol.ts'
 import type { ShardId } from '../shard-id.ts'
 import type { Blocker } from './ask-tracker.ts'
 
-/** Selects messages to serve. Entities that are still `busy` get no work that can wait for the new owner. */
+/**
+ * Returns a filter for the asks that a stopping shard serves. `busy` entities get only asks that a stopping entity
+ * awaits.
+ */
 export function admits(
   { other, external, stalled }: Admission,
   busy: Pick<ReadonlySet<string>, 'has'>,
@@ -29,27 +32,27 @@ interface Stopping {
 /**
  * Keeps a handoff from deadlocking entities that await each other.
  *
- * A shard moves once its entities have finished their work, and its messages are buffered until then. An
- * entity that awaits a buffered ask would never finish, so the old owner serves such asks with a temporary
- * incarnation of the target. Serving every ask would keep a loaded shard from ever stopping. Asks of unknown
- * origin are therefore served only while a blocking entity may be awaiting one that `AskTracker` cannot see.
+ * A shard moves once its entities have finished their work, and its messages are buffered until then. An entity that
+ * awaits a buffered ask would never finish, so the old owner serves such asks with a temporary incarnation of the
+ * target. Serving every ask would keep a loaded shard from ever stopping. Asks of unknown origin are therefore served
+ * only while a blocking entity may be awaiting one that `AskTracker` cannot see.
  *
- * A call that returns through HTTP or a plain actor looks like a new request. While a handler is stalled, asks
- * of the message types that have not stalled are served too. Those types only get fewer, so this ends.
+ * A call that returns through HTTP or a plain actor looks like a new request. So while a handler is stalled, asks of
+ * the message types that have not stalled are served too. That set only shrinks, so the handoff terminates.
  *
- * Pure. Times are monotonic milliseconds.
+ * Does no I/O. Times are monotonic milliseconds.
  */
 export class HandOffAsks {
   readonly #timeoutMs: number
-  /** After so long a stalled ask is left to time out, so that the handoff ends. */
+  /** How long a handoff tries to unblock stalled asks, before leaving them to time out. */
   readonly #patienceMs: number
   readonly #stopping = new Map<ShardId, Stopping>()
   #leaveDeadline = Infinity
 
-  /** `handlerMs`: how long a handler that has to finish may take, if that is known. */
+  /** `handlerMs` is the time that a running handler may take to finish, if known. */
   constructor(handOffTimeoutMs: number, handlerMs = 0) {
     this.#timeoutMs = handOffTimeoutMs
-    // New requests are served while the first handlers run, so a second handler may follow each.
+    // Allow two handler durations, since a new request may be served while the first handler runs.
     this.#patienceMs = STALLED_TIMEOUTS * handOffTimeoutMs + 2 * handlerMs
   }
 
@@ -65,7 +68,7 @@ export class HandOffAsks {
     this.#stopping.set(shard, { since: now, peers: [], stalledTypes: new Set(), requestedAt: now })
   }
 
-  /** The node is leaving: entities that still run at `deadline` are stopped by force. */
+  /** Sets the time at which this leaving node stops its entities by force. */
   leaveBy(deadline: number): void {
     this.#leaveDeadline = deadline
   }
@@ -74,7 +77,7 @@ export class HandOffAsks {
     this.#stopping.delete(shard)
   }
 
-  /** What to serve of the buffer of this node (`isLocal`) or of another. */
+  /** Decides which buffered asks to serve, from this node's buffer (`isLocal`) or a peer's. */
   admission(
     shard: ShardId,
     blockers: readonly Blocker[],
@@ -82,12 +85,12 @@ export class HandOffAsks {
     now: number,
   ): Admission {
     const ageMs = now - (this.#stopping.get(shard)?.since ?? now)
-    // A new request that might not finish here is safer in the buffer of the other node.
+    // Near the leave deadline, a new request might not finish on this node, so leave it in the peer's buffer.
     const hasTime = isLocal || now + this.#timeoutMs <= this.#leaveDeadline
     const stalled = this.#stalledTypes(shard, blockers, now)
     let other = false
     for (const { isOriginal, isTracked, askedAt = now } of blockers) {
-      // Its ask may have come back to this shard through an entity, actor or service that is not stopping.
+      // The entity's ask may have returned to this shard through an entity, actor or service that is not stopping.
       const stalledMs = ageMs < this.#patienceMs ? now - askedAt : 0
       const external =
         (isOriginal && ageMs >= REMOTE_AFTER_MS) ||
@@ -110,7 +113,9 @@ export class HandOffAsks {
     return isStalled && types.size <= BUSY_IDS_MAX ? [...types] : []
   }
 
-  /** `peer` was told to send its asks. The shard must stay until they arrive, or later ones overtake them. */
+  /**
+   * Records a `SendAsks` to `peer`. The shard must stay until those asks arrive, or later messages would overtake them.
+   */
   requested(shard: ShardId, peer: UniqueAddress, now: number): void {
     const stopping = this.#stopping.get(shard)
     if (stopping === undefined) return
@@ -118,7 +123,7 @@ export class HandOffAsks {
     stopping.requestedAt = now
   }
 
-  /** Returns whether asks were expected from `peer`. */
+  /** Records a `Drained` marker from `peer`. Returns whether it completes a `SendAsks`. */
   arrived(shard: ShardId, peer: UniqueAddress): boolean {
     const peers = this.#stopping.get(shard)?.peers ?? []
     const index = peers.indexOf(peer.uid)
@@ -133,7 +138,7 @@ export class HandOffAsks {
   }
 }
 
-/** Most handoffs and most asks are complete by then. */
+/** The delay before serving asks of unknown origin. Most handoffs and asks finish within it. */
 const SETTLE_MS = 100
 const REMOTE_AFTER_MS = 1_500
 const EXTERNAL_AFTER_MS = 3_000

@@ -2,7 +2,7 @@ import type { ShardingSettings } from '../settings.ts'
 
 /** Lets the handlers that are running on a leaving node finish after `leaveTimeoutMs`. */
 export interface Finishing {
-  /** How much longer than `leaveTimeoutMs` they may run, in milliseconds. */
+  /** How much longer than `leaveTimeoutMs` handlers may run, in milliseconds. */
   readonly extraMs: number
   /** Whether a running handler may be waiting for the reply to `message`. Only such messages are still served. */
   readonly isNested: (message: unknown) => boolean
@@ -10,19 +10,22 @@ export interface Finishing {
 
 /** The stages of a graceful leave, in milliseconds from its start. */
 export interface LeaveTimes {
-  /** Stopping entities give up their backlog. The rest of the time is for running handlers and stop messages. */
+  /**
+   * When stopping entities hand off their queued messages. The remaining time is for running handlers and stop
+   * messages.
+   */
   readonly transfer: number
-  /** When no node takes over, entities work off their mailboxes until then. */
+  /** Until when entities keep handling queued messages, if no node takes over. */
   readonly drain: number
-  /** `leaveTimeoutMs`. After it, the leave waits only for stopping entities and moving backlogs. */
+  /** Equals `leaveTimeoutMs`. Afterwards, the leave waits only for stopping entities and message transfers. */
   readonly timeout: number
-  /** `handOffTimeoutMs`: how long backlogs may move after the last wait. A duration. */
+  /** The extra duration allowed for transferring messages after the last wait: `handOffTimeoutMs`. */
   readonly handOff: number
-  /** Entities that still run are stopped by force. */
+  /** When entities that are still running are stopped by force. */
   readonly deadline: number
-  /** Backlogs that are still on their way are given up. */
+  /** When unfinished message transfers are abandoned. */
   readonly end: number
-  /** The same, if the leave has waited for a resource. One may have to open before it can close. */
+  /** Replaces `end` if the leave waited for an entity's resource, which may have to finish opening before it closes. */
   readonly resourceEnd: number
 }
 
@@ -44,5 +47,5 @@ export function leaveTimes(
   }
 }
 
-/** Short, because the process is killed soon after a leave that has used all its extra time. */
+/** The time for transferring messages after `deadline`. It is short, because the process is killed soon afterwards. */
 const LAST_TRANSFER_MS = 1_000

@@ -1,48 +1,51 @@
 import type { LeaveTimes } from './leave-times.ts'
 
 /**
+ * The stage of a region's graceful leave.
+ *
  * - `HandingOver`: the coordinator moves the shards to other nodes.
- * - `Draining`: no node takes over, so the entities work off their mailboxes here.
+ * - `Draining`: no node takes over, so the entities handle their queued messages here.
  * - `GivenUp`: the region hosts nothing more, and waits for its entities to stop.
  */
 export type LeaveStage = 'Staying' | 'HandingOver' | 'Draining' | 'GivenUp' | 'Left'
 
-/** What a leave reads of its region. It reads a fact only when it needs it, because some are costly. */
+/** The region state that `Leave` depends on. Properties are read only when needed, because some are costly. */
 export interface LeaveFacts {
-  /** Entities of any type on this node have messages to handle. They may call each other. */
+  /** Whether any entity on this node has messages to handle. All types count, since they may call each other. */
   readonly isNodeWorking: boolean
-  /** Handlers of any type that a leave waits for still run on this node. They may make nested calls. */
+  /** Whether the leave still awaits handlers of any entity type on this node. They may call other entities. */
   readonly isNodeFinishing: boolean
   readonly hasStoppingEntities: boolean
-  /** A stopping entity waits for a resource to open or close. The node cannot stop before that. */
+  /** Whether a stopping entity is waiting for a resource to open or close, which delays the node's shutdown. */
   readonly hasClosingResources: boolean
   readonly hasShards: boolean
   readonly hasOpenShards: boolean
-  /** A backlog is announced or on its way to its new owner. */
+  /** Whether a shard's unhandled messages are announced or in transit to its new owner. */
   readonly hasMovingBacklog: boolean
   readonly hasBufferedMessages: boolean
-  /** The region drops all messages, because its node is no longer a member. */
+  /** Whether the region drops all messages, as after its node's removal. */
   readonly isClosed: boolean
 }
 
 export type LeaveEffect =
   /** Tell the coordinator to move all shards away, and to allocate none here. */
   | { readonly type: 'Announce' }
-  /** Stopping entities give up their backlog at `transferAt`, and are stopped by force at `deadline`. */
+  /** Make stopping entities hand off their queued messages at `transferAt`, and stop them by force at `deadline`. */
   | { readonly type: 'LimitEntities'; readonly transferAt: number; readonly deadline: number }
-  /** Each entity stops after its current handler, and only nested messages are still served. */
+  /** Stop each entity after its current handler, and serve only calls that running handlers may await. */
   | { readonly type: 'FinishRunning' }
-  /** Stop all shards. `isHard`: at once, and their backlogs are lost. */
+  /** Stop all shards. If `isHard`, stop them immediately, and drop their queued messages. */
   | { readonly type: 'EndHosting'; readonly isHard: boolean }
-  /** The leave may outlast its shutdown phase, which has to wait for it. */
+  /** Make the shutdown phase wait for the leave, even beyond its timeout. */
   | { readonly type: 'DelayShutdown' }
   /** Call `tick` after this delay. Replaces an earlier request. */
   | { readonly type: 'Tick'; readonly afterMs: number }
   | { readonly type: 'Done' }
 
 /**
- * The graceful leave of one region. It is done when the shards and buffers have moved or, after it has given up,
- * when the entities have stopped. Pure: the driver calls `finish` whenever something has stopped, moved or closed.
+ * The state machine of one region's graceful leave. It ends when all shards and buffered messages have moved or, in
+ * `GivenUp`, when the entities have stopped. It does no I/O: the region actor calls `finish` whenever something has
+ * stopped, moved or closed.
  */
 export class Leave {
   readonly #times: LeaveTimes
@@ -69,7 +72,10 @@ export class Leave {
     return !this.#isAcknowledged && this.#stage !== 'GivenUp' && this.#stage !== 'Left'
   }
 
-  /** Whether the announcement has to be repeated. A draining region needs shards for its buffered messages. */
+  /**
+   * Whether to keep sending `Leaving` to the coordinator. A draining region must not, since its buffered messages still
+   * need shards.
+   */
   get announces(): boolean {
     return this.#stage === 'HandingOver' || this.#stage === 'GivenUp'
   }
@@ -119,14 +125,17 @@ export class Leave {
     return [{ type: 'EndHosting', isHard: true }, { type: 'Done' }]
   }
 
-  /** Shards stay open while entities of any type are working. */
+  /** Keeps the shards open while entities of any type are working, up to the drain deadline. */
   #drain(elapsed: number, facts: LeaveFacts): LeaveEffect[] {
     if (elapsed < this.#times.drain && facts.isNodeWorking) return []
     const giveUp = this.#awaitsHandlers(elapsed, facts) ? [] : this.#giveUp(false)
     return [{ type: 'FinishRunning' }, ...giveUp]
   }
 
-  /** After `leaveTimeoutMs`, moving backlogs get another `handOffTimeoutMs`, counted from the last overrun. */
+  /**
+   * Handles the time after `leaveTimeoutMs`. Message transfers get another `handOffTimeoutMs` from when handlers or
+   * resources were last busy.
+   */
   #overtime(elapsed: number, facts: LeaveFacts): readonly LeaveEffect[] {
     const { timeout, handOff, end, resourceEnd } = this.#times
     const awaitsHandlers = this.#awaitsHandlers(elapsed, facts)
@@ -145,7 +154,7 @@ export class Leave {
       this.#awaitsResources ? resourceEnd : end,
     )
     if (elapsed >= limit || !(overruns || isMoving)) return this.#giveUp(true)
-    // If no handoff has begun, open shards would serve the nested calls of other nodes without end.
+    // Close shards whose handoff never began, or they would serve calls from other nodes' handlers indefinitely.
     const mustClose = overruns && !awaitsHandlers && facts.hasOpenShards
     return [...delay, ...(mustClose ? this.#giveUp(false) : []), { type: 'Tick', afterMs: POLL_MS }]
   }
@@ -154,7 +163,7 @@ export class Leave {
     return this.#letsFinish && elapsed < this.#times.deadline && facts.isNodeFinishing
   }
 
-  /** A coordinator that does not know of the leave would keep allocating the shards here, so it is told. */
+  /** Stops hosting, and informs the coordinator, which would otherwise keep allocating shards to this node. */
   #giveUp(isHard: boolean): readonly LeaveEffect[] {
     this.#stage = 'GivenUp'
     return [{ type: 'Announce' }, { type: 'EndHosting', isHard }]

@@ -4,7 +4,7 @@ import type { ShardId } from '../shard-id.ts'
 import { CarriedTimer } from './carried-timer.ts'
 import type { Restarts } from './restarts.ts'
 
-/** The parked work of an entity is due. */
+/** Tells the region to start an entity whose parked messages or timers are due. */
 export interface Wake {
   readonly type: 'Wake'
   readonly shard: ShardId
@@ -19,16 +19,16 @@ export class ParkedWork {
   size = 0
   readonly #context: ActorContext<Wake>
   readonly #shards = new Map<ShardId, Map<string, { work: Envelope[]; dueAt: number }>>()
-  /** By id, for entities whose work is parked because they failed. */
+  /** The failure history of entities awaiting a restart, by id. */
   readonly restarts: Map<string, Restarts> = new Map()
-  /** If set, only such work is given to entities on this node. The rest moves with its shard. */
+  /** If set, selects the messages still delivered on this node. The rest move with their shard. */
   #isDue: ((message: unknown) => boolean) | undefined
 
   constructor(context: ActorContext<Wake>) {
     this.#context = context
   }
 
-  /** A timer is due at its own time, a message after `restMs`. */
+  /** Parks a message or timer, and schedules a `Wake`: at a timer's due time, or after `restMs`. */
   add(envelope: Envelope, restMs: number): void {
     const { shard, entityId, message } = envelope
     const { timers, system } = this.#context
@@ -55,7 +55,7 @@ export class ParkedWork {
     this.#isDue = isDue
   }
 
-  /** The entities of `shard` that `take` has work for. */
+  /** Returns the entities of `shard` for which `take` has work. */
   dueIn(shard: ShardId): readonly string[] {
     return [...(this.#shards.get(shard) ?? [])].flatMap(([id, { dueAt }]) =>
       dueAt < Infinity && this.isDue(shard, id) ? id : [],
@@ -68,7 +68,7 @@ export class ParkedWork {
     return work.some(({ message }) => this.#isDue?.(message) !== false)
   }
 
-  /** The work for an incarnation that starts on this node. */
+  /** Removes and returns the work for an incarnation starting on this node. */
   take(shard: ShardId, entityId: string): readonly Envelope[] {
     const work = this.#takeEverything(shard, entityId)
     const isDue = this.#isDue
@@ -86,7 +86,7 @@ export class ParkedWork {
     return work
   }
 
-  /** The work of one shard, or of all. */
+  /** Removes and returns the work of one shard, or by default all shards. */
   takeAll(shard?: ShardId): readonly Envelope[] {
     if (shard === undefined) return [...this.#shards.keys()].flatMap((each) => this.takeAll(each))
     return [...(this.#shards.get(shard)?.keys() ?? [])].flatMap((id) =>

@@ -38,7 +38,7 @@ import { ShardLeases } from './shard-leases.ts'
 import { Standby } from './standby.ts'
 import type { HostAnswered } from './stats-actor.ts'
 
-/** What others may tell the region of their node. */
+/** A command for the region actor on the same node. */
 export type RegionCommand =
   | Route
   | HostCommand
@@ -47,10 +47,10 @@ export type RegionCommand =
   | { readonly type: 'SetupEnded' }
   | { readonly type: 'ReplicaTick' }
   | HandOverAll
-  /** Pass the buffered messages to a node that stays. The reply comes when a link has them all. */
+  /** Forwards the buffered messages to a staying node. Replies once all have been passed to the link. */
   | { readonly type: 'RelayBuffers'; readonly replyTo: ActorRef<'Done'> }
 
-/** Hand over all shards, and stop what is left after the timeout. The reply comes when none is left. */
+/** Hands off all shards, and stops any that remain after the timeout. Replies once none is left. */
 interface HandOverAll {
   readonly type: 'HandOverAll'
   readonly replyTo: ActorRef<'Done'>
@@ -58,7 +58,6 @@ interface HandOverAll {
   readonly onDelay: () => void
 }
 
-/** All that a region hears. */
 type RegionActorMessage =
   | RegionCommand
   | {
@@ -74,13 +73,13 @@ type RegionActorMessage =
       readonly message: CoordinatorMessage
     }
   | { readonly type: 'Cluster'; readonly event: ClusterEvent }
-  /** Who has to be remembered can be read from now on. */
+  /** The durable store has loaded, so remembered entity ids can be read. */
   | { readonly type: 'MemoryLoaded' }
   | { readonly type: 'RetryTick' }
   | { readonly type: 'IdleTick'; readonly mustRun: () => boolean }
-  /** Frequent, but only while entities or shards are stopping. */
+  /** A frequent poll that runs only while entities are stopping. */
   | { readonly type: 'StoppingTick' }
-  /** The backlog for a peer has been sent. */
+  /** All messages queued for a peer's link have been sent. */
   | { readonly type: 'Flushed' }
   | (HandOffMessage & { readonly from: UniqueAddress })
   | Wake
@@ -90,24 +89,27 @@ type RegionActorMessage =
   | { readonly type: 'StopShardsTick' }
   | { readonly type: 'LeaveTick' }
 
-/** Somebody wants all entities of these shards to end that run now. */
+/** A request to stop the currently running entities of these shards. */
 interface StopShardsCommand {
   readonly type: 'StopShards'
   readonly shards: readonly ShardId[]
   readonly timeoutMs: number
-  /** Is told which of them still run: none, or when the time is up the rest. */
+  /** Receives the shards still running at the timeout, or an empty list on success. */
   readonly replyTo: ActorRef<readonly ShardId[]>
 }
 
 interface StopRequest {
   shards: readonly ShardId[]
-  /** Entities that began later are not meant; 0 until the coordinator has said which. */
+  /** Shards allocated after this epoch are not stopped. 0 until the coordinator has replied. */
   epoch: number
   readonly until: number
   readonly replyTo: ActorRef<readonly ShardId[]>
 }
 
-/** The parent of a type's entities on this node. It handles what the router cannot do in the sender's turn. */
+/**
+ * Creates the region actor, the parent of a type's entities on this node. It handles what the router cannot do in the
+ * sender's turn.
+ */
 export function regionActor<M>(
   env: Environment<M>,
   region: Region,
@@ -134,11 +136,10 @@ export function regionActor<M>(
 }
 
 /**
- * Gives the region machine its messages and does what it says: starts and stops entities, talks to the
- * coordinator, follows the cluster, hands everything over when the node leaves.
+ * Feeds messages to the `Region` state machine, and performs its effects. It starts and stops entities, communicates
+ * with the coordinator, follows membership, and hands off shards when the node leaves.
  *
- * Hosting → isolated → hosting, when the node finds itself in the minority; closed in the end, when it is
- * no member any more.
+ * Hosting pauses while the node is in a partition's minority, and ends permanently with its membership.
  */
 class RegionDriver<M> implements LeaveFacts {
   readonly #context: ActorContext<RegionActorMessage>
@@ -157,13 +158,13 @@ class RegionDriver<M> implements LeaveFacts {
   #awaitsSetup: boolean
   #replicaPolls = 0
   #isPollDue = false
-  /** Retry ticks for which asks are still tracked for the handoff of another node. */
+  /** The remaining retry ticks for which `AskTracker` stays on for another node's handoff. */
   #trackingTicks = 0
   readonly #leave: Leave
   #handOver: HandOverAll | undefined
-  /** Stopped shards whose backlog was announced, with the uids of the hosts that have not replied. */
+  /** The stopped shards for which `BacklogFollows` was sent, with the uids of hosts that have not replied. */
   readonly #announced = new Map<ShardId, { readonly peers: Set<string>; readonly until: number }>()
-  /** The uids of the hosts that have ever replied. Nodes of the first release do not. */
+  /** The uids of hosts that have ever replied to `BacklogFollows`. Nodes on the first release never do. */
   readonly #takesBacklogs = new Set<string>()
   readonly #stopRequests = new Map<number, StopRequest>()
   #lastStopRequest = 0
@@ -378,7 +379,7 @@ class RegionDriver<M> implements LeaveFacts {
     this.#trackFor(0)
     this.#leases?.releaseAll()
     if (isExpected) return
-    // Without its region the node is of no use, but its shards would stay here as long as it is a member.
+    // Shut down, because this node would keep its shards for as long as it is a member.
     system.log.error({ entityType: this.#env.type.name }, 'shard region failed; the node leaves')
     void system.coordinatedShutdown.fail('a shard region failed')
   }
@@ -442,7 +443,7 @@ class RegionDriver<M> implements LeaveFacts {
     return this.#context.system.platform.clock.monotonicMs()
   }
 
-  // ---- effects of the region machine ----
+  // ---- effects of `Region` ----
 
   #perform(effects: readonly RegionEffect[]): void {
     const { links } = this.#env
@@ -501,7 +502,7 @@ class RegionDriver<M> implements LeaveFacts {
     this.#shardStoppedIfEmpty(shard)
   }
 
-  /** A shard whose entities have ended may still have waited for what had to be stored. */
+  /** Rechecks whether a stopping shard has finished, since it may have been waiting for a write or a peer. */
   #stoppedAfterAll(shard: ShardId): void {
     const isWaiting = this.#region.isStopping(shard) && !this.#router.isClosed
     if (isWaiting) this.#shardStoppedIfEmpty(shard)
@@ -520,9 +521,9 @@ class RegionDriver<M> implements LeaveFacts {
     this.#finishHandOverIfDone()
   }
 
-  // ---- backlogs that move with their shard ----
+  // ---- unhandled messages that move with their shard ----
 
-  /** Tells every possible new owner, once. Returns true when all have replied or their time is up. */
+  /** Sends `BacklogFollows` once to every possible new owner. Returns true when all have replied or timed out. */
   #announceBacklog(shard: ShardId): boolean {
     const { cluster, role, links, settings } = this.#env
     let announced = this.#announced.get(shard)
@@ -623,9 +624,9 @@ class RegionDriver<M> implements LeaveFacts {
   }
 
   /**
-   * A store knows a later owner of an entity. Its whole shard ends here, for the neighbours may have later owners
-   * too and not know it yet, and gets a home in a new epoch. Should the coordinator never have given an epoch as
-   * high as that one, it has to begin a later term first.
+   * Handles a store's rejection of an entity's epoch. The whole shard stops and is reallocated in a new epoch, since
+   * its other entities may have newer owners too. If the store's epoch is from a later term, the coordinator must first
+   * start a higher term.
    */
   #epochRefused({ epoch, newer }: EpochRefused): void {
     const effects = this.#region.epochRefused(epoch)
@@ -736,7 +737,7 @@ class RegionDriver<M> implements LeaveFacts {
     this.#finishHandOverIfDone()
   }
 
-  /** To be called when something has ended, moved or closed. */
+  /** Completes the leave if nothing remains. Call whenever a shard or message has stopped, moved or been dropped. */
   #finishHandOverIfDone(): void {
     this.#performLeave(this.#leave.finish(this))
   }
@@ -775,7 +776,7 @@ class RegionDriver<M> implements LeaveFacts {
   #relayBuffers(request: RegionCommand & { readonly type: 'RelayBuffers' }): void {
     const { cluster, role, links } = this.#env
     const [heir] = reachableByAge(cluster.state, role).filter(({ uid }) => uid !== cluster.self.uid)
-    // A caller on this node would miss the reply. Its ask fails instead, and is known to have had no effect.
+    // Keep local callers' asks, whose replies would come too late. They fail instead, with a guarantee of no effect.
     const isOwnAsk = (message: unknown): boolean => askerOf(message)?.isLocal === true
     if (heir !== undefined) this.#perform(this.#region.relayKept(heir, isOwnAsk))
     if (heir === undefined || links.backlogSize === 0) request.replyTo.tell('Done')
@@ -798,7 +799,7 @@ class RegionDriver<M> implements LeaveFacts {
     return awaitsShards || this.#router.hasQueued || this.entities.hasBacklog
   }
 
-  /** Handlers that the leave waits for may still run here. */
+  /** Whether this region may still have running handlers that the leave must wait for. */
   get isFinishing(): boolean {
     const isOver = this.#leave.stage === 'Left' || this.isClosed || this.entities.hasFinished
     return this.#env.finishing !== undefined && !isOver
@@ -844,7 +845,7 @@ class RegionDriver<M> implements LeaveFacts {
 
   #clusterEvent(event: ClusterEvent): void {
     if (event.type === 'ClusterShuttingDown') {
-      // Others may start our entities soon: ours end now, whatever they are doing.
+      // Stop the entities immediately, because other nodes may start them soon.
       this.#close(NODE_LEFT)
       return
     }
@@ -887,14 +888,17 @@ const regionsOfNode: Extension<{ readonly isWorking: boolean; readonly isFinishi
 }
 
 const STOP_TICKS_PER_RETRY = 10
-/** How long a region on standby waits for the first answer of a peer. */
+/** How long a standby region waits for a peer's first reply, in multiples of `retryMs`. */
 const ANSWER_RETRIES = 2
-/** A small replica is complete soon after the node is Up. The retry timer notices a large one. */
+/**
+ * The number of quick checks for the replicator's initial sync, once the node is Up. The retry timer covers slower
+ * syncs.
+ */
 const REPLICA_POLLS = 100
 const REPLICA_POLL_MS = 10
 const TRACKING_TICKS = 5
 const STOPPING_POLL_MS = 20
-/** An entity is idle after this many checks without a message; more checks, more exact. */
+/** The number of idle checks per `passivateAfterMs`. More checks make the timing more precise. */
 const IDLE_CHECKS = 4
 
 const FOREIGN_OWNER =

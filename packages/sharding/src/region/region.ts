@@ -12,15 +12,15 @@ import type { ShardId } from '../shard-id.ts'
 export interface RegionSettings {
   readonly self: UniqueAddress
   readonly shards: number
-  /** False: this node only sends to entities. */
+  /** False if this node only sends to entities. */
   readonly isHosting: boolean
-  /** A shard needs a lease here before its entities may start. */
+  /** Whether a shard must acquire its lease before its entities start. */
   readonly needsLeases: boolean
 }
 
 interface Kept {
   readonly envelope: Envelope
-  /** The node that believed the shard to be here. */
+  /** The node that forwarded the message, if any. */
   readonly from: UniqueAddress | undefined
 }
 
@@ -30,34 +30,34 @@ interface Hosted {
 }
 
 /**
- * One node's knowledge of where shards live, and the messages that wait for that knowledge.
+ * Holds one node's routing table for an entity type, and buffers the messages that it cannot route yet.
  *
- * A message goes to the shard's home: here, or on another node. While the home is not known or the
- * shard is moving, messages are kept in the order in which they came. Only shards the coordinator
- * told us to host may have entities here.
+ * A message goes to its shard's owner, or *home*. While the owner is unknown or the shard is moving, messages are
+ * buffered in arrival order. Entities run only in shards that the coordinator has allocated to this node.
  *
- * A shard here: not hosted → waiting for its lease, if it needs one → open → stopping → ended. An epoch
- * that has ended here never begins again: an order to host it that comes late, or from a coordinator
- * that has not heard of the end, is answered with the end.
+ * A hosted shard waits for its lease, if any, is then open, and finally stops. A stopped epoch never restarts: a late
+ * or uninformed `HostShard` for it gets the reply `ShardStopped`.
  *
- * An old owner with unhandled work announces that backlog to all hosts before it reports the shard as stopped.
- * The new owner opens the shard only when the backlog has arrived, and delivers it first.
+ * An old owner with unhandled work announces that *backlog* to all hosts before it reports the shard as stopped. The
+ * new owner opens the shard only when the backlog has arrived, and delivers it first.
  *
- * Pure, apart from keeping messages. Invariant: a shard with kept messages has no usable home.
+ * Does no I/O. Invariant: a shard with buffered messages has no usable owner.
  */
 export class Region {
   readonly #settings: RegionSettings
-  /** Where shards live that do not live here. */
+  /** The known owners of remote shards. */
   readonly #homes = new Map<ShardId, ShardHome>()
   readonly #hosted = new Map<ShardId, Hosted>()
-  /** The highest epoch of each shard that has ended here. */
+  /** Each shard's highest epoch that has stopped on this node. */
   readonly #ended = new Map<ShardId, number>()
   readonly #kept = new Map<ShardId, Kept[]>()
-  /** Shards whose node is gone, which the coordinator may not have heard of yet. */
+  /** Shards whose owner was removed, which the coordinator may not know yet. */
   readonly #orphans = new Set<ShardId>()
   /** The old owners of shards that are being handed off. */
   readonly #moving = new Map<ShardId, ShardHome>()
-  /** Announced backlogs: the old owner, which may be this node, and until when it is waited for. */
+  /**
+   * The old owners, possibly this node, that have announced unhandled messages, and the deadlines for their arrival.
+   */
   readonly #backlogs = new Map<ShardId, ShardHome & { readonly until: number }>()
   #keptCount = 0
   #keptTotal = 0
@@ -76,12 +76,12 @@ export class Region {
     return this.#keptCount
   }
 
-  /** All that were ever kept. */
+  /** The number of messages ever buffered. */
   get keptTotal(): number {
     return this.#keptTotal
   }
 
-  /** Shards that have messages, or had: those that live here, or whose home is known, asked for or just lost. */
+  /** The shards that are hosted here, have buffered messages, or have a known or just removed owner. */
   get shardsInUse(): ReadonlySet<ShardId> {
     return new Set([
       ...this.#hosted.keys(),
@@ -91,7 +91,7 @@ export class Region {
     ])
   }
 
-  /** No entities may run here before the others are back. */
+  /** Whether hosting is suspended until a network partition heals. */
   get isPaused(): boolean {
     return this.#hosting === 'Paused'
   }
@@ -104,7 +104,7 @@ export class Region {
     return this.#hosted.get(shard)?.epoch
   }
 
-  /** Its entities may run. */
+  /** Whether the shard's entities may run on this node. */
   isOpen(shard: ShardId): boolean {
     return this.#hosted.get(shard)?.stage === 'Open'
   }
@@ -113,18 +113,18 @@ export class Region {
     return this.#hosted.get(shard)?.stage === 'Stopping'
   }
 
-  /** Where a message for `shard` goes now. The path every message takes: nothing is allocated. */
+  /** Returns where to send a message for `shard`; `Keep` means buffer it. This hot path allocates no memory. */
   destination(shard: ShardId): 'Here' | 'Keep' | UniqueAddress {
     const hosted = this.#hosted.get(shard)
     if (hosted !== undefined) return hosted.stage === 'Open' ? 'Here' : 'Keep'
     return this.#homes.get(shard)?.node ?? 'Keep'
   }
 
-  // ---- keeping ----
+  // ---- buffering ----
 
   /**
-   * Keeps a message until its shard has a home. `from`: the node it came from, if another one. How
-   * many there may be is the caller's to decide.
+   * Buffers a message until its shard has an owner. `from` is the forwarding node, if any. The caller enforces the
+   * buffer limit.
    */
   keep(envelope: Envelope, from?: UniqueAddress): readonly RegionEffect[] {
     const { shard } = envelope
@@ -145,7 +145,7 @@ export class Region {
     return [{ type: 'TellAsksBuffered', shard, home }]
   }
 
-  /** The coordinator is moving the shard away from its owner of `epoch`. */
+  /** Whether the shard is being handed off by its owner in `epoch`. */
   isMoving(shard: ShardId, epoch: number | undefined): boolean {
     return epoch !== undefined && this.#moving.get(shard)?.epoch === epoch
   }
@@ -170,7 +170,7 @@ export class Region {
     return kept.filter(goes).map(({ envelope }) => envelope)
   }
 
-  /** Keeps messages that were here before all others: what waited for an entity's next start. */
+  /** Prepends older messages, which were waiting for an entity's next incarnation, to the shard's buffer. */
   keepInFront(shard: ShardId, envelopes: readonly Envelope[]): void {
     if (envelopes.length === 0) return
     const first = envelopes.map((envelope) => ({ envelope, from: undefined }))
@@ -180,7 +180,7 @@ export class Region {
 
   #takeKept(shard: ShardId): readonly Kept[] {
     const kept = this.#kept.get(shard) ?? []
-    // The next move may have begun while the shard waited to open.
+    // Keep the entry if the next handoff began while the shard was waiting to open.
     if (!this.isMoving(shard, this.epochOf(shard))) this.#moving.delete(shard)
     this.#kept.delete(shard)
     this.#keptCount -= kept.length
@@ -194,7 +194,7 @@ export class Region {
     return [...backlog, ...kept.filter((each) => !isBacklog(each))]
   }
 
-  /** Ignores an announcement that arrives after the move. */
+  /** Records that the old owner will send unhandled messages, unless the handoff has already finished. */
   expectBacklog(shard: ShardId, from: ShardHome, until: number): void {
     if (this.isMoving(shard, from.epoch)) this.#backlogs.set(shard, { ...from, until })
   }
@@ -206,7 +206,7 @@ export class Region {
     )
   }
 
-  /** The old owner has sent its whole backlog, or is no longer waited for. */
+  /** Stops waiting for the old owner's unhandled messages, which have arrived or timed out. */
   backlogEnded(shard: ShardId, from: ShardHome): readonly RegionEffect[] {
     const backlog = this.#backlogs.get(shard)
     if (backlog?.epoch !== from.epoch || !sameNode(backlog.node, from.node)) return []
@@ -221,7 +221,7 @@ export class Region {
     )
   }
 
-  /** For a node that is about to stop: `heir` keeps the messages whose shards have no owner yet, and sends them on. */
+  /** Forwards the buffered messages to `heir` before this node stops, except those that `stays` selects. */
   relayKept(heir: UniqueAddress, stays: (message: unknown) => boolean): readonly RegionEffect[] {
     return this.takeAllKept().flatMap((envelope): RegionEffect[] => {
       if (!stays(envelope.message)) return [{ type: 'Forward', to: heir, envelope }]
@@ -230,7 +230,7 @@ export class Region {
     })
   }
 
-  /** Everything that is kept; for a region that ends. */
+  /** Removes and returns all buffered messages. */
   takeAllKept(): readonly Envelope[] {
     const all = [...this.#kept.values()].flat().map(({ envelope }) => envelope)
     this.#kept.clear()
@@ -238,7 +238,7 @@ export class Region {
     return all
   }
 
-  // ---- the coordinator's words ----
+  // ---- messages from the coordinator ----
 
   receive(message: CoordinatorMessage): readonly RegionEffect[] {
     switch (message.type) {
@@ -261,7 +261,7 @@ export class Region {
       case 'LeavingAck':
       case 'NobodyTakesOver':
       case 'StoppingShards':
-        // For the driver: they change nothing here.
+        // The region actor handles these messages.
         return []
       default:
         return message satisfies never
@@ -269,12 +269,12 @@ export class Region {
   }
 
   #home(shard: ShardId, home: ShardHome): readonly RegionEffect[] {
-    // That we are told we are the home counts as being told to host: the other message may be lost.
+    // Treat a `Home` that names this node as `HostShard`, which may have been lost.
     if (sameNode(home.node, this.#settings.self)) return this.#host(shard, home.epoch)
     const known = this.#homes.get(shard)
     if ((known !== undefined && known.epoch > home.epoch) || this.#hosted.has(shard)) return []
-    // A new coordinator does not know of the handoff, but the old owner may be stopping already. It would
-    // forward our messages late, behind those that we send to the next owner.
+    // Request the handoff again: a new coordinator does not know of it, but the old owner may already be stopping.
+    // Messages sent there would be forwarded late, and arrive out of order.
     if (this.isMoving(shard, home.epoch)) return [handOffRequest([shard], home.epoch)]
     this.#homes.set(shard, home)
     const backlog = this.#backlogs.get(shard)
@@ -283,7 +283,7 @@ export class Region {
         ? [{ type: 'TellDrained', shard, home: { node: home.node, epoch: backlog.epoch } }]
         : []
     const kept = this.#takeKept(shard)
-    // Now that we know better, they should too. Not earlier: the order to host may only be late.
+    // Send `NotHere` only now that the owner is known. Earlier, this node's `HostShard` might just have been late.
     const astray = new Map(kept.map(({ from }) => [from?.uid, from]))
     return [
       ...[...astray.values()]
@@ -297,7 +297,7 @@ export class Region {
   #host(shard: ShardId, epoch: number): readonly RegionEffect[] {
     const hosted = this.#hosted.get(shard)
     if (hosted !== undefined) {
-      // An older epoch of ours has to end before the newer one begins.
+      // The hosted epoch must stop before a newer one starts.
       return hosted.epoch < epoch ? this.#stop(shard, hosted, false) : []
     }
     if (this.#hosting === 'Paused') return []
@@ -310,7 +310,7 @@ export class Region {
       : this.leaseAcquired(shard)
   }
 
-  /** The shard has all it needs: what was kept for its entities goes to them. */
+  /** Opens the shard and delivers its buffered messages, unless the old owner's backlog has yet to arrive. */
   leaseAcquired(shard: ShardId): readonly RegionEffect[] {
     const hosted = this.#hosted.get(shard)
     if (hosted?.stage !== 'WaitingForLease') return []
@@ -323,30 +323,30 @@ export class Region {
     return this.#takeKept(shard).map(({ envelope }) => ({ type: 'Deliver', envelope }))
   }
 
-  /** Whether shards can get their leases here. While they cannot, the coordinator gives us none. */
+  /** Sets whether the lease store is reachable. While it is not, this region accepts no new shards. */
   leasesReached(isReached: boolean): void {
     this.#getsLeases = isReached
   }
 
-  /** Whether this node can read whom it has to remember. Until it can, the coordinator gives us none. */
+  /** Sets whether remembered entity ids can be read. Until then, this region accepts no shards. */
   memoryLoaded(isLoaded: boolean): void {
     this.#hasMemory = isLoaded
   }
 
-  /** Somebody else may have the lease: all entities of the shard end at once. It gets a home in a new epoch. */
+  /** Stops the shard immediately, since another node may hold its lease. It is reallocated in a new epoch. */
   leaseLost(shard: ShardId): readonly RegionEffect[] {
     const hosted = this.#hosted.get(shard)
     return hosted === undefined ? [] : this.#stop(shard, hosted, true)
   }
 
-  /** A store knows a later owner than that of `epoch`. Nothing happens if that is over already. */
+  /** Stops the shard hosted in `epoch`, if any, because a store has seen a newer owner. */
   epochRefused(epoch: number): readonly RegionEffect[] {
     const refused = [...this.#hosted].filter(([, hosted]) => hosted.epoch === epoch)
     return refused.flatMap(([shard, hosted]) => this.#stop(shard, hosted, true))
   }
 
   #beginHandOff(shard: ShardId, home: ShardHome): readonly RegionEffect[] {
-    // After a handoff that we requested, the shard gets an owner only if a region has asked during it.
+    // After a handoff that this region requested, the shard is reallocated only on demand, so ask for its owner.
     const asks = this.isMoving(shard, home.epoch) && this.#kept.has(shard) ? [ask(shard)] : []
     if ((this.#homes.get(shard)?.epoch ?? 0) <= home.epoch) this.#homes.delete(shard)
     if (!this.#homes.has(shard)) this.#moving.set(shard, home)
@@ -355,7 +355,7 @@ export class Region {
     return [{ type: 'TellDrained', shard, home }, ...asks]
   }
 
-  /** Node `by` has nothing more under way to us for `shard`, in that epoch; the coordinator collects these. */
+  /** Reports to the coordinator that node `by` has no more messages in flight for the shard. */
   drained(by: UniqueAddress, shard: ShardId, epoch: number): readonly RegionEffect[] {
     return [{ type: 'ToCoordinator', message: { type: 'Drained', shard, epoch, by } }]
   }
@@ -363,7 +363,7 @@ export class Region {
   #handOff(shard: ShardId, epoch: number): readonly RegionEffect[] {
     const hosted = this.#hosted.get(shard)
     if (hosted !== undefined) return hosted.epoch === epoch ? this.#stop(shard, hosted, false) : []
-    // What has been handed off before it began must not begin any more.
+    // The handoff came before `HostShard`, so keep this epoch from starting later.
     this.#end(shard, epoch)
     return [stopped(shard, epoch)]
   }
@@ -374,7 +374,7 @@ export class Region {
     return [{ type: 'StopEntities', shard, isHard }]
   }
 
-  /** All entities of a shard that was to stop have ended. */
+  /** Reports the shard as stopped, once all its entities have terminated. */
   shardStopped(shard: ShardId): readonly RegionEffect[] {
     const hosted = this.#hosted.get(shard)
     if (hosted === undefined) return []
@@ -393,13 +393,13 @@ export class Region {
 
   // ---- other regions ----
 
-  /** A region we sent messages of `shard` to does not host it. */
+  /** Forgets the cached owner after `node` reports that it does not host the shard. */
   notHere(node: UniqueAddress, shard: ShardId): void {
     const home = this.#homes.get(shard)
     if (home !== undefined && sameNode(home.node, node)) this.#homes.delete(shard)
   }
 
-  /** A node is gone: its shards have no home until the coordinator finds one. */
+  /** Forgets a removed node's shard allocations. */
   nodeRemoved(node: UniqueAddress): void {
     for (const [shard, home] of this.#moving)
       if (sameNode(home.node, node)) this.#moving.delete(shard)
@@ -410,9 +410,9 @@ export class Region {
     }
   }
 
-  // ---- when not to host ----
+  // ---- standby, pausing and leaving ----
 
-  /** On standby, the region gets shards only while `isHosting`: see `Standby`. */
+  /** Puts the region on standby, where it accepts shards only if `isHosting`; see `Standby`. */
   standBy(isHosting: boolean): void {
     this.#standby = isHosting ? 'Hosting' : 'NotHosting'
   }
@@ -425,7 +425,7 @@ export class Region {
     this.#standby = undefined
   }
 
-  /** Regions on standby may leave the shards to this one. */
+  /** Whether this region is a regular host, so that standby regions need not take shards. */
   get isReadyHost(): boolean {
     const isStaying = this.#hosting === 'Open' && !this.#isLeaving
     return isStaying && this.#standby === undefined && this.#takesShards
@@ -436,24 +436,27 @@ export class Region {
     return canHost && this.#standby !== 'NotHosting'
   }
 
-  /** A shard has an owner, as far as this region has heard. */
+  /** Whether this region knows the owner of any shard. */
   get knowsOwner(): boolean {
     return this.#hosted.size > 0 || this.#homes.size > 0
   }
 
-  /** On standby beside a ready host: asks for a handoff of the shards that are here. To be repeated. */
+  /** Requests a handoff of this standby region's shards, once another host is ready. The caller must retry. */
   giveBackShards(): readonly RegionEffect[] {
     if (this.#standby !== 'NotHosting' || this.#hosted.size === 0) return []
     const epoch = Math.max(...Array.from(this.#hosted.values(), (hosted) => hosted.epoch))
     return [handOffRequest(this.hostedShards, epoch)]
   }
 
-  /** The node leaves: the coordinator is told to move everything away. */
+  /** Marks the region as leaving in its registrations, so that the coordinator moves its shards. */
   leave(): void {
     this.#isLeaving = true
   }
 
-  /** Ends all entities at once and hosts nothing until `resumeHosting`: others may be about to start them. */
+  /**
+   * Stops all entities immediately, and hosts nothing until `resumeHosting`, because other nodes may be about to start
+   * them.
+   */
   pauseHosting(): readonly RegionEffect[] {
     if (this.#hosting === 'Open') this.#hosting = 'Paused'
     return this.#stopAll()
@@ -463,7 +466,7 @@ export class Region {
     if (this.#hosting === 'Paused') this.#hosting = 'Open'
   }
 
-  /** Ends all entities, for good; at once if `isHard`. Messages for entities elsewhere still find their way. */
+  /** Stops hosting permanently. If `isHard`, entities stop immediately. Routing to other nodes continues. */
   endHosting(isHard = true): readonly RegionEffect[] {
     this.#hosting = 'Over'
     return this.#stopAll(isHard)
@@ -473,9 +476,9 @@ export class Region {
     return [...this.#hosted].flatMap(([shard, hosted]) => this.#stop(shard, hosted, isHard))
   }
 
-  // ---- to be said now and again ----
+  // ---- periodic messages ----
 
-  /** What to say to a coordinator until it answers. `term`: the highest heard of. */
+  /** Builds the registration message. `term` is the highest coordinator term seen. */
   register(term: number): { readonly type: 'Register' } & Registration {
     const hosted = new Map<ShardId, number>()
     for (const [shard, { epoch }] of this.#hosted) hosted.set(shard, epoch)
@@ -484,7 +487,7 @@ export class Region {
     return { type: 'Register', shards, hosted, isHosting, isLeaving: this.#isLeaving, term }
   }
 
-  /** Asks again for every shard that messages wait for. */
+  /** Repeats the owner request for each shard with buffered messages. */
   retry(): readonly RegionEffect[] {
     return [...this.#kept].flatMap(([shard, kept]) => {
       if (this.#hosted.has(shard)) return []
@@ -498,7 +501,7 @@ function ask(shard: ShardId): RegionEffect {
   return { type: 'ToCoordinator', message: { type: 'AskHome', shard } }
 }
 
-/** Has the coordinator hand off those of `shards` whose owner began in `epoch` or before. No reply is awaited. */
+/** Asks the coordinator to hand off those of `shards` allocated in `epoch` or earlier. The reply is ignored. */
 function handOffRequest(shards: readonly ShardId[], epoch: number): RegionEffect {
   return { type: 'ToCoordinator', message: { type: 'StopShards', request: 0, shards, epoch } }
 }

@@ -4,12 +4,12 @@ import { homesOnMembers, isMember, oldestHost } from '../hosting-members.ts'
 import type { CoordinatorMessage, RegionMessage, RegisterMessage } from '../messages.ts'
 
 /**
- * The region's side of its talk with the coordinator: finds it, registers until that is answered, and lets
- * through what comes from nobody else.
+ * Connects a region to its coordinator: locates it, registers until acknowledged, and filters out messages from other
+ * coordinators.
  */
 export class CoordinatorTalk {
   readonly #env: Environment
-  /** What to register with. `term`: the highest heard of. */
+  /** Builds the registration message, given the highest coordinator term seen. */
   readonly #registration: (term: number) => RegisterMessage
   readonly #contact = new CoordinatorContact()
 
@@ -34,7 +34,7 @@ export class CoordinatorTalk {
     return this.#contact.wasRegistered
   }
 
-  /** Says it to the coordinator, if there is one. */
+  /** Sends a message to the coordinator, if one is known. */
   tell(message: RegionMessage): void {
     const { node } = this.#contact
     if (node !== undefined) this.#env.links.toCoordinator(node, message)
@@ -44,7 +44,7 @@ export class CoordinatorTalk {
     this.tell(this.#registration(this.#contact.term))
   }
 
-  /** There was an owner of that term. Returns true when the coordinator has yet to begin one as late. */
+  /** Records a term seen in a store. If it is later than the known term, registers again and returns true. */
   heardOfTerm(term: number): boolean {
     const isLater = this.#contact.heardOfTerm(term)
     if (isLater) this.register()
@@ -59,14 +59,14 @@ export class CoordinatorTalk {
     }
   }
 
-  /** Returns what is wrong when nobody has answered for so long that somebody should know. */
+  /** Registers again when due. Returns a warning if registration has long gone unacknowledged. */
   retry(): string | undefined {
     const { isDue, isUnanswered } = this.#contact.tick()
     if (isDue) this.register()
     return isUnanswered ? this.trouble : undefined
   }
 
-  /** Why we are not registered, as far as it has to do with entities: a node that is no member knows that. */
+  /** Why this region is unregistered. Undefined if it is registered, or the node is not a member. */
   get trouble(): string | undefined {
     const { self, state } = this.#env.cluster
     const { node, isBeginning, isRegistered } = this.#contact
@@ -75,7 +75,7 @@ export class CoordinatorTalk {
     return isBeginning ? NO_MAJORITY : NOT_STARTED
   }
 
-  /** Returns what the region has to do something about. */
+  /** Handles a coordinator's message, and returns it if the region must act on it. */
   receive(from: UniqueAddress, message: CoordinatorMessage): CoordinatorMessage | undefined {
     const { state } = this.#env.cluster
     if (message.type === 'Coordinating') {
@@ -91,7 +91,7 @@ export class CoordinatorTalk {
     if (message.type === 'RegisterAck') {
       return this.#contact.acknowledged(message.term) ? message : undefined
     }
-    // The coordinator may not have heard yet that a node is gone. Then we ask again.
+    // Ignore an owner whose removal the coordinator has not seen yet. The region asks again.
     if (message.type === 'Home') return isMember(state, message.home.node) ? message : undefined
     if (message.type !== 'Homes') return message
     return { ...message, homes: homesOnMembers(message.homes, state) }
@@ -105,24 +105,23 @@ const NOT_STARTED =
   'shard coordinator not responding; messages are buffered. Check that a reachable node with the coordinating role has started the entity type'
 
 /**
- * Whom a region takes for the coordinator: the one of the highest term it has heard of. Before there
- * was one, and when its node is gone, that is the oldest node that may host, which is about to begin.
+ * Tracks the node that a region regards as coordinator: the one with the highest known term. Initially, and after that
+ * node's removal, it assumes the oldest eligible node. Each change of coordinator requires a new registration.
  *
- * Nobody → guessed → registered → (another one begins, or its node is gone) → guessed or named → …
- * Pure. Invariant: the term never falls.
+ * Does no I/O. Invariant: the term never decreases.
  */
 export class CoordinatorContact {
   #node: UniqueAddress | undefined
   #term = 0
-  /** It has said itself that it coordinates, or its predecessor has. */
+  /** Whether `#node` was announced as coordinator, rather than guessed from its age. */
   #isNamed = false
-  /** It has said that it will, and cannot yet. */
+  /** Whether `#node` has replied `NotYet`, because it is still loading its state. */
   #isBeginning = false
   #isRegistered = false
   #wasRegistered = false
-  /** Ticks since we have registered, or since we try. */
+  /** Retry ticks since the region last became registered, or since it started. */
   #ticks = 0
-  /** Ticks without a registration since the last acknowledgement. */
+  /** Ticks spent unregistered since the last acknowledgement. */
   #unansweredTicks = 0
 
   get node(): UniqueAddress | undefined {
@@ -141,7 +140,7 @@ export class CoordinatorContact {
     return this.#isRegistered
   }
 
-  /** At least once, with this one or another. */
+  /** Whether any coordinator has ever acknowledged this region. */
   get wasRegistered(): boolean {
     return this.#wasRegistered
   }
@@ -150,7 +149,7 @@ export class CoordinatorContact {
     return uid === this.#node?.uid
   }
 
-  /** Members have come or gone. Returns true when there is somebody else to register with. */
+  /** Applies a membership change. Returns true if the region must register with a different node. */
   membersChanged(
     oldest: UniqueAddress | undefined,
     isMember: (node: UniqueAddress) => boolean,
@@ -162,7 +161,7 @@ export class CoordinatorContact {
     return oldest !== undefined
   }
 
-  /** Somebody says that `node` coordinates in `term`. Returns true when there is a reason to register there. */
+  /** Handles an announcement that `node` coordinates in `term`. Returns true if the region must register there. */
   named(node: UniqueAddress, term: number): boolean {
     const isKnown = this.#isRegistered || (this.#isNamed && this.isFrom(node))
     if (term < this.#term || (term === this.#term && isKnown)) return false
@@ -171,7 +170,7 @@ export class CoordinatorContact {
     return true
   }
 
-  /** There was a coordinator of that term. True when it is a later one than we knew of: ours has to hear of it. */
+  /** Records a term. Returns true if it is later than the known one, so the coordinator must be informed. */
   heardOfTerm(term: number): boolean {
     if (term <= this.#term) return false
     this.#term = term
@@ -179,12 +178,12 @@ export class CoordinatorContact {
     return true
   }
 
-  /** Our node is going to coordinate, and is not ready. */
+  /** Records that the presumed coordinator is still starting. */
   begins(): void {
     this.#isBeginning = true
   }
 
-  /** The coordinator has taken our registration. False when it has been overruled since. */
+  /** Records a `RegisterAck`. Returns false if its term is outdated. */
   acknowledged(term: number): boolean {
     if (term < this.#term) return false
     this.#term = term
@@ -196,9 +195,8 @@ export class CoordinatorContact {
   }
 
   /**
-   * To be called every retry. `isDue`: it is time to register, until that is answered, and afterwards now and
-   * then, so that whatever was lost between us comes to light. `isUnanswered`: for so long that somebody
-   * should know.
+   * Advances by one retry interval. `isDue` means register now: on every tick until acknowledged, then on every tenth,
+   * to recover from lost messages. `isUnanswered` calls for a warning, every tenth unacknowledged tick.
    */
   tick(): { readonly isDue: boolean; readonly isUnanswered: boolean } {
     const isTenth = ++this.#ticks % 10 === 0

@@ -1,37 +1,39 @@
-/** A start that failed, and how many tells it was the first failed start for. */
+/** A failed start. `tells` counts the waiting messages that arrived since the previous one. */
 interface FailedStart {
   readonly at: number
   readonly tells: number
 }
 
 /**
- * The recent failures of one entity whose backlog waits for its next incarnation. Decides how long the backlog
- * waits, and which tells are given up. Pure.
+ * Tracks one entity's recent failures while its unhandled messages, the backlog, wait for a restart. Decides the
+ * restart delay, and which tells to drop. Does no I/O.
  */
 export class Restarts {
-  /** How long the backlog waits after the last failure, in milliseconds. */
+  /** The restart delay after the last failure, in milliseconds. */
   pauseMs = 0
-  /** Oldest first. None of these incarnations consumed a message, so the tells have kept their order. */
+  /**
+   * The consecutive failed starts, oldest first. None consumed a message, so the waiting tells have kept their order.
+   */
   #failedStarts: FailedStart[] = []
   /** How many messages the last incarnation was started with. */
   inherited: number = Infinity
-  /** How many tells the last incarnation left, if it failed to start. */
+  /** The number of tells kept for a retry, if the last incarnation failed to start. */
   retried: number | undefined
-  /** Incarnations in a row that left as many messages as they had inherited. */
+  /** The number of consecutive incarnations that failed without shrinking the backlog. */
   #loops = 0
 
-  /** The entity failed after it had consumed a message. `backlog` messages are left. */
+  /** Records a failure after the entity had consumed a message, with `backlog` messages left. */
   failed(backlog: number): void {
     this.#failedStarts = []
     this.retried = undefined
     // An entity that sends itself the message that it fails on must not restart in a busy loop.
     this.#loops = backlog < this.inherited ? 0 : this.#loops + 1
     const loopMs = Math.min(Math.max(this.#loops - FREE_LOOPS, 0) * LOOP_STEP_MS, PAUSE_MS)
-    // Each restart copies the backlog. The pause keeps a long one with many bad messages from taking the whole core.
+    // Each restart copies the backlog, so pause in proportion, or many bad messages would saturate the CPU.
     this.pauseMs = Math.max(loopMs, Math.floor(backlog / COPIED_PER_MS))
   }
 
-  /** The entity failed before it had consumed a message. Returns how many of its `tells` to give up, oldest first. */
+  /** Records a failure before any message was consumed. Returns how many of the oldest `tells` to drop. */
   failedToStart(tells: number, now: number): number {
     const starts = this.#failedStarts
     const known = starts.reduce((sum, start) => sum + start.tells, 0)
@@ -45,7 +47,7 @@ export class Restarts {
   }
 }
 
-/** A tell gets at least this many starts, over at least the pauses between them. */
+/** A tell is dropped only after this many failed starts, spanning at least `(STARTS - 1) * PAUSE_MS`. */
 const STARTS = 5
 const PAUSE_MS = 250
 const FREE_LOOPS = 3

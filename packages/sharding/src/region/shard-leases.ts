@@ -4,27 +4,29 @@ import type { Environment } from '../environment.ts'
 import type { ShardId } from '../shard-id.ts'
 
 /**
- * The leases of the shards that live on this node: asked for until they are there, looked after while
- * entities run, given back when the last one has ended.
+ * Manages the leases of this node's shards: acquires them with retries, monitors them while entities run, and releases
+ * them afterwards.
  *
- * Reached → silent, when no question has been answered for some time → reached, with the next answer. While
- * whoever keeps the leases is silent, shards that wait for theirs are given up, for other nodes may reach him.
+ * After `SILENT_MS` without a reply, the lease store counts as unreachable until it replies again. Shards waiting for a
+ * lease are then given up, since other nodes may reach the store.
  */
 export class ShardLeases {
   readonly #context: ActorContext<LeaseAnswered>
   readonly #env: Environment
-  /** The shard has its lease: its entities may start. */
+  /** Called when a shard has its lease, so that its entities may start. */
   readonly #acquired: (shard: ShardId) => void
-  /** Whether the lease store responds; at first it is assumed to. */
+  /** Called when the lease store stops or resumes responding. It is initially assumed to respond. */
   readonly #reached: (isReached: boolean) => void
-  /** Of all shards that have ever lived here: what a lease was last asked decides when it may be asked again. */
+  /**
+   * The leases of all shards ever hosted here, kept because a lease's last request determines when the next may start.
+   */
   readonly #leases = new Map<ShardId, InstanceLease>()
-  /** Of the shards that live here now. */
+  /** The lease state of each currently hosted shard. */
   readonly #states = new Map<ShardId, 'Asked' | 'Refused' | 'Held'>()
   #isWaitReported = false
-  /** When the first question was asked that has had no answer, with none answered since. */
+  /** When the first unanswered request since the lease store's last reply was sent. */
   #silentSince: number | undefined
-  /** While there is silence: the shard whose lease is asked for now and again to hear whether it is over. */
+  /** The shard whose lease is requested periodically, to detect when an unresponsive lease store recovers. */
   #probe: { readonly shard: ShardId; isAsked: boolean } | undefined
 
   constructor(
@@ -41,7 +43,7 @@ export class ShardLeases {
 
   acquire(shard: ShardId): void {
     this.#states.set(shard, 'Asked')
-    // This question takes the place of another one about the same lease.
+    // This request replaces any pending probe of the same lease.
     if (this.#probe?.shard === shard) this.#probe.isAsked = false
     this.#ask(shard, (isOurs) => {
       this.#states.set(shard, isOurs ? 'Held' : 'Refused')
@@ -80,12 +82,12 @@ export class ShardLeases {
     this.#leases.get(shard)?.release()
   }
 
-  /** This node goes: whoever comes next need not wait until the leases run out. */
+  /** Releases all leases at shutdown, so that the next owners need not wait for their expiry. */
   releaseAll(): void {
     for (const shard of this.#leases.keys()) this.release(shard)
   }
 
-  /** Asks again for leases that were refused. Returns the shards whose lease is lost, or cannot be had here. */
+  /** Retries refused leases. Returns the shards whose lease is lost or unobtainable. */
   tick(): readonly ShardId[] {
     const lost = this.#lost()
     const refused = this.#shards('Refused')
@@ -112,7 +114,9 @@ export class ShardLeases {
     for (const shard of refused) this.acquire(shard)
   }
 
-  /** There has been no answer for too long. These shards wait for one. */
+  /**
+   * Reports the lease store as unresponsive, and on later calls probes it. `waiting` lists the shards without a lease.
+   */
   #isSilent(waiting: readonly ShardId[]): void {
     const probe = this.#probe
     const [first] = waiting
@@ -149,6 +153,6 @@ export class ShardLeases {
   }
 }
 
-/** How long questions may go unanswered before others get the shards, in milliseconds. */
+/** How long the lease store may be unresponsive before waiting shards are reallocated. */
 const SILENT_MS = 5_000
 const SILENT = 'lease store not responding; reallocating shards that are waiting for a lease'

@@ -2,7 +2,7 @@ import type { UniqueAddress } from '@troupe/cluster'
 
 export interface StandbySettings {
   readonly hostsMin: number
-  /** A peer that is silent for so long has not started the type, in milliseconds. */
+  /** Milliseconds after which a silent peer is assumed not to have started the type. */
   readonly answerMs: number
 }
 
@@ -15,7 +15,7 @@ export interface StandbySettings {
 export class Standby {
   isHosting = false
   readonly #settings: StandbySettings
-  /** By uid. `isReady` is undefined until the peer has answered. */
+  /** The other possible hosts, by uid. `isReady` is undefined until the peer replies. */
   #peers = new Map<string, { readonly askedAt: number; isReady: boolean | undefined }>()
   #isAllocating = false
 
@@ -23,7 +23,7 @@ export class Standby {
     this.#settings = settings
   }
 
-  /** `peers`: the other members that could get shards now. Returns the new ones, which have to be asked. */
+  /** Sets the other members that could host shards. Returns the new ones, whose readiness the caller must query. */
   peersChanged(peers: readonly UniqueAddress[], now: number): readonly UniqueAddress[] {
     const before = this.#peers
     this.#peers = new Map(
@@ -37,14 +37,14 @@ export class Standby {
     if (peer !== undefined) peer.isReady = isReady
   }
 
-  /** Some shard has an owner, so the coordinator no longer waits for `hostsMin` hosts. */
+  /** Records that some shard has an owner, so the coordinator no longer waits for `hostsMin` hosts. */
   shardSeen(): void {
     this.#isAllocating = true
   }
 
   /**
-   * Beside a member that runs no replicator, a replica never becomes complete. It is then enough that a host is
-   * ready, and that no host is among the `awaited` members, whose data has not arrived.
+   * Whether standby can end before the initial sync, which never finishes if a member runs no replicator. It can if
+   * some host is ready, and none of the members whose data is `awaited` is a host.
    */
   awaitsNoHost(awaited: readonly UniqueAddress[]): boolean {
     return (

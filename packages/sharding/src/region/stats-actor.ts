@@ -11,12 +11,12 @@ import {
   StatsRound,
 } from '../metrics.ts'
 
-/** What others may ask it. */
+/** A request for the entity counts of all nodes. */
 export interface GetClusterStats {
   readonly type: 'GetClusterStats'
-  /** How long to wait before anybody is asked, in milliseconds. */
+  /** The delay before querying the nodes, in milliseconds. */
   readonly afterMs: number
-  /** Who has not answered by then is left out, in milliseconds. */
+  /** How long to wait for the nodes' replies, in milliseconds. */
   readonly timeoutMs: number
   readonly replyTo: ActorRef<ClusterShardingStats>
 }
@@ -26,7 +26,7 @@ type Message =
   | { readonly type: 'FromPeer'; readonly from: UniqueAddress; readonly message: StatsMessage }
   | { readonly type: 'TimeIsUp'; readonly round: number }
 
-/** What a peer has said about itself in `STANDBY_ROUND`. */
+/** A peer's reply to a standby region's readiness check. */
 export interface HostAnswered {
   readonly type: 'HostAnswered'
   readonly from: UniqueAddress
@@ -34,14 +34,14 @@ export interface HostAnswered {
   readonly hasShards: boolean
 }
 
-/** The region of this node. */
+/** The stats actor's interface to the local region. */
 export interface OwnRegion {
   stats(): OwnStats
   isReadyHost(): boolean
   hostAnswered(answer: HostAnswered): void
 }
 
-/** Tells other nodes what runs here, and finds out what runs there. */
+/** Creates the actor that reports this node's entity counts, and collects those of other nodes. */
 export function statsActor(env: Environment, region: OwnRegion): Behavior<GetClusterStats> {
   return Behaviors.setup<Message>((context) => {
     const { cluster } = env
@@ -49,7 +49,7 @@ export function statsActor(env: Environment, region: OwnRegion): Behavior<GetClu
     const { protocol } = rounds
     let postponed = 0
     cluster.remoting.register(protocol, (from, message) => {
-      // Answered at once: an owner that answers is one whose loop turns.
+      // Reply without going through the mailbox: a reply only has to show that this node's event loop runs.
       if (message.type === 'AskStats') {
         const { round } = message
         const isRefused = round === STANDBY_ROUND && !region.isReadyHost()
