@@ -2,15 +2,15 @@ import { type Key, ORSetKey } from '@troupe/replicator'
 import type { ORSet, ReadonlyORSet } from '@troupe/crdt'
 import type { ShardId } from '../shard-id.ts'
 
-/** The remembered ids of one shard. */
+/** The key of the set that holds one shard's remembered entity ids. */
 export type MemoryKey = Key<ORSet<string>, ReadonlyORSet<string>>
 
 /**
- * Names of the replicated sets that hold the ids of remembered entities: one for each shard. The number
- * of shards is part of the name, as what is in a shard depends on it.
+ * Names the replicated sets of remembered entity ids, one per shard. The name includes the shard count, because that
+ * determines each entity's shard.
  */
 export class MemoryKeys {
-  /** What the names of all sets of the type begin with. */
+  /** The common name prefix of this entity type's sets. */
   readonly prefix: string
   readonly #shards: number
 
@@ -27,7 +27,7 @@ export class MemoryKeys {
     return ORSetKey.create<string>(name)
   }
 
-  /** Which shard's set a name means; undefined for a set from when there was another number of shards. */
+  /** Parses the shard from a set's name. Returns undefined if the set belongs to a different shard count. */
   shardOf(name: string): ShardId | undefined {
     const [shards, shard] = name.slice(this.prefix.length).split('|').map(Number)
     return shards === this.#shards ? shard : undefined

@@ -7,71 +7,68 @@ import { type MemoryKey, MemoryKeys } from './memory-keys.ts'
 import { type MemoryChanges, ShardMemory } from './shard-memory.ts'
 import { StartQueue } from './start-queue.ts'
 
-/** One stay of a shard on this node. */
+/** One allocation of a shard to this node. */
 interface Tenure {
   readonly shard: ShardId
   readonly epoch: number
 }
 
-/** What the memory of a region tells itself. */
+/** A message that `Remembering` sends itself through the region's mailbox. */
 type RememberingMessage =
   | ({ readonly type: 'Load' } & Tenure)
   | ({ readonly type: 'Loaded'; readonly reply: Reply } & Tenure)
   | ({ readonly type: 'Written'; readonly reply: Reply } & Tenure)
-  /** Time to write again what could not be written. */
+  /** Triggers the retry of a failed write. */
   | ({ readonly type: 'WriteFailed' } & Tenure)
-  /** These ids have come into a stored set or gone from it, whoever did it. */
+  /** These ids were added to or removed from a replicated set, by any node. */
   | { readonly type: 'Changed'; readonly name: string; readonly ids: readonly string[] }
   | { readonly type: 'StartDue' }
 
-/** What became of a read or write of remembered ids, and why. */
+/** The outcome of reading or writing remembered ids. */
 interface Reply {
   readonly type: string
   readonly reason?: string
   readonly cause?: unknown
 }
 
-/** In the mailbox of the region. */
+/** Wraps a `RememberingMessage` for the region's mailbox. */
 export interface ToRemembering {
   readonly type: 'Remembering'
   readonly message: RememberingMessage
 }
 
-/** What the memory needs of those who run the entities. */
+/** The operations that `Remembering` needs from `EntityHost`. */
 export interface Rememberer {
-  /** Whether the entity runs, or is just ending. */
+  /** Whether the entity is running or still stopping. */
   isAlive(id: string): boolean
   /** False while this node may have lost its shards without knowing it. */
   mayWork(): boolean
-  /** Starts an entity that nobody has told anything. */
+  /** Starts an entity without a message. */
   start(id: string, shard: ShardId, epoch: number): void
-  /** The entity may start now, if messages wait for that. `isLast`: it has to end after them, for its shard moves. */
+  /** Starts the entity if messages are waiting. If `isLast`, it stops after them, because its shard is moving. */
   mayStart(id: string, epoch: number, isLast: boolean): void
 }
 
-/** How an entity has ended. */
 interface Ending {
-  /** It has asked to. */
+  /** Whether the entity called `passivate()`. */
   readonly isWish: boolean
-  /** There are messages for the next one. */
+  /** Whether messages are waiting for the entity's next incarnation. */
   readonly isAwaited: boolean
 }
 
 interface OpenShard {
   readonly epoch: number
   readonly memory: ShardMemory
-  /** There when it is about to move: how long that waits for what has to be stored. */
+  /** Set during a handoff: the deadline for storing pending ids. */
   leavesBy: number | undefined
 }
 
 /**
- * Sees to it that entities come back without a message: after a move, a crash, or a new start of the
- * whole cluster.
+ * Restarts remembered entities without a message, after a handoff, a crash or a full cluster restart.
  *
- * Their ids are in a replicated set for each shard. Only the shard's home writes to it: an id before
- * the entity starts for the first time, and its removal when the entity has asked to end. What is in the
- * set has to run here, and what runs here has to be in it; whenever the two differ, by what arrives late
- * from elsewhere, this is put right.
+ * Each shard's ids are in a replicated set, which only its owner writes. An id is added before the entity first starts,
+ * and removed when it passivates itself. If late updates from other nodes make the set and the running entities differ,
+ * missing entities are started, and missing ids are added.
  */
 export class Remembering {
   readonly #log: SparingLog
@@ -85,7 +82,7 @@ export class Remembering {
   readonly #starts: StartQueue
   readonly #unsubscribe: () => void
   #failures = 0
-  /** The fraction of a start that earlier ticks have left, in thousandths. */
+  /** The unused part of the `startsPerSecond` budget, carried between ticks in thousandths of a start. */
   #startCredit = 0
 
   constructor(context: ActorContext<ToRemembering>, env: Environment, host: Rememberer) {
@@ -115,27 +112,27 @@ export class Remembering {
 
   // ---- shards ----
 
-  /** The shard lives here from now on. */
+  /** Starts loading the remembered ids of a newly hosted shard. */
   open(shard: ShardId, epoch: number): void {
     if (this.#open.get(shard)?.epoch === epoch) return
     this.#open.set(shard, { epoch, memory: new ShardMemory(), leavesBy: undefined })
     this.#load({ shard, epoch })
   }
 
-  /** The shard is about to move: its entities end, and none starts by itself any more. */
+  /** Cancels the automatic starts in a shard that is being handed off. */
   leave(shard: ShardId): void {
     const open = this.#open.get(shard)
     if (open !== undefined) open.leavesBy = this.#now() + this.#env.settings.handOffTimeoutMs
     this.#starts.removeShard(shard)
   }
 
-  /** Whether a shard that is about to move has to wait: its next home would not know who has come and gone. */
+  /** Whether the shard's handoff must wait for pending writes, which the next owner would otherwise miss. */
   holds(shard: ShardId): boolean {
     const open = this.#open.get(shard)
     return open?.leavesBy !== undefined && !open.memory.isIdle && this.#now() < open.leavesBy
   }
 
-  /** The shard moves on. Nobody is forgotten. */
+  /** Stops tracking the shard. Its ids stay remembered. */
   close(shard: ShardId): void {
     this.#open.delete(shard)
     this.#starts.removeShard(shard)
@@ -148,12 +145,12 @@ export class Remembering {
 
   // ---- entities ----
 
-  /** Whether a message for `id`, which does not run, can be delivered without waiting for a write. */
+  /** Whether a stopped entity is already remembered, so that it can start without a write. */
   isKnown(id: string): boolean {
     return this.#starts.has(id)
   }
 
-  /** True when `id` may start now. If not it is being stored, and `mayStart` will say when that is done. */
+  /** Returns true if the entity may start now. Otherwise stores its id, and calls `mayStart` afterwards. */
   claim(id: string, shard: ShardId, epoch: number): boolean {
     if (this.#starts.remove(id)) return true
     this.open(shard, epoch)
@@ -165,7 +162,7 @@ export class Remembering {
     return false
   }
 
-  /** An entity has ended. */
+  /** Schedules a stopped entity's restart, or forgets it if it passivated itself and has no waiting messages. */
   ended(id: string, shard: ShardId, how: Ending): void {
     const open = this.#open.get(shard)
     if (open === undefined) return
@@ -180,12 +177,12 @@ export class Remembering {
     if (this.#open.get(shard)?.leavesBy === undefined) this.#starts.add(id, shard)
   }
 
-  /** It is stored now. */
+  /** Lets the entity start, now that its id is stored. */
   #mayStart(id: string, { shard, epoch }: Tenure): void {
     this.#host.mayStart(id, epoch, this.#open.get(shard)?.leavesBy !== undefined)
   }
 
-  // ---- messages to itself ----
+  // ---- internal messages ----
 
   receive(message: RememberingMessage): void {
     switch (message.type) {
@@ -229,7 +226,7 @@ export class Remembering {
     }
   }
 
-  /** The set named `name` has changed, perhaps by others: late news from the shard's last home, or from a disk. */
+  /** Reconciles an entity with the changed set `name`. Changes can arrive late from a previous owner or a store. */
   #putRight(name: string, id: string): void {
     const shard = this.#shardOf(id) ?? this.#keys.shardOf(name)
     if (shard === undefined) return
@@ -247,7 +244,7 @@ export class Remembering {
 
   // ---- reading ----
 
-  /** Reads from a majority, so that nobody is missing whom a majority has stored. */
+  /** Reads the shard's ids from a majority, so that no confirmed write is missed. */
   #load({ shard, epoch }: Tenure): void {
     const { data } = this.#env
     const done = (reply: Reply) => wrap({ type: 'Loaded', shard, epoch, reply })
@@ -323,7 +320,8 @@ export class Remembering {
     }
     this.#failures = 0
     const remembered = this.#open.get(shard)?.memory.written(true) ?? []
-    // A running entity keeps its other entries, or nodes that disagree on `shardBy` would remove each other's endlessly.
+    // Keep a running entity's id in other shards' sets, or nodes that disagree on `shardBy` would endlessly remove each
+    // other's entries.
     const added = remembered.filter((id) => !this.#host.isAlive(id))
     for (const id of added) {
       this.#due(id, shard)
@@ -375,7 +373,7 @@ function wrap(message: RememberingMessage): ToRemembering {
   return { type: 'Remembering', message }
 }
 
-/** How often entities start that are due. */
+/** The interval between batches of automatic entity starts. */
 const TICK_MS = 100
 /** How long a read or write of remembered ids may take before it is tried again. */
 const TIMEOUT_MS = 2_000

@@ -1,19 +1,17 @@
-/** What one write has to say. */
+/** The entity ids to add and remove in one write. */
 export interface MemoryChanges {
   readonly remember: readonly string[]
   readonly forget: readonly string[]
 }
 
 /**
- * Which entities of one shard have to be remembered or forgotten, and have not been yet. One write is
- * under way at a time; what is wanted meanwhile goes into the next together, and of several wishes for
- * one entity only the last counts.
+ * Batches the pending changes to one shard's remembered entity ids. One write runs at a time, and later changes go into
+ * the next. Each entity's latest change wins.
  *
- * Loading → ready: nothing is written before what others have stored is known, so that forgetting means
- * all of it.
+ * Nothing is written before the stored ids are loaded, because a removal only undoes the additions that it has seen.
  */
 export class ShardMemory {
-  /** By entity id: true to remember, false to forget. */
+  /** The queued changes by entity id: true to remember, false to forget. */
   #wanted = new Map<string, boolean>()
   #writing: ReadonlyMap<string, boolean> | undefined
   #isLoaded = false
@@ -22,7 +20,7 @@ export class ShardMemory {
     return this.#isLoaded
   }
 
-  /** Everything that is wanted is stored. */
+  /** Whether all changes are stored. */
   get isIdle(): boolean {
     return this.#writing === undefined && this.#wanted.size === 0
   }
@@ -40,7 +38,7 @@ export class ShardMemory {
     this.#wanted.set(id, false)
   }
 
-  /** Everything stored so far is known. Returns those that were to be remembered, and were already. */
+  /** Marks the set as loaded. Dequeues and returns the ids to remember that it already contains. */
   loaded(isStored: (id: string) => boolean): readonly string[] {
     this.#isLoaded = true
     const known = [...this.#wanted].filter(([id, isWanted]) => isWanted && isStored(id))
@@ -48,7 +46,7 @@ export class ShardMemory {
     return known.map(([id]) => id)
   }
 
-  /** What to write now, if anything; then call `written`. */
+  /** Takes the next batch, if any. Call `written` with the result. */
   next(): MemoryChanges | undefined {
     if (!this.#isLoaded || this.#writing !== undefined || this.#wanted.size === 0) return undefined
     const changes = [...this.#wanted]
@@ -60,7 +58,7 @@ export class ShardMemory {
     }
   }
 
-  /** The write has ended. Returns whom it has remembered; one that failed is part of the next. */
+  /** Completes a write, and returns the ids that it added. A failed write's changes are requeued. */
   written(isDone: boolean): readonly string[] {
     const written = this.#writing ?? new Map<string, boolean>()
     this.#writing = undefined

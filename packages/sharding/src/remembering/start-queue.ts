@@ -7,14 +7,13 @@ export interface DueStart {
 }
 
 /**
- * Remembered entities that do not run: those of a shard that has just come here, and those that have
- * failed and rest for a while. They start a few at a time, so that a node that takes over a hundred
- * thousand goes on answering, and so do the databases behind them.
+ * Queues remembered entities for starting: those of a newly hosted shard, and failed ones after a delay. They start in
+ * small batches, so that taking over 100,000 entities overloads neither the node nor its databases.
  */
 export class StartQueue {
   readonly #restMs: number
   readonly #due = new Map<string, ShardId>()
-  /** In the order in which their rest ends: it is as long for all. */
+  /** The entities awaiting a delayed restart. All have the same delay, so insertion order is due order. */
   readonly #resting = new Map<string, DueStart & { readonly until: number }>()
 
   constructor(restMs: number) {
@@ -37,7 +36,7 @@ export class StartQueue {
     this.#resting.set(id, { id, shard, until: now + this.#restMs })
   }
 
-  /** It starts now, for another reason. False when it is not in here. */
+  /** Dequeues an entity that is starting for another reason. Returns false if it was not queued. */
   remove(id: string): boolean {
     return this.#due.delete(id) || this.#resting.delete(id)
   }
@@ -47,7 +46,7 @@ export class StartQueue {
     for (const [id, each] of this.#resting) if (each.shard === shard) this.#resting.delete(id)
   }
 
-  /** The next ones to start, `max` at most. */
+  /** Removes and returns up to `max` entities that are due. */
   take(max: number, now: number): readonly DueStart[] {
     for (const { id, shard, until } of this.#resting.values()) {
       if (until > now) break
