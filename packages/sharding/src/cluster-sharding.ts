@@ -20,11 +20,11 @@ import { type Shards, StartedShards } from './shards.ts'
 
 /** How the entities of one type are run. */
 export interface StartOptions {
-  /** What should differ from `defaultShardingSettings`. */
+  /** Overrides for `defaultShardingSettings`. */
   readonly settings?: Partial<ShardingSettings>
-  /** Entities live on nodes with this role only; others just send to them. Default: on every node. */
+  /** Only nodes with this role host entities; other nodes just send to them. Default: all nodes host. */
   readonly role?: string
-  /** On which node a shard lives; the same on every node. Default: all nodes get as many (`leastShards`). */
+  /** Chooses each shard's node. Must be the same on all nodes. Default: `leastShards`, which spreads shards evenly. */
   readonly allocation?: AllocationStrategy
   /**
    * Keeps each entity running from its first start until it calls `passivate()`: it restarts without a message
@@ -33,14 +33,14 @@ export interface StartOptions {
    */
   readonly rememberEntities?: boolean
   /**
-   * Nodes with this role decide where entities live. They start the type too, and need not host it. The
-   * same on every node. Default: the nodes that host decide.
+   * Only nodes with this role run the shard coordinator. They must start the type, but need not host it. Must be the
+   * same on all nodes. Default: `role`.
    */
   readonly coordinatorRole?: string
   /**
-   * A lease for each shard, which only one node at a time can hold; `owner` is this node. Entities run only
-   * while their node has it, so that there is one of each even where nodes do not agree on who is a member.
-   * The same on every node. Called for every shard at once. Default: none.
+   * Creates each shard's exclusive lease; `owner` is this node. Entities run only while their node holds the lease, so
+   * none runs twice even if nodes disagree on membership. Called for all shards at start. Must be the same on all
+   * nodes. Default: no leases.
    */
   readonly lease?: (owner: UniqueAddress, shard: ShardId) => Lease
   /**
@@ -50,7 +50,7 @@ export interface StartOptions {
    */
   readonly standby?: boolean
   /**
-   * A leaving node starts no new work after the backlogs have moved, and waits for running handlers. Not for
+   * Makes a leaving node wait for running handlers, and start no new work once queued messages are handed off. Not for
    * remembered entities.
    *
    * @internal
@@ -65,7 +65,7 @@ export interface StartOptions {
   readonly mayHost?: boolean
 }
 
-/** Entities by id, each running on one node of the cluster at a time. One per system. */
+/** Runs entities that are addressed by id, each on one node at a time. Each actor system has one instance. */
 export class ClusterSharding {
   readonly #cluster: Cluster
   readonly #started = new Map<string, Started>()
@@ -74,20 +74,20 @@ export class ClusterSharding {
     this.#cluster = cluster
   }
 
-  /** The sharding of a system that was started with `Cluster.start`, else CLUSTER_NOT_STARTED. */
+  /** Returns the system's instance. Throws CLUSTER_NOT_STARTED before `Cluster.start`. */
   static get(system: ActorSystem): ClusterSharding {
     return system.extension(shardingExtension)
   }
 
-  /** For the extension: the sharding of a system whose cluster has been started. */
+  /** Creates the instance for the extension registry. The cluster must be started. */
   static create(system: ActorSystem): ClusterSharding {
     return new ClusterSharding(Cluster.get(system))
   }
 
   /**
-   * Takes part in hosting (or, without the role, in sending to) the entities of `type`. Every node
-   * that does either calls it with the same options. A second call with the same type and options returns
-   * the first start; with others it throws ENTITY_TYPE_STARTED_OTHERWISE.
+   * Starts hosting the entities of `type`, or only routing to them if this node lacks `role`. All participating nodes
+   * must use the same options. A repeated call returns the first result, or throws ENTITY_TYPE_STARTED_OTHERWISE if the
+   * type or options differ.
    */
   start<M>(type: EntityType<M>, options: StartOptions = {}): Shards<M> {
     checkNames(options, OPTIONS, ShardingError)
@@ -102,7 +102,7 @@ export class ClusterSharding {
   }
 
   /**
-   * From now on this node takes its share of the types that were started on standby.
+   * Makes this node a regular host of the types that were started with `standby`.
    *
    * @internal
    */
@@ -110,7 +110,7 @@ export class ClusterSharding {
     for (const started of this.#started.values()) started.endStandby()
   }
 
-  /** The entity `entityId` of a type that was started on this node before. */
+  /** Returns a ref to an entity. Throws ENTITY_TYPE_NOT_STARTED unless this node has started its type. */
   entityRef<M>(type: EntityType<M>, entityId: string): EntityRef<M> {
     const started = this.#started.get(type.name)
     if (started !== undefined) return (started.shards as Shards<M>).entityRef(entityId)
@@ -121,8 +121,8 @@ export class ClusterSharding {
   }
 
   /**
-   * The same for a ref that came in a message, by the name of its type. What is told to one of a type
-   * that is not started here becomes a dead letter.
+   * Resolves a deserialized entity ref by type name. If this node has not started the type, messages to the ref become
+   * dead letters.
    *
    * @internal
    */
@@ -155,7 +155,7 @@ export class ClusterSharding {
       type.name,
       shardingProtocols(type.name, settings.shards),
     )
-    // Also a node that hosts nothing keeps what the coordinator stores: every member counts in a majority.
+    // Non-hosting nodes need a replicator too, because the coordinator's majorities count every member.
     const data = DistributedData.get(system)
     if (rememberEntities && type.isDaemon !== true)
       data.makeDurable(new MemoryKeys(type.name, settings.shards).prefix)
@@ -210,7 +210,7 @@ function refuseOthers(first: Started, type: EntityType<never>, options: StartOpt
   )
 }
 
-/** With what holds where nothing is said; each setting by itself. */
+/** Flattens the options and settings, with defaults filled in. */
 function inFull({ settings, ...options }: StartOptions): object {
   const { role, allocation = leastShards, rememberEntities = false, lease } = options
   const { coordinatorRole = role } = options
@@ -223,7 +223,7 @@ const shardingExtension: Extension<ClusterSharding> = {
   create: (system) => ClusterSharding.create(system),
 }
 
-// A ref to an entity travels by name; who receives it gets one that belongs to its own node.
+// An entity ref is serialized as type name and id, and rebuilt on the receiving node.
 registerWireValue<EntityRef<never>>({
   name: 'EntityRef',
   Class: EntityRef,

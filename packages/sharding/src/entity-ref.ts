@@ -6,36 +6,43 @@ import { noteAsk } from './region/ask-tracker.ts'
 import type { Entity } from './region/entities.ts'
 import { checkEntityId } from './shard-id.ts'
 
-/** How an entity is named in logs and dead letters. */
+/** Returns an entity's name for logs and dead letters. */
 export function entityPath(typeName: string, entityId: string): string {
   return `entity://${typeName}/${entityId}`
 }
 
-/** The way to the entities of one type. */
+/** Routes messages to the entities of one type. */
 export interface EntityRoutes {
   /**
-   * Sends a message on its way to the entity `entityId`. Returns the entity if it runs on this node, to be handed
-   * in as `last` with the next message: it need not be looked for again then.
+   * Routes a message to `entityId`. Returns the entity if it runs on this node. Pass that as `last` with the next
+   * message to skip the lookup.
    */
   route(entityId: string, message: unknown, last: Entity | undefined): Entity | undefined
-  /** The other node that has the entity, if it is known to be on one. */
+  /** Returns the entity's node, if it is known and remote. */
   nodeOf(entityId: string): UniqueAddress | undefined
 }
 
-/** The actor whose children the entities of a type are, on each node. */
+/** Returns the name of the region actor, the parent of a type's entities on each node. */
 export function regionName(typeName: string): string {
   return `sharding-${typeName}`
 }
 
 /**
- * The address of a sharded actor, by its type and id. A message starts the actor if it is not running. Unlike an
- * `ActorRef`, it stays valid when the actor stops or moves, and it cannot be watched. It can be sent to any node
- * that has started the type.
+ * The address of a sharded actor, by its {@link EntityType} and id. A message starts the actor if it is not running;
+ * send one with {@link tell} or {@link ask}. Unlike an `ActorRef`, it stays valid when the actor stops or moves, and it
+ * cannot be watched. It can be sent to any node that has started the type.
+ *
+ * @example
+ * ```ts
+ * const campaign = refOf(context, Campaign, 'tea')
+ * campaign.tell({ type: 'Offer', cents: 5 })
+ * const cents = await request(campaign, { type: 'Bid' })
+ * ```
  */
 export class EntityRef<in M> implements Askable<M> {
-  /** The name of its type. */
+  /** The name of the entity's type. */
   readonly typeName: string
-  /** Which one of its type. */
+  /** The entity's id, unique within its type. */
   readonly entityId: string
   readonly #system: ActorSystem
   readonly #routes: EntityRoutes
@@ -56,7 +63,7 @@ export class EntityRef<in M> implements Askable<M> {
   }
 
   static {
-    // Publishers tell their subscribers apart by this, on any node. It is not declared, because it is not API.
+    // Publishers identify subscribers by `identity`, across nodes. It is undeclared to keep it out of the public API.
     Object.defineProperty(this.prototype, 'identity', {
       get(this: EntityRef<never>): string {
         return this.path
@@ -65,7 +72,7 @@ export class EntityRef<in M> implements Askable<M> {
   }
 
   /**
-   * Where its actor is on the node that has it: an ask notices by it that a mailbox was full, or the entity has failed at it.
+   * The actor's path on its host node. An ask uses it to detect a full mailbox or a failed handler.
    *
    * @internal
    */
@@ -74,7 +81,7 @@ export class EntityRef<in M> implements Askable<M> {
   }
 
   /**
-   * Where it is, if that is another node: an ask ends when that one is gone.
+   * The entity's node, if remote. An ask fails when that node is removed.
    *
    * @internal
    */
@@ -91,10 +98,13 @@ export class EntityRef<in M> implements Askable<M> {
     if (entity !== this.#last) this.#last = entity
   }
 
-  /** As `ActorRef.ask`. While the entity's shard has no home the question waits, and may time out. */
+  /**
+   * Sends a request like `ActorRef.ask`. While the entity's shard has no owner, the request is buffered and may time
+   * out.
+   */
   ask<Reply = never>(create: (replyTo: ActorRef<Reply>) => M, options: AskOptions): Promise<Reply> {
     noteAsk()
-    // An ask needs no more of its target than to tell it and to name it.
+    // The cast is safe, because an ask only sends to its target and identifies it.
     const target = this as unknown as ActorRef<M>
     return PromiseRef.ask(this.#system as SystemCore, target, create, options)
   }
@@ -110,14 +120,14 @@ export class EntityRef<in M> implements Askable<M> {
    * ```
    */
   async start(options: AskOptions): Promise<void> {
-    // The host of the entities takes it out of their messages.
+    // `EntityHost` intercepts `StartEntity`, so the behavior never sees it.
     await this.ask<'Started'>((replyTo) => {
       tracerOf(this.#system)?.ignoreReply(replyTo)
       return new StartEntity(replyTo) as M
     }, options)
   }
 
-  /** True when both name the same entity. */
+  /** Whether both refs address the same entity. */
   equals(other: { readonly path: string }): boolean {
     return other.path === this.path
   }
@@ -127,7 +137,7 @@ export class EntityRef<in M> implements Askable<M> {
   }
 }
 
-/** Takes the way of a message to an entity, which has to run at the end of it, and is told nothing. */
+/** A request to start an entity. It is routed like a message, but never reaches the behavior. */
 export class StartEntity {
   readonly replyTo: ActorRef<'Started'>
 

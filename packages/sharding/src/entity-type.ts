@@ -3,17 +3,17 @@ import { checkName, checkNames } from '@troupe/actor/spi'
 import { ShardingError } from './errors.ts'
 import { kafkaPartitionOf, type ShardId, shardOf } from './shard-id.ts'
 
-/** What an entity knows of itself when it starts. */
+/** The identity and controls that an entity receives when it starts. */
 export interface EntityContext {
-  /** Which entity of its type it is. */
+  /** The entity's id, unique within its type. */
   readonly id: string
-  /** The name of its type. */
+  /** The name of the entity's type. */
   readonly typeName: string
-  /** The shard it belongs to, and moves with. */
+  /** The shard that contains the entity. */
   readonly shard: ShardId
   /**
-   * Rises each time the shard gets a home: a store that has seen a higher one refuses this owner.
-   * A whole number below 2^53.
+   * A fencing token that increases each time the shard is allocated. A store that has seen a higher epoch rejects this
+   * owner. An integer below 2^53.
    */
   readonly epoch: number
   /**
@@ -24,28 +24,27 @@ export interface EntityContext {
 }
 
 /**
- * A type of sharded actors: one actor for each id, on some node of the cluster. Create it with
- * `EntityType.create`.
+ * A type of sharded actors: one actor for each id, on some node of the cluster. Create it with `EntityType.create`, and
+ * address its actors with an {@link EntityRef}.
  */
 export interface EntityType<in M> {
-  /** The same on all nodes. */
+  /** Identifies the type on all nodes. */
   readonly name: string
-  /** Called each time an entity starts. */
+  /** Creates the behavior each time an entity starts. */
   readonly behavior: (entity: EntityContext) => Behavior<M>
-  /** The last message of an entity that has to end. Undefined: it is stopped after what it has. */
+  /** The message that asks an entity to stop. If undefined, it is stopped after handling its queued messages. */
   readonly stopMessage: unknown
-  /** Which of so many shards an entity belongs to; the same on all nodes. */
+  /** Maps an entity id to its shard. Must be the same on all nodes. */
   readonly shardOf: (entityId: string, shards: number) => ShardId
   /**
-   * Its entities are daemon workers: their work never ends, and their keeper starts them after a full restart.
+   * Whether the entities are daemon workers, which run indefinitely and are started by `keeper` after a full restart.
    *
    * @internal
    */
   readonly isDaemon?: boolean
   /**
-   * Called when an entity starts, before its behavior. `admits` then sees each message that is sent to the entity's
-   * id, in the sender's turn. One that it does not admit stays out of the mailbox. While `hasWork`, the entity is
-   * not idle.
+   * Creates an entity's message filter, before its behavior starts. `admits` runs in the sender's turn for each message
+   * sent to the entity's id, and returns false to keep it out of the mailbox. While `hasWork`, the entity is not idle.
    *
    * @internal
    */
@@ -55,29 +54,40 @@ export interface EntityType<in M> {
   ) => { admits(message: unknown): boolean; readonly hasWork?: boolean }
 }
 
-/** What a type of entities may do otherwise. */
+/** Options for `EntityType.create`. */
 export interface EntityTypeOptions<M> {
   /**
-   * Told to an entity that has to end, behind all other messages, because it is idle or its shard
-   * moves; it answers by stopping. Late ones are stopped hard after `handOffTimeoutMs`.
-   * Default: the entity is stopped once it has handled what it was told.
+   * Sent after all other messages when an entity is passivated or its shard moves. The entity must then stop itself, or
+   * is stopped by force after `handOffTimeoutMs`. By default, it is stopped after handling its queued messages.
    */
   readonly stopMessage?: M
   /**
-   * Entities for which this is equal live in one shard, and so always on one node: the tenant that the id
-   * begins with, say. There should be many more such groups than shards. The same on all nodes, for
-   * ever. Default: the id, which spreads entities evenly.
+   * Maps an id to a group, such as its tenant prefix. A group's entities share a shard, and therefore a node. Use many
+   * more groups than shards. Must be the same on all nodes, and never change. Default: the id, which spreads entities
+   * evenly.
    */
   readonly shardBy?: (entityId: string) => string
   /**
-   * How ids are spread over the shards. `Kafka`: like keys over the partitions of a topic, so that with as
-   * many shards as there are partitions shard 7 has the entities whose records are in partition 7. The
-   * same on all nodes, for ever. Default: `Even`.
+   * How ids are hashed to shards. `Kafka` matches Kafka's partitioner: with as many shards as partitions, shard 7 has
+   * the entities whose records are in partition 7. Must be the same on all nodes, and never change. Default: `Even`.
    */
   readonly spread?: 'Even' | 'Kafka'
 }
 
-/** Defines sharded actors: one actor for each id, which runs on one node at a time. See `EntityType.create`. */
+/**
+ * Defines sharded actors: one actor for each id, which runs on one node at a time. Each starts with an
+ * {@link EntityContext}, and is addressed by an {@link EntityRef}.
+ *
+ * @example
+ * ```ts
+ * const Greeter = EntityType.create<string>('greeter', ({ id }) =>
+ *   Behaviors.receive((greeting) => {
+ *     console.log(`${greeting}, ${id}`)
+ *     return Behaviors.same
+ *   }),
+ * )
+ * ```
+ */
 export const EntityType: {
   /**
    * Defines a type of sharded actors. List it in the `entities` of `defineApp`, and reach one with `refOf(context,

@@ -6,7 +6,7 @@ import type { ShardingLinks } from './links.ts'
 import type { Finishing } from './region/leave-times.ts'
 import type { ShardingSettings } from './settings.ts'
 
-/** How an entity type was started on this node. Its region, coordinator and statistics share one such object. */
+/** One entity type's configuration and services on this node, shared by its region, coordinator and stats actors. */
 export interface Environment<M = never> {
   readonly type: EntityType<M>
   readonly cluster: Cluster
@@ -16,22 +16,24 @@ export interface Environment<M = never> {
   readonly settings: ShardingSettings
   readonly allocation: AllocationStrategy
   readonly rememberEntities: boolean
-  /** Of the nodes that host. Undefined: any does. */
+  /** The role required to host shards, if any. */
   readonly role: string | undefined
-  /** False: this node routes to entities but hosts none. */
+  /** False if this node routes to entities but hosts none. */
   readonly isHosting: boolean
-  /** The region stays on standby until `endStandby`. Every region does so until its replica is complete. */
+  /**
+   * Whether the region stays on standby until `endStandby`. Every region also waits for the replicator's initial sync.
+   */
   readonly awaitsSetup: boolean
-  /** On standby, the region hands its shards to a node that has become ready. */
+  /** Whether a region on standby hands off its shards once another node is ready. */
   readonly givesBackShards: boolean
-  /** Undefined: handlers get no time beyond `leaveTimeoutMs`. */
+  /** Gives running handlers time beyond `leaveTimeoutMs`, if set. */
   readonly finishing: Finishing | undefined
-  /** Of the nodes that coordinate. Undefined: any does. */
+  /** The role required to run the coordinator, if any. */
   readonly coordinatorRole: string | undefined
-  /** What the coordinator compares with how the type was started there. */
+  /** The start options that the coordinator compares with its own. */
   readonly options: ReadonlyMap<string, string>
-  /** By shard, as this node sees them. Undefined: they need none. */
+  /** This node's lease for each shard, if leases are configured. */
   readonly leases: readonly Lease[] | undefined
-  /** Where its entities are remembered. Undefined: they are not. */
+  /** The replicator that stores remembered entity ids. Undefined unless this node hosts remembered entities. */
   readonly memory: DistributedData | undefined
 }

@@ -11,7 +11,7 @@ export type ShardingErrorCode =
 /** A failure of sharding. `code` is stable; the text says what was expected and what to do. */
 export class ShardingError extends Error {
   override readonly name = 'ShardingError'
-  /** Which failure it is; the same in every release. */
+  /** Identifies the failure. Stable across releases. */
   readonly code: ShardingErrorCode
 
   constructor(code: ShardingErrorCode, message: string, options?: { readonly cause?: unknown }) {

@@ -4,7 +4,7 @@ import type { HostsView } from './coordinator/regions.ts'
 import type { ShardHome } from './messages.ts'
 import type { ShardId } from './shard-id.ts'
 
-/** Members with `role`, which host a type or coordinate it; without a role all do. */
+/** Returns the members with `role`, or all members if it is undefined. */
 export function hostingMembers(
   { members }: ClusterState,
   role: string | undefined,
@@ -12,7 +12,7 @@ export function hostingMembers(
   return members.filter((member) => role === undefined || member.roles.includes(role))
 }
 
-/** The node whose turn it is to coordinate when nobody does: the oldest with the role. */
+/** Returns the oldest member with `role`, which fills a vacant coordinator role. */
 export function oldestHost(
   state: ClusterState,
   role: string | undefined,
@@ -20,7 +20,7 @@ export function oldestHost(
   return membersByAge(state, role)[0]
 }
 
-/** Those with the role, the oldest first. */
+/** Returns the members with `role`, oldest first. */
 export function membersByAge(
   state: ClusterState,
   role: string | undefined,
@@ -28,7 +28,7 @@ export function membersByAge(
   return byAge(hostingMembers(state, role)).map(({ node }) => node)
 }
 
-/** Those of them that everybody can reach, and that stay. */
+/** Returns the reachable, non-leaving members with `role`, oldest first. */
 export function reachableByAge(
   state: ClusterState,
   role: string | undefined,
@@ -37,7 +37,7 @@ export function reachableByAge(
   return membersByAge(state, role).filter((node) => reachable.has(nodeKey(node)))
 }
 
-/** Whether anybody but `self` could take shards over, as far as we know. */
+/** Whether a member other than `self` could take over shards. */
 export function hasSuccessor(
   state: ClusterState,
   role: string | undefined,
@@ -53,8 +53,8 @@ export function isMember({ members }: ClusterState, node: UniqueAddress): boolea
 }
 
 /**
- * Those homes whose node is still there. Whoever believed in one that is gone would go on sending to it,
- * and never ask again: its removal has been dealt with before.
+ * Keeps only the allocations whose owner is still a member. A region that has already handled a node's removal would
+ * otherwise route to it forever.
  */
 export function homesOnMembers(
   homes: ReadonlyMap<ShardId, ShardHome>,
@@ -64,11 +64,11 @@ export function homesOnMembers(
   return new Map([...homes].filter(([, { node }]) => present.has(nodeKey(node))))
 }
 
-/** What the coordinator has to know of the members. */
+/** Summarizes the cluster state for the coordinator. */
 export function hostsView(state: ClusterState, role: string | undefined): HostsView {
   const { members, unreachable } = state
   const isOut = new Set(unreachable.map(({ node }) => nodeKey(node)))
-  // Also while the cluster prepares to be shut down as a whole, entities answer until their node leaves.
+  // Include members preparing for a full cluster shutdown, since their entities run until they leave.
   const hosting = hostingMembers(state, role).filter(
     (member) => isVoting(member) && member.status !== 'Leaving',
   )
@@ -81,7 +81,7 @@ export function hostsView(state: ClusterState, role: string | undefined): HostsV
   }
 }
 
-/** More nodes are expected: a member is still joining, or there are fewer members than seeds. */
+/** Whether more nodes are expected: a member is still joining, or there are fewer members than seeds. */
 export function isForming({ state: { members }, settings }: Cluster): boolean {
   const seeds = Array.isArray(settings.seeds) ? settings.seeds.length : 0
   return members.length < seeds || members.some(({ status }) => status === 'Joining')

@@ -16,19 +16,19 @@ import { CarriedTimer } from './region/carried-timer.ts'
 type Handler<T> = (from: UniqueAddress, message: T) => void
 
 /**
- * How regions and coordinators of one type reach each other. What a node says to itself does not go
- * over a link. What cannot be sent is lost; whoever needs an answer asks again.
+ * Carries messages between one entity type's regions and coordinators. Messages to this node bypass the network.
+ * Delivery is best effort, so senders that need a reply must retry.
  */
 export class ShardingLinks {
   readonly #cluster: Cluster
   readonly #log: SparingLog
   readonly #typeName: string
   readonly #protocols: ShardingProtocols
-  /** For the stats actor, which also receives the answers to `askIfReady`. */
+  /** The stats actor's protocol, which also carries the replies to `askIfReady`. */
   readonly stats: Protocol<StatsMessage>
-  /** Messages for entities that were not delivered, by reason. */
+  /** The number of dropped entity messages, by reason. */
   readonly dropped: Map<string, number> = new Map()
-  /** Flushed messages that wait for room on a link, by the peer's uid. */
+  /** The `flushToPeer` messages waiting for room on a link, by the peer's uid. */
   readonly #backlogs = new Map<string, PacedSender<RegionTraffic>>()
   #flushed: (() => void) | undefined
   #timersLost = 0
@@ -104,7 +104,7 @@ export class ShardingLinks {
     else this.#cluster.remoting.post(node, protocol, message)
   }
 
-  /** Sends to the region of another node at once. It would overtake a backlog: check `hasBacklog` first. */
+  /** Sends to another node's region immediately. Check `hasBacklog` first, or the message may overtake queued ones. */
   toPeer(node: UniqueAddress, traffic: RegionTraffic): void {
     const { remoting, system } = this.#cluster
     const { envelopes } = this.#protocols
@@ -140,7 +140,7 @@ export class ShardingLinks {
     return size
   }
 
-  /** Drops what waits for the link to `node`, or for any link. */
+  /** Drops the messages queued for `node`, or by default for all nodes. */
   dropBacklog(reason: string, node?: UniqueAddress): void {
     for (const [uid, backlog] of this.#backlogs) {
       if (node !== undefined && node.uid !== uid) continue
@@ -162,7 +162,7 @@ export class ShardingLinks {
     )
   }
 
-  /** Reports that a message of `from` came in another shard than its entity has here. */
+  /** Warns that `from` maps an entity to a different shard than this node does. */
   misplaced(from: UniqueAddress, entity: string): void {
     const count = ++this.#misplaced
     const fields = { entityType: this.#typeName, node: from.address, entity, count }
@@ -179,7 +179,7 @@ export class ShardingLinks {
     )
   }
 
-  /** Reports a message for an entity that is not delivered. */
+  /** Reports an undeliverable message as a dead letter, or logs a lost timer. */
   drop({ entityId, message }: Pick<Envelope, 'entityId' | 'message'>, reason: string): void {
     if (message instanceof CarriedTimer) return this.timerLost(entityId, message.key, reason)
     const { system } = this.#cluster

@@ -2,7 +2,7 @@ import type { UniqueAddress } from '@troupe/cluster'
 import type { AskOrigin } from './region/ask-tracker.ts'
 import type { ShardId } from './shard-id.ts'
 
-/** Where a shard lives. The epoch rises with every move: an owner with a lower one is an old owner. */
+/** A shard's owner. The epoch increases with every allocation, so a lower one identifies a stale owner. */
 export interface ShardHome {
   readonly node: UniqueAddress
   readonly epoch: number
@@ -15,19 +15,22 @@ export interface Envelope {
   readonly message: unknown
   /** The sender's trace. Not part of the encoded envelope. */
   readonly carried?: unknown
-  /** Set if the message is an ask. Not encoded either. */
+  /** Set if the message is an ask. Not serialized. */
   readonly ask?: AskOrigin | undefined
-  /** An earlier incarnation has accepted it, so a full mailbox does not refuse it. Not encoded either. */
+  /** Whether an earlier incarnation accepted the message, which exempts it from the mailbox limit. Not serialized. */
   readonly isBacklog?: boolean
 }
 
-/** Between the old owner of a moving shard and the other regions: see `HandOffAsks`. */
+/** A message between a moving shard's old owner and the other regions; see `HandOffAsks`. */
 export type HandOffMessage =
   | { readonly type: 'AsksBuffered'; readonly shard: ShardId; readonly epoch: number }
-  /** If you get this shard, buffer its messages until my backlog has arrived, followed by `Drained`. */
+  /**
+   * Tells a possible new owner to buffer the shard's messages until the old owner's unhandled ones arrive, followed by
+   * `Drained`.
+   */
   | { readonly type: 'BacklogFollows'; readonly shard: ShardId; readonly epoch: number }
   | { readonly type: 'BacklogAwaited'; readonly shard: ShardId; readonly epoch: number }
-  /** Send the asks that `admits` selects, then `Drained`. */
+  /** Requests the buffered asks that `admission` allows, followed by `Drained`. */
   | {
       readonly type: 'SendAsks'
       readonly shard: ShardId
@@ -36,81 +39,81 @@ export type HandOffMessage =
       readonly busy: readonly string[]
     }
 
-/** What a region says of itself. */
+/** The state that a region reports to the coordinator. */
 export interface Registration {
-  /** How many shards it believes the type to have. */
+  /** The region's configured shard count. */
   readonly shards: number
-  /** What it hosts, and in which epoch. */
+  /** The epoch of each shard that the region hosts. */
   readonly hosted: ReadonlyMap<ShardId, number>
-  /** False when the node only sends to entities. */
+  /** False if the region currently accepts no shards, and only routes. */
   readonly isHosting: boolean
   readonly isLeaving: boolean
-  /** The highest term of a coordinator that it has heard of. */
+  /** The highest coordinator term that the region has seen. */
   readonly term: number
 }
 
 export type RegisterMessage = {
   readonly type: 'Register'
-  /** How the type was started there: see `commonOptions`. */
+  /** The region's start options; see `commonOptions`. */
   readonly options: ReadonlyMap<string, string>
 } & Registration
 
-/** What a region tells the coordinator. The sender is known from the link. */
+/** A message to the coordinator. The link identifies the sender. */
 export type RegionMessage =
   | RegisterMessage
   | { readonly type: 'AskHome'; readonly shard: ShardId }
-  /** Nothing of node `by` is under way any more to the shard, which lives here. */
+  /** The shard's owner reports that no more messages from node `by` are in flight. */
   | {
       readonly type: 'Drained'
       readonly shard: ShardId
       readonly epoch: number
       readonly by: UniqueAddress
     }
-  /** The entities of the shard have ended, and will not start here again in that epoch. */
+  /** The shard's entities have stopped, and will not restart on the sender in this epoch. */
   | { readonly type: 'ShardStopped'; readonly shard: ShardId; readonly epoch: number }
   | { readonly type: 'Leaving' }
-  /** From the coordinator of `term`, which leaves and decides nothing any more: it is your turn. */
+  /** The coordinator of `term` has resigned, and asks the receiver to succeed it. */
   | { readonly type: 'TakeOver'; readonly term: number }
-  /** The answer to it, once the successor decides. */
+  /** The reply to `TakeOver`, once the successor is coordinating. */
   | { readonly type: 'TookOver'; readonly term: number }
   | StopShards
 
 /**
- * The entities of these shards have to end, if they began in `epoch` or before; at first it is 0, for all
- * that there are. Said again with the epoch of the answer, until none is left.
+ * Requests stopping those of `shards` that were allocated in `epoch` or earlier. The first request uses 0, meaning all.
+ * It is repeated with the reply's epoch until no shard is left.
  */
 export interface StopShards {
   readonly type: 'StopShards'
-  /** Which of the questions of a node it is. */
+  /** Identifies the request on the sending node. */
   readonly request: number
   readonly shards: readonly ShardId[]
   readonly epoch: number
 }
 
-/** What the coordinator tells a region. */
+/** A message from the coordinator to a region. */
 export type CoordinatorMessage =
-  /** Whoever hears it registers with `node`, unless it knows of a later term. */
+  /** Tells the region to register with `node`, unless it knows a later term. */
   | { readonly type: 'Coordinating'; readonly node: UniqueAddress; readonly term: number }
-  /** The node is about to coordinate, and waits until a majority has told it where shards live. */
+  /** The sender is about to coordinate, but is still reading the allocations from a majority. */
   | { readonly type: 'NotYet' }
   | { readonly type: 'RegisterAck'; readonly term: number }
-  /** We do not agree on the number of shards; the coordinator's is `shards`. */
+  /** Rejects a registration whose shard count differs from the coordinator's `shards`. */
   | { readonly type: 'Refused'; readonly shards: number }
   | { readonly type: 'Home'; readonly shard: ShardId; readonly home: ShardHome }
-  /** Many at once, for a region that has just registered. */
+  /** The owners of many shards, for a newly registered region. */
   | { readonly type: 'Homes'; readonly homes: ReadonlyMap<ShardId, ShardHome> }
   | { readonly type: 'HostShard'; readonly shard: ShardId; readonly epoch: number }
-  /** Forget where the shard lives, keep its messages from now on, and tell its home that no more will come. */
+  /** Tells a region to forget the shard's owner, buffer its messages, and send `Drained` to that owner. */
   | { readonly type: 'BeginHandOff'; readonly shard: ShardId; readonly home: ShardHome }
-  /** Stop all entities of the shard, and say so. */
+  /** Tells the owner to stop the shard's entities, and reply with `ShardStopped`. */
   | { readonly type: 'HandOff'; readonly shard: ShardId; readonly epoch: number }
-  /** It is known that the region leaves: from here on it gets no more shards. */
+  /** Confirms `Leaving`. The region gets no more shards. */
   | { readonly type: 'LeavingAck' }
-  /** To a region that leaves: all others leave too, so there is nothing to wait for. */
+  /** Tells a leaving region that no host is available, so it need not wait for a handoff. */
   | { readonly type: 'NobodyTakesOver' }
   | StoppingShards
 
-/** Which shards still have entities that began in `epoch` or before. */
+/** The reply to `StopShards`: the shards still running in `epoch` or an earlier one. */
 export interface StoppingShards {
   readonly type: 'StoppingShards'
   readonly request: number
@@ -120,7 +123,7 @@ export interface StoppingShards {
 
 export type CoordinatorEffect =
   | { readonly type: 'Send'; readonly to: UniqueAddress; readonly message: CoordinatorMessage }
-  /** Store this on a majority, then call `persisted` with the same shard and home. */
+  /** Store the allocation on a majority, then call `persisted` with the same shard and home. */
   | {
       readonly type: 'Persist'
       readonly shard: ShardId
@@ -131,39 +134,38 @@ export type CoordinatorEffect =
       readonly type: 'Log'
       readonly phrase: string
       readonly fields: object
-      /** When it will be over, on the clock that never jumps, if that is known. */
+      /** The monotonic time at which the logged condition ends, if known. */
       readonly until?: number
     }
 
-/** What the region machine has its driver do. */
+/** An action that `Region` returns for the region actor to perform. */
 export type RegionEffect =
   | { readonly type: 'ToCoordinator'; readonly message: RegionMessage }
-  /** To the region of another node, behind everything that was forwarded to it before. */
+  /** Send `Drained` to the shard's owner, after all messages already forwarded to it. */
   | { readonly type: 'TellDrained'; readonly shard: ShardId; readonly home: ShardHome }
-  /** To the region of another node, which sent us messages of a shard that lives elsewhere. */
+  /** Tell a region that it sent messages for a shard that this node does not host. */
   | { readonly type: 'TellNotHere'; readonly to: UniqueAddress; readonly shard: ShardId }
   | { readonly type: 'TellAsksBuffered'; readonly shard: ShardId; readonly home: ShardHome }
   | { readonly type: 'Deliver'; readonly envelope: Envelope }
   | { readonly type: 'Forward'; readonly to: UniqueAddress; readonly envelope: Envelope }
   /**
-   * Stop all entities of the shard, then call `shardStopped`. `isHard`: at once, not after what they
-   * have in their mailboxes.
+   * Stop the shard's entities, then call `shardStopped`. If `isHard`, stop them without handling their queued messages.
    */
   | { readonly type: 'StopEntities'; readonly shard: ShardId; readonly isHard: boolean }
-  /** Get the lease of the shard, then call `leaseAcquired`; and `leaseLost` when it is lost. */
+  /** Acquire the shard's lease, then call `leaseAcquired`. Call `leaseLost` if it is lost later. */
   | { readonly type: 'AcquireLease'; readonly shard: ShardId }
-  /** Give it back, or stop asking for it. */
+  /** Release the shard's lease, or stop trying to acquire it. */
   | { readonly type: 'ReleaseLease'; readonly shard: ShardId }
 
-/** Between regions: messages for entities, and what has to keep its place among them. */
+/** Traffic between regions: entity messages, and control messages that must stay in order with them. */
 export type RegionTraffic =
   | ({ readonly type: 'Envelope' } & Envelope)
-  /** Behind the last envelope for a shard that moves, to its home of that epoch. */
+  /** Marks the end of the sender's envelopes for a shard that is moving from its owner in `epoch`. */
   | { readonly type: 'Drained'; readonly shard: ShardId; readonly epoch: number }
-  /** The shard does not live here: ask the coordinator again. */
+  /** The sender does not host the shard, so the receiver must ask the coordinator again. */
   | { readonly type: 'NotHere'; readonly shard: ShardId }
 
-/** Which buffered asks a stopping shard serves besides the awaited ones: see `AskOrigin`. */
+/** Selects the buffered asks that a stopping shard serves, besides those from stopping entities; see `AskOrigin`. */
 export interface Admission {
   readonly other: boolean
   readonly external: boolean

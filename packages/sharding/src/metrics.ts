@@ -2,25 +2,25 @@ import type { Figure } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
 import type { ShardId } from './shard-id.ts'
 
-/** What one node knows of a type, and has of it: for dashboards and tests. */
+/** One node's sharding state for an entity type, for dashboards and tests. */
 export interface ShardRegionState {
   /** Entities running on this node. */
   readonly entities: number
   /** Shards this node hosts. */
   readonly shards: readonly ShardId[]
-  /** Messages that wait here: for a shard to get a home, for an entity to end. */
+  /** The number of messages buffered until a shard has an owner, an entity has stopped, or a link has room. */
   readonly keptMessages: number
-  /** Messages that had to wait here since this node started, however short. */
+  /** The number of messages buffered, however briefly, since this node started. */
   readonly keptTotal: number
-  /** Messages for entities that were dropped here, by reason. Each is a dead letter as well. */
+  /** The number of entity messages that this node dropped, by reason. Each is also a dead letter. */
   readonly dropped: ReadonlyMap<string, number>
-  /** The node that decides where shards live. */
+  /** The node that allocates the shards. */
   readonly coordinator: UniqueAddress | undefined
-  /** Whether the coordinator has taken this node's registration. */
+  /** Whether the coordinator has accepted this node's registration. */
   readonly isRegistered: boolean
 }
 
-/** What a monitoring system sees of the entities of one type on this node. */
+/** The metrics exported for each entity type on this node. */
 export const SHARDING_FIGURES: readonly Figure<ShardRegionState>[] = [
   ['sharding_entities', 'Entities that run on this node.', ({ entities }) => entities],
   ['sharding_shards', 'Shards that this node hosts.', ({ shards }) => shards.length],
@@ -44,69 +44,62 @@ export const SHARDING_FIGURES: readonly Figure<ShardRegionState>[] = [
   ],
 ]
 
-/** What the nodes of a cluster host of one type. Who does not answer is in it, and fails nobody else. */
+/** The distribution of one type's entities across the cluster. Unresponsive nodes are listed without counts. */
 export interface ClusterShardingStats {
-  /** One for each member that may host, the oldest first. */
+  /** One entry for each member that may host, oldest first. */
   readonly nodes: readonly NodeShardingStats[]
-  /**
-   * Shards whose node was removed, and for how many milliseconds they still get no home: its entities may
-   * run as long.
-   */
+  /** The milliseconds until each shard of a removed node can be reallocated. Its entities may run until then. */
   readonly waiting: ReadonlyMap<ShardId, number>
 }
 
-/** What one node hosts, or why that is not known. */
+/** One node's entity counts. */
 export interface NodeShardingStats {
-  /** Which one. */
+  /** The node's address and uid. */
   readonly node: UniqueAddress
-  /** How many entities run there, by shard. Undefined when it did not answer in time. */
+  /** The number of running entities per shard. Undefined if the node did not reply in time. */
   readonly entities: ReadonlyMap<ShardId, number> | undefined
 }
 
 /** Whether all entities of a type that are in use can be reached from this node, and what is wrong if not. */
 export interface ShardingHealth {
-  /** Registered with a coordinator, and there are no shards without an owner. */
+  /** Whether this node is registered with a coordinator, and `shardsWithoutOwner` is empty. */
   readonly isHealthy: boolean
-  /** Whether the coordinator has taken this node's registration. */
+  /** Whether the coordinator has accepted this node's registration. */
   readonly isRegistered: boolean
-  /** Why not: what the disk of this node says, for example. */
+  /** Why this node is not registered, such as an error of its store. */
   readonly reason?: string
   /**
-   * Shards that were sent to from here and that nobody says to host, and all that get no home yet because
-   * their entities may still run on a node that was removed.
+   * Shards that this node uses but no node reports hosting, plus those whose entities may still run on a removed node.
    */
   readonly shardsWithoutOwner: readonly ShardId[]
 }
 
-/** What a node answers: how many entities run there, and, if it coordinates, which shards wait how long. */
+/** One node's entity counts by shard. The coordinator adds the remaining waits of removed nodes' shards. */
 export interface OwnStats {
   readonly entities: ReadonlyMap<ShardId, number>
   readonly waiting: ReadonlyMap<ShardId, number>
 }
 
-/** What is said between nodes about it. `round`: which question. */
+/** A statistics request or reply between nodes. `round` identifies the request. */
 export type StatsMessage =
   | { readonly type: 'AskStats'; readonly round: number }
   | ({ readonly type: 'Stats'; readonly round: number } & OwnStats)
-  /** The answer to `STANDBY_ROUND` from a node that is on standby, leaves, or cannot host. */
+  /** The reply in `STANDBY_ROUND` from a node that is on standby, is leaving, or cannot host. */
   | { readonly type: 'NotReady' }
 
-/**
- * One question to several nodes. Waiting → complete, when all have answered or the time is up: pure, but
- * for the answers it collects.
- */
+/** Collects several nodes' replies to one statistics request. The caller handles I/O and the timeout. */
 export class StatsRound {
   readonly #hosts: readonly UniqueAddress[]
   readonly #coordinators: readonly UniqueAddress[]
   readonly #answers = new Map<string, OwnStats>()
 
-  /** `coordinators`: one of them coordinates; they may be hosts as well. */
+  /** `coordinators` lists the nodes eligible to coordinate, and may overlap `hosts`. */
   constructor(hosts: readonly UniqueAddress[], coordinators: readonly UniqueAddress[]) {
     this.#hosts = hosts
     this.#coordinators = coordinators
   }
 
-  /** Whom to ask. */
+  /** The nodes to query. */
   get nodes(): readonly UniqueAddress[] {
     const nodes = new Map([...this.#hosts, ...this.#coordinators].map((node) => [node.uid, node]))
     return [...nodes.values()]
@@ -131,7 +124,7 @@ export class StatsRound {
   }
 }
 
-/** Those of `shards` that nobody hosts, and those that must not be hosted yet. */
+/** Returns the `shards` that no node hosts, plus those awaiting reallocation. */
 export function withoutOwner(
   shards: Iterable<ShardId>,
   { nodes, waiting }: ClusterShardingStats,

@@ -23,12 +23,12 @@ import { OPTION_LENGTH_MAX, SHARDS_MAX } from './settings.ts'
 import { ENTITY_ID_MAX } from './shard-id.ts'
 
 /**
- * The round in which a region on standby looks for ready hosts, which answer with `Stats`. Releases without
- * standby always do: they host as soon as they have started the type. They never ask in this round.
+ * The `AskStats` round reserved for standby regions to find ready hosts, which reply with `Stats`. Releases without
+ * standby always reply that way, since they host as soon as they start the type. They never send this round.
  */
 export const STANDBY_ROUND = 0
 
-/** What nodes say to each other of what they host. */
+/** Creates the protocol for exchanging entity counts between nodes. */
 export function statsProtocol(typeName: string): Protocol<StatsMessage> {
   return {
     name: `sharding-stats-${typeName}`,
@@ -50,18 +50,17 @@ export function statsProtocol(typeName: string): Protocol<StatsMessage> {
 }
 
 /**
- * What regions and coordinators of one entity type say to each other across nodes. Each type has
- * protocols of its own, so a node that does not know the type drops its messages, counted, and
- * nothing else.
+ * The wire protocols between one entity type's regions and coordinators. Each type has its own, so a node that lacks a
+ * type drops and counts only that type's messages.
  */
 export interface ShardingProtocols {
   /** Region to coordinator. */
   readonly toCoordinator: Protocol<RegionMessage>
   /** Coordinator to region. */
   readonly toRegion: Protocol<CoordinatorMessage>
-  /** Region to region, in order with each other. */
+  /** Entity messages and their markers between regions, delivered in order. */
   readonly envelopes: Protocol<RegionTraffic>
-  /** Region to region. A node that lacks this protocol ignores it and is never waited for. */
+  /** Handoff messages between regions. A node that lacks this protocol ignores them, and cannot block a handoff. */
   readonly handOff: Protocol<HandOffMessage>
 }
 
@@ -186,9 +185,12 @@ function coordinatorMessageCodec(shard: Codec<number>): Codec<CoordinatorMessage
   })
 }
 
-/** Some ten kilobytes: nothing that a heartbeat has to wait for. */
+/** Keeps a `Homes` message near ten kilobytes, so that it does not delay heartbeats. */
 export const HOMES_PER_MESSAGE = 200
-/** Keeps `SendAsks` small. Asks for further busy entities wait at the old owner instead. */
+/**
+ * The maximum number of busy entity ids in a `SendAsks`. Asks for unlisted busy entities are sent, and wait at the old
+ * owner.
+ */
 export const BUSY_IDS_MAX = 100
 /** The longest result of `typeOf`. */
 const TYPE_LENGTH_MAX = 100

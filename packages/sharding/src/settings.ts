@@ -2,51 +2,53 @@ import { unknownName } from '@troupe/actor/spi'
 import { ShardingError } from './errors.ts'
 import { PASSIVATION_ORDERS, type PassivationOrder } from './passivation/passivation-order.ts'
 
-/** Settings of one type's shards; what cannot work is refused (INVALID_SETTING). */
+/** The sharding settings of one entity type. Invalid values throw INVALID_SETTING. */
 export interface ShardingSettings {
   /** How many shards a type has; the same on every node, and never changed while the cluster runs. */
   readonly shards: number
-  /** In a new cluster no shard gets a home before so many nodes that host the type are Up and registered. */
+  /** A new cluster allocates no shards until this many hosting nodes are Up and registered. */
   readonly hostsMin: number
   /**
-   * An entity that got no message for this long is passivated, in milliseconds, unless it is busy or has
-   * stashed messages or a pending single timer. 0: never.
+   * Milliseconds without a message before an entity is passivated, unless it is busy or has stashed messages or a
+   * pending single timer. 0 means never.
    */
   readonly passivateAfterMs: number
-  /** Most entities of the type that run on a node; when another one starts, one of them is passivated. 0: any number. */
+  /** The maximum number of this type's entities per node. Starting another passivates one. 0 means unlimited. */
   readonly entitiesMax: number
-  /** Which one that is. */
+  /** Selects the entity to passivate when `entitiesMax` is exceeded. */
   readonly passivateFirst: PassivationOrder
   /**
-   * Most messages that wait for one entity; one too many becomes a dead letter (MailboxFull), and an ask is
-   * told so at once. The stop message always has room. 0: any number, or for persistent entities their
-   * `commandsMax`.
+   * The maximum number of queued messages per entity. Further ones become dead letters (MailboxFull), and an ask fails
+   * immediately. The stop message always fits. 0 means unlimited, or `commandsMax` for persistent entities.
    */
   readonly mailboxCapacity: number
   /**
-   * Most messages a node keeps: for shards whose home is not known or moving, and for entities that
-   * are just ending. Further ones are dropped (ShardBufferFull).
+   * The maximum number of messages that a node buffers for moving shards, shards without a known owner, and stopping
+   * entities. Further ones are dropped (ShardBufferFull).
    */
   readonly bufferMax: number
-  /** How often unanswered questions between regions and coordinator are asked again, in milliseconds. */
+  /** The retry interval for requests between regions and the coordinator, in milliseconds. */
   readonly retryMs: number
-  /** How often the coordinator looks whether shards should move to even out the load, in milliseconds. */
+  /** The interval between the coordinator's rebalancing checks, in milliseconds. */
   readonly rebalanceMs: number
-  /** Most shards that move at the same time to even out the load. A leaving node gives up all its shards at once. */
+  /** The maximum number of shards rebalanced at once. A leaving node hands off all its shards regardless. */
   readonly movesMax: number
-  /** The same as a share of all shards, above 0 to 1; the smaller of both counts, and one may always move. */
+  /**
+   * The maximum fraction of shards rebalanced at once, above 0 and up to 1. The lower of this and `movesMax` applies,
+   * but at least one shard may move.
+   */
   readonly movesShareMax: number
   /**
-   * In milliseconds: how long a handoff waits for all nodes to start buffering, and how long an entity may
-   * take to stop once it has worked off its mailbox. After that it is stopped by force.
+   * How long a handoff waits for all nodes to start buffering, in milliseconds. Also how long an entity may take to
+   * stop after emptying its mailbox, before it is stopped by force.
    */
   readonly handOffTimeoutMs: number
   /**
-   * How many remembered entities a node starts in a second when nobody has told them anything: after a
-   * move, or when the cluster starts. A message starts its entity at once.
+   * How many remembered entities a node starts automatically per second, after a handoff or cluster start. A message
+   * starts its entity immediately.
    */
   readonly startsPerSecond: number
-  /** A remembered entity that has failed starts again after so long, or with its next message, in milliseconds. */
+  /** Milliseconds before a failed remembered entity restarts, unless a message starts it sooner. */
   readonly restartAfterMs: number
   /**
    * How long the entities of a leaving node may run, in milliseconds. After 60% of it, their unhandled messages
@@ -55,7 +57,7 @@ export interface ShardingSettings {
   readonly leaveTimeoutMs: number
 }
 
-/** What holds unless `start` is told otherwise. */
+/** The defaults for omitted sharding settings. */
 export const defaultShardingSettings: ShardingSettings = {
   shards: 100,
   hostsMin: 1,
@@ -74,7 +76,7 @@ export const defaultShardingSettings: ShardingSettings = {
   leaveTimeoutMs: 9_000,
 }
 
-/** Fills in defaults and refuses what cannot work, unknown names included. */
+/** Fills in defaults, and throws on invalid values or unknown names. */
 export function shardingSettings(overrides: Partial<ShardingSettings> = {}): ShardingSettings {
   const settings = { ...defaultShardingSettings, ...overrides }
   const { passivateFirst, ...numbers } = settings
@@ -101,7 +103,7 @@ export function shardingSettings(overrides: Partial<ShardingSettings> = {}): Sha
   return settings
 }
 
-/** How many shards may move at the same time to even out the load. */
+/** Returns how many shards may be rebalanced at once. */
 export function movesAtOnce({ movesMax, movesShareMax, shards }: ShardingSettings): number {
   return Math.max(1, Math.min(movesMax, Math.floor(movesShareMax * shards)))
 }
@@ -119,7 +121,7 @@ const COUNTS: ReadonlySet<string> = new Set([
   'bufferMax',
   'movesMax',
 ])
-/** What a region reports when it registers has to fit into one message. */
+/** Limits the shard count, so that a region's registration fits in one message. */
 export const SHARDS_MAX = 10_000
 
 interface Options {
@@ -130,8 +132,8 @@ interface Options {
 }
 
 /**
- * The options of `start` that do harm where nodes differ in them, by name. `takesPart`: this node hosts
- * entities or may decide where they live; on one that only sends, fewer of them matter.
+ * Returns the start options that must match across nodes. `takesPart` means that this node hosts or may coordinate;
+ * otherwise only the roles matter.
  */
 export function commonOptions(
   { role = '', coordinatorRole = role, rememberEntities = false, lease }: Options,
@@ -147,5 +149,5 @@ export function commonOptions(
     .set('lease', String(lease !== undefined))
 }
 
-/** Longer than any role that a node can have. */
+/** The length limit of a reported option, which exceeds any valid role's length. */
 export const OPTION_LENGTH_MAX = 200

@@ -1,16 +1,16 @@
 import { ShardingError } from './errors.ts'
 
-/** A group of entities that lives and moves together: 0 to the number of shards - 1. */
+/** Identifies a group of entities that move together. Ranges from 0 to the shard count minus 1. */
 export type ShardId = number
 
-/** The shard of an entity: the same on every node, for ever, as long as the number of shards stays. */
+/** Returns an entity's shard. For a given shard count, the result is the same on all nodes, and never changes. */
 export function shardOf(entityId: string, shards: number): ShardId {
   const hash = hashOf(entityId)
-  // The low bits of FNV are its weakest, and `shards` is rarely prime.
+  // Mix in the high bits, because FNV's low bits are weak, and `shards` is rarely prime.
   return ((hash ^ (hash >>> 15)) >>> 0) % shards
 }
 
-/** The shard of an entity, or undefined if the application's `shardBy` throws for its id. */
+/** Returns an entity's shard, or undefined if the application's `shardBy` throws. */
 export function tryShardOf(
   type: { readonly shardOf: typeof shardOf },
   entityId: string,
@@ -23,19 +23,19 @@ export function tryShardOf(
   }
 }
 
-/** FNV-1a, 32 bit. */
+/** Computes the 32-bit FNV-1a hash. */
 export function hashOf(text: string): number {
   let hash = 0x811c9dc5
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
   return hash
 }
 
-/** Whether there can be an entity of that id. */
+/** Whether the string is a valid entity id. */
 export function isEntityId(entityId: string): boolean {
   return entityId.length > 0 && entityId.length <= ENTITY_ID_MAX && isPlainText(entityId)
 }
 
-/** Ids come from requests, where the compiler may have taken somebody's word for their type. */
+/** Throws INVALID_ENTITY_ID for an invalid id. Checks its type too, since ids often come from unvalidated requests. */
 export function checkEntityId(entityId: unknown): void {
   const isText = typeof entityId === 'string'
   if (isText && isEntityId(entityId)) return
@@ -46,7 +46,10 @@ export function checkEntityId(entityId: unknown): void {
   )
 }
 
-/** Half a surrogate pair would come out of a link as another text, and so as another entity. */
+/**
+ * Rejects control characters and lone surrogates. Encoding would alter a lone surrogate, and so address a different
+ * entity.
+ */
 function isPlainText(text: string): boolean {
   for (const char of text) {
     const code = char.codePointAt(0) ?? 0
@@ -58,8 +61,8 @@ function isPlainText(text: string): boolean {
 export const ENTITY_ID_MAX = 256
 
 /**
- * The partition in which Kafka's own clients put a record with this key, out of so many. Source: the
- * partitioner of the Java client (MurmurHash2, 32 bit, of the key in UTF-8, without its sign).
+ * Returns the partition that Kafka's Java client assigns to this key: the 32-bit MurmurHash2 of its UTF-8 bytes,
+ * without the sign bit, modulo `partitions`.
  */
 export function kafkaPartitionOf(key: string, partitions: number): number {
   return (murmur2(new TextEncoder().encode(key)) & 0x7fffffff) % partitions

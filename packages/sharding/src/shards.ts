@@ -22,40 +22,40 @@ import { CoordinatorTalk } from './region/registration.ts'
 import { type GetClusterStats, statsActor } from './region/stats-actor.ts'
 import type { ShardId } from './shard-id.ts'
 
-/** How long a question to other nodes may take. */
+/** Options for queries to other nodes. */
 export interface QueryOptions {
-  /** Nodes that have not answered by then count as silent, in milliseconds. */
+  /** How long to wait for the nodes' replies, in milliseconds. */
   readonly timeoutMs: number
 }
 
 /** The entities of one type, as seen from this node. */
 export interface Shards<in M> {
-  /** The name of their type. */
+  /** The name of the entity type. */
   readonly typeName: string
-  /** A handle to the entity `entityId`; nothing is started before it gets a message. */
+  /** Returns a ref to an entity, which starts only with its first message. */
   entityRef(entityId: string): EntityRef<M>
-  /** What this node knows and has: for dashboards and tests. */
+  /** This node's sharding state, for dashboards and tests. */
   readonly state: ShardRegionState
-  /** How many entities run in which shard on which node. A node that does not answer fails nobody else. */
+  /** Counts the running entities by node and shard. An unresponsive node does not fail the query. */
   clusterStats(options: QueryOptions): Promise<ClusterShardingStats>
   /**
-   * Whether this node can take requests for the entities: for `readyChecks`. True from when a coordinator has
-   * taken its registration for the first time, whatever becomes of other nodes: one that crashes must not
-   * take those with it that are well. False again while this node may run no entities, and at its end.
+   * Whether this node can accept requests for the entities; use it in `readyChecks`. It becomes true with the first
+   * registration at a coordinator, and ignores other nodes' failures, so that one crash does not take healthy nodes out
+   * of service. It is false while a partition suspends hosting, and after shutdown.
    */
   readonly isReady: boolean
   /**
-   * Whether all entities that are in use can be reached: for alarms, not for `readyChecks`. After the crash of
-   * a node that is false on all others until its entities may run elsewhere. A shard that has just moved is
-   * looked for again before it counts as missing.
+   * Checks whether all entities in use are reachable. Use it for alerts, not `readyChecks`: after a crash, all other
+   * nodes are unhealthy until the lost shards can be reallocated. A missing shard is checked twice, in case it was just
+   * moving.
    */
   health(options: QueryOptions): Promise<ShardingHealth>
   /**
-   * Ends all entities of these shards, wherever they live, as when they move: after what they were told
-   * before. Resolves when all have ended. They stay away until somebody tells them something again.
+   * Stops all entities of these shards on any node, after their queued messages, as in a handoff. Resolves when all
+   * have stopped. A later message starts an entity again.
    *
-   * Rejects with SHARDS_NOT_STOPPED when some still run after `timeoutMs`, and with SHARDS_REMEMBERED where
-   * entities come back by themselves.
+   * Rejects with SHARDS_NOT_STOPPED if some still run after `timeoutMs`, and with SHARDS_REMEMBERED if the type uses
+   * `rememberEntities`.
    */
   stopShards(shards: Iterable<ShardId>, options: { readonly timeoutMs: number }): Promise<void>
 }
@@ -106,7 +106,7 @@ export class StartedShards<M> implements Shards<M> {
     if (this.#env.awaitsSetup) this.#actor.tell({ type: 'SetupEnded' })
   }
 
-  /** Before the node leaves the cluster, it hands off its shards and then the coordinator. */
+  /** Adds the shutdown task that hands off this node's shards, and then its coordinator role. */
   #handOverAtShutdown(coordinator: ActorRef<CoordinatorCommand> | undefined): void {
     const { settings, cluster, type, finishing } = this.#env
     const times = leaveTimes(settings, finishing, cluster.system.settings.handlerTimeoutMs)
@@ -116,7 +116,8 @@ export class StartedShards<M> implements Shards<M> {
     phaseTimeouts.set(cluster, phaseMs)
     coordinatedShutdown.phaseTimeout(PHASE, phaseMs)
     coordinatedShutdown.addTask(PHASE, `hand over ${type.name}`, async () => {
-      // The phase waits for closing resources beyond its timeout, and then has to wait for their backlogs too.
+      // The phase waits beyond its timeout for entities' resources to close, and must then also wait for their messages
+      // to move.
       let endDelay: (() => void) | undefined
       const onDelay = (): void => void (endDelay = delayShutdown(coordinatedShutdown))
       try {
@@ -132,7 +133,10 @@ export class StartedShards<M> implements Shards<M> {
     })
   }
 
-  /** Comes after singletons and the app's actors, which can send until they stop. */
+  /**
+   * Adds the shutdown step that forwards buffered messages. It follows singletons and app actors, which can send until
+   * they stop.
+   */
   #relayAtExit(): void {
     const { cluster, type } = this.#env
     const task = `relay the buffers of ${type.name}`
@@ -145,7 +149,7 @@ export class StartedShards<M> implements Shards<M> {
     })
   }
 
-  /** Running entities by shard, including open shards that have none. */
+  /** Counts the running entities by shard, including empty open shards. */
   #entityCounts(): ReadonlyMap<ShardId, number> {
     const open = this.#region.hostedShards.filter((shard) => this.#region.isOpen(shard))
     return new Map([
@@ -238,11 +242,11 @@ export class StartedShards<M> implements Shards<M> {
   }
 }
 
-/** The actor answers by itself when the time is up; this is for its turn to come. */
+/** Added to ask timeouts, so that the actor has time to reply after its own timeout. */
 const ANSWER_MS = 1_000
-/** By cluster node. All types share the phase, so the slowest sets its timeout. */
+/** The shutdown phase's timeout for each node. All entity types share the phase, so the slowest sets it. */
 const phaseTimeouts = new WeakMap<object, number>()
 const PHASE = 'cluster-sharding-shutdown-region'
-/** What entities get to stop in once the time to hand over is up. */
+/** The extra time for entities to stop after the handoff deadline. */
 const STOP_MS = 1_000
 const RELAY_MS = 5_000
