@@ -41,6 +41,16 @@ const CLIENTS: Record<string, () => Promise<() => Promise<string>>> = {
     const { port } = await listen(http.createServer(slowBody))
     return async () => (await fetch(`http://${host}:${port}`)).text()
   },
+  async 'a captured fetch'() {
+    const { port } = await listen(http.createServer(slowBody))
+    const captured = fetch
+    return async () => (await captured(`http://${host}:${port}`)).text()
+  },
+  async 'a captured fetch on the connection of the global one'() {
+    const { port } = await listen(http.createServer(slowBody))
+    const [captured, url] = [fetch, `http://${host}:${port}`]
+    return async () => (await (await fetch(url)).text()) && (await captured(url)).text()
+  },
   async http() {
     const address = await listen(http.createServer(slowBody))
     return () => bodyOf(http.get(address))
@@ -126,4 +136,14 @@ it('warns once about a socket that gets no reply, and continues', async () => {
     { code: 'TROUPE_SOCKET_NOT_AWAITED' },
   )
   expect(Object.getOwnPropertyDescriptors(net.Socket.prototype)).toEqual(before)
+})
+
+it('stops waiting for a captured fetch that streams without end, and warns once', async () => {
+  using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  const { port } = await listen(http.createServer((_, response) => response.write('event')))
+  const [captured, world] = [fetch, new World(1, { waitMs: 30 })]
+  for (const ms of [1, 2])
+    world.after(ms, () => void captured(`http://${host}:${port}/?at=${ms}`).catch(() => {}))
+  await world.sleep(10)
+  expect(warning.mock.calls.filter(([text]) => String(text).startsWith('http:'))).toHaveLength(1)
 })

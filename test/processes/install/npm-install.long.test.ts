@@ -10,7 +10,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { isBroken, linksOf } from '../../repo/links.ts'
 import { root } from '../../repo/repository.ts'
 import {
@@ -19,6 +19,8 @@ import {
   INSTALL,
   installCommand,
 } from '../support/installed-project.ts'
+import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
+import { freePorts } from '../support/real-nodes.ts'
 import { succeed } from '../support/troupe-command.ts'
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 })
@@ -30,6 +32,7 @@ const PROJECTS = ['tool', 'shop']
 const QUERY_BUILDERS = [
   '@electric-sql/pglite@0.6.4',
   'drizzle-orm@0.45.4',
+  '@types/pg@8',
   'knex@3.3.0',
   'knex-pglite@0.14.0',
   'kysely@0.28.21',
@@ -117,3 +120,25 @@ it("finds races through Drizzle, Kysely and Knex, and runs the manual's example 
     /Test Files +2 passed/,
   )
 })
+
+it.skipIf(!postgresPrograms())(
+  "finds races at the sockets of a real PostgreSQL, and disposes the manual's pool",
+  async () => {
+    const [port] = await freePorts(1)
+    const server = await startPostgres(postgresPrograms()!, 'off', '127.0.0.1', port)
+    onTestFinished(() => server.stop())
+    const manual = readFileSync(join(root, 'docs/testing-apps.md'), 'utf8')
+    writeFileSync(join(shop, 'manual-app.ts'), /^```ts postgres\n(.*?)^```$/ms.exec(manual)![1]!)
+    cpSync(join(import.meta.dirname, 'real-database.spec.js'), join(shop, 'real-database.spec.js'))
+    await succeed(shop, [...INSTALL, ...QUERY_BUILDERS])
+
+    await succeed(shop, ['npm', 'run', 'types'])
+    const env = {
+      NO_COLOR: '1',
+      DATABASE_URL: `postgres://postgres:hunter2@127.0.0.1:${port}/postgres`,
+    }
+    expect(await succeed(shop, ['npm', 'test', '--', 'real-database'], env)).toMatch(
+      /Tests +11 passed/,
+    )
+  },
+)
