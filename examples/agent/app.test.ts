@@ -10,7 +10,7 @@ const eve = { as: { id: 'eve' } }
 
 /** Three nodes on virtual time. Ann has asked a question a second ago, so the answer is under way. */
 async function answering(model: Model = scriptedModel) {
-  const t = await testApp(app, { arbiter: true, strict: 'warnings', deps: { model } })
+  const t = await testApp(app, { deps: { model } })
   onTestFinished(() => t.stop())
   const conversation = t.client.conversation('c1', ann)
   const stream = () => t.client.conversation.stream('c1', 'events', ann)

@@ -11,7 +11,7 @@ type Cluster = Awaited<ReturnType<typeof start>>
 
 /** Three nodes on virtual time, after their first auctions. An actor that throws fails the test. */
 async function start() {
-  const t = await testApp(app, { arbiter: true, strict: 'warnings' })
+  const t = await testApp(app)
   await t.clock.advance('15s')
   return t
 }
@@ -166,9 +166,7 @@ it('charges once at most and removes a paused ad, under every single fault', asy
   const { runs } = await exploreApp(
     app,
     {
-      arbiter: true,
       faults: 'all',
-      strict: 'warnings',
       messages: (m) => m.isDefault && !isChecking && !others.test(`${m.from} ${m.to}`),
     },
     async (t) => {

@@ -7,7 +7,7 @@ import { openReports } from './reports.ts'
 
 /** Three nodes on virtual time. Ada has placed the orders 1 to 25, each for that many cents. */
 async function shopWithOrders() {
-  const t = await testApp(app, { arbiter: true, strict: 'warnings' })
+  const t = await testApp(app)
   onTestFinished(() => t.stop())
   for (let i = 1; i <= 25; i++) {
     await t.client.order(`${i}`).setLine('pin', i, 1)
@@ -46,7 +46,7 @@ it('books each order and payment once, although every node crashed', async () =>
 })
 
 it('keeps the total in step with the lines', async () => {
-  await using t = await testApp(app, { arbiter: true, strict: 'warnings' })
+  await using t = await testApp(app)
   const order = t.client.order('1')
   await order.setLine('mug', 1, 900)
   await order.setLine('pin', 5, 100)
@@ -60,8 +60,6 @@ it('keeps the total in step with the lines', async () => {
 
 it('serves its routes, and says that totals need PostgreSQL', async () => {
   await using t = await testApp(app, {
-    arbiter: true,
-    strict: 'warnings',
     deps: { reports: openReports(undefined) },
   })
   const get = async (path: string) => {
@@ -86,8 +84,6 @@ it.skipIf(!server)('sums the lines of orders in SQL', async () => {
   const url = await newDatabase(server as string)
   await using reports = openReports(url)
   await using t = await testApp(app, {
-    arbiter: true,
-    strict: 'warnings',
     real: true,
     nodes: 1,
     store: url,

@@ -11,7 +11,7 @@ const FORBIDDEN = { code: 'FORBIDDEN' }
 
 /** Three nodes on virtual time. Ann has created the room "tea" and invited Bob. */
 async function chat() {
-  const t = await testApp(app, { arbiter: true, strict: 'warnings' })
+  const t = await testApp(app)
   onTestFinished(() => t.stop())
   const { room } = t.client
   await room('tea', ann).join()

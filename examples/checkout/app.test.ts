@@ -36,8 +36,6 @@ function acceptLostReplies(errors: Error[]) {
 async function shopWithOrder() {
   const service = flakyPayments()
   const t = await testApp(app, {
-    arbiter: true,
-    strict: 'warnings',
     deps: { payments: service.payments },
   })
   onTestFinished(() => {
@@ -106,7 +104,7 @@ it('refuses a negative quantity', async () => {
 
 it('keeps stock and money right through crashes, partitions and store outages', async () => {
   const { payments, charges, refunds, reset } = flakyPayments()
-  const options = { arbiter: true, strict: 'warnings', seeds: 2, deps: { payments } } as const
+  const options = { seeds: 2, deps: { payments } } as const
   await simulateApp(app, options, async (t) => {
     reset()
     const order = (id: string) => t.client.order(id, { timeout: '10m' })
@@ -140,8 +138,6 @@ it('keeps stock and money right through crashes, partitions and store outages', 
 
 it('accepts only signed webhooks', async () => {
   await using t = await testApp(app, {
-    strict: 'warnings',
-    arbiter: true,
     deps: { payments: flakyPayments().payments },
   })
   const { client } = t
