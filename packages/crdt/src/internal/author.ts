@@ -2,11 +2,11 @@ import type { Tracked } from './change-index.ts'
 import type { DotRanges, Range } from './dot-ranges.ts'
 import type { Path } from './dot-wire.ts'
 
-/** What one replica has added: which of its dots are known, and which are live. */
+/** Tracks one replica's additions (dots): which are known, and which are still live. */
 export class Author {
   readonly replica: string
   readonly known: DotRanges
-  /** Dots that were live when last looked at, by number once `#sort` was called. */
+  /** The live dots, plus removed ones awaiting `sweep`. `#sorted` orders them by number. */
   readonly #dots: Dot[] = []
   #isSorted = true
   #dead = 0
@@ -20,7 +20,7 @@ export class Author {
     return this.#dots.length > this.#dead
   }
 
-  /** `dot` is live and was not known. */
+  /** Adds a live dot that was previously unknown. */
   insert(dot: Dot): void {
     const dots = this.#dots
     const last = dots.at(-1)
@@ -28,14 +28,14 @@ export class Author {
     dots.push(dot)
   }
 
-  /** The dot is no longer live. Dead ones are swept out when they are the greater part. */
+  /** Records a dot's removal, and sweeps once half of a long list is dead. */
   died(dot: Dot): void {
     const dots = this.#dots
     if (dots.at(-1) === dot) dots.pop()
     else if (++this.#dead > DEAD_MIN && this.#dead * 2 >= dots.length) this.sweep()
   }
 
-  /** In place: a new list for each time would be the greater part of the work. */
+  /** Drops dead dots in place, because allocating a new array would dominate the cost. */
   sweep(): void {
     const dots = this.#dots
     let live = 0
@@ -44,12 +44,12 @@ export class Author {
     this.#dead = 0
   }
 
-  /** The live dots, by number. */
+  /** Returns the live dots, sorted by number. */
   live(): Dot[] {
     return this.#sorted().filter((dot) => dot.isLive)
   }
 
-  /** The live dots from `from` to `to`. */
+  /** Returns the live dots numbered `from` through `to`. */
   between(from: number, to: number): Dot[] {
     const dots = this.#sorted()
     const found: Dot[] = []
@@ -67,7 +67,7 @@ export class Author {
     return dot !== undefined && dot.from === number && dot.isLive
   }
 
-  /** Dots that are known and no longer live. */
+  /** Returns the number ranges of removed dots. */
   removed(): Range[] {
     return this.known.except(this.live().map((dot) => dot.from))
   }
@@ -79,7 +79,7 @@ export class Author {
   }
 }
 
-/** Index of the first dot whose number is at least `number`. */
+/** Returns the index of the first dot numbered `number` or higher. */
 function indexOf(dots: readonly Dot[], number: number): number {
   let low = 0
   let high = dots.length
@@ -93,7 +93,7 @@ function indexOf(dots: readonly Dot[], number: number): number {
 
 const DEAD_MIN = 32
 
-/** An addition; or, once it is no longer live, the news that it (or all from `from` to `to`) was removed. */
+/** A numbered addition. When not live, it records the removal of additions `from` through `to`. */
 export class Dot implements Tracked<Dot> {
   change = 0
   older: Dot | undefined
@@ -105,10 +105,10 @@ export class Dot implements Tracked<Dot> {
   readonly to: number
   readonly path: Path
   value: unknown
-  /** See `HeldValue`. It is not part of the digest. */
+  /** The value's hash, for detecting in-place mutation. Not part of the digest. */
   valueHash = 0
   isLive: boolean
-  /** For whoever keeps several that belong together. */
+  /** The next dot of the same `ORSet` element. */
   next: Dot | undefined
 
   constructor(author: Author, from: number, to: number, path: Path, value: unknown) {

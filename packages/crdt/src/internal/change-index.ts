@@ -4,22 +4,22 @@ import { noteCreation } from '../ignored-results.ts'
 import type { ByteWriter } from '../wire/byte-writer.ts'
 import { EntryHash } from './hash.ts'
 
-/** What an entry carries so that it can stand in a `ChangeIndex`; only the index writes to it. */
+/** The fields that a `ChangeIndex` stores on each entry. Only the index writes them. */
 export interface Tracked<T> extends Hashed {
-  /** The number of the entry's latest change; 0: in no index. */
+  /** The entry's latest change number, or 0 if it is not indexed. */
   change: number
   older: T | undefined
   newer: T | undefined
 }
 
 /**
- * The entries of a value by their latest change, and the digest of them all.
+ * Orders a CRDT's entries by their latest change, and maintains their digest.
  *
- * A list through the entries themselves: an entry that changes moves to its end and gets the next
- * number, so what is new since n is the tail, and nothing has to be logged. Hashing is put off until
- * somebody asks for the digest: an entry that is written a thousand times in between is hashed once.
+ * The entries form an intrusive linked list. A changed entry moves to the end and gets the next number, so recent
+ * changes are the tail and need no log. Hashing is deferred until the digest is read, so repeated writes are hashed
+ * once.
  *
- * Invariant: entries that are not hashed are newer than all that are.
+ * Invariant: unhashed entries are newer than all hashed ones.
  */
 export class ChangeIndex<T extends Tracked<T>> extends DigestTree<T> {
   readonly #hashOf: (entry: T, hash: EntryHash) => boolean
@@ -28,13 +28,13 @@ export class ChangeIndex<T extends Tracked<T>> extends DigestTree<T> {
   #newest: T | undefined
   #changes = 0
   #count = 0
-  /** Entries that changed later are hashed when somebody asks. */
+  /** The last change number included in the digest. */
   #hashedUpTo = 0
   #resume: T | undefined
 
   /**
-   * `hashOf` feeds the content of an entry into the hash; false: this one does not count. Its `this` is the index.
-   * `nameOf`: under which name replicas compare it; undefined: not on its own.
+   * `hashOf`, called with the index as `this`, hashes an entry or returns false to exclude it. `nameOf` returns the
+   * name under which replicas compare an entry, or undefined if it is not compared individually.
    */
   constructor(
     hashOf: (entry: T, hash: EntryHash) => boolean,
@@ -54,7 +54,7 @@ export class ChangeIndex<T extends Tracked<T>> extends DigestTree<T> {
     return this.#count
   }
 
-  /** The entry is new, or has changed. */
+  /** Gives a new or changed entry the next change number. */
   touch(entry: T): void {
     if (entry !== this.#newest) {
       if (entry.change === 0) {
@@ -66,12 +66,12 @@ export class ChangeIndex<T extends Tracked<T>> extends DigestTree<T> {
     entry.change = ++this.#changes
   }
 
-  /** The entry is as it was, but counts in the digest now, or no longer. */
+  /** Rehashes an unchanged entry that has entered or left the digest. */
   recount(entry: T): void {
     if (entry.change <= this.#hashedUpTo) this.#hash(entry)
   }
 
-  /** The entry is gone without a trace. */
+  /** Removes an entry without recording a change. */
   drop(entry: T): void {
     this.#count--
     this.remove(entry)
@@ -79,7 +79,7 @@ export class ChangeIndex<T extends Tracked<T>> extends DigestTree<T> {
     entry.change = 0
   }
 
-  /** Counts the entries with these ids as changed once more. False when one of them is not here. */
+  /** Marks the entries with these ids as changed. Returns false if any id is unknown. */
   renew(ids: readonly Digest[]): boolean {
     let areAllHere = true
     for (const id of ids) {
@@ -90,7 +90,10 @@ export class ChangeIndex<T extends Tracked<T>> extends DigestTree<T> {
     return areAllHere
   }
 
-  /** The oldest and the newest entries. `baseBytes` and `entryBytes`: the measured overhead of the value and of an entry. */
+  /**
+   * Samples the oldest and newest entries. `baseBytes` and `entryBytes` are the measured overhead per CRDT and per
+   * entry.
+   */
   sample(baseBytes: number, entryBytes: number): RecordSample {
     const values: unknown[] = []
     let [old, young] = [this.#oldest, this.#newest]
@@ -101,12 +104,12 @@ export class ChangeIndex<T extends Tracked<T>> extends DigestTree<T> {
     return { count: this.#count, values, overheadBytes: baseBytes + this.#count * entryBytes }
   }
 
-  /** The number for a change that belongs to no entry. */
+  /** Allocates a change number that belongs to no entry. */
   skip(): number {
     return ++this.#changes
   }
 
-  /** The oldest entry that changed after number `since`; go on along `newer`. */
+  /** Returns the oldest entry changed after change `since`. Follow `newer` for the rest. */
   firstAfter(since: number): T | undefined {
     if (since <= 0) return this.#oldest
     const resume = this.#resume
@@ -117,14 +120,14 @@ export class ChangeIndex<T extends Tracked<T>> extends DigestTree<T> {
     return entry
   }
 
-  /** Somebody will go on after this entry: large values are written piece by piece. */
+  /** Remembers where a partial delta ended, so `firstAfter` can resume without searching. */
   stopAt(entry: T): void {
     this.#resume = entry
   }
 
   /**
-   * Has `write` write the entries that changed after number `since`, oldest change first, up to about
-   * `bytesMax` bytes but at least one. Returns the number it got to.
+   * Writes the entries changed after change `since`, oldest first: about `bytesMax` bytes at most, but at least one
+   * entry. Returns the last change number written.
    */
   writeAfter(
     writer: ByteWriter,
@@ -177,7 +180,7 @@ export class ChangeIndex<T extends Tracked<T>> extends DigestTree<T> {
     for (let entry = this.#oldest; entry !== undefined; entry = entry.newer) yield entry
   }
 
-  /** Like `all`, but the index may change between two steps. Entries that change meanwhile are left out. */
+  /** Iterates like `all`, but tolerates changes during the iteration, and skips the changed entries. */
   *walk(): Generator<T> {
     const last = this.#changes
     let entry = this.#oldest
@@ -218,6 +221,6 @@ export class ChangeIndex<T extends Tracked<T>> extends DigestTree<T> {
 
 const SAMPLE_SIZE = 16
 
-// Space to hash in for the moment, not state.
+// Scratch hashers, reset before each use.
 const entryHash = new EntryHash()
 const nameHash = new EntryHash()

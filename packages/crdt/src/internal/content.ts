@@ -3,7 +3,7 @@ import { elementKey } from './element-key.ts'
 
 interface Comparable {
   toJSON(): unknown
-  /** Maps have it. */
+  /** Present only on maps. */
   entries?(): Iterable<readonly [string, unknown]>
   /** A method of sets, and a list in the registers that can hold several values. */
   readonly values?: (() => Iterable<unknown>) | readonly unknown[]

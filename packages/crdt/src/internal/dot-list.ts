@@ -1,7 +1,7 @@
 import { Dotted } from '../dotted.ts'
 import type { Dot } from './author.ts'
 
-/** A value that holds few live dots: one, unless there were concurrent writes. */
+/** The base class of CRDTs that hold few live additions (dots): flags, registers and counters. */
 export abstract class DotList extends Dotted {
   #dots: readonly Dot[] = []
 
@@ -13,12 +13,12 @@ export abstract class DotList extends Dotted {
     return this.dots.length === 0
   }
 
-  /** Yields once when it was written to after number `since`. */
+  /** Yields once if the value changed after change `since`. */
   *changedSince(since: number): Generator<'value'> {
     if (since < this.changes) yield 'value'
   }
 
-  /** Those of this replica, in the order in which it added them. */
+  /** This replica's live dots, oldest first. */
   protected get own(): readonly Dot[] {
     const [only] = this.dots
     if (this.dots.length === 1 && only !== undefined && this.store.isOwn(only)) return this.dots
@@ -54,7 +54,7 @@ export abstract class DotList extends Dotted {
 
   #remove(dot: Dot): void {
     this.store.remove(dot)
-    // The store remembers the removal for a while; what was removed may be large.
+    // Release the possibly large value, because the store keeps removed dots for a while.
     dot.value = null
   }
 }

@@ -1,12 +1,12 @@
-/** From one number to another, both included. */
+/** An inclusive range of integers. */
 export interface Range {
   readonly from: number
   readonly to: number
 }
 
 /**
- * A set of positive whole numbers as ranges in order, none touching the next: the dots of one replica.
- * One range when they were learnt in order; more while some are missing, which may come later.
+ * One replica's known sequence numbers, stored as sorted, non-adjacent ranges of positive integers. There is a single
+ * range unless some numbers are still missing.
  */
 export class DotRanges {
   #ranges: { from: number; to: number }[] = []
@@ -15,7 +15,7 @@ export class DotRanges {
     return this.#ranges
   }
 
-  /** The largest number in it, 0 when empty. */
+  /** The largest number, or 0 if empty. */
   get max(): number {
     return this.#ranges.at(-1)?.to ?? 0
   }
@@ -25,7 +25,7 @@ export class DotRanges {
     return range !== undefined && range.from <= number
   }
 
-  /** Whether all from `from` to `to` are in it. */
+  /** Returns whether the set contains the entire range. */
   covers(from: number, to: number): boolean {
     const range = this.#ranges[this.#indexOf(from)]
     return range !== undefined && range.from <= from && range.to >= to
@@ -46,7 +46,7 @@ export class DotRanges {
       last.to = to
       return
     }
-    // All ranges that overlap or touch the new one become one with it.
+    // Merge all ranges that overlap or touch the new one.
     const first = this.#indexOf(from - 1)
     let end = first
     let joined = { from, to }
@@ -61,7 +61,7 @@ export class DotRanges {
     ranges.splice(first, end - first, joined)
   }
 
-  /** Adds ranges that are in order, all at once: adding them one by one may move all others for each. */
+  /** Adds sorted ranges in bulk, because adding them individually can take quadratic time. */
   addAll(added: readonly Range[]): void {
     if (added.length < MANY) {
       for (const { from, to } of added) this.add(from, to)
@@ -76,7 +76,7 @@ export class DotRanges {
     }
   }
 
-  /** The ranges of this without the numbers in `without`, which are in ascending order. */
+  /** Returns the ranges minus the numbers in `without`, which must be ascending. */
   except(without: readonly number[]): Range[] {
     const left: Range[] = []
     let next = 0
@@ -93,7 +93,7 @@ export class DotRanges {
     return left
   }
 
-  /** Index of the first range that ends at `number` or later. */
+  /** Returns the index of the first range ending at or after `number`. */
   #indexOf(number: number): number {
     const ranges = this.#ranges
     let low = 0

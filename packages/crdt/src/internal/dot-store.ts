@@ -16,52 +16,52 @@ import { DotWriter, type Path, readDots } from './dot-wire.ts'
 import { EntryHash } from './hash.ts'
 import { isObject, measureValue } from './stamped.ts'
 
-/** What makes sense of the dots: a set, a register, a map of these. */
+/** The CRDT that interprets a store's additions, such as a set, register or map. */
 export interface DotReader {
-  /** Whether such an addition is possible at all. */
+  /** Returns whether the addition is valid for this CRDT. */
   accepts(path: Path, value: unknown): boolean
-  /** Somebody else has added something. */
+  /** Applies another replica's addition. */
   added(dot: Dot): void
-  /** Somebody else has removed it. */
+  /** Applies another replica's removal. */
   removed(dot: Dot): void
 }
 
 /**
- * What replicas have added and not removed. Each addition has a dot, a name of its own. A dot is unknown,
- * live or removed, and only moves forward; which dots are known is kept in a causal context that may
- * have gaps. So deltas may be lost or overtake each other, a removal undoes the additions it has seen
- * and no others, and what is removed leaves no tombstone behind.
- *
- * All types in which removals undo only what they have seen are ways to read such a store.
+ * The state behind every observed-remove CRDT. Each addition is identified by a *dot*: its replica and a sequence
+ * number. A dot only moves forward, from unknown to live to removed. A causal context, which may have gaps, records the
+ * known dots. Deltas may therefore be lost or reordered, and a removal undoes only the additions it has seen and needs
+ * no tombstone.
  */
 export class DotStore {
   readonly #context = new CausalContext()
   readonly #authors = new Map<string, Author>()
   readonly #me: Author
-  /** Earlier values may have used the numbers up to this one. They stay unknown, since such a dot may be live elsewhere. */
+  /**
+   * The highest dot number that dropped CRDTs may have used. Those numbers stay unknown, since their dots may be live
+   * elsewhere.
+   */
   readonly #eventsUsed: number
   readonly #reader: DotReader
   readonly #index = new ChangeIndex<Dot>((dot, hash) => {
     if (!dot.isLive) return false
-    // A replica without peers never sends the value.
+    // Hash the value here too, since a replica without peers never encodes it for sending.
     if (isObject(dot.value)) dot.valueHash ||= measureValue(dot.value).hash
     hash.text(dot.author.replica).number(dot.from)
     return true
   }, nameOf)
-  /** The latest removals, in a ring: what peers may not have heard of. */
+  /** A ring buffer of the latest removals, which peers may still lack. */
   #removals: Dot[] = []
   #nextRemoval = 0
   /** The change number at the last compaction. */
   #compactedAt = 0
-  /** Somebody is going to ask for all removals after this change, also those that the ring has no room for. */
+  /** Removals after this change number are kept for `changedSince`, even after leaving the ring buffer. */
   #namedSince = Infinity
   #named: Dot[] = []
-  /** Removals up to this number are no longer told one by one. */
+  /** Removals up to this change number are sent only in bulk, as ranges. */
   #toldInBulkUpTo = 0
-  /** Changes up to this number may have been seen by others. */
+  /** The latest change number that peers may have seen. */
   #seenUpTo = 0
 
-  /** See `Replica`. */
   readonly valueBytesMax: number
   readonly replica: Replica
 
@@ -77,7 +77,7 @@ export class DotStore {
     return this.#index.changes
   }
 
-  /** Two replicas with the same live dots have removed the same if they know the same dots. */
+  /** A hash of the live dots and the known dots, which together determine the removed ones. */
   get digest(): Digest {
     let { high, low } = this.#index.digest
     for (const { replica, known } of this.#authors.values()) {
@@ -95,39 +95,34 @@ export class DotStore {
     return this.#index.digests
   }
 
-  /** See `Crdt.sample`. `parts`: the number of nested values. */
+  /** Implements `Crdt.sample`. `parts` is the number of nested values. */
   sample(parts: number): RecordSample {
     return this.#index.sample(1_400 + 400 * (this.#authors.size + parts), 200)
   }
 
-  /** See `ChangeIndex.walk`. */
   walk(): Iterable<Dot> {
     return this.#index.walk()
   }
 
-  /** See `Crdt.renew`. */
   renew(ids: readonly Digest[]): void {
     // A dot that is not here may have been removed long ago.
     if (!this.#index.renew(ids) || ids.length === 0) this.renewRemovals()
   }
 
-  /** See `Crdt.renewRemovals`. */
   renewRemovals(): void {
     if (this.changes > 0) this.#toldInBulkUpTo = this.#index.skip()
   }
 
-  /** See `Crdt.nameRemovalsSince`. */
   nameRemovalsSince(since: number): void {
     const before = this.#namedSince
     if (since === before) return
     this.#namedSince = since
-    // While there are others, one of them may still have to be told of what came after that.
+    // Release only up to the previous mark, because another subscriber may still need the later removals.
     const isOver = ({ change }: Dot): boolean => since === Infinity || change <= before
     for (const dot of this.#named) if (isOver(dot)) this.#tellInBulk(dot)
     this.#named = this.#named.filter((dot) => !isOver(dot))
   }
 
-  /** See `Crdt.compactRemovals`. */
   compactRemovals(): boolean {
     const oldestFirst = [...this.#removals.splice(this.#nextRemoval), ...this.#removals]
     this.#removals = []
@@ -142,7 +137,7 @@ export class DotStore {
     return false
   }
 
-  /** Adds something in the name of this replica. */
+  /** Adds a value under this replica's next dot. */
   add(path: Path, value: unknown): Dot {
     const number = this.#me.known.next(this.#eventsUsed)
     const dot = new Dot(this.#me, number, number, path, value)
@@ -158,37 +153,34 @@ export class DotStore {
     this.#logRemoval(dot)
   }
 
-  /** Whether this is the replica that writes here. */
   isMe(replica: string): boolean {
     return this.#me.replica === replica
   }
 
-  /** What a replica has added and nobody has removed. */
+  /** Returns a replica's additions that have not been removed. */
   liveOf(replica: string): readonly Dot[] {
     return this.#authors.get(replica)?.live() ?? []
   }
 
-  /** See `Crdt.activeReplicas`. */
   activeReplicas(): readonly string[] {
     return [...this.#authors.values()].flatMap(({ hasLive, replica }) => (hasLive ? replica : []))
   }
 
-  /** The known replicas that have no live dot. */
+  /** Returns the known replicas that have no live dot. */
   spentReplicas(): readonly string[] {
     return [...this.#authors.values()].flatMap(({ hasLive, replica }) => (hasLive ? [] : replica))
   }
 
-  /** Whether the dot is of this replica. */
   isOwn(dot: Dot): boolean {
     return dot.author === this.#me
   }
 
-  /** Whether the dot is of this replica, and nobody else can know of it yet: then it may still change. */
+  /** Returns whether the dot is local and has never been sent, so it can still change in place. */
   isUnseen(dot: Dot): boolean {
     return dot.author === this.#me && dot.change > this.#seenUpTo
   }
 
-  /** Gives another value to a dot that is unseen. */
+  /** Replaces the value of a dot that has never been sent. */
   replace(dot: Dot, value: unknown): void {
     dot.value = value
     dot.valueHash = 0
@@ -248,7 +240,7 @@ export class DotStore {
     for (const { replica, number, path, value, valueHash } of additions) {
       const author = this.#authorOf(replica)
       if (author.known.has(number) || learnt.get(author)?.has(number) === true) continue
-      // The next one takes no time. Others come in any order when replicas were compared.
+      // Appending the next number is cheap. Batch the others, which anti-entropy delivers in any order.
       if (number === author.known.max + 1) author.known.add(number, number)
       else setOf(learnt, author).add(number)
       const dot = new Dot(author, number, number, path, value)
@@ -265,7 +257,7 @@ export class DotStore {
     return this.changes > before
   }
 
-  /** What was added or removed after number `since`, oldest first. What was removed long ago may be missing. */
+  /** Yields the dots added or removed after change `since`, oldest first. Old removals may be missing. */
   *changedSince(since: number): Generator<Dot> {
     for (let dot = this.#index.firstAfter(since); dot !== undefined; dot = dot.newer) {
       if (dot.value !== undefined) yield dot
@@ -274,7 +266,7 @@ export class DotStore {
 
   includes(other: DotStore): boolean {
     if (!this.#context.includes(other.#context)) return false
-    // What the other has seen removed must not be live here.
+    // A dot that is removed in `other` must not be live here.
     for (const author of this.#authors.values()) {
       const theirs = other.#authors.get(author.replica)
       if (theirs === undefined) continue
@@ -285,7 +277,6 @@ export class DotStore {
     return true
   }
 
-  /** See `Crdt.forget`. */
   forget(gone: string): boolean {
     const author = this.#authors.get(gone)
     if (author === undefined || author === this.#me || author.hasLive) return false
@@ -316,7 +307,7 @@ export class DotStore {
     }
   }
 
-  /** Remembers a removal for peers, in place of the oldest one when there are many. */
+  /** Records a removal for peers, evicting the oldest if the ring buffer is full. */
   #logRemoval(dot: Dot): void {
     const oldest = this.#removals[this.#nextRemoval]
     if (oldest !== undefined) this.#evict(oldest)
@@ -330,14 +321,14 @@ export class DotStore {
     else this.#tellInBulk(removal)
   }
 
-  /** The removal is no longer told by itself. */
+  /** Drops a removal's individual record, so lagging peers receive it within a range. */
   #tellInBulk(removal: Dot): void {
     if (removal.change === 0) return
     this.#toldInBulkUpTo = Math.max(this.#toldInBulkUpTo, removal.change)
     this.#index.drop(removal)
   }
 
-  /** Every dot that was ever removed: few bytes, because it is ranges. */
+  /** Writes every dot ever removed, compactly, as ranges. */
   #writeRemoved(out: DotWriter): void {
     for (const author of this.#sortedAuthors()) {
       for (const { from, to } of author.removed()) out.removal(author.replica, from, to)
@@ -358,7 +349,7 @@ export class DotStore {
   }
 }
 
-/** Removals of several at once have none. */
+/** Returns a dot's name for digest comparison, or undefined for a range of removals. */
 function nameOf({ author, from, to }: Dot): string | undefined {
   return from === to ? `${from} ${author.replica}` : undefined
 }
@@ -377,8 +368,8 @@ function writeDot(out: DotWriter, dot: Dot): void {
   } else out.removal(author.replica, from, to)
 }
 
-// Space to hash in for the moment, not state.
+// A scratch hasher, reset before each use.
 const contextHash = new EntryHash()
 const NO_PATH: Path = []
-/** Removals kept apart; peers that lag further behind get all that was removed, as ranges. */
+/** How many removals are tracked individually. Peers that lag further receive all removals as ranges. */
 const REMOVALS_MAX = 1_024

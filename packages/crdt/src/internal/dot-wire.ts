@@ -7,47 +7,47 @@ import { readMapKey } from './map-key.ts'
 import { ReplicaNamesReader, ReplicaNamesWriter } from './stamp-wire.ts'
 import { isObject, valueCodec } from './stamped.ts'
 
-/** The keys that lead to a part of a value: none for the whole. */
+/** The map keys leading to a nested value; empty at the top level. */
 export type Path = readonly string[]
 
-/** Something was added: `value`, at the end of `path`, as the `number`-th change of a replica. */
+/** The addition of `value` at `path`, identified by its replica and sequence number. */
 interface Addition {
   readonly replica: string
   readonly number: number
   readonly path: Path
   readonly value: unknown
-  /** 0 for a primitive. */
+  /** The encoded value's hash, or 0 for a primitive. */
   readonly valueHash: number
 }
 
-/** Additions of one replica that are undone or superseded: ranges of their numbers, in order. */
+/** The sequence numbers of one replica's removed or superseded additions, as sorted ranges. */
 interface Removals {
   readonly replica: string
   readonly ranges: readonly Range[]
 }
 
-/** What a delta says. */
+/** A decoded delta. */
 export interface DotDelta {
   readonly additions: readonly Addition[]
   readonly removals: readonly Removals[]
 }
 
 /**
- * Removals that continue each other are written as one, and those of one replica that come in order by their
- * distances: all that was ever removed from a set takes two bytes for each gap in what is left.
+ * Encodes additions and removals. Adjacent removals are joined, and a replica's ascending ranges are delta-encoded, so
+ * each removed range typically takes two bytes.
  */
 export class DotWriter {
   readonly #writer: ByteWriter
   readonly #names = new ReplicaNamesWriter()
   #removedOf = ''
-  /** What is held back: pairs of the first and the last number, ascending, none touching the next. */
+  /** Buffered removal ranges, as pairs of first and last number, ascending and non-adjacent. */
   #removed: number[] = []
 
   constructor(writer: ByteWriter) {
     this.#writer = writer
   }
 
-  /** Returns the hash of the value, or 0 for a primitive. */
+  /** Writes an addition. Returns the value's hash, or 0 for a primitive. */
   addition(replica: string, number: number, path: Path, value: unknown): number {
     this.flush()
     const writer = this.#writer
@@ -70,7 +70,7 @@ export class DotWriter {
     this.#removed.push(to)
   }
 
-  /** Writes what was held back. */
+  /** Writes the buffered removals. */
   flush(): void {
     const removed = this.#removed
     if (removed.length === 0) return
@@ -130,7 +130,7 @@ function numberFrom(reader: ByteReader): number {
 const END = 0
 const ADDITION = 1
 const REMOVAL = 2
-/** Several of one replica. */
+/** The tag for several removal ranges of one replica. */
 const REMOVALS = 3
-/** Maps in maps in maps. */
+/** The maximum nesting depth of maps. */
 const PATH_MAX = 32

@@ -3,9 +3,9 @@ import { encode } from '../wire/codec.ts'
 import { checkUserValue, valueCodec } from './stamped.ts'
 
 /**
- * A text that is the same for elements of equal content and different otherwise. Texts stand for
- * themselves, because nearly all elements are texts; whoever keeps one has to check it. Throws
- * `INVALID_VALUE` for anything else that is not plain data, or takes more than `bytesMax` bytes.
+ * Returns a string that identifies an element by content. Strings, the usual elements, are normally returned unchecked,
+ * so the caller must validate them before storing. Other elements throw `INVALID_VALUE` unless they are plain data
+ * within `bytesMax` bytes.
  */
 export function elementKey(element: unknown, bytesMax: number = VALUE_BYTES_LIMIT): string {
   if (typeof element === 'string' && !element.startsWith(MARK)) return element

@@ -1,6 +1,6 @@
 /**
- * Hashes one entry to 64 bits, good enough that entries can be combined by exclusive or. Not for
- * adversaries: who may write to the value may make digests collide, and hurts only what it may write anyway.
+ * Hashes an entry to 64 bits, mixed well enough to combine entries by XOR. It is not cryptographic: a writer can force
+ * collisions, but harms only values that it could overwrite anyway.
  */
 export class EntryHash {
   high = 0
@@ -24,7 +24,7 @@ export class EntryHash {
     return this.number(text.length)
   }
 
-  /** A whole number up to 2^53. */
+  /** Hashes an integer up to 2^53. */
   number(value: number): this {
     const upper = Math.floor(value / 0x1_0000_0000)
     this.high = scramble(Math.imul(this.high ^ value, HIGH_FACTOR) ^ upper)
@@ -32,7 +32,7 @@ export class EntryHash {
     return this
   }
 
-  /** Lets each bit depend on all; then `high` and `low` are the hash, as signed numbers. */
+  /** Mixes all bits. Afterward, `high` and `low` hold the hash as signed integers. */
   finish(): this {
     const high = scramble(this.high ^ Math.imul(this.low, LOW_FACTOR))
     const low = scramble(this.low ^ Math.imul(this.high, HIGH_FACTOR))
@@ -42,7 +42,7 @@ export class EntryHash {
   }
 }
 
-/** 32 bits of a hash of the bytes from `start` to `end`, four at a time; never 0. */
+/** Returns a nonzero 32-bit hash of the bytes from `start` to `end`. */
 export function hashBytes(bytes: DataView, start: number, end: number): number {
   let hash = end - start
   let at = start
@@ -54,7 +54,7 @@ export function hashBytes(bytes: DataView, start: number, end: number): number {
   return scramble(hash) || 1
 }
 
-/** The finaliser of MurmurHash3 (Appleby, public domain). */
+/** Applies the MurmurHash3 finalizer (Appleby, public domain). */
 function scramble(value: number): number {
   let mixed = value ^ (value >>> 16)
   mixed = Math.imul(mixed, 0x85ebca6b)
@@ -63,7 +63,7 @@ function scramble(value: number): number {
   return mixed ^ (mixed >>> 16)
 }
 
-// Both as numbers with a sign, like all that follow: others would not fit into the object itself.
+// All hash values are signed 32-bit integers, which the engine can store inline in an object.
 const HIGH_AT_FIRST = 0x9e3779b9 | 0
 const LOW_AT_FIRST = 0x243f6a88
 const HIGH_FACTOR = 0x01000193

@@ -2,7 +2,7 @@ import type { Digest, Digests, RecordSample } from '../crdt.ts'
 import type { ChangeIndex, Tracked } from './change-index.ts'
 import { compareByContent } from './content.ts'
 
-/** What every value with many entries says of its index of changes. */
+/** The base class of CRDTs whose entries are in a `ChangeIndex`. */
 export abstract class Indexed<T extends Tracked<T>> {
   constructor() {
     compareByContent(this)
@@ -10,12 +10,12 @@ export abstract class Indexed<T extends Tracked<T>> {
 
   protected abstract get index(): ChangeIndex<T>
 
-  /** The number of the latest change; 0 at first. */
+  /** The local change number, which starts at 0 and rises with each change, whether written here or merged. */
   get changes(): number {
     return this.index.changes
   }
 
-  /** Equal for equal content. */
+  /** A hash of the state, for comparing replicas. */
   get digest(): Digest {
     return this.index.digest
   }
@@ -25,7 +25,7 @@ export abstract class Indexed<T extends Tracked<T>> {
     return this.index.digests
   }
 
-  /** See `Crdt.sample`. */
+  /** Samples entries for estimating memory use. */
   sample(): RecordSample {
     return this.index.sample(650, 100)
   }

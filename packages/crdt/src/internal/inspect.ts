@@ -1,9 +1,6 @@
 type Inspect = (value: unknown, options: unknown) => string
 
-/**
- * Has Node print values as the data they stand for, instead of what they are made of: it asks for a method
- * of this name before it prints an object.
- */
+/** Makes `console.log` and `util.inspect` print instances of these classes as their `toJSON` data. */
 export function printAsData(
   ...classes: readonly { readonly prototype: { toJSON(): unknown } }[]
 ): void {

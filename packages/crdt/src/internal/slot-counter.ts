@@ -8,7 +8,9 @@ import { ChangeIndex, type Tracked } from './change-index.ts'
 import { readReplicaId } from './stamp-wire.ts'
 import { type Transfer, Transfers } from './transfers.ts'
 
-/** Gets the replica that wrote a total, and the one that it gave to, asked or was taken over by, or ''. */
+/**
+ * Decides whether a total predates its key's re-creation. `taker` is the other replica in a transfer or request, or ''.
+ */
 export type IsOld = (writer: string, taker: string) => boolean
 
 export let dropEarlierCounts: (counter: SlotCounter, isOld: IsOld) => boolean
@@ -18,13 +20,12 @@ export let takeOverCounts: (counter: SlotCounter, gone: string) => boolean
 export type SlotKind = 'Grows' | 'GrowsAndShrinks'
 
 /**
- * What each replica has counted up and down. Only a replica itself raises its slot, so the larger count
- * is the later one, and merging keeps it.
+ * The base class of counters that keep each replica's totals in a *slot*. Only a replica itself raises its slot, so
+ * merging keeps the larger count.
  *
- * A replica that is gone for good can be forgotten in two steps. One of the others takes over its
- * counts: it raises its own slot, and a `Transfer` says what it took from whom, so that nothing counts
- * twice. A transfer travels with both its slots, so that a replica that sees its effect knows of it. Once
- * everybody has it, slot and transfer say nothing more, and can be dropped.
+ * A permanently stopped replica is removed in two steps. First, another replica adds those counts to its own slot, and
+ * records a `Transfer` so that nothing counts twice. A delta with either slot also carries the transfer. Second, once
+ * every replica has the transfer, it is dropped along with the old slot.
  *
  * A node that takes over many replicas keeps their counts in a second slot, its *estate*. Otherwise each of its own
  * increments would carry all those transfers. To earlier releases, an estate is a replica like any other.
@@ -33,18 +34,18 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   abstract readonly typeName: string
   readonly #replica: string
   readonly #isSigned: boolean
-  /** Many counters have one slot, and a Map would take a fifth of their memory. */
+  /** The slots by replica. Created lazily: a Map would take a fifth of a single-slot counter's memory. */
   #slots: Map<string, Slot> | undefined
   #mine: Slot | undefined
   readonly #index: ChangeIndex<Slot> = new ChangeIndex<Slot>((slot, hash) => {
     const left = this.#left(slot)
-    // What has been taken over completely is as good as forgotten.
+    // Exclude a fully transferred slot, so the digest matches replicas that have dropped it.
     if (left.up === 0 && left.down === 0 && this.#transfers?.from(slot.replica).length) return false
     hash.text(slot.replica).number(slot.up).number(slot.down)
     return true
   }, replicaOf)
   #transfers: Transfers | undefined
-  /** Of the shares of all slots. */
+  /** The counter's value: the sum of `#share` over all slots. */
   #sum = 0
 
   static {
@@ -65,12 +66,12 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
     return this.#index
   }
 
-  /** What all replicas have counted; exact up to 2^53 - 1. */
+  /** The total over all replicas; exact up to 2^53 - 1. */
   get value(): number {
     return this.#sum
   }
 
-  /** Raises this replica's slot. Throws `INVALID_INCREMENT` unless `up` and `down` are whole and at least 0. */
+  /** Adds to this replica's totals. Throws `INVALID_INCREMENT` unless both amounts are non-negative integers. */
   protected add(up: number, down: number): void {
     this.#add((this.#mine ??= this.#slot(this.#replica)), this.#replica, up, down)
   }
@@ -87,7 +88,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
     this.#raise(slot ?? this.#slotOf(name), sumUp, sumDown)
   }
 
-  /** What one replica has counted, including what it has taken over from others; zeros if it is unknown. */
+  /** Returns a replica's totals, including those taken over from stopped replicas, or zeros if it is unknown. */
   countsOf(replica: string): Counts {
     const { up, down } = this.#slot(replica) ?? NOTHING
     const slot = this.#slot(replica + ESTATE)
@@ -97,8 +98,8 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   }
 
   /**
-   * Merges the counts of one replica and no other. True if they grew. Throws a `WireError` for an invalid id or count.
-   * Counts do not describe takeovers, so use `merge` for a replica that has taken over others.
+   * Merges one replica's totals, and returns whether they grew. Throws a `WireError` for an invalid id or count. Totals
+   * do not describe takeovers, so use `merge` for a replica that has taken over others.
    */
   mergeCounts(replica: string, total: Counts): boolean {
     const estate = total.estate ?? this.#slot(replica + ESTATE) ?? NOTHING
@@ -110,7 +111,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   #mergeCounts(replica: string, counts: Counts): boolean {
     if (counts.up === 0 && counts.down === 0) return false
     if (counts.down !== 0 && !this.#isSigned) throw malformed('a GCounter cannot count down')
-    // Through the wire format, so that only a slot that other replicas accept gets in.
+    // Round-trip through the wire format, to reject any slot that peers would reject.
     const writer = new ByteWriter()
     this.#write(writer, { ...counts, replica })
     writer.byte(END)
@@ -176,7 +177,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
     })
   }
 
-  /** The value. */
+  /** Returns `value`. */
   toJSON(): number {
     return this.value
   }
@@ -245,7 +246,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   }
 
   #forget(gone: string, after: readonly string[]): boolean {
-    // Those whom it had taken over go first: what names it has to go with it.
+    // First forget the replicas that `gone` took over, because their transfers refer to it.
     for (const { from } of this.#transfers?.to(gone) ?? []) {
       if (!after.includes(from)) this.#forget(from, [...after, gone])
     }
@@ -254,9 +255,10 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
     const taken = this.#transfers.from(gone)
     const [only] = taken
     if (writerOf(gone) === this.#replica || only === undefined || taken.length > 1) return false
-    // Somebody who forgets later may have told of the transfer once more: then there is no slot.
+    // The slot is missing if a peer resent the transfer after this replica dropped both.
     const { up, down } = slot ?? only
-    // A slot that is behind the transfer is not in the digest, so no repair would bring it up to date.
+    // Keep the slot only if it exceeds the transfer. A lagging slot is outside the digest, so anti-entropy would never
+    // update it.
     if (only.up < up || only.down < down) return false
     this.#dropTransfer(only)
     if (slot !== undefined) this.#drop(slot)
@@ -294,8 +296,8 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   }
 
   /**
-   * What a slot adds to the value, beyond what its takers have added. It counts once: as much as it says, or as
-   * much as was taken from it, should that have arrived first. If two took the same counts, the share is negative.
+   * Returns a slot's contribution to the value: its counts, or a larger transfer that arrived first, minus all
+   * transfers from it. If two replicas took the same counts, a negative result cancels the duplicate.
    */
   #share(replica: string, slot: Counts): number {
     if (this.#transfers === undefined) return slot.up - slot.down
@@ -304,7 +306,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
     return taken.reduce((share, each) => share - (each.up - each.down), up - down)
   }
 
-  /** What nobody has taken over yet. */
+  /** Returns the slot's counts that have not been transferred. */
   #left(slot: Slot): Counts {
     if (this.#transfers === undefined) return slot
     const once = this.#transfers.from(slot.replica).reduce(larger, NOTHING)
@@ -321,7 +323,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
     return only?.replica === replica ? only : undefined
   }
 
-  /** The caller must put a new slot into the index. */
+  /** Finds or creates a slot. The caller must index a new one. */
   #slotOf(replica: string): Slot {
     let slot = this.#slot(replica)
     if (slot === undefined) {
@@ -337,7 +339,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
     this.#writeCounts(writer, slot)
   }
 
-  /** Each with what its taker has counted altogether: neither makes sense without the other. */
+  /** Writes each transfer with its recipient's totals, because peers must merge both together. */
   #writeTransfers(writer: ByteWriter, transfers: readonly Transfer[] = NO_TRANSFERS): void {
     for (const transfer of transfers) {
       writer.byte(TRANSFER)
@@ -361,15 +363,15 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   }
 }
 
-/** What one replica has counted. */
+/** One replica's totals in a counter. */
 export interface Counts {
-  /** The sum of its increments. */
+  /** The sum of the replica's increments. */
   readonly up: number
-  /** The sum of its decrements. */
+  /** The sum of the replica's decrements. */
   readonly down: number
   /**
-   * The part of both sums that a node keeps apart after it has taken over more than six replicas. Pass it on to
-   * `mergeCounts`, or a later merge of states counts that part twice.
+   * The part of `up` and `down` that a node stores separately after taking over more than six replicas. Pass it to
+   * `mergeCounts`, or a later state merge counts it twice.
    */
   readonly estate?: Counts
 }
@@ -401,7 +403,7 @@ function writerOf(slot: string): string {
   return slot.endsWith(ESTATE) ? slot.slice(0, -ESTATE.length) : slot
 }
 
-/** The part of `count` above `held`. An invalid count stays invalid. */
+/** Returns how far `count` exceeds `held`. An invalid count is returned unchanged. */
 function beyond(count: number, held: number): number {
   return Number.isSafeInteger(count) && count > 0 ? Math.max(0, count - held) : count
 }
@@ -412,9 +414,9 @@ function larger(a: Counts, b: Counts): Counts {
 
 const NOTHING: Counts = { up: 0, down: 0 }
 const NO_TRANSFERS: readonly Transfer[] = []
-/** Follows a node's id in the name of its second slot. */
+/** The id suffix of a node's second slot, which holds counts taken over from stopped replicas. */
 const ESTATE = '+estate'
-/** Enough for two deploys of three nodes, whose counters then need no second slot. */
+/** How many takeovers go into a node's own slot: enough for two deploys of three nodes. */
 const OWN_TRANSFERS_MAX = 6
 const END = 0
 const SLOT = 1

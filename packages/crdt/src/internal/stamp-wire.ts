@@ -4,7 +4,7 @@ import { ByteReader } from '../wire/byte-reader.ts'
 import { ByteWriter } from '../wire/byte-writer.ts'
 import { malformed } from '../wire/wire-error.ts'
 
-/** Replica ids within one delta: the first time in full, then as a number. */
+/** Writes a delta's replica ids: in full on first use, then as an index. */
 export class ReplicaNamesWriter {
   readonly #numbers = new Map<string, number>()
 
@@ -50,7 +50,7 @@ export function readReplicaId(reader: ByteReader): string {
 const recentIds: { readonly id: string; readonly bytes: Uint8Array }[] = []
 const RECENT_IDS_MAX = 16
 
-/** Stamps within one delta: times as differences. */
+/** Writes a delta's stamps, each time relative to the previous one. */
 export class StampWriter {
   readonly #names = new ReplicaNamesWriter()
   #wallMs = 0
@@ -72,7 +72,7 @@ export class StampReader {
     const wallMs = this.#wallMs + reader.int()
     if (wallMs < 0 || wallMs > WALL_MS_MAX) throw malformed('a timestamp is out of range')
     this.#wallMs = wallMs
-    // In the order in which clocks make them: engines then take both for the same kind of object.
+    // Use the same property order as `HybridClock`, so that all stamps share one hidden class.
     return { wallMs, counter: reader.uint(COUNTER_MAX), replica }
   }
 }

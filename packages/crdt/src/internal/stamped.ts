@@ -7,7 +7,7 @@ import { checkValue, compareBytes, copyValue, value } from '../wire/value.ts'
 import { WireError } from '../wire/wire-error.ts'
 import { type EntryHash, hashBytes } from './hash.ts'
 
-/** Data of users with the stamp of who wrote it; `isRemoved`: that there is none is what was written. */
+/** A timestamped write: an application value, or a tombstone if `isRemoved`. */
 export interface Stamped {
   readonly value: unknown
   readonly isRemoved: boolean
@@ -17,8 +17,8 @@ export interface Stamped {
 export const valueCodec: ReturnType<typeof value> = value({ bytesMax: VALUE_BYTES_LIMIT })
 
 /**
- * Whether `a` wins over `b`. The later stamp does. A replica gives each stamp once, so equal stamps
- * mean that somebody breaks the rules; even then all must agree: removals win, then greater bytes.
+ * Returns whether write `a` wins over `b`, by the later stamp. Only a faulty replica reuses a stamp, but replicas must
+ * still converge: removals win ties, then the greater encoding.
  */
 export function isLater(a: Stamped, b: Stamped): boolean {
   const order = compareStamps(a.stamp, b.stamp)
@@ -39,27 +39,25 @@ export function checkUserValue(data: unknown, bytesMax: number): void {
   }
 }
 
-/** The copy of checked data that a CRDT keeps, so that the caller's later changes reach no replica. */
+/** Copies validated data for storage, so that the caller's later mutations affect no replica. */
 export function keptCopy<T>(data: T, replica: Replica | undefined): T {
   if (typeof data !== 'object' || data === null || replica?.sharesValues === true) return data
   replica?.written?.(data)
   return copyValue(data) as T
 }
 
-/** An entry of which replicas compare a hash. That of its value is taken when its bytes are at hand anyway. */
+/** A timestamped entry that caches its value's hash when the value is encoded or decoded. */
 export interface StampedEntry extends Stamped {
-  /** 0: not taken yet. To be reset with each new value. */
+  /** The encoded value's hash, or 0 until computed. Reset it whenever the value changes. */
   valueHash: number
 }
 
-/** Writes the value of an entry. */
 export function writeValueOf(writer: ByteWriter, entry: StampedEntry): void {
   const start = writer.length
   valueCodec.write(writer, entry.value)
   if (entry.valueHash === 0) entry.valueHash = hashBytes(writer.dataView, start, writer.length)
 }
 
-/** Feeds an entry into a hash. */
 export function hashStamped(entry: StampedEntry, hash: EntryHash): void {
   // No value has the hash 0, so that a removal never looks like a value.
   if (entry.valueHash === 0 && !entry.isRemoved) {
@@ -78,7 +76,7 @@ export function isObject(data: unknown): data is object {
   return typeof data === 'object' && data !== null
 }
 
-/** The hash and size of encoded data. The hash is 0 if it can no longer be encoded. */
+/** Returns the hash and size of the encoded data. The hash is 0 if encoding fails. */
 export function measureValue(data: unknown): { readonly hash: number; readonly bytes: number } {
   scratch.reset()
   try {
@@ -89,5 +87,5 @@ export function measureValue(data: unknown): { readonly hash: number; readonly b
   return { hash: hashBytes(scratch.dataView, 0, scratch.length), bytes: scratch.length }
 }
 
-// Space to write in for the moment of hashing: nothing depends on it.
+// A scratch buffer, reset before each use.
 const scratch = new ByteWriter()

@@ -1,4 +1,4 @@
-/** Of what `from` has counted, `to` has added this much to its own slot. Only the writer of `to` raises it. */
+/** The counts that replica `to` has taken over from replica `from`. Only the writer of `to` raises them. */
 export interface Transfer {
   readonly from: string
   readonly to: string
@@ -6,7 +6,7 @@ export interface Transfer {
   down: number
 }
 
-/** The transfers of one counter, indexed by both slots, because thousands of devices can be retired at once. */
+/** One counter's transfers, indexed by source and recipient, because thousands of devices can be retired at once. */
 export class Transfers {
   readonly #byFrom = new Map<string, readonly Transfer[]>()
   readonly #byTo = new Map<string, Set<Transfer>>()
@@ -20,7 +20,7 @@ export class Transfers {
     return this.#byFrom.size
   }
 
-  /** In canonical order. */
+  /** All transfers, in canonical order. */
   get all(): readonly Transfer[] {
     return sorted([...this.#byFrom.values()].flat())
   }
@@ -53,8 +53,8 @@ export class Transfers {
   }
 
   /**
-   * The transfers that a delta with these slots must carry, so that no receiver counts anything twice: those from
-   * and to each slot. A transfer includes counts of both its slots, so the same applies to those.
+   * Returns the transfers that a delta with these slots must carry to prevent double counting: those from and to each
+   * slot. This is transitive, because a transfer includes counts of both its slots.
    */
   neededBy(slots: Iterable<string>): readonly Transfer[] {
     const all = new Set(slots)
