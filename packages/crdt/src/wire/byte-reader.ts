@@ -1,16 +1,16 @@
 import { malformed } from './wire-error.ts'
 
 /**
- * Reads what a `ByteWriter` wrote, from bytes of anybody. No length is believed before it is compared
- * with what is there, nothing is allocated on its word, and each number has exactly one spelling, so
- * that equal bytes mean equal values. Whatever is wrong throws a `WireError`, code `MALFORMED`.
+ * Reads the format of `ByteWriter` from untrusted bytes. Lengths are checked against the remaining input before any
+ * allocation. Each number has exactly one encoding, so values can be compared by their bytes. Invalid input throws a
+ * `WireError` with code `MALFORMED`.
  */
 export class ByteReader {
   readonly #bytes: Uint8Array
   #position = 0
   #dataView: DataView | undefined
 
-  /** `bytes` are read in place; views of them are handed out. */
+  /** Wraps `bytes` without copying. Returned views share their memory. */
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes
   }
@@ -23,7 +23,7 @@ export class ByteReader {
     return this.#position
   }
 
-  /** All bytes, read or not, by their position. */
+  /** A view of the entire input. */
   get dataView(): DataView {
     const bytes = this.#bytes
     return (this.#dataView ??= new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength))
@@ -68,7 +68,7 @@ export class ByteReader {
     return value
   }
 
-  /** A text of at most `maxBytes` bytes of UTF-8. */
+  /** Reads a UTF-8 string of at most `maxBytes` bytes. */
   string(maxBytes: number = Number.MAX_SAFE_INTEGER): string {
     const length = this.#length(maxBytes)
     const start = this.#position
@@ -85,7 +85,7 @@ export class ByteReader {
       while (same < length && known.charCodeAt(same) === bytes[start + same]) same++
     if (same === known.length && same === length) return known
     const text = this.#text(start, length)
-    // Only in ASCII is each character one byte.
+    // Cache only ASCII, because the lookup compares characters with bytes.
     if (text.length === length) recent[place] = text
     return text
   }
@@ -102,18 +102,18 @@ export class ByteReader {
     }
   }
 
-  /** A copy of bytes that carry their length. */
+  /** Reads length-prefixed bytes into a copy. */
   bytes(maxBytes: number = Number.MAX_SAFE_INTEGER): Uint8Array {
     // Keeps the class of the input. A Buffer's own `slice` would share its memory.
     return Uint8Array.prototype.slice.call(this.raw(this.#length(maxBytes)))
   }
 
-  /** Bytes that carry their length, without copying: good as long as the bytes this reads from. */
+  /** Reads length-prefixed bytes as a view that shares the input's memory. */
   view(maxBytes: number = Number.MAX_SAFE_INTEGER): Uint8Array {
     return this.raw(this.#length(maxBytes))
   }
 
-  /** The next `length` bytes, without copying. */
+  /** Reads `length` bytes without copying. */
   raw(length: number): Uint8Array {
     if (length > this.remaining) throw cutOff()
     const start = this.#position
@@ -121,14 +121,14 @@ export class ByteReader {
     return this.#bytes.subarray(start, start + length)
   }
 
-  /** Passes over bytes that carry their length, and returns that. */
+  /** Skips length-prefixed bytes, and returns their length. */
   skip(maxBytes: number = Number.MAX_SAFE_INTEGER): number {
     const length = this.#length(maxBytes)
     this.#position += length
     return length
   }
 
-  /** Passes over the next bytes if they are `expected`, and stays where it is otherwise. */
+  /** Skips the next bytes only if they equal `expected`. Returns whether they did. */
   skipIf(expected: Uint8Array): boolean {
     const { length } = expected
     if (length > this.remaining) return false
@@ -139,7 +139,7 @@ export class ByteReader {
     return true
   }
 
-  /** What has been read from position `start` on, without copying. */
+  /** Returns the bytes read since position `start`, without copying. */
   since(start: number): Uint8Array {
     return this.#bytes.subarray(start, this.#position)
   }
@@ -151,7 +151,9 @@ export class ByteReader {
     return length
   }
 
-  /** Undefined when it is not all ASCII. Eight at a time: a call for each is what costs. */
+  /**
+   * Decodes ASCII, or returns undefined for other text. Converts eight bytes per call, because calls dominate the cost.
+   */
   #shortAscii(start: number, length: number): string | undefined {
     const bytes = this.#bytes
     const end = start + length
@@ -180,9 +182,9 @@ export class ByteReader {
 
 const cutOff = () => malformed('unexpected end of data')
 
-// A leading byte order mark is part of the text, and what is not UTF-8 is refused.
+// Keeps a leading byte order mark, and rejects invalid UTF-8.
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-/** Below it this beats the text decoder. */
+/** Up to this many bytes, `#shortAscii` is faster than `TextDecoder`. */
 const SHORT_TEXT = 40
 /** Strings of up to this many bytes are shared through `recent`. */
 const SHARED_TEXT = 128

@@ -1,15 +1,15 @@
 import { notEncodable } from './wire-error.ts'
 
 /**
- * Bytes that grow. Numbers are variable-length, seven bits a byte, the low ones first; texts and byte
- * strings carry their length in front. Used again after `reset`, it allocates nothing.
+ * A growable byte buffer. Integers are varints: seven bits per byte, low bits first. Strings and byte arrays are
+ * length-prefixed. `reset` reuses the buffer without allocating.
  */
 export class ByteWriter {
   #buffer: Uint8Array<ArrayBuffer>
   #dataView: DataView<ArrayBuffer> | undefined
   #length = 0
 
-  /** `capacity`: bytes to begin with; it doubles whenever that is not enough. */
+  /** Allocates `capacity` bytes. The buffer doubles when full. */
   constructor(capacity: number = CAPACITY) {
     this.#buffer = new Uint8Array(capacity)
   }
@@ -19,12 +19,12 @@ export class ByteWriter {
     return this.#length
   }
 
-  /** Bytes that fit before the next growth. */
+  /** The buffer's allocated size in bytes. */
   get capacity(): number {
     return this.#buffer.length
   }
 
-  /** An integer from 0 to 2^53 - 1. Throws `NOT_ENCODABLE` for anything else. */
+  /** Writes an integer from 0 to 2^53 - 1. Throws `NOT_ENCODABLE` for anything else. */
   uint(value: number): void {
     if (!(value >= 0 && value <= Number.MAX_SAFE_INTEGER && Math.floor(value) === value)) {
       throw notEncodable(`expected an integer from 0 to 2^53 - 1, got ${value}`)
@@ -34,7 +34,7 @@ export class ByteWriter {
     let at = this.#length
     let rest = value
     if (rest > 0x7fffffff) {
-      // Times are that large. From here on all is done with whole numbers, which is much faster.
+      // Split large values, such as timestamps, to use the much faster 32-bit arithmetic.
       const high = Math.floor(rest / 0x1000_0000)
       const low = rest - high * 0x1000_0000
       buffer[at++] = (low & 0x7f) | 0x80
@@ -51,7 +51,7 @@ export class ByteWriter {
     this.#length = at
   }
 
-  /** An integer whose absolute value is below 2^52; small ones of either sign are short. */
+  /** Writes an integer of magnitude below 2^52. Zigzag encoding keeps small negative numbers short. */
   int(value: number): void {
     if (!(Math.abs(value) < INT_LIMIT)) {
       throw notEncodable(`expected an integer between -2^52 and 2^52, got ${value}`)
@@ -59,7 +59,7 @@ export class ByteWriter {
     this.uint(value < 0 ? -2 * value - 1 : 2 * value)
   }
 
-  /** One byte, 0 to 255. */
+  /** Writes one byte, 0 to 255. */
   byte(value: number): void {
     if (this.#length === this.#buffer.length) this.#grow(1)
     this.#buffer[this.#length++] = value
@@ -71,7 +71,7 @@ export class ByteWriter {
     this.#length += 8
   }
 
-  /** A text as UTF-8. Throws `NOT_ENCODABLE` when half of a surrogate pair is missing: it would not come back. */
+  /** Writes a string as UTF-8. Throws `NOT_ENCODABLE` for a lone surrogate, which would not round-trip. */
   string(value: string): void {
     const { length } = value
     if (length <= SHORT_TEXT) {
@@ -82,7 +82,7 @@ export class ByteWriter {
       throw notEncodable('a string with a lone surrogate; use toWellFormed()')
     const room = UINT_BYTES_MAX + 3 * length
     if (this.#length + room > this.#buffer.length) this.#grow(room)
-    // The length in bytes is known only afterwards; leave as much room as it takes if all is ASCII.
+    // The byte length is unknown until after encoding, so size the length prefix for ASCII.
     const start = this.#length
     const guessed = uintBytes(length)
     const { written } = encoder.encodeInto(value, this.#buffer.subarray(start + guessed))
@@ -94,7 +94,7 @@ export class ByteWriter {
     this.#length = start + needed + written
   }
 
-  /** A byte that says what follows, and a text. In one step, for who writes thousands of them. */
+  /** Writes a tag byte and a string in one call, for speed. */
   byteAndString(byte: number, value: string): void {
     const { length } = value
     if (this.#length + 2 + length > this.#buffer.length) this.#grow(2 + length)
@@ -106,7 +106,7 @@ export class ByteWriter {
     }
   }
 
-  /** The same with an integer from 0 to 2^31 - 1, which is not checked. */
+  /** Writes a tag byte and an unchecked integer from 0 to 2^31 - 1. */
   byteAndSmallUint(byte: number, value: number): void {
     if (this.#length + 1 + UINT_BYTES_MAX > this.#buffer.length) this.#grow(1 + UINT_BYTES_MAX)
     const buffer = this.#buffer
@@ -121,33 +121,33 @@ export class ByteWriter {
     this.#length = at
   }
 
-  /** Bytes with their length in front. */
+  /** Writes length-prefixed bytes. */
   bytes(value: Uint8Array): void {
     this.uint(value.length)
     this.raw(value)
   }
 
-  /** Bytes without a length: the reader has to know it. */
+  /** Writes bytes without a length prefix. */
   raw(value: Uint8Array): void {
     if (this.#length + value.length > this.#buffer.length) this.#grow(value.length)
     this.#buffer.set(value, this.#length)
     this.#length += value.length
   }
 
-  /** For who writes in place: the buffer, with room for `bytes` from `length` on. `writtenTo` takes them over. */
+  /** Returns the buffer for direct writing, with `bytes` free at offset `length`. Commit with `writtenTo`. */
   room(bytes: number): Uint8Array {
     if (this.#length + bytes > this.#buffer.length) this.#grow(bytes)
     return this.#buffer
   }
 
-  /** `end`: where the bytes end that were written since `room`. */
+  /** Commits the bytes written since `room`, up to offset `end`. */
   writtenTo(end: number): void {
     this.#length = end
   }
 
   /**
-   * For bytes that are written in place, without a copy: the buffer, with room for `room` bytes from
-   * `length + 1` on. `closeBytes` takes them over and puts their length in front; without it nothing was written.
+   * Returns the buffer for direct writing, with `room` bytes free at offset `length + 1`. The bytes count only once
+   * `closeBytes` adds their length prefix.
    */
   openBytes(room: number): Uint8Array {
     const needed = UINT_BYTES_MAX + room
@@ -155,7 +155,7 @@ export class ByteWriter {
     return this.#buffer
   }
 
-  /** `end`: where the bytes end that were written since `openBytes`. */
+  /** Commits the bytes written since `openBytes`, up to offset `end`. */
   closeBytes(end: number): void {
     const start = this.#length + 1
     const length = end - start
@@ -164,27 +164,27 @@ export class ByteWriter {
     this.#length += length
   }
 
-  /** What was written from `start` to `end`, without copying: good until the next write. */
+  /** Returns a view from `start` to `end`, valid until the next write. */
   view(start = 0, end: number = this.#length): Uint8Array {
     return this.#buffer.subarray(start, end)
   }
 
-  /** What was written from 0 on, with space behind it: good until the next write. */
+  /** A view of the whole buffer, including unused space, valid until the next write. */
   get dataView(): DataView {
     return (this.#dataView ??= new DataView(this.#buffer.buffer))
   }
 
-  /** A copy of everything written, which the caller owns. */
+  /** Returns a copy of everything written. */
   finish(): Uint8Array {
     return this.#buffer.slice(0, this.#length)
   }
 
-  /** Empties it, or takes back what was written after `length`. */
+  /** Truncates the output to `length` bytes. */
   reset(length = 0): void {
     this.#length = Math.min(length, this.#length)
   }
 
-  /** Writes to place `at` if there is only ASCII in it. There has to be room. */
+  /** Writes an ASCII string at offset `at`, or returns false for other text. The caller must reserve space. */
   #shortAscii(value: string, at: number, length: number): boolean {
     const buffer = this.#buffer
     const start = at + 1
@@ -206,7 +206,7 @@ export class ByteWriter {
   }
 }
 
-/** Whether no half of a surrogate pair stands alone. At once for texts of Latin letters only. */
+/** Returns whether `text` has no lone surrogates. Takes constant time for Latin-1 strings. */
 export function isWellFormed(text: string): boolean {
   return (text as string & { isWellFormed(): boolean }).isWellFormed()
 }
@@ -219,7 +219,7 @@ function uintBytes(value: number): number {
 
 const encoder = new TextEncoder()
 const CAPACITY = 256
-/** Below it a loop beats the text encoder, and the length is one byte. */
+/** Up to this length, a loop is faster than `TextEncoder`, and the length prefix is one byte. */
 const SHORT_TEXT = 64
 const UINT_BYTES_MAX = 8
 const INT_LIMIT = 2 ** 52

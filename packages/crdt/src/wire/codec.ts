@@ -2,15 +2,15 @@ import { ByteReader } from './byte-reader.ts'
 import { ByteWriter } from './byte-writer.ts'
 import { malformed } from './wire-error.ts'
 
-/** How values of one type stand in bytes. What `read` returns has passed the schema. */
+/** Encodes and decodes one type. `read` validates its result against the schema. */
 export interface Codec<T> {
-  /** Throws a `WireError`, code `NOT_ENCODABLE`, when the value does not fit. */
+  /** Encodes a value. Throws a `WireError` (`NOT_ENCODABLE`) if it violates the schema. */
   write(writer: ByteWriter, value: T): void
-  /** Throws a `WireError`, code `MALFORMED`, when the bytes do not fit. */
+  /** Decodes a value. Throws a `WireError` (`MALFORMED`) for invalid bytes. */
   read(reader: ByteReader): T
 }
 
-/** The value as bytes, which the caller owns. */
+/** Encodes a value into a new byte array. */
 export function encode<T>(codec: Codec<T>, value: T): Uint8Array {
   const writer = spare ?? new ByteWriter()
   spare = undefined
@@ -23,7 +23,7 @@ export function encode<T>(codec: Codec<T>, value: T): Uint8Array {
   }
 }
 
-/** The value in `bytes`, all of them: bytes left over are `MALFORMED`. */
+/** Decodes a value. Throws `MALFORMED` if bytes are left over. */
 export function decode<T>(codec: Codec<T>, bytes: Uint8Array): T {
   const reader = new ByteReader(bytes)
   const value = codec.read(reader)
@@ -31,6 +31,6 @@ export function decode<T>(codec: Codec<T>, bytes: Uint8Array): T {
   return value
 }
 
-// Scratch space between two calls, not state: a buffer that nobody is writing to.
+// A writer that `encode` reuses; undefined while in use.
 let spare: ByteWriter | undefined
 const SPARE_BYTES_MAX = 65_536

@@ -2,7 +2,7 @@ import type { ByteReader } from './byte-reader.ts'
 import type { Codec } from './codec.ts'
 import { malformed, notEncodable } from './wire-error.ts'
 
-/** Codecs of the framework's own messages: small parts from which a schema is put together. */
+/** Composable codecs for the framework's own messages. */
 
 export function boolean(): Codec<boolean> {
   return {
@@ -15,7 +15,7 @@ export function boolean(): Codec<boolean> {
   }
 }
 
-/** An integer from 0 to `max`. Default: 2^53 - 1. */
+/** Encodes an integer from 0 to `max` (default: 2^53 - 1). */
 export function uint(bounds: { readonly max?: number } = {}): Codec<number> {
   const max = bounds.max ?? Number.MAX_SAFE_INTEGER
   return {
@@ -27,7 +27,7 @@ export function uint(bounds: { readonly max?: number } = {}): Codec<number> {
   }
 }
 
-/** A number with a fraction, NaN and the infinities included. */
+/** Encodes a 64-bit float, including NaN and the infinities. */
 export function float(): Codec<number> {
   return {
     write: (writer, value) => writer.float(value),
@@ -41,7 +41,7 @@ export function string(bounds: { readonly maxBytes: number }): Codec<string> {
     write: (writer, value) => {
       const before = writer.length
       writer.string(value)
-      // The bytes of the length in front count too here: only a text near the bound is measured.
+      // This cheap check includes the length prefix. Only strings that fail it are measured exactly.
       if (writer.length - before <= maxBytes) return
       const length = utf8Length(value)
       if (length > maxBytes) {
@@ -65,7 +65,7 @@ export function bytes(bounds: { readonly maxBytes: number }): Codec<Uint8Array> 
   }
 }
 
-/** Up to `max` items, in order. */
+/** Encodes up to `max` items, in order. */
 export function list<T>(item: Codec<T>, bounds: { readonly max: number }): Codec<readonly T[]> {
   return {
     write: (writer, items) => {
@@ -81,7 +81,7 @@ export function list<T>(item: Codec<T>, bounds: { readonly max: number }): Codec
   }
 }
 
-/** Up to `max` entries, in the order of the map. A key that comes twice is malformed. */
+/** Encodes up to `max` entries, in insertion order. Duplicate keys are malformed. */
 export function map<K, V>(
   key: Codec<K>,
   value: Codec<V>,
@@ -107,7 +107,7 @@ export function map<K, V>(
   }
 }
 
-/** A text that is always the same and takes no bytes. */
+/** Encodes a constant string in zero bytes. */
 export function literal<const S extends string>(text: S): Codec<S> {
   return {
     write: (_writer, value) => {
@@ -117,7 +117,7 @@ export function literal<const S extends string>(text: S): Codec<S> {
   }
 }
 
-/** One of a few texts, as its place in the list: append to the list, never reorder it. */
+/** Encodes a string as its index in `texts`. Append to that list, never reorder it. */
 export function oneOf<const S extends string>(texts: readonly S[]): Codec<S> {
   const places = new Map(texts.map((text, place) => [text, place]))
   return {
@@ -135,7 +135,7 @@ export function oneOf<const S extends string>(texts: readonly S[]): Codec<S> {
   }
 }
 
-/** A value or nothing. */
+/** Encodes a value or undefined. */
 export function optional<T>(codec: Codec<T>): Codec<T | undefined> {
   const isThere = boolean()
   return {
@@ -147,7 +147,7 @@ export function optional<T>(codec: Codec<T>): Codec<T | undefined> {
   }
 }
 
-/** Fields by name, written in the order of the schema without their names. */
+/** Encodes an object's fields in schema order, without their names. */
 export function record<T extends object>(fields: {
   readonly [K in keyof T]-?: Codec<T[K]>
 }): Codec<T> {
@@ -165,7 +165,7 @@ export function record<T extends object>(fields: {
   }
 }
 
-/** One of several records, told apart by `type`. Append to the list, never reorder it. */
+/** Encodes a union discriminated by `type`. Append to `variants`, never reorder them. */
 export function union<T extends { readonly type: string }>(variants: {
   readonly [K in T['type']]: Codec<Extract<T, { readonly type: K }>>
 }): Codec<T> {

@@ -19,7 +19,7 @@ export class LayoutWriter extends ByteWriter {
   readonly #positions: number[] = []
   readonly #orders: string[] = []
 
-  /** Called by the value codec before an object. `order` is JSON. */
+  /** Records the `Order`, as JSON, of the object about to be written. */
   note(order: string): void {
     this.#positions.push(this.length)
     this.#orders.push(order)
@@ -33,7 +33,7 @@ export class LayoutWriter extends ByteWriter {
     }
   }
 
-  /** The layout for a `LayoutReader` of the same bytes; empty if the bytes alone restore the values. */
+  /** Returns the layout for a `LayoutReader`; empty if the bytes alone restore the values. */
   layout(): Uint8Array {
     if (this.#orders.length === 0) return EMPTY
     const numbers = new Map<string, number>()
@@ -62,13 +62,15 @@ export class LayoutReader extends ByteReader {
 
   /** A damaged `layout` throws `MALFORMED` while reading, or is ignored; it never changes the content. */
   constructor(bytes: Uint8Array, layout: Uint8Array | undefined) {
-    // With a layout, only its notes decide what is a Buffer.
+    // Unwrap a Buffer input, so that only the layout decides which values become Buffers.
     const isKept = layout === undefined || bytes.constructor === Uint8Array
     super(isKept ? bytes : new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length))
     this.#notes = layout?.length ? new ByteReader(layout) : undefined
   }
 
-  /** Called by the value codec, with rising positions, for an object of `count` entries. */
+  /**
+   * Returns the order recorded for the object of `count` entries at `position`. Positions must increase between calls.
+   */
   orderAt(position: number, count: number): Order | undefined {
     const notes = this.#notes
     while (this.#noted === undefined || this.#notedAt < position) {
@@ -82,7 +84,7 @@ export class LayoutReader extends ByteReader {
 
 interface Parsed {
   readonly order: Order
-  /** Its numbers are those below this, each once. */
+  /** The number of indexes in `order`, which form a permutation. */
   readonly count: number
 }
 

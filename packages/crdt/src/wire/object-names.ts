@@ -2,14 +2,14 @@ import type { ByteReader } from './byte-reader.ts'
 import { type ByteWriter, isWellFormed } from './byte-writer.ts'
 import { malformed, notEncodable } from './wire-error.ts'
 
-/** The names of an object, in the order in which it has them, and what follows from them. */
+/** An object's property names, with their cached sort order and encoding. */
 export class ObjectNames {
   readonly own: readonly string[]
-  /** Most bytes they can take. */
+  /** An upper bound on the names' encoded size. */
   readonly bytesMax: number
   #written: WrittenNames | undefined
   #writes = 0
-  /** What `write` writes, kept for names that come again and again. */
+  /** The output of `write`, cached for frequently written names. */
   #bytes: Uint8Array | undefined
 
   /** Throws `NOT_ENCODABLE` when a name could not be written. */
@@ -27,12 +27,12 @@ export class ObjectNames {
     return (this.#written ??= written(this.own))
   }
 
-  /** Whether objects with these names have the same as others, in whatever order. */
+  /** Returns whether `other` has the same names, in any order. */
   isSameSet(other: ObjectNames): boolean {
     return areSame(this.written.inOrder, other.written.inOrder)
   }
 
-  /** Writes the names, for the first object of their kind. */
+  /** Writes the sorted names, for the first object of this shape in a value. */
   write(writer: ByteWriter): void {
     if (this.#bytes !== undefined) {
       writer.raw(this.#bytes)
@@ -47,11 +47,11 @@ export class ObjectNames {
 }
 
 interface WrittenNames {
-  /** By code unit. */
+  /** The names, sorted by code unit. */
   readonly inOrder: readonly string[]
-  /** Where each of them stands among the object's own. */
+  /** Each sorted name's index in the original property order. */
   readonly places: readonly number[]
-  /** For the layout; undefined if the object's own order is the written one. */
+  /** The `Order`, as JSON, that restores the original property order; undefined if already sorted. */
   readonly order: string | undefined
 }
 
@@ -61,7 +61,7 @@ function written(own: readonly string[]): WrittenNames {
   return { inOrder: entries.map(([, name]) => name), places, order: orderOf(places) }
 }
 
-/** The `Order`, as JSON, that moves sorted entries back to `places`; undefined if none moves. */
+/** Returns the `Order`, as JSON, that moves sorted entries back to `places`; undefined if none moves. */
 export function orderOf(places: readonly number[]): string | undefined {
   if (places.every((place, index) => place === index)) return undefined
   const order = [...places]
@@ -70,9 +70,8 @@ export function orderOf(places: readonly number[]): string | undefined {
 }
 
 /**
- * The names of an object. Programs make most of their objects in a few places, each with the same names in
- * the same order: those seen last are remembered, because sorting names takes longer than writing what
- * they name.
+ * Returns the `ObjectNames` for a list of property names. Recent lists are cached, because most objects share a few
+ * shapes, and sorting names takes longer than writing the values.
  */
 export function namesOf(own: readonly string[]): ObjectNames {
   const length = own.length
@@ -88,13 +87,13 @@ export function namesOf(own: readonly string[]): ObjectNames {
 }
 
 /**
- * The names of the objects within one value, for its reader: objects like one before refer to its names by
- * their place. That goes for the first few kinds, so that the writer finds them quickly.
+ * The property name lists decoded so far in one value. Later objects of the same shape refer to them by index. Only the
+ * first `KINDS_MAX` are kept, so the writer's search stays fast.
  */
 export class NamesBefore {
   readonly #lists: (readonly string[])[] = []
 
-  /** The place of these names; -1 if they are new, and then they get the next one. */
+  /** Returns the index of `names`. For a new list, returns -1 and remembers it if there is room. */
   placeOf(names: readonly string[]): number {
     const lists = this.#lists
     for (let place = 0; place < lists.length; place++) {
@@ -109,7 +108,7 @@ export class NamesBefore {
   }
 }
 
-/** `count` names as they are written for the first time in a value. */
+/** Reads a list of `count` property names on its first occurrence in a value. */
 export function readNames(
   reader: ByteReader,
   count: number,
@@ -128,7 +127,7 @@ function decodeNames(reader: ByteReader, count: number): readonly string[] {
     const name = reader.string()
     const last = names[index - 1]
     if (last !== undefined && last >= name) throw malformed('names out of order')
-    // As a property key the name is interned, so that comparing it with others takes no pass over its text.
+    // Using the name as a property key interns it, which makes comparisons fast.
     names.push(Object.keys({ [name]: 0 })[0] as string)
   }
   if (reader.position - start <= REMEMBERED_BYTES_MAX) {
@@ -145,15 +144,15 @@ function areSame(a: readonly string[], b: readonly string[]): boolean {
   return true
 }
 
-/** Kinds of objects within one value that others can refer to; part of the format. */
+/** The maximum number of reusable object shapes per value; part of the wire format. */
 export const KINDS_MAX = 16
 const LENGTH_BYTES_MAX = 9
-/** Names that were written as often as this are kept as bytes. */
+/** The number of writes after which a name list's encoding is cached. */
 const OFTEN = 16
 const REMEMBERED_MAX = 32
 const REMEMBERED_BYTES_MAX = 2_048
 const PLACES = 64
-/** The names that were read last: a new string is slow to decode, and slow as a property key. */
+/** A cache of recently read name lists. New strings are slow to decode and to use as property keys. */
 const read: { readonly names: readonly string[]; readonly bytes: Uint8Array }[] = []
-// What was found out before, not state: names that fall on one place take it from each other.
+// The cache of `namesOf`. Colliding entries overwrite each other.
 const seen: (ObjectNames | undefined)[] = Array.from({ length: PLACES })

@@ -13,19 +13,18 @@ import {
 import { malformed, notEncodable } from './wire-error.ts'
 
 export interface ValueBounds {
-  /** Most bytes of one value, all that is in it included. */
+  /** The maximum encoded size of one value, including nested data. */
   readonly bytesMax: number
 }
 
 /**
- * Plain data of users: null, boolean, number, bigint, string, Uint8Array, Date, and arrays, plain
- * objects, Maps and Sets of these. Properties that are undefined are left out, as in JSON, unless a
- * `LayoutWriter` and a `LayoutReader` are used; these also keep Buffers and the order of entries.
+ * Creates the codec for plain data: null, boolean, number, bigint, string, Uint8Array, Date, and arrays, plain objects,
+ * Maps and Sets of these. Undefined properties are omitted, as in JSON, unless a `LayoutWriter` and a `LayoutReader`
+ * are used; these also keep Buffers and the order of entries.
  *
- * Equal data has equal bytes: objects are written by the order of their names, Maps and Sets by that
- * of their bytes, numbers in one spelling, and bytes in any other form are refused. Objects with the same
- * names as one before refer to them. Nesting, size and names are bounded, and no name (`__proto__`) ever
- * becomes a prototype.
+ * Equal data has equal bytes: properties are sorted by name, Maps and Sets by encoded key, and each number has one
+ * encoding. Other encodings are rejected. Objects of the same shape share one list of names. Nesting, size and names
+ * are bounded, and `__proto__` never sets a prototype.
  */
 export function value(bounds: ValueBounds): Codec<unknown> {
   const { bytesMax } = bounds
@@ -55,7 +54,7 @@ export function checkValue(data: unknown, bounds: ValueBounds): void {
   if (bytesAtMost(data, 0, bytesMax) > bytesMax) value(bounds).write(new ByteWriter(), data)
 }
 
-/** A deep copy of data that has passed `checkValue`. An instance of a subclass cannot be rebuilt, and is kept. */
+/** Deep-copies data that has passed `checkValue`. Subclass instances cannot be rebuilt, so they are shared. */
 export function copyValue(data: unknown): unknown {
   if (typeof data !== 'object' || data === null) return data
   const prototype: unknown = Object.getPrototypeOf(data)
@@ -68,7 +67,7 @@ export function copyValue(data: unknown): unknown {
     }
     return prototype === null ? Object.setPrototypeOf(copy, null) : copy
   }
-  // By name, to include other realms.
+  // Compare class names, to recognize objects from other realms.
   switch (data.constructor?.name) {
     case 'Array':
       return Array.from(data as unknown[], copyValue)
@@ -87,7 +86,7 @@ export function copyValue(data: unknown): unknown {
   }
 }
 
-/** Browsers have no Buffer. */
+/** Wraps the bytes in a Buffer, except in browsers, which have none. */
 function asBuffer(bytes: Uint8Array): Uint8Array {
   return globalThis.Buffer?.from(bytes.buffer, bytes.byteOffset, bytes.length) ?? bytes
 }
@@ -100,7 +99,7 @@ function orderAt(reader: ByteReader, position: number, count: number): Order | u
   return reader instanceof LayoutReader ? reader.orderAt(position, count) : undefined
 }
 
-/** Stops as soon as the writer's length passes `end`. */
+/** Writes a value. Throws `TOO_LARGE` once the writer's length passes `end`. */
 function writeValue(
   writer: ByteWriter,
   data: unknown,
@@ -114,9 +113,9 @@ function writeValue(
   if (writer.length > end) throw TOO_LARGE
 }
 
-/** Writes a value that has no others in it. Throws `NOT_ENCODABLE` for what is not plain data. */
+/** Writes a primitive. Throws `NOT_ENCODABLE` unless it is plain data. */
 function writeScalar(writer: ByteWriter, data: unknown): void {
-  // Frequent ones first, and no `switch`: that would have to ask for the name of the type.
+  // Frequent types come first. A `switch` would have to compute the `typeof` string.
   if (typeof data === 'string') writer.byteAndString(STRING, data)
   else if (typeof data === 'number') writeNumber(writer, data)
   else if (data === null) writer.byte(NULL)
@@ -202,7 +201,7 @@ function writeRecord(
     const order = all.map((name) => places.get(name) ?? name)
     note(writer, JSON.stringify(hasPrototype ? order : [null, ...order]))
   }
-  // It can have the names of one before, in any order.
+  // Reuse an earlier object's property names if they match, in any order.
   const place = before.findIndex((each) => each.isSameSet(names))
   if (place >= 0) writer.byteAndSmallUint(OBJECT_LIKE, place)
   else {
@@ -216,7 +215,7 @@ function writeRecord(
   }
 }
 
-/** The entries of Maps and Sets are sorted by the bytes that keys have on their own. */
+/** Writes a Map or Set, sorted by each key's standalone encoding. */
 function writeSorted(
   writer: ByteWriter,
   kind: typeof MAP | typeof SET,
@@ -244,7 +243,7 @@ function writeSorted(
     if (last !== undefined && compareBytes(last.bytes, bytes) === 0) {
       throw notEncodable('a Map or Set with two equal keys')
     }
-    // The same bytes again, for the notes of the key.
+    // Encode an object key again, so that the writer records its layout.
     if (typeof key === 'object' && writer instanceof LayoutWriter)
       writeValue(writer, key, depth + 1, [], end)
     else writer.raw(bytes)
@@ -314,7 +313,7 @@ function readNested(reader: ByteReader, kind: number, depth: number, before: Nam
     if (names === undefined) throw malformed('no object before has such names')
     return readProperties(reader, names, orderAt(reader, start, names.length), depth, before)
   }
-  // Each entry takes at least a byte, so a count beyond what is left is a lie.
+  // Each entry takes at least one byte, so the remaining input bounds the count.
   const count = reader.uint(reader.remaining)
   if (kind === ARRAY) {
     const items: unknown[] = []
@@ -339,7 +338,7 @@ function readProperties(
     for (const name of names) define(data, name, readValue(reader, depth + 1, before))
     return data
   }
-  // A copy of the names has the right length, and keeps its kind of elements whatever is put into it.
+  // Copying `names` gives an array of the right length whose V8 elements kind never changes.
   const items: unknown[] = names.slice()
   for (let place = 0; place < items.length; place++)
     items[place] = readValue(reader, depth + 1, before)
@@ -382,7 +381,7 @@ function readSorted(
   return kind === MAP ? new Map(entries) : new Set(entries.map(([key]) => key))
 }
 
-/** Most bytes the data can take, not counted on beyond `enough`. Throws where writing would. */
+/** Returns an upper bound on the encoded size, stopping once it exceeds `enough`. Throws where writing would. */
 function bytesAtMost(data: unknown, depth: number, enough: number): number {
   if (typeof data === 'string') {
     if (!isWellFormed(data))
@@ -405,7 +404,7 @@ function objectBytesAtMost(data: object, depth: number, enough: number): number 
       if (most > enough) return most
     }
   } else if (isPlain(data)) {
-    // A loop over the names of one object is what engines do fastest with objects.
+    // `for...in` is the fastest way to iterate over an object.
     let place = 0
     for (const name in data) {
       if (name !== namesLookedAt[place]) lookAtName(name, place)
@@ -418,7 +417,7 @@ function objectBytesAtMost(data: object, depth: number, enough: number): number 
     }
   } else if (data instanceof Uint8Array) most += data.length
   else {
-    // Rare enough to be simply tried.
+    // Other types are rare, so measure them by encoding.
     const writer = new ByteWriter()
     try {
       writeObject(writer, data, depth, [], enough)
@@ -445,7 +444,7 @@ function isPlain(data: object): boolean {
   )
 }
 
-/** `instanceof` that also holds for objects from another realm. */
+/** Tests `instanceof`, also for objects from another realm. */
 function isBuiltIn<T extends object>(data: object, Class: new () => T): data is T {
   if (data instanceof Class) return true
   return (
@@ -453,7 +452,7 @@ function isBuiltIn<T extends object>(data: object, Class: new () => T): data is 
   )
 }
 
-/** Orders bytes by the first that differs, shorter ones first. */
+/** Compares byte arrays lexicographically. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length)
   for (let index = 0; index < length; index++) {
@@ -469,7 +468,7 @@ function tooDeep(): Error {
   )
 }
 
-// What stands in front of each value: part of the format.
+// The type tags that precede each value; part of the wire format.
 const NULL = 0
 const FALSE = 1
 const TRUE = 2
@@ -486,18 +485,18 @@ const ARRAY = 12
 const OBJECT = 13
 const MAP = 14
 const SET = 15
-/** With the names of an object before it. */
+/** An object that reuses an earlier object's property names. */
 const OBJECT_LIKE = 16
 
-// Names that can be written, by their places in the objects that were looked at last: most are like one before.
+// Recently validated property names, by position. Most objects repeat an earlier shape.
 const namesLookedAt: string[] = []
 const NAMES_LOOKED_AT = 32
-/** Never leaves this file. */
+/** A sentinel that is always caught within this file. */
 const TOO_LARGE = new RangeError('too large')
 const ORDINARY_PROPERTY = { enumerable: true, configurable: true, writable: true }
 const DEPTH_MAX = 32
-/** What a bigint may have in base 16. */
+/** The maximum number of hexadecimal digits in a bigint. */
 const BIGINT_DIGITS_MAX = 1_024
 const DATE_MAX = 8.64e15
-/** Kind and length of anything, or the whole of a number. */
+/** The maximum bytes of a type tag plus a length or number. */
 const OVERHEAD = 9

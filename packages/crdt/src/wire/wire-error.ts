@@ -1,10 +1,10 @@
 /**
- * `MALFORMED`: bytes that nobody who speaks this protocol could have written; they are dropped.
- * `NOT_ENCODABLE`: a value of ours does not fit its schema or its bounds; nothing was sent.
+ * `MALFORMED`: received bytes violate the protocol, and are dropped.
+ * `NOT_ENCODABLE`: a local value violates its schema or bounds, and nothing was sent.
  */
 export type WireErrorCode = 'MALFORMED' | 'NOT_ENCODABLE'
 
-/** What reading and writing bytes throw, and all they throw. */
+/** The only error that encoding and decoding throw. */
 export class WireError extends Error {
   override readonly name = 'WireError'
   readonly code: WireErrorCode
