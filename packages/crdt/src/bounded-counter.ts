@@ -8,42 +8,42 @@ import type { ByteReader } from './wire/byte-reader.ts'
 import type { ByteWriter } from './wire/byte-writer.ts'
 import { malformed } from './wire/wire-error.ts'
 
-/** How often `grant` was called on this replica. The replicator learns from it that the node passes rights on. */
+/** Counts this replica's `grant` calls, which show the replicator that the node passes rights on. */
 export let grantCallsOf: (counter: BoundedCounter) => number
 export let dropEarlierSums: (counter: BoundedCounter, isOld: IsOld) => boolean
 
-/** A counter as readers see it. */
+/** A read-only view of a counter. */
 export interface ReadonlyBoundedCounter {
-  /** What is left, as far as it is known here; never below 0. */
+  /** The remaining amount, as known to this replica; never below 0. */
   readonly value: number
-  /** How much of it this replica may take away without asking anybody. */
+  /** The amount that this replica may decrement without requesting more rights. */
   readonly rights: number
-  /** The number of the latest change; 0 at first. */
+  /** The local change number, which starts at 0 and rises with each change, whether written here or merged. */
   readonly changes: number
-  /** Equal for equal content. */
+  /** A hash of the state, for comparing replicas. */
   readonly digest: Digest
-  /** How much a replica may take away, as far as it is known here. */
+  /** Returns the amount that `replica` may decrement, as known locally. */
   rightsOf(replica: string): number
-  /** The value. */
+  /** Returns `value`. */
   toJSON(): number
 }
 
 /**
- * A counter that never goes below 0, whatever happens to the network: a stock, a budget, seats. The right
- * to take away is divided among the replicas. Who counts up gets the right to take as much away again;
- * who has none left asks others for some of theirs. For another bound than 0, count the distance to it.
+ * A counter that never goes below 0, even during a partition: for stock, budgets or seats. The *rights* to decrement
+ * are divided among the replicas. A replica gains rights by incrementing, or by requesting them from others. For a
+ * bound other than 0, count the distance to it.
  *
- * Each replica writes only its own cells, and they only grow, so it always knows all it has spent and
- * given away; what it does not know yet can only be more than it thinks it has.
- * Source: bounded counters (Balegas et al.: "Extending eventually consistent cloud databases for
- * enforcing numeric invariants", 2015); escrow (O'Neil, 1986).
+ * Each replica writes only its own totals, which only grow. It therefore knows all its spending, and unseen updates can
+ * only add to its rights.
+ * Source: bounded counters (Balegas et al.: "Extending eventually consistent cloud databases for enforcing numeric
+ * invariants", 2015); escrow (O'Neil, 1986).
  */
 export class BoundedCounter implements Crdt, ReadonlyBoundedCounter {
-  /** What nodes call the type. */
+  /** The type's name in messages and stores. */
   static readonly typeName = 'BoundedCounter'
   readonly #replica: string
   readonly #cells = new Map<string, Cell>()
-  /** Of each replica: what it may take away. May be below 0 where not all is known. */
+  /** The amount that each replica may decrement. Can be negative while updates are missing. */
   readonly #rights = new Map<string, number>()
   readonly #index = new ChangeIndex<Cell>((cell, hash) => {
     hash.number(cell.kind).text(cell.replica).text(cell.other).number(cell.amount)
@@ -62,12 +62,12 @@ export class BoundedCounter implements Crdt, ReadonlyBoundedCounter {
     this.#replica = replica.id
   }
 
-  /** A counter at 0; `replica` writes to it. */
+  /** Creates a counter at 0 for `replica`. */
   static create(replica: Replica): BoundedCounter {
     return new BoundedCounter(replica)
   }
 
-  /** That of the class. */
+  /** The type's name in messages and stores. */
   get typeName(): string {
     return BoundedCounter.typeName
   }
@@ -92,29 +92,30 @@ export class BoundedCounter implements Crdt, ReadonlyBoundedCounter {
     return Math.max(0, this.#rights.get(replica) ?? 0)
   }
 
-  /** Adds `by`, an integer of at least 0, and with it the right to take it away. Throws `INVALID_INCREMENT`. */
+  /**
+   * Adds `by` to the counter and this replica's rights. Throws `INVALID_INCREMENT` unless it is a non-negative integer.
+   */
   increment(by = 1): void {
     this.#write(ADDED, this.#replica, '', by)
   }
 
   /**
-   * Takes away `by`, an integer of at least 0, if this replica has the right to. False when it has not, and
-   * nothing changed: `request` asks for more. Throws `INVALID_INCREMENT` for what is no such integer.
+   * Subtracts `by`, or returns false if this replica has too few rights; `request` obtains more. Throws
+   * `INVALID_INCREMENT` unless `by` is a non-negative integer.
    */
   decrement(by = 1): boolean {
     return this.#spend(TAKEN, '', by)
   }
 
-  /** Gives another replica the right to take away `amount`. False when this one does not have that much. */
+  /** Transfers `amount` decrement rights to another replica. Returns false if this replica has too few. */
   transfer(to: string, amount: number): boolean {
     return to !== this.#replica && this.#spend(GIVEN, to, amount)
   }
 
   /**
-   * Asks others for the right to take away `amount` more: those who have most, as far as it is known
-   * here. They give it with `grant`. Asking again before an answer came does not ask for more. Returns
-   * how much was asked for: less than `amount` when there is not as much. Replicas for which `isPreferred`
-   * holds are asked first.
+   * Requests `amount` more rights from other replicas, which respond with `grant`. Replicas that match `isPreferred`
+   * come first, then those with the most known rights. Repeating a pending request does not increase it. Returns the
+   * amount requested, which is lower if the others hold too little.
    */
   request(amount = 1, isPreferred?: (replica: string) => boolean): number {
     const others = [...this.#rights].filter(([replica]) => replica !== this.#replica)
@@ -131,7 +132,7 @@ export class BoundedCounter implements Crdt, ReadonlyBoundedCounter {
     return asked
   }
 
-  /** Gives others what they have asked this replica for, as far as it has it. Returns how much. */
+  /** Transfers the rights that other replicas have requested, while any are left. Returns the amount transferred. */
   grant(): number {
     this.#grantCalls++
     const before = this.rights
@@ -177,7 +178,7 @@ export class BoundedCounter implements Crdt, ReadonlyBoundedCounter {
     return this.changes > before
   }
 
-  /** Replicas that have counted, given or asked after number `since`; some may come twice. */
+  /** Yields the replicas that counted, transferred or requested after change `since`, possibly with duplicates. */
   *changedSince(since: number): Generator<string> {
     for (let cell = this.#index.firstAfter(since); cell !== undefined; cell = cell.newer) {
       yield cell.replica
@@ -192,14 +193,14 @@ export class BoundedCounter implements Crdt, ReadonlyBoundedCounter {
   }
 
   /**
-   * Gives `into` the rights of a replica that is gone. Only for one that is certain to have stopped, and
-   * whose changes have spread: what it took away unseen would be taken away twice.
+   * Transfers the rights of `gone` to `into`. `gone` must have stopped and its changes must have replicated, or rights
+   * could be spent twice.
    */
   prune(gone: string, into: string): boolean {
     if (into !== this.#replica || gone === into) return false
     const before = this.changes
-    // A replica is overdrawn if a stored copy returns with a sale or transfer that its takeover had missed.
-    // The surplus goes back to it, so that the rights add up to the value again.
+    // A replica is overdrawn if a restored copy reveals spending that was unknown when it was pruned. Repay the
+    // deficit, so that the rights add up to the value again.
     for (const [debtor, balance] of this.#rights) {
       const payer = debtor === gone ? into : gone
       if (balance < 0) this.#write(GIVEN, payer, debtor, Math.min(-balance, this.rightsOf(payer)))
@@ -219,13 +220,13 @@ export class BoundedCounter implements Crdt, ReadonlyBoundedCounter {
     return old.length > 0
   }
 
-  /** The replicas that gave rights to this one and have used more than they had, each with its deficit. */
+  /** Yields each replica that gave rights to this one and has overspent, with its deficit. */
   *overdrafts(): Generator<readonly [replica: string, amount: number]> {
     for (const [giver, balance] of this.#rights)
       if (balance < 0 && this.#amountOf(GIVEN, giver, this.#replica) > 0) yield [giver, -balance]
   }
 
-  /** The replicas that hold or owe rights, or may still be granted some. */
+  /** Returns the replicas that hold or owe rights, or may still be granted some. */
   activeReplicas(): readonly string[] {
     const active = new Set<string>()
     for (const [replica, balance] of this.#rights) if (balance !== 0) active.add(replica)
@@ -282,7 +283,7 @@ export class BoundedCounter implements Crdt, ReadonlyBoundedCounter {
     this.#rights.set(replica, (this.#rights.get(replica) ?? 0) + by)
   }
 
-  /** What `from` was asked for by `by` and has not given yet. */
+  /** Returns the rights that `by` has requested and `from` has not yet granted. */
   #outstanding(by: string, from: string): number {
     return this.#amountOf(ASKED, by, from) - this.#amountOf(GIVEN, from, by)
   }
@@ -292,7 +293,9 @@ export class BoundedCounter implements Crdt, ReadonlyBoundedCounter {
   }
 }
 
-/** One sum that only grows: what `replica` has added, taken away, given to `other`, or asked of it. */
+/**
+ * A grow-only total of the amount that `replica` has added, subtracted, given to `other`, or requested from `other`.
+ */
 class Cell implements Tracked<Cell> {
   change = 0
   older: Cell | undefined

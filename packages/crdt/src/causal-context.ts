@@ -5,14 +5,13 @@ import { list, map, string, uint } from './wire/combinators.ts'
 import { malformed } from './wire/wire-error.ts'
 
 /**
- * Which changes are known, each named by a dot: the replica that made it and a number counted from 1.
- * Unlike in a version vector there may be gaps, so changes may be lost, come late, or overtake each
- * other. Where there are none it takes one range for each replica.
- * Source: causal contexts with a dot cloud (Almeida, Shoker, Baquero: "Delta state replicated data
- * types", 2018).
+ * The set of known changes. Each is identified by a *dot*: its replica and a sequence number starting at 1. Unlike a
+ * version vector, the set allows gaps, so changes may be lost, delayed or reordered. Without gaps, it stores one range
+ * per replica.
+ * Source: causal contexts with a dot cloud (Almeida, Shoker, Baquero: "Delta state replicated data types", 2018).
  */
 export class CausalContext {
-  /** For `encode` and `decode` of `@troupe/crdt/wire`. Equal contexts have equal bytes. */
+  /** The codec for `@troupe/crdt/wire`. Equal contexts have equal bytes. */
   static readonly codec: Codec<CausalContext> = {
     write: (writer, context) => {
       const distances = context.#inOrder().map(([replica, ranges]) => {
@@ -38,39 +37,39 @@ export class CausalContext {
     compareByContent(this)
   }
 
-  /** The known numbers of one replica, in order; where one range ends and the next begins is a gap. */
+  /** Returns a replica's known sequence numbers as sorted, non-adjacent ranges. */
   rangesOf(replica: string): readonly { readonly from: number; readonly to: number }[] {
     return this.#known.get(replica)?.ranges ?? []
   }
 
-  /** Replicas of which a change is known, in no particular order. */
+  /** Yields the replicas with known changes, in no particular order. */
   *replicas(): Generator<string> {
     for (const [replica, known] of this.#known) if (known.max > 0) yield replica
   }
 
-  /** True when that change is known. */
+  /** Returns whether the given change is known. */
   has(replica: string, number: number): boolean {
     return this.#known.get(replica)?.has(number) === true
   }
 
-  /** Learns the changes `from` to `to` of a replica, both included. */
+  /** Records a replica's changes `from` through `to`, inclusive. */
   add(replica: string, from: number, to: number = from): void {
     this.dotsOf(replica).add(from, to)
   }
 
-  /** Names the next change of this replica, and knows it. */
+  /** Records and returns the next sequence number of `replica`. */
   next(replica: string): number {
     return this.dotsOf(replica).next()
   }
 
-  /** Learns all that `other` knows. */
+  /** Adds every change in `other`. */
   merge(other: CausalContext): void {
     for (const [replica, known] of other.#known) {
       for (const { from, to } of known.ranges) this.add(replica, from, to)
     }
   }
 
-  /** True when everything `other` knows is known. */
+  /** Returns whether this context contains every change in `other`. */
   includes(other: CausalContext): boolean {
     for (const [replica, known] of other.#known) {
       const mine = this.#known.get(replica)
@@ -84,7 +83,7 @@ export class CausalContext {
     this.#known.delete(replica)
   }
 
-  /** The known numbers of each replica, in the order of their names: pairs of the first and the last of a range. */
+  /** Returns each replica's known sequence numbers as `[first, last]` ranges, sorted by replica id. */
   toJSON(): Record<string, (readonly [number, number])[]> {
     return Object.fromEntries(
       this.#inOrder().map(([replica, ranges]) => [
@@ -98,7 +97,7 @@ export class CausalContext {
     return [...this.replicas()].sort().map((replica) => [replica, this.rangesOf(replica)])
   }
 
-  /** The dots of one replica, to be added to. @internal */
+  /** Returns a replica's mutable ranges, creating them if needed. @internal */
   dotsOf(replica: string): DotRanges {
     let known = this.#known.get(replica)
     if (known === undefined) {
@@ -109,7 +108,7 @@ export class CausalContext {
   }
 }
 
-/** Between two ranges there is a gap, or they would be one. */
+/** Decodes delta-encoded ranges. Rejects adjacent ranges, which a writer would have joined. */
 function readRanges(distances: readonly number[], add: (from: number, to: number) => void): void {
   if (distances.length === 0 || distances.length % 2 > 0) throw malformed('half a range')
   let to = 0

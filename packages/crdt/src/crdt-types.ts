@@ -31,7 +31,7 @@ printAsData(BoundedCounter, GCounter, GSet, IVar, LWWMap, LWWRegister, MaxRegist
 printAsData(DisableWinsFlag, EnableWinsFlag, MVRegister, ORMap, ORMultiMap, ORSet, PNCounterMap)
 printAsData(ResettableCounter)
 
-/** All types of this package but those that `ORMap.of` makes. */
+/** All built-in CRDT types, except those created by `ORMap.of`. */
 export const crdtTypes: readonly CrdtType<Crdt>[] = [
   ...DOTTED,
   BoundedCounter,
@@ -44,7 +44,7 @@ export const crdtTypes: readonly CrdtType<Crdt>[] = [
   PNCounter,
 ]
 
-/** The type of that name, for values that arrive before anybody here has asked for them. */
+/** Finds a built-in type by name, to decode values that arrive before local code uses them. */
 export function crdtTypeNamed(typeName: string): CrdtType<Crdt> | undefined {
   return crdtTypes.find((type) => type.typeName === typeName) ?? dottedTypeNamed(typeName)
 }

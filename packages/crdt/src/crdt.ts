@@ -3,38 +3,38 @@ import { ByteWriter } from './wire/byte-writer.ts'
 import { malformed } from './wire/wire-error.ts'
 
 /**
- * When something was written and by whom. Stamps are totally ordered: by time, then counter, then
- * replica, compared by code unit. A replica gives each stamp once.
+ * The time and author of a write. Stamps are totally ordered: by time, then counter, then replica id (by code unit). A
+ * replica never repeats a stamp.
  */
 export interface Stamp {
   /** Wall time in whole milliseconds, moved forward where the clock did not advance. */
   readonly wallMs: number
-  /** Tells apart the stamps of one millisecond. */
+  /** Orders stamps within the same millisecond. */
   readonly counter: number
-  /** Who wrote it. */
+  /** The writing replica's id. */
   readonly replica: string
 }
 
 /**
- * Who writes, and when: given to each value when it is made. One per incarnation of a node: a node
- * that comes back without its memory must come back under a new id.
+ * The identity and clock with which a CRDT writes. Each incarnation of a node has its own: a node that restarts without
+ * its state must use a new id.
  */
 export interface Replica {
-  /** 1 to 64 bytes. */
+  /** The replica's unique id, 1 to 64 bytes. */
   readonly id: string
   /**
-   * Most bytes of one value of users that this replica writes. Default: `VALUE_BYTES_MAX`; more than
-   * `VALUE_BYTES_LIMIT` no replica takes from another.
+   * The maximum bytes of each application value that this replica writes. Default: `VALUE_BYTES_MAX`. Peers reject
+   * values above `VALUE_BYTES_LIMIT`.
    */
   readonly valueBytesMax?: number
   /**
-   * A value that is created now numbers its events above this. Raise it by the `changes` of each value that is
-   * dropped and may be created again, or an old state takes the new events for those that it knows. Default 0.
+   * The number above which a new CRDT starts numbering its events. Raise it by the `changes` of each dropped CRDT that
+   * may be recreated, or old states will mistake new events for known ones. Default: 0.
    */
   readonly eventsUsed?: number
-  /** A stamp later than every other this replica gave or observed. */
+  /** Returns a stamp later than any that this replica has issued or observed. */
   stamp(): Stamp
-  /** Learns of a stamp from elsewhere. False when it is too far ahead of this clock: refuse what bears it. */
+  /** Records a remote stamp. Returns false if it is too far ahead; the caller must then reject the write. */
   observe(stamp: Stamp): boolean
   /** Called with each object that the application writes, before it is copied. */
   written?(value: object): void
@@ -42,11 +42,11 @@ export interface Replica {
   merging?(): void
   /** Called when a value of an `OR` type writes its state or changes. @internal */
   copying?(writer: ByteWriter): void
-  /** Objects are kept without a copy: for values that are never replicated. @internal */
+  /** Whether objects are stored without copying, for CRDTs that are never replicated. @internal */
   readonly sharesValues?: boolean
 }
 
-/** 64 bits, as two unsigned numbers of 32, that tell whether two replicas hold the same. */
+/** A 64-bit hash for comparing replicas, as two unsigned 32-bit halves. */
 export interface Digest {
   /** The upper 32 bits. */
   readonly high: number
@@ -54,103 +54,97 @@ export interface Digest {
   readonly low: number
 }
 
-/** Digests over many parts of something, with which two replicas find the parts in which they differ. */
+/** A hash tree with which two replicas find the items in which they differ. */
 export interface Digests {
-  /** How many parts there are. */
+  /** The number of items. */
   readonly size: number
   /**
-   * Appends 16 numbers of 32 bits: digests of all parts whose ids begin with the `bits` bits of
-   * `prefix`, divided by the next four bits.
+   * Splits the items whose ids start with `prefix` (`bits` long) into 16 groups by the next four bits. Appends each
+   * group's 32-bit digest to `into`.
    */
   divide(bits: number, prefix: number, into: number[]): void
-  /** False when a range has so few parts that naming them says more than dividing it. */
+  /** Returns false if a prefix of `bits` bits covers so few items that `list` is better than `divide`. */
   isDivisible(bits: number): boolean
-  /** Appends each part in the range as four numbers: the two halves of its id, and of its digest. */
+  /** Appends four numbers for each item under `prefix`: both halves of its id, then of its digest. */
   list(bits: number, prefix: number, into: number[]): void
 }
 
 /**
- * A replicated value: mutable, with one owner. Writers on different nodes never wait for each other;
- * what they wrote is merged, and these laws make all replicas agree in the end:
+ * A mutable replicated value with one owner. Writers on different nodes never wait for each other. Their writes are
+ * merged, and these laws make replicas converge:
  *
- * - Merging is commutative, associative and idempotent: order, repetition and grouping do not matter.
- * - A delta is part of a state and is merged the same way. Whoever has merged the deltas, in any
- *   order, however often, has what a merge of the states gives; one that was lost may come later.
- * - A merge never takes away knowledge: afterwards the value `includes` both what it was and what
- *   was merged.
- * - Equal states have equal bytes (`writeState`) and equal digests; reading back what was written
- *   gives an equal state.
+ * - Merging is commutative, associative and idempotent.
+ * - A delta is a partial state. Merging all deltas, in any order and however often, equals merging the states, so a
+ *   lost delta can be resent later.
+ * - After a merge, the value `includes` both its previous state and the merged one.
+ * - Equal states have equal bytes (`writeState`) and digests. Decoding the bytes restores an equal state.
  *
- * The value keeps an index of its changes: each change of an entry gets the next number, whoever made
- * it, and only the latest change of an entry is kept. So "what is new since n" costs what is new, needs
- * no log, and serves a peer that was away for a second or a day alike. Numbers mean nothing elsewhere.
+ * Every change to an entry, local or merged, gets the next *change number*, which is meaningful only to this replica.
+ * An index keeps each entry's latest change. A delta therefore needs no log, and its cost depends on the changed
+ * entries, however long a peer was away.
  */
 export interface Crdt {
-  /** That of its type. */
+  /** The type's name in messages and stores. */
   readonly typeName: string
-  /** The number of the latest change; 0 at first. */
+  /** The local change number, which starts at 0 and rises with each change, whether written here or merged. */
   readonly changes: number
-  /** Of all that is known: the content, who wrote it when, and removals as far as they are remembered. */
+  /** A hash of the whole state: content, authors, timestamps and remembered removals. */
   readonly digest: Digest
   /**
-   * Writes a delta of all entries that changed after number `since` (0: everything), oldest change
-   * first, up to about `bytesMax` bytes but at least one entry. Returns the number it got to: more
-   * is left while that is below `changes`.
+   * Writes a delta of the entries changed after change `since` (0 for all), oldest first: about `bytesMax` bytes at
+   * most, but at least one entry. Returns the last change number written, which is below `changes` if more remain.
    */
   writeChanges(writer: ByteWriter, since: number, bytesMax: number): number
-  /** Writes all of it, in an order that depends on nothing but the state: a delta like any other. */
+  /** Writes the whole state in canonical order, in the format of a delta. */
   writeState(writer: ByteWriter): void
   /**
-   * Merges a delta that `writeChanges` or `writeState` wrote. True when something changed. Throws a
-   * `WireError` on bytes that make no sense, and has changed nothing then.
+   * Merges the output of `writeChanges` or `writeState`, and returns whether anything changed. Malformed bytes throw a
+   * `WireError` and change nothing.
    */
   merge(reader: ByteReader): boolean
   /**
-   * Types that remember removals by time forget those older than `olderThanWallMs`, and return how
-   * many. A replica that was away since before then may bring back what was removed.
+   * Drops tombstones older than `olderThanWallMs`, and returns how many. A replica that has been offline since before
+   * then may resurrect removed entries.
    */
   forgetTombstones?(olderThanWallMs: number): number
   /**
-   * Types that remember removals by time leave those older than `wallMs` out of the digest. Replicas that
-   * forget them one after the other then have the same digest meanwhile.
+   * Excludes tombstones older than `wallMs` from the digest, so that digests still match while replicas drop them at
+   * different times.
    */
   compareRemovalsSince?(wallMs: number): void
   /**
-   * Types that keep something for every replica that ever wrote have it taken over from `gone`, a replica
-   * that will never write again, by `into`. To be called with the same arguments everywhere, once what
-   * `gone` wrote has spread: only `into` acts, the others hear of it. True when something changed.
-   * Nobody sees another value before, while or after. What `gone` wrote later all the same still counts.
+   * Moves the per-replica state of `gone`, which has permanently stopped, to `into`. Call it with the same arguments on
+   * every replica once the writes of `gone` have replicated. Only `into` acts; the others merge the result. The visible
+   * value is unaffected, and late writes of `gone` still count. Returns whether the state changed.
    */
   prune?(gone: string, into: string): boolean
   /**
-   * The replicas on which the value still depends: they have counts or rights that were not taken over, or elements
-   * that were not removed. The replicator forgets no such replica.
+   * Returns the replicas that still have unpruned counts or rights, or live elements. The replicator never forgets
+   * these replicas.
    */
   activeReplicas?(): readonly string[]
   /**
-   * Drops the name of a replica from which everything was taken over. To be called on every replica once
-   * all have acknowledged what `prune` changed. False when there is nothing to drop, or not yet.
+   * Drops a fully pruned replica's id. Call it on every replica once all have acknowledged the changes of `prune`.
+   * Returns false if nothing can be dropped yet.
    */
   forget?(gone: string): boolean
   /**
-   * Types that may have many entries: digests over them, so that two replicas find the few in which
-   * they differ. Ids are hashes of the entries' names. Where `digest` differs and none of these does, it
-   * is removals that one of the two has not heard of.
+   * Per-entry digests, with which two replicas of a large value find the entries that differ. Ids are hashes of entry
+   * names. If only `digest` differs, one replica has missed removals.
    */
   readonly entryDigests?: Digests
   /**
-   * Counts entries as changed once more, with all that is known of them, removals included: to be sent
-   * to a replica that turned out to lack them; without any ids removals that have no entry of their own.
-   * Ids that mean nothing here do no harm.
+   * Marks the given entries, including removed ones, as changed, to resend them to a replica that lacks them. An empty
+   * list marks the removals that have no entry. Unknown ids are harmless.
    */
   renew?(ids: readonly Digest[]): void
-  /** The same for all removals that are remembered, also those that are too old for the digest. */
+  /** Marks all remembered removals for resending, including those too old for the digest. */
   renewRemovals?(): void
-  /** Types with entries that come and go: whether `name` is there, and was not there at change number `since`. */
+  /** Returns whether the entry `name` exists and was added after change `since`. */
   addedSince?(name: unknown, since: number): boolean
   /**
-   * Types that remember only the latest removals one by one keep those after number `since`, however many, so
-   * that `changedSince` names them all. Infinity, as at first: nobody is going to ask.
+   * Retains every removal after change `since`, instead of only the latest, so that `changedSince` reports them all.
+   * `Infinity`, the initial setting, turns this off.
    */
   nameRemovalsSince?(since: number): void
   /**
@@ -158,39 +152,44 @@ export interface Crdt {
    * ranges. Returns whether any are left for the next call.
    */
   compactRemovals?(): boolean
-  /** Names of the entries that changed after number `since`: keys, elements or replica ids. */
+  /** Returns the keys, elements or replica ids whose entries changed after change `since`. */
   changedSince(since: number): Iterable<unknown>
-  /** Whether this has everything `other`, of the same type, has: what a threshold read waits for. */
+  /** Returns whether this state contains every update in `other`. Threshold reads wait for this condition. */
   includes(other: this): boolean
-  /** Types with many records: a few of them, from which the replicator estimates memory. Default: `toJSON` is measured. */
+  /**
+   * Returns a few records, from which the replicator estimates memory use. Without this method, it measures `toJSON()`.
+   */
   sample?<R extends RecordSample = RecordSample>(...args: unknown[]): R
-  /** With two overloads, TypeScript ignores `R` in an implementation, so a type may have its own method of this name. */
+  /**
+   * This duplicate overload makes TypeScript ignore `R` in implementations, so a custom type may have an unrelated
+   * `sample` method.
+   */
   sample?<R extends RecordSample = RecordSample>(...args: unknown[]): R
-  /** The value as plain data for people. */
+  /** Returns the value as readable plain data. */
   toJSON(): unknown
 }
 
-/** What a value keeps in memory, approximately. */
+/** A sample for estimating a CRDT's memory use. */
 export interface RecordSample {
   /** The number of records, including remembered removals. */
   readonly count: number
-  /** The application's data in a few of them. */
+  /** The application data of a few records. */
   readonly values: readonly unknown[]
-  /** The memory of the whole value without that data. */
+  /** The CRDT's memory use in bytes, excluding application data. */
   readonly overheadBytes: number
 }
 
-/** A kind of value; each class is one. */
+/** A named CRDT factory, such as the class `GCounter`. */
 export interface CrdtType<T extends Crdt> {
-  /** Part of what nodes must agree on. */
+  /** The type's name, which must match on all nodes. */
   readonly typeName: string
-  /** A value in which nothing was written yet; `replica` writes to it. */
+  /** Creates an empty instance that writes as `replica`. */
   create(replica: Replica): T
 }
 
 /**
- * The canonical bytes of a value: equal for equal states, and good to be merged. To keep Buffers, undefined
- * properties and property order too, call `writeState` with a `LayoutWriter`.
+ * Encodes a CRDT for `mergeState`. Equal states have equal bytes. To also keep Buffers, undefined properties and
+ * property order, call `writeState` with a `LayoutWriter`.
  */
 export function encodeState(value: Crdt): Uint8Array {
   const writer = new ByteWriter()
@@ -199,8 +198,8 @@ export function encodeState(value: Crdt): Uint8Array {
 }
 
 /**
- * Merges what `encodeState` gave, of this replica or another one. True when something changed. Throws
- * a `WireError` on bytes that make no sense.
+ * Merges any replica's `encodeState` output into `value`, and returns whether anything changed. Throws a `WireError`
+ * for malformed bytes.
  */
 export function mergeState(value: Crdt, state: Uint8Array): boolean {
   if (typeof state?.length !== 'number' || typeof state === 'string')
@@ -211,19 +210,18 @@ export function mergeState(value: Crdt, state: Uint8Array): boolean {
   return value.merge(new ByteReader(Array.isArray(state) ? Uint8Array.from(state) : state))
 }
 
-/** Sixteen hexadecimal digits. */
+/** Formats a digest as 16 hexadecimal digits. */
 export function formatDigest(digest: Digest): string {
   return digest.high.toString(16).padStart(8, '0') + digest.low.toString(16).padStart(8, '0')
 }
 
-/** True when both are of the same content, as far as 64 bits can tell. */
+/** Returns whether two digests are equal. */
 export function isSameDigest(a: Digest, b: Digest): boolean {
   return a.high === b.high && a.low === b.low
 }
 
-/** Most bytes of one value of users inside a replicated value, unless its replica says otherwise: 512 KiB. */
+/** The default size limit of one application value in a CRDT: 512 KiB. */
 export const VALUE_BYTES_MAX = 524_288
-/** The most that a replica can allow: 960 KiB. */
+/** The upper limit for `Replica.valueBytesMax`: 960 KiB. */
 export const VALUE_BYTES_LIMIT = 983_040
-/** Most bytes of a replica's id. */
 export const REPLICA_ID_BYTES_MAX = 64

@@ -1,33 +1,32 @@
 import type { Digest, Digests } from './crdt.ts'
 
-/** What a tree notes on each of its items; only the tree writes to it. */
+/** The digest that a `DigestTree` stores on each item. Only the tree writes it. */
 export interface Hashed {
-  /** The upper 32 bits of its digest; 0 at first. */
+  /** The digest's upper 32 bits; initially 0. */
   hashHigh: number
-  /** The lower 32 bits of its digest; 0 at first. */
+  /** The digest's lower 32 bits; initially 0. */
   hashLow: number
 }
 
 /**
- * A digest over many items that two replicas can compare part by part. Items stand in the order of
- * their ids, which are hashes of their names and thus the same everywhere.
+ * A hash tree that two replicas can compare range by range. Items are ordered by id, a hash of their name that is the
+ * same on every replica.
  *
- * Intuition: digests are combined by exclusive or, so one that changed is taken out and put in again
- * at the same price at any size, and any range of ids has a digest too. Halving what differs leads to
- * the items that differ. As long as nobody asks for parts, only the digest of the whole is kept.
+ * Digests are combined by XOR, so an update takes constant time and every id range has a digest. Subdividing the ranges
+ * that differ finds the items that differ. Only the root digest is maintained until a range is requested.
  */
 export abstract class DigestTree<T extends Hashed> implements Digests {
   #high = 0
   #low = 0
   #cells: Cells<T> | undefined
 
-  /** Every item. */
+  /** Returns every item. */
   protected abstract all(): Iterable<T>
 
-  /** Two words; undefined for what counts in the whole but is no part of its own. */
+  /** Returns the item's id, or undefined if it contributes only to the root digest. */
   protected abstract idOf(item: T): Digest | undefined
 
-  /** The digest of everything. */
+  /** The combined digest of all items. */
   get root(): Digest {
     return { high: this.#high >>> 0, low: this.#low >>> 0 }
   }
@@ -37,7 +36,7 @@ export abstract class DigestTree<T extends Hashed> implements Digests {
     return this.#built().size
   }
 
-  /** The item's content has another hash now. */
+  /** Replaces an item's hash. */
   update(item: T, high: number, low: number): void {
     const difference = item.hashLow ^ low
     this.#high ^= item.hashHigh ^ high
@@ -49,7 +48,7 @@ export abstract class DigestTree<T extends Hashed> implements Digests {
     if (id !== undefined) this.#cells.digests[cellOf(this.#cells, id)]! ^= difference
   }
 
-  /** There is a new item, without a hash yet. */
+  /** Adds an item that has no hash yet. */
   add(item: T): void {
     const cells = this.#cells
     if (cells === undefined) return
@@ -57,7 +56,7 @@ export abstract class DigestTree<T extends Hashed> implements Digests {
     else put(cells, item, this.idOf(item))
   }
 
-  /** The item is gone. */
+  /** Removes an item. */
   remove(item: T): void {
     this.update(item, 0, 0)
     const cells = this.#cells
@@ -71,7 +70,7 @@ export abstract class DigestTree<T extends Hashed> implements Digests {
     cells.size--
   }
 
-  /** The item with this id. */
+  /** Finds an item by id. */
   find(id: Digest): T | undefined {
     const cells = this.#built()
     return cells.items[cellOf(cells, id)]?.find((item) => {
@@ -95,7 +94,7 @@ export abstract class DigestTree<T extends Hashed> implements Digests {
         into[start + (cell >>> rest)]! ^= cells.digests[first + cell] as number
       }
     } else {
-      // The other one divides more finely than this replica, which has fewer items.
+      // The peer has more items, so it requested ranges smaller than this tree's cells.
       this.#each(bits, prefix, (item, id) => {
         into[start + ((id.high >>> (WORD_BITS - bits - STEP_BITS)) & (PARTS - 1))]! ^= item.hashLow
       })
@@ -147,7 +146,7 @@ export abstract class DigestTree<T extends Hashed> implements Digests {
   }
 }
 
-/** Items by the first `bits` bits of their ids, and what their digests come to. */
+/** Items bucketed by the first `bits` bits of their ids, with each bucket's digest. */
 interface Cells<T> {
   readonly bits: number
   readonly digests: Int32Array
@@ -170,5 +169,5 @@ function put<T>(cells: Cells<T>, item: T, id: Digest | undefined): void {
 const WORD_BITS = 32
 const STEP_BITS = 4
 const PARTS = 1 << STEP_BITS
-/** With more on average, cells are divided; so there are 1 to 16 once there are many. */
+/** The average cell size at which cells are split. Large trees then average 1 to 16. */
 const ITEMS_PER_CELL = 32

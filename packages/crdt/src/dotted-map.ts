@@ -5,15 +5,14 @@ import type { Path } from './internal/dot-wire.ts'
 import { checkMapKey } from './internal/map-key.ts'
 
 /**
- * What all maps of replicated values have in common. A key is there as long as there is something in its
- * value. Removing it undoes all that is seen of the value; what others write to it at the same time
- * stays, and brings the key back with nothing but that.
+ * The base class of maps with nested CRDTs. A key exists while its value is not empty. Removing a key undoes the writes
+ * that this replica has seen. Concurrent writes survive, and restore the key with only their content.
  * Source: ORMap with a shared causal context (Almeida, Shoker, Baquero, 2018), as in Riak data types.
  */
 export abstract class DottedMap<K extends string, V extends Dotted> extends Dotted {
   readonly #type: DottedType<V>
   readonly #parts = new Map<K, Part<V>>()
-  /** Stands for all parts when somebody asks what they are like. */
+  /** An empty nested value, used to query properties of the nested type. */
   #anyPart: DottedPart | undefined
 
   protected constructor(replica: Replica, type: DottedType<V>) {
@@ -21,22 +20,22 @@ export abstract class DottedMap<K extends string, V extends Dotted> extends Dott
     this.#type = type
   }
 
-  /** Keys that have a value. */
+  /** The number of entries. */
   get size(): number {
     return this.#parts.size
   }
 
-  /** True when `key` has a value. */
+  /** Returns whether `key` has a value. */
   has(key: K): boolean {
     return this.#parts.has(key)
   }
 
-  /** The keys that have a value, in no particular order. */
+  /** Iterates over the keys, in no particular order. */
   keys(): IterableIterator<K> {
     return this.#parts.keys()
   }
 
-  /** Removes the key with all that is seen of its value here. True when it had one. */
+  /** Removes the key, undoing the writes that this replica has seen. Returns whether it existed. */
   remove(key: K): boolean {
     this.checkOpen()
     const part = this.#parts.get(key)
@@ -46,13 +45,13 @@ export abstract class DottedMap<K extends string, V extends Dotted> extends Dott
     return true
   }
 
-  /** Removes all keys that are in it now, here. */
+  /** Removes all keys that this replica has seen. */
   clear(): void {
     this.checkOpen()
     this.wipe()
   }
 
-  /** Keys whose values changed after number `since`, each once. Long ago removed ones may be missing. */
+  /** Yields each key that changed after change `since` once. Keys removed long ago may be missing. */
   override *changedSince(since: number): Generator<K> {
     const keys = new Set<string | undefined>()
     const depth = this.path.length
@@ -60,12 +59,12 @@ export abstract class DottedMap<K extends string, V extends Dotted> extends Dott
     for (const key of keys) if (key !== undefined) yield key as K
   }
 
-  /** Whether the key has a value, and has not had one all the time since change number `since`. */
+  /** Returns whether the key exists and was added or re-added after change `since`. */
   addedSince(key: K, since: number): boolean {
     return (this.#parts.get(key)?.addedAt ?? 0) > since
   }
 
-  /** See `Crdt.sample`. */
+  /** Samples entries for estimating memory use. */
   override sample(): RecordSample {
     return this.store.sample(this.size)
   }
@@ -78,7 +77,7 @@ export abstract class DottedMap<K extends string, V extends Dotted> extends Dott
     for (const [key, { value }] of this.#parts) yield [key, value]
   }
 
-  /** Has `modify` change the value of `key`, or a new one. Throws `INVALID_MAP_KEY`. */
+  /** Calls `modify` with the value of `key`, creating it if needed. Throws `INVALID_MAP_KEY`. */
   protected modify<R>(key: K, modify: (value: V) => R): R {
     this.checkOpen()
     const known = this.#parts.get(key)
@@ -120,7 +119,7 @@ export abstract class DottedMap<K extends string, V extends Dotted> extends Dott
     let part = this.#parts.get(key as K)
     if (part === undefined) {
       part = this.#newPart(key as K)
-      // What is added next makes the change.
+      // The caller's addition will get the next change number.
       this.#insert(key as K, part, this.changes + 1)
     }
     return partOf(part.value).partAt(path, depth + 1)
@@ -134,7 +133,7 @@ export abstract class DottedMap<K extends string, V extends Dotted> extends Dott
     if (partOf(part.value).isBlank) this.#parts.delete(key)
   }
 
-  /** Nothing is ever added to a map itself: see `accepts`. */
+  /** Does nothing, because `accepts` allows additions only to nested values. */
   protected added(): void {}
 
   protected removed(): void {}
@@ -158,6 +157,6 @@ export abstract class DottedMap<K extends string, V extends Dotted> extends Dott
 interface Part<V> {
   readonly place: Place
   readonly value: V
-  /** The number of the change since which it has been there. */
+  /** The change number at which the key was last added. */
   addedAt: number
 }

@@ -7,19 +7,19 @@ import type { Path } from './internal/dot-wire.ts'
 import type { ByteReader } from './wire/byte-reader.ts'
 import type { ByteWriter } from './wire/byte-writer.ts'
 
-/** The dots that can hold the application's objects. */
+/** Returns the additions (dots) that can hold application objects. */
 export let dotsIn: (value: Dotted) => Iterable<Dot>
 export let spentIn: (value: Dotted) => readonly string[]
 
 /**
- * A value in which a removal undoes what it has seen, and nothing that is written at the same time: a
- * way to read a store of dots. So it can also be a part of a map: then it shares the store with the map,
- * and its changes, digest and bytes are those of the map.
+ * The base class of observed-remove CRDTs, in which a removal undoes only the writes that it has seen. Each is a view
+ * of a store of *dots*, or uniquely numbered additions. A value nested in a map shares the map's store, change numbers,
+ * digest and encoding.
  */
 export abstract class Dotted implements Crdt {
   abstract readonly typeName: string
   readonly #store: DotStore
-  /** The keys under which it stands; none for a value of its own. */
+  /** The map keys leading to this value; empty at the top level. */
   readonly #path: Path
   readonly #place: Place | undefined
 
@@ -55,12 +55,12 @@ export abstract class Dotted implements Crdt {
     return this.#path
   }
 
-  /** The number of the latest change; 0 at first. */
+  /** The local change number, which starts at 0 and rises with each change, whether written here or merged. */
   get changes(): number {
     return this.store.changes
   }
 
-  /** Equal for equal content. */
+  /** A hash of the state, for comparing replicas. */
   get digest(): Digest {
     return this.store.digest
   }
@@ -132,7 +132,7 @@ export abstract class Dotted implements Crdt {
 
   abstract toJSON(): unknown
 
-  /** Throws when this is a part of a map and nobody is updating it. */
+  /** Throws if this value is nested in a map and its `update` callback is not running. */
   protected checkOpen(): void {
     if (this.#place?.isOpen === false) {
       throw new CrdtError(
@@ -142,44 +142,44 @@ export abstract class Dotted implements Crdt {
     }
   }
 
-  /** Whether it counts, or has parts that do: then something is kept for each replica, and can be taken over. */
+  /** Whether this value is or contains a counter, whose per-replica counts can be pruned. */
   protected get counts(): boolean {
     return false
   }
 
-  /** Has this replica count what `gone` has counted in this very part. */
+  /** Moves the count of the stopped replica `gone` in this value to the local replica. */
   protected takeOver(_gone: string): void {}
 
-  /** Nobody need know any more what was taken over from `gone` in this very part. True when that was known. */
+  /** Folds the count taken over from the stopped replica `gone` into its new owner's. Returns whether it did. */
   protected absorb(_gone: string): boolean {
     return false
   }
 
-  /** True when nothing is left of it, and a map can do without. */
+  /** Whether the value is empty, so its map can drop it. */
   protected abstract get isBlank(): boolean
 
-  /** Whether `value`, added to the part that is at `path` from its key `depth` on, makes sense. */
+  /** Returns whether `value` is a valid addition at `path.slice(depth)`. */
   protected abstract accepts(path: Path, depth: number, value: unknown): boolean
 
-  /** The part at `path` from its key `depth` on; made if need be. */
+  /** Returns the nested value at `path.slice(depth)`, creating it if needed. */
   protected partAt(_path: Path, _depth: number): DottedPart {
     return this as unknown as DottedPart
   }
 
-  /** Drops parts at `path` that are blank. */
+  /** Drops empty nested values along `path`. */
   protected tidy(_path: Path, _depth: number): void {}
 
-  /** Another replica has added something to this very part. */
+  /** Applies another replica's addition to this value. */
   protected abstract added(dot: Dot): void
 
-  /** Another replica has removed it. */
+  /** Applies another replica's removal. */
   protected abstract removed(dot: Dot): void
 
-  /** Removes all that is in it now. */
+  /** Removes all current content. */
   protected abstract wipe(): void
 }
 
-/** What maps and the store know of their parts, and users need not. */
+/** The protected members of `Dotted` that maps and the store need. */
 export interface DottedPart {
   readonly isBlank: boolean
   readonly counts: boolean
@@ -193,17 +193,17 @@ export interface DottedPart {
   wipe(): void
 }
 
-/** What the value is for the map it stands in. */
+/** Exposes a nested value's protected members to its map. */
 export function partOf(value: Dotted): DottedPart {
   return value as unknown as DottedPart
 }
 
-/** Where in a map a value stands. Types take it for the replica that writes, and so need not know. */
+/** A nested value's location in its map. It implements `Replica`, so nested types need no special constructor. */
 export class Place implements Replica {
   readonly id = 'part'
   readonly store: DotStore
   readonly path: Path
-  /** Whether the map is being updated here. */
+  /** Whether this value's `update` callback is running. */
   isOpen = false
 
   constructor(store: DotStore, path: Path) {
@@ -220,5 +220,5 @@ export class Place implements Replica {
   }
 }
 
-/** A type whose values can stand in maps. */
+/** A CRDT type that can be nested in an `ORMap`. */
 export type DottedType<V extends Dotted> = CrdtType<V>

@@ -1,4 +1,4 @@
-/** Each is explained in docs/reference/errors.md. */
+/** The codes of `CrdtError`, explained in docs/reference/errors.md. */
 export type CrdtErrorCode =
   | 'INVALID_CLOCK'
   | 'INVALID_INCREMENT'
@@ -9,10 +9,10 @@ export type CrdtErrorCode =
   | 'IVAR_CONFLICT'
   | 'PART_OUTSIDE_UPDATE'
 
-/** What misuse of a replicated value throws; the value is unchanged then. */
+/** Thrown when a CRDT is misused. The CRDT stays unchanged. */
 export class CrdtError extends Error {
   override readonly name = 'CrdtError'
-  /** Which failure it is; the same in every release. */
+  /** The error code, stable across releases. */
   readonly code: CrdtErrorCode
 
   constructor(code: CrdtErrorCode, message: string, options?: { readonly cause?: unknown }) {

@@ -2,40 +2,40 @@ import type { Digest, Replica } from './crdt.ts'
 import { DotList } from './internal/dot-list.ts'
 import type { Path } from './internal/dot-wire.ts'
 
-/** A flag as readers see it. */
+/** A read-only view of a flag. */
 export interface ReadonlyFlag {
-  /** False at first. */
+  /** Whether the flag is on; initially false. */
   readonly isEnabled: boolean
-  /** The number of the latest change; 0 at first. */
+  /** The local change number, which starts at 0 and rises with each change, whether written here or merged. */
   readonly changes: number
-  /** Equal for equal content. */
+  /** A hash of the state, for comparing replicas. */
   readonly digest: Digest
-  /** Whether it is enabled. */
+  /** Returns `isEnabled`. */
   toJSON(): boolean
 }
 
 abstract class Flag extends DotList implements ReadonlyFlag {
-  /** False at first. */
+  /** Whether the flag is on; initially false. */
   abstract get isEnabled(): boolean
 
-  /** Switches it on, and undoes what was said before as far as it is known here. */
+  /** Turns the flag on, replacing all writes that this replica has seen. */
   enable(): void {
     this.checkOpen()
     this.replace(this.dots, true)
   }
 
-  /** Switches it off, and undoes what was said before as far as it is known here. */
+  /** Turns the flag off, replacing all writes that this replica has seen. */
   disable(): void {
     this.checkOpen()
     this.replace(this.dots, false)
   }
 
-  /** Whether it is enabled. */
+  /** Returns `isEnabled`. */
   toJSON(): boolean {
     return this.isEnabled
   }
 
-  /** Whether somebody switched it to `state`, and nobody who knew of it has switched it since. */
+  /** Returns whether any write of `state` has not yet been superseded. */
   protected says(state: boolean): boolean {
     for (const { value } of this.dots) if (value === state) return true
     return false
@@ -47,23 +47,23 @@ abstract class Flag extends DotList implements ReadonlyFlag {
 }
 
 /**
- * A flag that is on when it is switched on and off at the same time: for what must not be missed.
+ * A flag in which `enable` wins over a concurrent `disable`, for signals that must not be missed.
  * Source: enable-wins flag (Almeida, Shoker, Baquero, 2018).
  */
 export class EnableWinsFlag extends Flag {
-  /** What nodes call the type. */
+  /** The type's name in messages and stores. */
   static readonly typeName = 'EnableWinsFlag'
 
   private constructor(replica: Replica) {
     super(replica)
   }
 
-  /** A flag nobody has switched; `replica` writes to it. */
+  /** Creates a disabled flag for `replica`. */
   static create(replica: Replica): EnableWinsFlag {
     return new EnableWinsFlag(replica)
   }
 
-  /** That of the class. */
+  /** The type's name in messages and stores. */
   get typeName(): string {
     return EnableWinsFlag.typeName
   }
@@ -74,24 +74,23 @@ export class EnableWinsFlag extends Flag {
 }
 
 /**
- * A flag that is off when it is switched on and off at the same time: for permissions, and for whatever
- * somebody may have stopped for a reason.
+ * A flag in which `disable` wins over a concurrent `enable`, for permissions and kill switches.
  * Source: disable-wins flag (Almeida, Shoker, Baquero, 2018).
  */
 export class DisableWinsFlag extends Flag {
-  /** What nodes call the type. */
+  /** The type's name in messages and stores. */
   static readonly typeName = 'DisableWinsFlag'
 
   private constructor(replica: Replica) {
     super(replica)
   }
 
-  /** A flag nobody has switched; `replica` writes to it. */
+  /** Creates a disabled flag for `replica`. */
   static create(replica: Replica): DisableWinsFlag {
     return new DisableWinsFlag(replica)
   }
 
-  /** That of the class. */
+  /** The type's name in messages and stores. */
   get typeName(): string {
     return DisableWinsFlag.typeName
   }

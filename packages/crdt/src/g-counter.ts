@@ -1,37 +1,45 @@
 import type { Digest, Replica } from './crdt.ts'
 import { SlotCounter } from './internal/slot-counter.ts'
 
-/** A counter as readers see it. */
+/** A read-only view of a counter. */
 export interface ReadonlyGCounter {
-  /** The sum of what all replicas counted; exact up to 2^53 - 1. */
+  /** The sum of all replicas' increments; exact up to 2^53 - 1. */
   readonly value: number
-  /** The number of the latest change; 0 at first. */
+  /** The local change number, which starts at 0 and rises with each change, whether written here or merged. */
   readonly changes: number
-  /** Equal for equal content. */
+  /** A hash of the state, for comparing replicas. */
   readonly digest: Digest
-  /** The value. */
+  /** Returns `value`. */
   toJSON(): number
 }
 
 /**
- * A counter that only grows. Each replica adds to a slot of its own; merging keeps the larger of each slot.
- * Source: G-Counter (Shapiro, Preguiça, Baquero, Zawirski: "A comprehensive study of convergent and
- * commutative replicated data types", 2011).
+ * A grow-only counter. Each replica increments its own total, and merging keeps each replica's larger total. To
+ * decrement too, use {@link PNCounter} or {@link BoundedCounter}.
+ * Source: G-Counter (Shapiro, Preguiça, Baquero, Zawirski: "A comprehensive study of convergent and commutative
+ * replicated data types", 2011).
+ *
+ * @example
+ * ```ts
+ * const Views = GCounterKey.create('views') // from 'troupe/replicator'
+ * await data.update(Views, (views) => views.increment())
+ * const total = data.read(Views)?.value
+ * ```
  */
 export class GCounter extends SlotCounter implements ReadonlyGCounter {
-  /** What nodes call the type. */
+  /** The type's name in messages and stores. */
   static readonly typeName = 'GCounter'
 
   private constructor(replica: Replica) {
     super(replica, 'Grows')
   }
 
-  /** A value in which nothing was written yet; `replica` writes to it. */
+  /** Creates an empty instance that writes as `replica`. */
   static create(replica: Replica): GCounter {
     return new GCounter(replica)
   }
 
-  /** That of the class. */
+  /** The type's name in messages and stores. */
   get typeName(): string {
     return GCounter.typeName
   }

@@ -7,30 +7,30 @@ import type { ByteReader } from './wire/byte-reader.ts'
 import type { ByteWriter } from './wire/byte-writer.ts'
 import { malformed } from './wire/wire-error.ts'
 
-/** A growing set as readers see it. Do not change it while you go through it. */
+/** A read-only view of a grow-only set. Do not update it while iterating. */
 export interface ReadonlyGSet<E> {
-  /** How many elements there are. */
+  /** The number of elements. */
   readonly size: number
-  /** The number of the latest change; 0 at first. */
+  /** The local change number, which starts at 0 and rises with each change, whether written here or merged. */
   readonly changes: number
-  /** Equal for equal content. */
+  /** A hash of the state, for comparing replicas. */
   readonly digest: Digest
-  /** True when an element of equal content is in it. */
+  /** Returns whether the set has an element with equal content. */
   has(element: E): boolean
-  /** The elements, in no particular order. */
+  /** Iterates over the elements, in no particular order. */
   values(): IterableIterator<E>
-  /** A copy of the elements. */
+  /** Returns the elements in a new array. */
   toJSON(): E[]
 }
 
 /**
- * A set that only grows: the cheapest one, for what is never taken back. Elements are plain data,
- * compared by content; `add` copies them, and readers must not change them.
- * Source: G-Set (Shapiro, Preguiça, Baquero, Zawirski: "A comprehensive study of convergent and
- * commutative replicated data types", 2011).
+ * A grow-only set, the cheapest choice if elements are never removed. Elements are plain data, compared by content;
+ * `add` copies them, and readers must not change them.
+ * Source: G-Set (Shapiro, Preguiça, Baquero, Zawirski: "A comprehensive study of convergent and commutative replicated
+ * data types", 2011).
  */
 export class GSet<E> extends Indexed<Element<E>> implements Crdt, ReadonlyGSet<E> {
-  /** What nodes call the type. */
+  /** The type's name in messages and stores. */
   static readonly typeName = 'GSet'
   readonly #elements = new Map<string, Element<E>>()
   readonly #replica: Replica | undefined
@@ -51,12 +51,12 @@ export class GSet<E> extends Indexed<Element<E>> implements Crdt, ReadonlyGSet<E
     return this.#index
   }
 
-  /** A value in which nothing was written yet. */
+  /** Creates an empty set. */
   static create<E>(replica?: Replica): GSet<E> {
     return new GSet<E>(replica)
   }
 
-  /** That of the class. */
+  /** The type's name in messages and stores. */
   get typeName(): string {
     return GSet.typeName
   }
@@ -73,7 +73,7 @@ export class GSet<E> extends Indexed<Element<E>> implements Crdt, ReadonlyGSet<E
     for (const { value } of this.#elements.values()) yield value
   }
 
-  /** Throws `INVALID_VALUE` unless the element is plain data and not too large. */
+  /** Adds an element. Throws `INVALID_VALUE` unless it is plain data within the size limit. */
   add(element: E): void {
     const bytesMax = this.#replica?.valueBytesMax ?? VALUE_BYTES_MAX
     const key = elementKey(element, bytesMax)
@@ -139,7 +139,7 @@ class Element<E> implements Tracked<Element<E>> {
   newer: Element<E> | undefined
   hashHigh = 0
   hashLow = 0
-  /** See `HeldValue`. It is not part of the digest. */
+  /** The value's hash, for detecting in-place mutation. Not part of the digest. */
   valueHash: number
   readonly key: string
   readonly value: E

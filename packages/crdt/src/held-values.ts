@@ -1,4 +1,4 @@
-/** The application's objects inside a CRDT, and whether they are still what was written. */
+/** Detects application objects that were mutated after being written to a CRDT. */
 import type { Crdt } from './crdt.ts'
 import { Dotted, dotsIn } from './dotted.ts'
 import { GSet } from './g-set.ts'
@@ -19,12 +19,15 @@ export interface HeldValue {
 
 interface Finding {
   readonly isChanged: boolean
-  /** Of the object as it is now. Both are 0 for a primitive or a removal. */
+  /** The object's current hash. Like `bytes`, it is 0 for a primitive or a removal. */
   readonly hash: number
   readonly bytes: number
 }
 
-/** Yields nothing for counters and custom types. The CRDT may change between two steps; later writes are left out. */
+/**
+ * Iterates over a CRDT's application values, skipping any written during the iteration. Yields nothing for counters and
+ * custom types.
+ */
 export function heldValues(crdt: Crdt): Iterable<HeldValue> {
   if (crdt instanceof LWWMap) return crdt['index'].walk()
   if (crdt instanceof GSet) return crdt['index'].walk()
@@ -41,7 +44,7 @@ export function examine(held: HeldValue): Finding {
   return { isChanged: hash === 0 || hash !== held.valueHash, hash, bytes }
 }
 
-/** The keys that lead to a value in a map. Undefined in a set or register. */
+/** Returns a value's key path in a map, or undefined in a set or register. */
 export function entryName(crdt: Crdt, held: HeldValue): string | undefined {
   return crdt instanceof LWWMap ? held.key : held.path?.join('/') || undefined
 }

@@ -1,23 +1,23 @@
 import { REPLICA_ID_BYTES_MAX, type Replica, type Stamp } from './crdt.ts'
 import { CrdtError } from './errors.ts'
 
-/** What a hybrid clock goes by. */
+/** The options of a `HybridClock`. */
 export interface HybridClockOptions {
-  /** Wall time in milliseconds; it may jump. */
+  /** Returns the wall time in milliseconds, which may jump. */
   readonly wallMs: () => number
   /** Stamps further ahead of the wall clock than this are refused. Default: 60 seconds. */
   readonly aheadMaxMs?: number
   /**
-   * Calls `act` right after what is running now, as `queueMicrotask` does. If given, `wallMs` is read once for
-   * all stamps until then: reading a clock can take longer than the write it is for. Default: read for each.
+   * Schedules `act` like `queueMicrotask`. If set, all stamps until then share one `wallMs` reading, which can cost
+   * more than a write. By default, each stamp reads the clock.
    */
   readonly soon?: (act: () => void) => void
 }
 
 /**
- * Stamps that are close to wall time and yet never go back: each is later than all that this replica
- * has given or seen, so whoever overwrites what he has seen wins, whatever the clocks say. A peer whose
- * clock is wrong cannot drag the others along: stamps too far ahead are refused and counted.
+ * A clock whose stamps stay close to wall time but never go backward. Each stamp is later than any this replica has
+ * issued or seen, so an overwrite wins despite clock skew. Stamps too far ahead are rejected and counted, so one wrong
+ * clock cannot advance the others.
  * Source: hybrid logical clocks (Kulkarni et al., 2014).
  */
 export class HybridClock implements Replica {
@@ -25,7 +25,7 @@ export class HybridClock implements Replica {
   readonly #now: () => number
   readonly #aheadMaxMs: number
   readonly #soon: ((act: () => void) => void) | undefined
-  /** This turn's time is known: `#wallMs` is not before it. */
+  /** Whether `#wallMs` is current, so `stamp` can skip reading the clock until `soon` fires. */
   #isRead = false
   readonly #endOfTurn = (): void => {
     this.#isRead = false
@@ -47,7 +47,7 @@ export class HybridClock implements Replica {
     this.#soon = options.soon
   }
 
-  /** Stamps refused so far because they were too far ahead. */
+  /** The number of stamps rejected for being too far ahead. */
   get refused(): number {
     return this.#refused
   }
@@ -96,7 +96,7 @@ export class HybridClock implements Replica {
   }
 }
 
-/** Negative when `a` is earlier, 0 when they are the same stamp. */
+/** Compares two stamps: negative if `a` is earlier, 0 if they are equal. */
 export function compareStamps(a: Stamp, b: Stamp): number {
   if (a.wallMs !== b.wallMs) return a.wallMs - b.wallMs
   if (a.counter !== b.counter) return a.counter - b.counter
@@ -105,7 +105,7 @@ export function compareStamps(a: Stamp, b: Stamp): number {
 }
 
 const AHEAD_MAX_MS = 60_000
-/** Stamps of one millisecond; beyond it the clock runs ahead of the wall by one. */
+/** The largest counter within a millisecond. On overflow, the clock advances by one millisecond. */
 export const COUNTER_MAX = 65_535
-/** So that differences of times can be written; far enough. */
+/** The latest time, chosen so that time differences fit `ByteWriter.int`. */
 export const WALL_MS_MAX: number = 2 ** 52 - 1

@@ -8,28 +8,29 @@ import type { ByteWriter } from './wire/byte-writer.ts'
 
 export let setIn: (variable: IVar<unknown>) => GSet<unknown>
 
-/** A variable as readers see it. */
+/** A read-only view of a variable. */
 export interface ReadonlyIVar<V> {
-  /** Undefined until somebody has set it. Throws `IVAR_CONFLICT` when it was set to different values. */
+  /** The value, or undefined until set. Throws `IVAR_CONFLICT` if replicas set different values. */
   readonly value: V | undefined
-  /** All it was set to, in the same order everywhere: more than one is a conflict. */
+  /** All assigned values, in the same order on every replica. Several values mean a conflict. */
   readonly values: readonly V[]
-  /** The number of the latest change; 0 at first. */
+  /** The local change number, which starts at 0 and rises with each change, whether written here or merged. */
   readonly changes: number
-  /** Equal for equal content. */
+  /** A hash of the state, for comparing replicas. */
   readonly digest: Digest
-  /** The value, null while there is none, or `{ conflict: values }`. */
+  /** Returns the value, null if unset, or `{ conflict: values }`. */
   toJSON(): V | null | { readonly conflict: readonly V[] }
 }
 
 /**
- * A variable that is set once and then stays as it is: who has read it may rely on it for ever. Setting
- * it to the same value again is fine. Should two replicas set it to different values at the same time,
- * nobody wins: all see the conflict, with the values in it.
+ * A write-once variable: a value that has been read is never replaced.
+ *
+ * Setting the same value again is allowed. If two replicas concurrently set different values,
+ * neither wins: every replica sees a conflict that lists both.
  * Source: I-structures (Arvind, Nikhil, Pingali, 1989), LVars (Kuper, Newton, 2013).
  */
 export class IVar<V> implements Crdt, ReadonlyIVar<V> {
-  /** What nodes call the type. */
+  /** The type's name in messages and stores. */
   static readonly typeName = 'IVar'
   readonly #values: GSet<V>
 
@@ -42,12 +43,12 @@ export class IVar<V> implements Crdt, ReadonlyIVar<V> {
     this.#values = GSet.create(replica)
   }
 
-  /** A value in which nothing was written yet. */
+  /** Creates an unset variable. */
   static create<V>(replica?: Replica): IVar<V> {
     return new IVar<V>(replica)
   }
 
-  /** That of the class. */
+  /** The type's name in messages and stores. */
   get typeName(): string {
     return IVar.typeName
   }
@@ -74,8 +75,8 @@ export class IVar<V> implements Crdt, ReadonlyIVar<V> {
   }
 
   /**
-   * Throws `IVAR_ALREADY_SET` when it has another value, `INVALID_VALUE` unless `value` is plain data
-   * and not too large.
+   * Sets the variable. Throws `IVAR_ALREADY_SET` if it has another value, and `INVALID_VALUE` unless `value` is plain
+   * data within the size limit.
    */
   set(value: V): void {
     if (!this.#values.has(value) && this.#values.size > 0) {

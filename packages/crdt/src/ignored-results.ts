@@ -1,7 +1,7 @@
 /** How many callbacks have returned a new CRDT instead of changing their argument. The replicator warns when it rises. */
 export let ignoredResults = 0
 
-/** Called with the result of an update's callback that has not changed `argument`. */
+/** Counts an update callback that left `argument` unchanged, if it returned another CRDT instead. */
 export function noteResult(result: unknown, argument: object): void {
   if (
     result !== argument &&

@@ -25,42 +25,49 @@ import type { ByteReader } from './wire/byte-reader.ts'
 import type { ByteWriter } from './wire/byte-writer.ts'
 import { malformed } from './wire/wire-error.ts'
 
-/** A map as readers see it. Do not change it while you go through it. */
+/** A read-only view of a map. Do not update it while iterating. */
 export interface ReadonlyLWWMap<K extends string, V> {
-  /** Keys that have a value. */
+  /** The number of entries. */
   readonly size: number
-  /** The number of the latest change; 0 at first. */
+  /** The local change number, which starts at 0 and rises with each change, whether written here or merged. */
   readonly changes: number
-  /** Equal for equal content. */
+  /** A hash of the state, for comparing replicas. */
   readonly digest: Digest
-  /** What the last writer of `key` put; undefined when it was removed, or never put. */
+  /** Returns the latest value of `key`, or undefined if it is absent. */
   get(key: K): V | undefined
-  /** True when `key` has a value. */
+  /** Returns whether `key` has a value. */
   has(key: K): boolean
-  /** The keys that have a value, in no particular order. */
+  /** Iterates over the keys, in no particular order. */
   keys(): IterableIterator<K>
-  /** The values, in the order of `keys`. */
+  /** Iterates over the values, in `keys` order. */
   values(): IterableIterator<V>
-  /** Keys with their values, in the order of `keys`. */
+  /** Iterates over `[key, value]` pairs, in `keys` order. */
   entries(): IterableIterator<[K, V]>
-  /** A plain object with a copy of the entries. */
+  /** Copies the entries into a plain object. */
   toJSON(): Record<K, V>
 }
 
 /**
- * A map in which the last writer of each key wins, by the stamps of hybrid clocks. A removal is a
- * write too: it leaves a tombstone that beats older puts, those included that arrive later, until
- * `forgetTombstones`. Values are plain data; `put` copies them, and readers must not change them.
- * Source: LWW-element-Set (Shapiro et al., 2011), for the keys of a map.
+ * A map in which each key's last writer wins, by {@link HybridClock} timestamps. A removal leaves a tombstone, which
+ * overrides older puts, even late ones, until {@link LWWMap.forgetTombstones}. Values are plain data; `put` copies
+ * them, and readers must not change them. To merge concurrent writes instead, use {@link ORMap}.
+ * Source: LWW-element-Set (Shapiro et al., 2011).
+ *
+ * @example
+ * ```ts
+ * const Prices = LWWMapKey.create<string, number>('prices') // from 'troupe/replicator'
+ * await data.update(Prices, (prices) => prices.put('tea', 250))
+ * const cents = data.read(Prices)?.get('tea')
+ * ```
  */
 export class LWWMap<K extends string, V>
   extends Indexed<Entry<K, V>>
   implements Crdt, ReadonlyLWWMap<K, V>
 {
-  /** What nodes call the type. */
+  /** The type's name in messages and stores. */
   static readonly typeName = 'LWWMap'
   readonly #replica: Replica
-  /** A small map searches its index instead: an app can have hundreds of thousands of them. */
+  /** Lookup tables, created lazily because an app can have hundreds of thousands of small maps. */
   #tables: Tables<K, V> | undefined
   readonly #index: EntryIndex<K, V> = new EntryIndex<K, V>(hashEntry, keyOf)
 
@@ -73,22 +80,22 @@ export class LWWMap<K extends string, V>
     return this.#index
   }
 
-  /** A value in which nothing was written yet; `replica` writes to it. */
+  /** Creates an empty instance that writes as `replica`. */
   static create<K extends string, V>(replica: Replica): LWWMap<K, V> {
     return new LWWMap<K, V>(replica)
   }
 
-  /** That of the class. */
+  /** The type's name in messages and stores. */
   get typeName(): string {
     return LWWMap.typeName
   }
 
-  /** Keys that have a value. */
+  /** The number of entries. */
   get size(): number {
     return this.#tables?.live.size ?? this.#listed(false).length
   }
 
-  /** Removals that are remembered. */
+  /** The number of remembered removals. */
   get tombstones(): number {
     return this.#tables?.removed.size ?? this.#listed(true).length
   }
@@ -129,7 +136,7 @@ export class LWWMap<K extends string, V>
    */
   put(key: K, value: V): void {
     const known = this.#find(key)
-    // What is in the map has been looked at before.
+    // Existing keys were already validated.
     if (known === undefined) checkMapKey(key)
     checkUserValue(value, this.#replica.valueBytesMax ?? VALUE_BYTES_MAX)
     this.#write(known, key, keptCopy(value, this.#replica), false)
@@ -142,8 +149,8 @@ export class LWWMap<K extends string, V>
   }
 
   /**
-   * Forgets removals older than `olderThanWallMs`; returns how many. A replica that was away since
-   * before then may bring back what was removed: keep them longer than any replica may be away.
+   * Drops tombstones older than `olderThanWallMs`, and returns how many. Keep them longer than any replica can be
+   * offline, or it may resurrect removed entries.
    */
   forgetTombstones(olderThanWallMs: number): number {
     let forgotten = 0
@@ -182,7 +189,7 @@ export class LWWMap<K extends string, V>
     writer.byte(END)
   }
 
-  /** As everywhere; entries whose stamp the replica refuses are left out. */
+  /** Merges like `Crdt.merge`, but skips entries stamped too far in the future. */
   merge(reader: ByteReader): boolean {
     const stamps = new StampReader()
     const entries: Entry<K, V>[] = []
@@ -198,7 +205,7 @@ export class LWWMap<K extends string, V>
       entries.push(entry)
       if (latest === undefined || compareStamps(stamp, latest.stamp) > 0) latest = entry
     }
-    // If the latest stamp is fine, so are the others, and the replica need not look at its clock for each.
+    // If the latest stamp is acceptable, all are, which saves reading the clock for each.
     const areFine = latest === undefined || this.#replica.observe(latest.stamp)
     let isChanged = false
     for (const entry of entries) {
@@ -259,7 +266,7 @@ export class LWWMap<K extends string, V>
     return this.#tables?.live.values() ?? this.#walkLive()
   }
 
-  /** Like the iterator of a Map, this sees the changes that are made between its steps. */
+  /** Yields the live entries. Like a Map iterator, it reflects changes made during the iteration. */
   *#walkLive(): Generator<Entry<K, V>> {
     let after = 0
     while (this.#tables === undefined) {
@@ -282,7 +289,7 @@ export class LWWMap<K extends string, V>
     return this.#tables?.removed.values() ?? this.#listed(true)
   }
 
-  /** The live or the removed entries of a small map, in the order in which they were added. */
+  /** Returns a small map's live or removed entries, in insertion order. */
   #listed(isRemoved: boolean): Entry<K, V>[] {
     const entries: Entry<K, V>[] = []
     for (let entry = this.index.firstAfter(0); entry !== undefined; entry = entry.newer)
@@ -327,13 +334,12 @@ class Entry<K, V> implements StampedEntry, Tracked<Entry<K, V>> {
   hashHigh = 0
   hashLow = 0
   valueHash = 0
-  /** The number of the change since which it has been there. */
+  /** The change number at which the key was last added. */
   addedAt = 0
   readonly key: K
   value: V | undefined
   isRemoved: boolean
-  // The parts of the stamp in the entry itself: an object of its own for each put would outlive it, and
-  // move through the heap until the next one.
+  // The stamp's fields are stored inline. A long-lived object per put would add garbage collection work.
   #wallMs = 0
   #counter = 0
   #replica = ''
@@ -359,7 +365,7 @@ class Entry<K, V> implements StampedEntry, Tracked<Entry<K, V>> {
 type Tables<K, V> = Record<'live' | 'removed', Map<K, Entry<K, V>>>
 
 class EntryIndex<K, V> extends ChangeIndex<Entry<K, V>> {
-  /** Older removals are left out of the digest. */
+  /** Tombstones older than this time are excluded from the digest. */
   comparedSinceWallMs: number | undefined
 }
 

@@ -18,24 +18,24 @@ import { malformed } from './wire/wire-error.ts'
 
 export let contentIn: (register: LWWRegister<unknown>) => Iterable<StampedEntry>
 
-/** A register as readers see it. */
+/** A read-only view of a register. */
 export interface ReadonlyLWWRegister<V> {
-  /** Undefined until somebody has set it. */
+  /** The current value, or undefined until set. */
   readonly value: V | undefined
-  /** The number of the latest change; 0 at first. */
+  /** The local change number, which starts at 0 and rises with each change, whether written here or merged. */
   readonly changes: number
-  /** Equal for equal content. */
+  /** A hash of the state, for comparing replicas. */
   readonly digest: Digest
-  /** The value; null while it is undefined. */
+  /** Returns the value, or null if unset. */
   toJSON(): V | null
 }
 
 /**
- * One value of which the last writer wins, by the stamps of hybrid clocks.
+ * A single value for which the last writer wins, by hybrid clock timestamps.
  * Source: LWW-Register (Shapiro et al., 2011).
  */
 export class LWWRegister<V> implements Crdt, ReadonlyLWWRegister<V> {
-  /** What nodes call the type. */
+  /** The type's name in messages and stores. */
   static readonly typeName = 'LWWRegister'
   readonly #replica: Replica
   readonly #index = new ChangeIndex<Content<V>>((content, hash) => {
@@ -53,12 +53,12 @@ export class LWWRegister<V> implements Crdt, ReadonlyLWWRegister<V> {
     this.#replica = replica
   }
 
-  /** A value in which nothing was written yet; `replica` writes to it. */
+  /** Creates an empty instance that writes as `replica`. */
   static create<V>(replica: Replica): LWWRegister<V> {
     return new LWWRegister<V>(replica)
   }
 
-  /** That of the class. */
+  /** The type's name in messages and stores. */
   get typeName(): string {
     return LWWRegister.typeName
   }
@@ -75,7 +75,7 @@ export class LWWRegister<V> implements Crdt, ReadonlyLWWRegister<V> {
     return this.#index.digest
   }
 
-  /** Throws `INVALID_VALUE` unless the value is plain data and not too large. */
+  /** Sets the value. Throws `INVALID_VALUE` unless it is plain data within the size limit. */
   set(value: V): void {
     checkUserValue(value, this.#replica.valueBytesMax ?? VALUE_BYTES_MAX)
     this.#write(keptCopy(value, this.#replica), this.#replica.stamp())

@@ -6,25 +6,25 @@ import type { ByteReader } from './wire/byte-reader.ts'
 import type { ByteWriter } from './wire/byte-writer.ts'
 import { malformed } from './wire/wire-error.ts'
 
-/** A register as readers see it. */
+/** A read-only view of a register. */
 export interface ReadonlyMaxRegister {
-  /** Undefined until somebody has set it. */
+  /** The current value, or undefined until set. */
   readonly value: number | undefined
-  /** The number of the latest change; 0 at first. */
+  /** The local change number, which starts at 0 and rises with each change, whether written here or merged. */
   readonly changes: number
-  /** Equal for equal content. */
+  /** A hash of the state, for comparing replicas. */
   readonly digest: Digest
-  /** The value; null while it is undefined. */
+  /** Returns the value, or null if unset. */
   toJSON(): number | null
 }
 
 /**
- * The largest number anybody has set: a high-water mark, a version, a deadline that only moves back.
- * Not for counting: two who add one to the same value have added one.
+ * The largest number that any replica has set, such as a high-water mark, version or extendable deadline. Do not count
+ * with it: two concurrent increments would add only one.
  * Source: max register (Aspnes, Attiya, Censor-Hillel, 2009).
  */
 export class MaxRegister implements Crdt, ReadonlyMaxRegister {
-  /** What nodes call the type. */
+  /** The type's name in messages and stores. */
   static readonly typeName = 'MaxRegister'
   #value: number | undefined
   #changes = 0
@@ -33,12 +33,12 @@ export class MaxRegister implements Crdt, ReadonlyMaxRegister {
     compareByContent(this)
   }
 
-  /** A value in which nothing was written yet. */
+  /** Creates an unset register. */
   static create(_replica?: Replica): MaxRegister {
     return new MaxRegister()
   }
 
-  /** That of the class. */
+  /** The type's name in messages and stores. */
   get typeName(): string {
     return MaxRegister.typeName
   }
@@ -106,7 +106,7 @@ export class MaxRegister implements Crdt, ReadonlyMaxRegister {
 
   #raise(value: number): boolean {
     if (this.#value !== undefined && this.#value >= value) return false
-    // There is one zero.
+    // Adding 0 normalizes -0.
     this.#value = value + 0
     this.#changes++
     return true

@@ -4,38 +4,37 @@ import type { Path } from './internal/dot-wire.ts'
 import { elementKey } from './internal/element-key.ts'
 import { checkUserValue, keptCopy } from './internal/stamped.ts'
 
-/** A register as readers see it. */
+/** A read-only view of a register. */
 export interface ReadonlyMVRegister<V> {
-  /** What was set last: nothing at first, several values when they were set at the same time. */
+  /** The current values: none initially, several after concurrent writes. */
   readonly values: readonly V[]
-  /** The number of the latest change; 0 at first. */
+  /** The local change number, which starts at 0 and rises with each change, whether written here or merged. */
   readonly changes: number
-  /** Equal for equal content. */
+  /** A hash of the state, for comparing replicas. */
   readonly digest: Digest
-  /** The values. */
+  /** Returns `values`. */
   toJSON(): readonly V[]
 }
 
 /**
- * A register that loses nothing: values that were set without knowledge of each other stand side by side,
- * in the same order everywhere, until somebody who sees them sets the next one. For those who would
- * rather merge by hand than have one writer win, as in `LWWRegister`.
+ * A register that keeps all concurrently written values, in the same order on every replica, until a replica that has
+ * seen them writes again. Use it instead of `LWWRegister` to resolve conflicts yourself.
  * Source: MV-Register (Shapiro et al., 2011; Almeida, Shoker, Baquero, 2018).
  */
 export class MVRegister<V> extends DotList implements ReadonlyMVRegister<V> {
-  /** What nodes call the type. */
+  /** The type's name in messages and stores. */
   static readonly typeName = 'MVRegister'
 
   private constructor(replica: Replica) {
     super(replica)
   }
 
-  /** A value in which nothing was written yet; `replica` writes to it. */
+  /** Creates an empty instance that writes as `replica`. */
   static create<V>(replica: Replica): MVRegister<V> {
     return new MVRegister<V>(replica)
   }
 
-  /** That of the class. */
+  /** The type's name in messages and stores. */
   get typeName(): string {
     return MVRegister.typeName
   }
@@ -47,7 +46,10 @@ export class MVRegister<V> extends DotList implements ReadonlyMVRegister<V> {
     return [...values].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, value]) => value)
   }
 
-  /** Replaces all values that are here. Throws `INVALID_VALUE` unless it is plain data and not too large. */
+  /**
+   * Replaces all values that this replica has seen. Throws `INVALID_VALUE` unless `value` is plain data within the size
+   * limit.
+   */
   set(value: V): void {
     this.checkOpen()
     checkUserValue(value, this.store.valueBytesMax)

@@ -2,30 +2,29 @@ import type { Digest, Replica } from './crdt.ts'
 import type { Dotted, DottedType } from './dotted.ts'
 import { DottedMap } from './dotted-map.ts'
 
-/** A map of replicated values as readers see it. Do not change it while you go through it. */
+/** A read-only view of a map of replicated values. Do not update it while iterating. */
 export interface ReadonlyORMap<K extends string, V> {
-  /** Keys that have a value. */
+  /** The number of entries. */
   readonly size: number
-  /** The number of the latest change; 0 at first. */
+  /** The local change number, which starts at 0 and rises with each change, whether written here or merged. */
   readonly changes: number
-  /** Equal for equal content. */
+  /** A hash of the state, for comparing replicas. */
   readonly digest: Digest
-  /** The value of `key`, to be read; undefined when there is nothing in it. */
+  /** Returns the nested CRDT for reading, or undefined if it is empty. */
   get(key: K): V | undefined
-  /** True when `key` has a value. */
+  /** Returns whether `key` has a value. */
   has(key: K): boolean
-  /** The keys that have a value, in no particular order. */
+  /** Iterates over the keys, in no particular order. */
   keys(): IterableIterator<K>
-  /** Keys with their values, in the order of `keys`. */
+  /** Iterates over `[key, value]` pairs, in `keys` order. */
   entries(): IterableIterator<[K, V]>
-  /** The entries as plain data. */
+  /** Returns the entries as plain data. */
   toJSON(): Record<K, unknown>
 }
 
 /**
- * A map whose values are replicated values themselves, of one type: sets, registers, flags, counters, or
- * again maps. Writes to the same key are merged as the type says. Removing a key undoes all that is seen
- * of its value; what others write to it at the same time stays, and nothing but that.
+ * A map of nested CRDTs of one type: sets, registers, flags, counters or maps. Writes to the same key merge by that
+ * type's rules. Removing a key undoes the writes that this replica has seen; only concurrent writes survive.
  * Source: maps of causal data types (Almeida, Shoker, Baquero, 2018), as in Riak data types.
  *
  * ```ts
@@ -37,7 +36,7 @@ export class ORMap<K extends string, V extends Dotted>
   extends DottedMap<K, V>
   implements ReadonlyORMap<K, V>
 {
-  /** What nodes call the type; that of its values is part of it. */
+  /** The type's name in messages and stores, such as `ORMap<ORSet>`. */
   readonly typeName: string
 
   private constructor(replica: Replica, type: DottedType<V>, typeName: string) {
@@ -45,7 +44,7 @@ export class ORMap<K extends string, V extends Dotted>
     this.typeName = typeName
   }
 
-  /** The type of maps whose values are of `type`. */
+  /** Returns the type of maps whose values are of `type`. */
   static of<K extends string, V extends Dotted>(type: DottedType<V>): DottedType<ORMap<K, V>> {
     const typeName = `ORMap<${type.typeName}>`
     if (!mapTypes.has(type))
@@ -65,9 +64,8 @@ export class ORMap<K extends string, V extends Dotted>
   }
 
   /**
-   * Has `modify` change the value of `key`, a new one when there is none; returns what it returns. The
-   * value is open to changes only while `modify` runs. Throws `INVALID_MAP_KEY` unless the key is a text of
-   * 1 to 1000 characters.
+   * Calls `modify` with the value of `key`, created if needed, and returns the result. The value is writable only
+   * during the call. Throws `INVALID_MAP_KEY` unless the key has 1 to 1,000 characters.
    */
   update<R>(key: K, modify: (value: V) => R): R {
     return this.modify(key, modify)
@@ -79,5 +77,5 @@ export class ORMap<K extends string, V extends Dotted>
   }
 }
 
-/** By the type of their values. Two objects with one name would count as different custom types. */
+/** Map types, cached by nested type. Two objects with one name would count as different custom types. */
 const mapTypes = new WeakMap<object, DottedType<Dotted>>()

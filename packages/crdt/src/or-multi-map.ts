@@ -2,23 +2,23 @@ import type { Digest, Replica } from './crdt.ts'
 import { DottedMap } from './dotted-map.ts'
 import { ORSet, type ReadonlyORSet } from './or-set.ts'
 
-/** A map of sets as readers see it. Do not change it while you go through it. */
+/** A read-only view of a map of sets. Do not update it while iterating. */
 export interface ReadonlyORMultiMap<K extends string, E> {
-  /** Keys that have an element. */
+  /** The number of keys with elements. */
   readonly size: number
-  /** The number of the latest change; 0 at first. */
+  /** The local change number, which starts at 0 and rises with each change, whether written here or merged. */
   readonly changes: number
-  /** Equal for equal content. */
+  /** A hash of the state, for comparing replicas. */
   readonly digest: Digest
-  /** The elements of `key`; undefined when there are none. */
+  /** Returns the elements of `key`, or undefined if there are none. */
   get(key: K): ReadonlyORSet<E> | undefined
-  /** True when `key` has an element. */
+  /** Returns whether `key` has any elements. */
   has(key: K): boolean
-  /** The keys that have an element, in no particular order. */
+  /** Iterates over the keys with elements, in no particular order. */
   keys(): IterableIterator<K>
-  /** Keys with their elements, in the order of `keys`. */
+  /** Iterates over `[key, elements]` pairs, in `keys` order. */
   entries(): IterableIterator<[K, ReadonlyORSet<E>]>
-  /** A plain object with a copy of the elements. */
+  /** Copies the entries into a plain object of arrays. */
   toJSON(): Record<K, E[]>
 }
 
@@ -31,19 +31,19 @@ export class ORMultiMap<K extends string, E>
   extends DottedMap<K, ORSet<E>>
   implements ReadonlyORMultiMap<K, E>
 {
-  /** What nodes call the type. */
+  /** The type's name in messages and stores. */
   static readonly typeName = 'ORMultiMap'
 
   private constructor(replica: Replica) {
     super(replica, ORSet)
   }
 
-  /** A value in which nothing was written yet; `replica` writes to it. */
+  /** Creates an empty instance that writes as `replica`. */
   static create<K extends string, E>(replica: Replica): ORMultiMap<K, E> {
     return new ORMultiMap<K, E>(replica)
   }
 
-  /** That of the class. */
+  /** The type's name in messages and stores. */
   get typeName(): string {
     return ORMultiMap.typeName
   }
@@ -56,12 +56,12 @@ export class ORMultiMap<K extends string, E>
     return this.children()
   }
 
-  /** Adds an element to those of `key`. Throws `INVALID_MAP_KEY` and `INVALID_VALUE`. */
+  /** Adds an element to the set at `key`. Throws `INVALID_MAP_KEY` or `INVALID_VALUE`. */
   addBinding(key: K, element: E): void {
     this.modify(key, (elements) => elements.add(element))
   }
 
-  /** Removes an element from those of `key`. True when it was there. */
+  /** Removes an element from the set at `key`. Returns whether it was present. */
   removeBinding(key: K, element: E): boolean {
     return this.has(key) && this.modify(key, (elements) => elements.remove(element))
   }

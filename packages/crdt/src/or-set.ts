@@ -5,19 +5,19 @@ import type { Path } from './internal/dot-wire.ts'
 import { elementKey } from './internal/element-key.ts'
 import { checkUserValue, keptCopy } from './internal/stamped.ts'
 
-/** A set as readers see it. Do not change it while you go through it. */
+/** A read-only view of a set. Do not update it while iterating. */
 export interface ReadonlyORSet<E> {
-  /** How many elements there are. */
+  /** The number of elements. */
   readonly size: number
-  /** The number of the latest change; 0 at first. */
+  /** The local change number, which starts at 0 and rises with each change, whether written here or merged. */
   readonly changes: number
-  /** Equal for equal content. */
+  /** A hash of the state, for comparing replicas. */
   readonly digest: Digest
-  /** True when an element of equal content is in it. */
+  /** Returns whether the set has an element with equal content. */
   has(element: E): boolean
-  /** The elements, in no particular order. */
+  /** Iterates over the elements, in no particular order. */
   values(): IterableIterator<E>
-  /** A copy of the elements. */
+  /** Returns the elements in a new array. */
   toJSON(): E[]
 }
 
@@ -30,21 +30,21 @@ export interface ReadonlyORSet<E> {
  * Elements are plain data, compared by content; `add` copies them, and readers must not change them.
  */
 export class ORSet<E> extends Dotted implements ReadonlyORSet<E> {
-  /** What nodes call the type. */
+  /** The type's name in messages and stores. */
   static readonly typeName = 'ORSet'
-  /** Of each element its live dots, the latest first: one, but for additions at the same time. */
+  /** Each element's live additions, as a linked list, latest first. Only concurrent additions produce several. */
   readonly #elements = new Map<string, Dot>()
 
   private constructor(replica: Replica) {
     super(replica)
   }
 
-  /** A value in which nothing was written yet; `replica` writes to it. */
+  /** Creates an empty instance that writes as `replica`. */
   static create<E>(replica: Replica): ORSet<E> {
     return new ORSet<E>(replica)
   }
 
-  /** That of the class. */
+  /** The type's name in messages and stores. */
   get typeName(): string {
     return ORSet.typeName
   }
@@ -62,23 +62,23 @@ export class ORSet<E> extends Dotted implements ReadonlyORSet<E> {
   }
 
   /**
-   * Adds an element, also when it is there already: so it outlives removals elsewhere that have not
-   * seen this. Throws `INVALID_VALUE` unless it is plain data and not too large.
+   * Adds an element. Even if it was already present, it now survives concurrent removals. Throws `INVALID_VALUE` unless
+   * it is plain data within the size limit.
    */
   add(value: E): void {
     this.checkOpen()
     const key = elementKey(value, this.store.valueBytesMax)
     const superseded = this.#elements.get(key)
-    // A text that is in the set has been looked at before.
+    // Strings already in the set were validated earlier.
     if (superseded === undefined && key === value) checkUserValue(value, this.store.valueBytesMax)
-    // Nobody can remove what nobody else has seen.
+    // No peer can remove an addition that was never sent, so it needs no replacement.
     if (superseded !== undefined && this.store.isUnseen(superseded)) return
-    // First the addition, then what it supersedes: told in this order, nobody misses it in between.
+    // Add before removing the old additions, so that peers never see the element disappear.
     this.#elements.set(key, this.store.add(this.path, keptCopy(value, this.store.replica)))
     if (superseded !== undefined) this.#removeDots(superseded)
   }
 
-  /** Undoes all additions of the element seen here. True when it was in the set. */
+  /** Undoes the element's additions that this replica has seen. Returns whether it was present. */
   remove(value: E): boolean {
     this.checkOpen()
     const key = elementKey(value)
@@ -89,20 +89,20 @@ export class ORSet<E> extends Dotted implements ReadonlyORSet<E> {
     return true
   }
 
-  /** Removes all elements that are in it now, here; what others add at the same time stays. */
+  /** Removes all elements that this replica has seen. Concurrent additions survive. */
   clear(): void {
     this.checkOpen()
     this.wipe()
   }
 
-  /** Elements added or removed after number `since`. Long ago removed ones may be missing. */
+  /** Yields the elements added or removed after change `since`. Old removals may be missing. */
   *changedSince(since: number): Generator<E> {
     for (const dot of this.store.changedSince(since)) {
       if (dot.isLive || !this.has(dot.value as E)) yield dot.value as E
     }
   }
 
-  /** Whether the element is in it by additions after number `since` only; it may have been there before. */
+  /** Returns whether the element is present and all its live additions follow change `since`. Re-adding counts too. */
   addedSince(element: E, since: number): boolean {
     let dot = this.#elements.get(elementKey(element))
     if (dot === undefined) return false

@@ -2,48 +2,48 @@ import type { Digest, Replica } from './crdt.ts'
 import { DottedMap } from './dotted-map.ts'
 import { ResettableCounter } from './resettable-counter.ts'
 
-/** A map of counters as readers see it. Do not change it while you go through it. */
+/** A read-only view of a map of counters. Do not update it while iterating. */
 export interface ReadonlyPNCounterMap<K extends string> {
-  /** Keys that were counted. */
+  /** The number of counters. */
   readonly size: number
-  /** The number of the latest change; 0 at first. */
+  /** The local change number, which starts at 0 and rises with each change, whether written here or merged. */
   readonly changes: number
-  /** Equal for equal content. */
+  /** A hash of the state, for comparing replicas. */
   readonly digest: Digest
-  /** What was counted for `key`; undefined when nothing was, or it was removed. */
+  /** Returns the count for `key`, or undefined if it is absent. */
   get(key: K): number | undefined
-  /** True when `key` was counted; the count may be 0. */
+  /** Returns whether `key` has a counter, even one at 0. */
   has(key: K): boolean
-  /** The keys that were counted, in no particular order. */
+  /** Iterates over the keys, in no particular order. */
   keys(): IterableIterator<K>
-  /** Keys with their counts, in the order of `keys`. */
+  /** Iterates over `[key, count]` pairs, in `keys` order. */
   entries(): IterableIterator<[K, number]>
-  /** A plain object with the counts. */
+  /** Returns the counts as a plain object. */
   toJSON(): Record<K, number>
 }
 
 /**
- * A counter for each key, up and down. Removing a key undoes what is counted there; see
- * `ResettableCounter` for what becomes of replicas that count at the same time.
+ * A map of counters that go up and down. Removing a key resets its counter; see `ResettableCounter` for the effect on
+ * concurrent updates.
  * Source: maps with embedded counters, as in Riak data types.
  */
 export class PNCounterMap<K extends string>
   extends DottedMap<K, ResettableCounter>
   implements ReadonlyPNCounterMap<K>
 {
-  /** What nodes call the type. */
+  /** The type's name in messages and stores. */
   static readonly typeName = 'PNCounterMap'
 
   private constructor(replica: Replica) {
     super(replica, ResettableCounter)
   }
 
-  /** A value in which nothing was written yet; `replica` writes to it. */
+  /** Creates an empty instance that writes as `replica`. */
   static create<K extends string>(replica: Replica): PNCounterMap<K> {
     return new PNCounterMap<K>(replica)
   }
 
-  /** That of the class. */
+  /** The type's name in messages and stores. */
   get typeName(): string {
     return PNCounterMap.typeName
   }
@@ -56,12 +56,14 @@ export class PNCounterMap<K extends string>
     for (const [key, counter] of this.children()) yield [key, counter.value]
   }
 
-  /** Adds `by`, an integer of at least 0. Throws `INVALID_INCREMENT` for others, and `INVALID_MAP_KEY`. */
+  /** Adds `by`, a non-negative integer, to the key's counter. Throws `INVALID_INCREMENT` or `INVALID_MAP_KEY`. */
   increment(key: K, by = 1): void {
     this.modify(key, (counter) => counter.increment(by))
   }
 
-  /** Takes away `by`, an integer of at least 0. Throws `INVALID_INCREMENT` for others, and `INVALID_MAP_KEY`. */
+  /**
+   * Subtracts `by`, a non-negative integer, from the key's counter. Throws `INVALID_INCREMENT` or `INVALID_MAP_KEY`.
+   */
   decrement(key: K, by = 1): void {
     this.modify(key, (counter) => counter.decrement(by))
   }

@@ -1,48 +1,48 @@
 import type { Digest, Replica } from './crdt.ts'
 import { SlotCounter } from './internal/slot-counter.ts'
 
-/** A counter as readers see it. */
+/** A read-only view of a counter. */
 export interface ReadonlyPNCounter {
-  /** What all replicas counted up, less what they counted down; exact up to 2^53 - 1. */
+  /** All replicas' increments minus their decrements; exact up to 2^53 - 1. */
   readonly value: number
-  /** The number of the latest change; 0 at first. */
+  /** The local change number, which starts at 0 and rises with each change, whether written here or merged. */
   readonly changes: number
-  /** Equal for equal content. */
+  /** A hash of the state, for comparing replicas. */
   readonly digest: Digest
-  /** The value. */
+  /** Returns `value`. */
   toJSON(): number
 }
 
 /**
- * A counter that goes up and down, below 0 too. Each replica counts both ways in a slot of its own. For
- * one that must not go below a bound there is `BoundedCounter`.
- * Source: PN-Counter (Shapiro, Preguiça, Baquero, Zawirski: "A comprehensive study of convergent and
- * commutative replicated data types", 2011).
+ * A counter that goes up and down, even below 0. Each replica keeps its own totals of increments and decrements. To
+ * enforce a lower bound, use `BoundedCounter`.
+ * Source: PN-Counter (Shapiro, Preguiça, Baquero, Zawirski: "A comprehensive study of convergent and commutative
+ * replicated data types", 2011).
  */
 export class PNCounter extends SlotCounter implements ReadonlyPNCounter {
-  /** What nodes call the type. */
+  /** The type's name in messages and stores. */
   static readonly typeName = 'PNCounter'
 
   private constructor(replica: Replica) {
     super(replica, 'GrowsAndShrinks')
   }
 
-  /** A value in which nothing was written yet; `replica` writes to it. */
+  /** Creates an empty instance that writes as `replica`. */
   static create(replica: Replica): PNCounter {
     return new PNCounter(replica)
   }
 
-  /** That of the class. */
+  /** The type's name in messages and stores. */
   get typeName(): string {
     return PNCounter.typeName
   }
 
-  /** Adds `by`, an integer of at least 0. Throws `INVALID_INCREMENT` for others. */
+  /** Adds `by`. Throws `INVALID_INCREMENT` unless it is a non-negative integer. */
   increment(by = 1): void {
     this.add(by, 0)
   }
 
-  /** Takes away `by`, an integer of at least 0. Throws `INVALID_INCREMENT` for others. */
+  /** Subtracts `by`. Throws `INVALID_INCREMENT` unless it is a non-negative integer. */
   decrement(by = 1): void {
     this.add(0, by)
   }

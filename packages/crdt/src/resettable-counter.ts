@@ -4,41 +4,40 @@ import type { Dot } from './internal/author.ts'
 import { DotList } from './internal/dot-list.ts'
 import type { Path } from './internal/dot-wire.ts'
 
-/** A counter as readers see it. */
+/** A read-only view of a counter. */
 export interface ReadonlyResettableCounter {
-  /** What was counted since the last reset; exact up to 2^53 - 1. */
+  /** The count since the last reset; exact up to 2^53 - 1. */
   readonly value: number
-  /** The number of the latest change; 0 at first. */
+  /** The local change number, which starts at 0 and rises with each change, whether written here or merged. */
   readonly changes: number
-  /** Equal for equal content. */
+  /** A hash of the state, for comparing replicas. */
   readonly digest: Digest
-  /** The value. */
+  /** Returns `value`. */
   toJSON(): number
 }
 
 /**
- * A counter that goes up and down and can be set back to 0; the kind of counter that stands in maps,
- * where removing its key is a reset. Replicas that count while another resets are not undone: each
- * keeps all it has counted itself since the last reset it knew of, and what it took over at that moment from
- * a replica that is gone. Where nothing is ever reset, `PNCounter` takes less.
+ * A counter that goes up and down and can be reset to 0. It can be nested in a map, where removing its key resets it. A
+ * replica that counts concurrently with a reset keeps its whole count since the last reset it saw. Counts concurrently
+ * taken over from a stopped replica also survive. Without resets, `PNCounter` is cheaper.
  * Source: the embedded counter of Riak data types; causal counters (Almeida, Shoker, Baquero, 2018).
  */
 export class ResettableCounter extends DotList implements ReadonlyResettableCounter {
-  /** What nodes call the type. */
+  /** The type's name in messages and stores. */
   static readonly typeName = 'ResettableCounter'
-  /** Undefined: to be added up. */
+  /** The cached value, or undefined if stale. */
   #sum: number | undefined
 
   private constructor(replica: Replica) {
     super(replica)
   }
 
-  /** A value in which nothing was written yet; `replica` writes to it. */
+  /** Creates an empty instance that writes as `replica`. */
   static create(replica: Replica): ResettableCounter {
     return new ResettableCounter(replica)
   }
 
-  /** That of the class. */
+  /** The type's name in messages and stores. */
   get typeName(): string {
     return ResettableCounter.typeName
   }
@@ -51,17 +50,17 @@ export class ResettableCounter extends DotList implements ReadonlyResettableCoun
     return this.#sum
   }
 
-  /** Adds `by`, an integer of at least 0. Throws `INVALID_INCREMENT` for others. */
+  /** Adds `by`. Throws `INVALID_INCREMENT` unless it is a non-negative integer. */
   increment(by = 1): void {
     this.#add(by, by)
   }
 
-  /** Takes away `by`, an integer of at least 0. Throws `INVALID_INCREMENT` for others. */
+  /** Subtracts `by`. Throws `INVALID_INCREMENT` unless it is a non-negative integer. */
   decrement(by = 1): void {
     this.#add(by, -by)
   }
 
-  /** Undoes all that is counted here; what others count at the same time stays. */
+  /** Resets the counter to 0. Replicas that count concurrently keep their counts. */
   reset(): void {
     this.checkOpen()
     this.wipe()
@@ -108,8 +107,6 @@ export class ResettableCounter extends DotList implements ReadonlyResettableCoun
     this.replace(mine, counted)
   }
 
-  // ---- replicas that are gone ----
-
   protected override get counts(): boolean {
     return true
   }
@@ -132,7 +129,8 @@ export class ResettableCounter extends DotList implements ReadonlyResettableCoun
   protected override absorb(gone: string): boolean {
     const holders = [...this.dots].filter((dot) => countsIn(dot).some(isOf(gone)))
     const [holder] = holders
-    // Two that took over the same at the same time: it has to be known for ever that it counts once.
+    // If two replicas concurrently took over the same count, keep both records permanently, so that it counts only
+    // once.
     if (holder === undefined || holders.length > 1) return false
     const [own, ...taken] = countsIn(holder)
     const absorbed = taken.find(isOf(gone))
@@ -153,8 +151,8 @@ export class ResettableCounter extends DotList implements ReadonlyResettableCoun
   }
 
   /**
-   * The latest count that is known of each replica, be it from itself or from who took it over. Of two dots of
-   * one replica, that with the greater number counts.
+   * Returns each replica's latest known count, including counts that other replicas took over. The higher dot number
+   * wins.
    */
   #counts(): ReadonlyMap<string, Count> {
     const latest = new Map<string, Dot>()
@@ -174,24 +172,24 @@ export class ResettableCounter extends DotList implements ReadonlyResettableCoun
 }
 
 /**
- * What a dot says: what its replica has counted; and where it has taken over from others, then three for each of
- * them, by name: which replica, the number of its dot, and what it had counted.
+ * A dot's payload: its replica's count, then a triple (id, dot number, count) for each replica taken over, sorted by
+ * id.
  */
 type Counted = number | readonly (number | string)[]
 
-/** What `replica` had counted when it added its dot `number`. */
+/** The count of `replica` as of its write `number`. */
 interface Count {
   readonly replica: string
   readonly number: number
   readonly count: number
 }
 
-/** Whoever says something else of the same dot is wrong; even then all must agree. */
+/** Compares two counts by write number, then by count, so that replicas converge even on faulty input. */
 function isLater(a: Count, b: Count): boolean {
   return a.number > b.number || (a.number === b.number && a.count > b.count)
 }
 
-/** The first is that of the replica itself. */
+/** Decodes the counts stored in one write (dot), starting with that of the writing replica. */
 function countsIn({ author: { replica }, from, value }: Dot): readonly Count[] {
   if (typeof value === 'number') return [{ replica, number: from, count: value }]
   const [own, ...taken] = value as readonly [number, ...(number | string)[]]

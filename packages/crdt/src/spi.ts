@@ -1,4 +1,4 @@
-// For Troupe's own packages. It may change in any release.
+// Internal API for Troupe's packages. It may change in any release.
 import { BoundedCounter, dropEarlierSums } from './bounded-counter.ts'
 import type { Crdt } from './crdt.ts'
 import { Dotted, spentIn } from './dotted.ts'
@@ -24,14 +24,14 @@ export function dropEarlierLife(counter: SlotCounter | BoundedCounter, isOld: Is
     : dropEarlierCounts(counter, isOld)
 }
 
-/** Like `value.prune(gone, self)`, but a counter's later increments do not grow with the number of takeovers. */
+/** Prunes like `value.prune(gone, self)`, but keeps a counter's later deltas from growing with each pruned replica. */
 export function takeOver(value: Crdt, gone: string, self: string): boolean {
   return value instanceof SlotCounter
     ? takeOverCounts(value, gone)
     : value.prune?.(gone, self) === true
 }
 
-/** The replicas whose ids an `OR` type keeps, although everything that they added was removed. */
+/** Returns the replicas whose ids an `OR` type keeps although all their additions were removed. */
 export function spentReplicas(value: Crdt | undefined): readonly string[] {
   return value instanceof Dotted ? spentIn(value) : []
 }

@@ -3,17 +3,17 @@ import type { Codec } from './wire/codec.ts'
 import { map, string, uint } from './wire/combinators.ts'
 import { malformed } from './wire/wire-error.ts'
 
-/** How two versions stand to each other. `Concurrent`: each knows something the other does not. */
+/** The causal order of two versions. `Concurrent` means that each has updates the other lacks. */
 export type Ordering = 'Same' | 'Before' | 'After' | 'Concurrent'
 
 /**
- * Counts the steps of each of several writers, and so tells which of two states knows more. Immutable;
- * a writer that is not in it has made no step. Source: version vectors (Parker et al., 1983).
+ * An immutable count of updates per writer, which orders states causally. A missing writer counts as 0. Source: version
+ * vectors (Parker et al., 1983).
  */
 export class VersionVector {
-  /** Nobody has made a step. */
+  /** The vector with no updates. */
   static readonly empty: VersionVector = new VersionVector(new Map())
-  /** For `encode` and `decode` of `@troupe/crdt/wire`. Equal versions have equal bytes. */
+  /** The codec for `@troupe/crdt/wire`. Equal versions have equal bytes. */
   static readonly codec: Codec<VersionVector> = {
     write: (writer, version) => stepsCodec.write(writer, new Map(version.#inOrder())),
     read: (reader) => {
@@ -33,32 +33,32 @@ export class VersionVector {
     this.#steps = steps
   }
 
-  /** `steps`: writer to number of steps; zeros are left out. */
+  /** Creates a vector from each writer's update count, omitting zeros. */
   static of(steps: ReadonlyMap<string, number>): VersionVector {
     return new VersionVector(new Map([...steps].filter(([, count]) => count > 0)))
   }
 
-  /** How many writers have made steps. */
+  /** The number of writers with updates. */
   get size(): number {
     return this.#steps.size
   }
 
-  /** Steps of one writer. */
+  /** Returns a writer's update count. */
   at(writer: string): number {
     return this.#steps.get(writer) ?? 0
   }
 
-  /** Writers with their steps, in no particular order. */
+  /** Iterates over `[writer, count]` pairs, in no particular order. */
   entries(): IterableIterator<[string, number]> {
     return this.#steps.entries()
   }
 
-  /** The version after one more step of `writer`. */
+  /** Returns a copy with the count of `writer` incremented. */
   increment(writer: string): VersionVector {
     return new VersionVector(new Map(this.#steps).set(writer, this.at(writer) + 1))
   }
 
-  /** Forgets a writer, who must never write again. */
+  /** Returns the vector without `writer`, which must never write again. */
   without(writer: string): VersionVector {
     if (!this.#steps.has(writer)) return this
     const steps = new Map(this.#steps)
@@ -66,7 +66,7 @@ export class VersionVector {
     return new VersionVector(steps)
   }
 
-  /** The version that knows what either knows; itself when the other one knows nothing new. */
+  /** Returns a vector with each writer's higher count, or `this` if nothing changes. */
   merge(that: VersionVector): VersionVector {
     let steps: Map<string, number> | undefined
     for (const [writer, count] of that.#steps) {
@@ -77,7 +77,7 @@ export class VersionVector {
     return steps === undefined ? this : new VersionVector(steps)
   }
 
-  /** How this version stands to that one. */
+  /** Returns this version's causal order relative to `that`. */
   compareTo(that: VersionVector): Ordering {
     const hasMore = this.#exceeds(that)
     const lacksSome = that.#exceeds(this)
@@ -85,7 +85,7 @@ export class VersionVector {
     return lacksSome ? 'Before' : 'Same'
   }
 
-  /** Steps by writer, in the order of their names. */
+  /** Returns the update counts, sorted by writer. */
   toJSON(): Record<string, number> {
     return Object.fromEntries(this.#inOrder())
   }
