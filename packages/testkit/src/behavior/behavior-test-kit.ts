@@ -16,21 +16,20 @@ import type { Effect, EffectOf, EffectType } from './effects.ts'
 import { RecordingCell } from './recording-cell.ts'
 import { TestInbox } from './test-inbox.ts'
 
-/** What a kit is made with; everything has a default. */
+/** The options of `BehaviorTestKit.create`. */
 export interface BehaviorTestKitOptions {
-  /** Turns on the defaults of that release, as in `defineApp`. */
+  /** Enables the given release's defaults, as in `defineApp`. */
   readonly defaults?: ActorSystemOptions['defaults']
-  /** The last part of the path of the behavior's actor. Default `test`. */
+  /** The actor's name. Default `test`. */
   readonly name?: string
   /** How long `runAsync` waits for each step of a handler's promise, in milliseconds of real time. Default 3000. */
   readonly waitMs?: number
 }
 
 /**
- * Runs one behavior by itself, message by message, within the call: no other actor runs, and no time
- * passes. What the behavior does through its context is noted as effects, in order; children and
- * whoever else it talks to are inboxes. Supervision, stash, timers, interceptors and signals are
- * those of the runtime.
+ * Runs one behavior synchronously, message by message: no other actor runs, and no time passes. Context calls are
+ * recorded in order as *effects*. Children and other recipients are inboxes. Supervision, stash, timers, interceptors
+ * and signals use the real runtime.
  *
  * ```ts
  * const kit = BehaviorTestKit.create(account())
@@ -39,12 +38,12 @@ export interface BehaviorTestKitOptions {
  * kit.expectNoEffects()
  * ```
  *
- * What stops the actor as a failure is thrown by the call that ran it.
+ * A failure that stops the actor is rethrown to the test.
  */
 export class BehaviorTestKit<in out M> {
   /** The actor's own address. */
   readonly ref: ActorRef<M>
-  /** What the actor was told, by itself or others, and has not handled: `runOne` and `runAll` let it. */
+  /** The actor's pending messages, which `runOne` and `runAll` handle. */
   readonly selfInbox: TestInbox<M>
   readonly #world: BehaviorWorld
   readonly #cell: RecordingCell
@@ -76,14 +75,12 @@ export class BehaviorTestKit<in out M> {
     return this.#world.system
   }
 
-  /** What was logged, by the actor and by the runtime. */
+  /** The logs of the actor and the runtime. */
   get logs(): CapturedLogs {
     return this.#world.logs
   }
 
-  // ---- running ----
-
-  /** Handles `message`, and what it unstashes. */
+  /** Handles `message` and any messages it unstashes. */
   run(message: M): void {
     this.#cell.turn(() => this.#cell.handle(message))
   }
@@ -99,7 +96,7 @@ export class BehaviorTestKit<in out M> {
     this.#cell.turn(() => this.#cell.handle(this.#cell.waiting.shift()))
   }
 
-  /** Handles the messages of `selfInbox` until there is none, those that come meanwhile included. */
+  /** Handles messages, including new arrivals, until `selfInbox` is empty. */
   runAll(): void {
     for (let count = 0; this.isAlive && this.#cell.waiting.length > 0; count++) {
       if (count >= RUN_MAX) {
@@ -112,12 +109,12 @@ export class BehaviorTestKit<in out M> {
     }
   }
 
-  /** As `run`, for handlers that return promises: resolves when the handler is done. */
+  /** Handles `message` like `run`, and awaits an async handler. */
   runAsync(message: M): Promise<void> {
     return this.#cell.turnAsync(() => this.#cell.handle(message), this.#waitMs)
   }
 
-  /** Handles the message that `create` makes around a reply address, and returns the inbox behind that address. */
+  /** Handles the request that `create` builds, and returns the inbox for its replies. */
   runAsk<Reply = never>(create: (replyTo: ActorRef<Reply>) => M): TestInbox<Reply> {
     const replies = this.createInbox<Reply>('replies')
     this.run(create(replies.ref))
@@ -125,9 +122,8 @@ export class BehaviorTestKit<in out M> {
   }
 
   /**
-   * Lets the actor hear a signal. `Terminated` and `ChildFailed` are about a ref that it watches: a
-   * child stops with it, and `watchWith` gets its message. `PostStop` stops the actor. `PreRestart`
-   * comes with a failure: run the message that brings it about.
+   * Delivers a signal. `Terminated` and `ChildFailed` require a watched ref; they stop it if it is a child, and deliver
+   * any `watchWith` message. `PostStop` stops the actor. To test `PreRestart`, run a message that fails.
    */
   signal(signal: Exclude<Signal, PreRestart>): void {
     const cell = this.#cell
@@ -176,8 +172,8 @@ export class BehaviorTestKit<in out M> {
   }
 
   /**
-   * Lets time pass: timers, receive timeouts, restarts after a pause; the behavior handles what they
-   * bring. While an async handler is under way its questions and its deadline go by it.
+   * Advances time, and handles due timers, receive timeouts and backoff restarts. This also counts toward a running
+   * async handler's deadline and ask timeouts.
    */
   advance(by: Duration): void {
     const cell = this.#cell
@@ -187,43 +183,39 @@ export class BehaviorTestKit<in out M> {
     else cell.turn(pass)
   }
 
-  // ---- what it is ----
-
   /** False once the actor has stopped. */
   get isAlive(): boolean {
     return !this.#cell.isTerminated
   }
 
-  /** What the last handler returned: `Behaviors.same` if it stayed as it was. */
+  /** The last handler's return value, such as `Behaviors.same`. */
   get returnedBehavior(): Behavior<M> {
     return this.#cell.returned as Behavior<M>
   }
 
-  /** What handles the next message, as it was returned: of a `setup` the setup, not what it made. */
+  /** The current behavior. For `Behaviors.setup`, this is the wrapper, not its result. */
   get currentBehavior(): Behavior<M> {
     return this.#cell.behavior as Behavior<M>
   }
 
-  /** The messages that the actor did not know what to do with. */
+  /** The messages that the actor left unhandled. */
   get unhandled(): readonly unknown[] {
     return this.#world.unhandled.events
       .filter(({ recipient }) => recipient.equals(this.ref))
       .map(({ message }) => message)
   }
 
-  // ---- whom it knows ----
-
-  /** An inbox for somebody the behavior talks to. */
+  /** Creates an inbox that stands in for another actor. */
   createInbox<T = never>(name = 'inbox'): TestInbox<T> {
     return new TestInbox<T>(new RecordingCell(this.#world, this.#world.system.guardianRef, name))
   }
 
-  /** What a child was told. */
+  /** Returns the inbox of messages sent to a child. */
   childInbox<C = never>(child: string | ActorRef<C>): TestInbox<C> {
     return new TestInbox<C>(this.#child(child))
   }
 
-  /** Runs a child by itself as well: its behavior starts with the first call. Its `selfInbox` is its inbox. */
+  /** Returns a kit for a child, starting its behavior on the first call. `selfInbox` holds the child's messages. */
   childKit<C = never>(child: string | ActorRef<C>): BehaviorTestKit<C> {
     const cell = this.#child(child)
     cell.startOnce()
@@ -241,39 +233,37 @@ export class BehaviorTestKit<in out M> {
     )
   }
 
-  // ---- what it did ----
-
-  /** True when there are effects that the test has not looked at. */
+  /** Whether any unconsumed effects remain. */
   get hasEffects(): boolean {
     return this.#cell.effects.length > 0
   }
 
-  /** Takes out the next effect; undefined when there is none. */
+  /** Consumes the next effect, if any. */
   retrieveEffect(): Effect<M> | undefined {
     return this.#cell.effects.shift() as Effect<M> | undefined
   }
 
-  /** Takes out all effects, oldest first. */
+  /** Consumes all effects, oldest first. */
   retrieveEffects(): Effect<M>[] {
     return this.#cell.effects.splice(0) as Effect<M>[]
   }
 
-  /** Takes out the next effect, which must have this `type` and at least these fields. */
+  /** Consumes the next effect, which must match every field of `expected`. */
   expectEffect<T extends EffectType>(expected: EffectPattern<M, T>): EffectOf<M, T> {
     return expectEffect<M, T>(this.ref.path, this.#cell.effects as Effect<M>[], expected)
   }
 
-  /** Takes out the next effect, which must have this `type`. */
+  /** Consumes the next effect, which must have this `type`. */
   expectEffectType<T extends EffectType>(type: T): EffectOf<M, T> {
     return this.expectEffect({ type } as EffectPattern<M, T>)
   }
 
-  /** Fails if there are effects that the test has not looked at. */
+  /** Fails if unconsumed effects remain. */
   expectNoEffects(): void {
     expectNoEffects(this.ref.path, this.#cell.effects)
   }
 
-  /** Runs `action` and expects that exactly so many lines like `expected` are logged in it. Returns what it returned. */
+  /** Runs `action`, returns its result, and asserts the exact number of log lines matching `expected`. */
   expectLogs<T>(expected: LogExpectation, action: () => T): T {
     const before = this.logs.records.length
     const result = action()

@@ -22,9 +22,8 @@ import { isDoneWithin } from '../real-time.ts'
 import { Recorder } from '../recorder.ts'
 
 /**
- * An actor system that is cranked by hand: its turns run in `drain`, its clock moves in `fire` and
- * `advance`, and all of it within the call. What cells do in it is what they do anywhere; only when
- * they do it is up to the test.
+ * An actor system that the test drives synchronously: `drain` runs actors, and `fire` and `advance` move the clock.
+ * Only the scheduling differs from production.
  */
 export class BehaviorWorld {
   readonly system: SystemCore
@@ -38,7 +37,7 @@ export class BehaviorWorld {
   #isDraining = false
   #wake: () => void = () => {}
 
-  /** `onFailed` hears of every failure, within the turn in which it happens. */
+  /** Calls `onFailed` synchronously for every actor failure. */
   constructor(onFailed: (event: ActorFailed) => void, defaults?: ActorSystemOptions['defaults']) {
     const soon = (turn: () => void): void => {
       this.#turns.push(turn)
@@ -62,7 +61,7 @@ export class BehaviorWorld {
     this.drain()
   }
 
-  /** Lets actors run until none has anything to do. */
+  /** Runs actors until all are idle. */
   drain(): void {
     if (this.#isDraining) return
     this.#isDraining = true
@@ -78,7 +77,7 @@ export class BehaviorWorld {
     }
   }
 
-  /** Drains whenever there is something to do, until `isOver`; false when `waitMs` of real time did not bring it. */
+  /** Runs actors until `isOver` holds. Returns false after `waitMs` of real time without activity. */
   async drainUntil(isOver: () => boolean, waitMs: number): Promise<boolean> {
     this.drain()
     while (!isOver()) {
@@ -91,13 +90,13 @@ export class BehaviorWorld {
     return true
   }
 
-  /** The timer that `start` starts. */
+  /** Calls `start`, and returns the timer that it started. */
   timerOf(start: () => void): TimerTask {
     start()
     return this.#latestTimer as TimerTask
   }
 
-  /** Lets one timer fire, ahead of all others. False when it is not running. */
+  /** Fires one timer ahead of all others. Returns false if it is not running. */
   fire(task: TimerTask): boolean {
     if (task.slot < 0) return false
     this.#clock.moveTo(task.deadlineMs)
@@ -106,7 +105,7 @@ export class BehaviorWorld {
     return true
   }
 
-  /** Lets time pass, from timer to timer; each fires when `around` says so. */
+  /** Advances time, calling `around` to fire each due timer. */
   advance(byMs: number, around: (fire: () => void) => void): void {
     const until = this.#clock.monotonicMs() + byMs
     for (let fired = 0; ; fired++) {
@@ -132,7 +131,6 @@ class HandClock implements Clock {
     return WALL_START_MS + Math.floor(this.#nowMs)
   }
 
-  /** Never back. */
   moveTo(nowMs: number): void {
     this.#nowMs = Math.max(this.#nowMs, nowMs)
   }

@@ -3,10 +3,10 @@ import { indented, section } from '../expectation-text.ts'
 import { differences, matches, show } from '../matching.ts'
 import type { Effect, EffectOf, EffectType } from './effects.ts'
 
-/** An effect as a test expects it: its `type`, and as many of its fields as matter. */
+/** An expected effect: its `type`, and any fields to check. */
 export type EffectPattern<M, T extends EffectType> = { readonly type: T } & Partial<EffectOf<M, T>>
 
-/** Takes the next effect out of `effects`; throws when it is not the expected one. */
+/** Consumes the next effect, and throws unless it matches `expected`. */
 export function expectEffect<M, T extends EffectType>(
   who: string,
   effects: Effect<M>[],
@@ -33,7 +33,6 @@ export function expectEffect<M, T extends EffectType>(
   )
 }
 
-/** Throws when there are effects left. */
 export function expectNoEffects(who: string, effects: readonly Effect<unknown>[]): void {
   if (effects.length === 0) return
   throw new TestKitError(
@@ -45,7 +44,7 @@ export function expectNoEffects(who: string, effects: readonly Effect<unknown>[]
   )
 }
 
-/** The fields of `effect` that `expected` speaks of. */
+/** Returns the fields of `effect` that `expected` also has. */
 function pick(effect: object, expected: object): object {
   const fields = Object.keys(expected).filter((key) => key in effect)
   return Object.fromEntries(

@@ -1,8 +1,8 @@
 import type { ActorRef, Behavior, SpawnOptions } from '@troupe/actor'
 
 /**
- * What a behavior did through its context, as `BehaviorTestKit` notes it, in order. `M`: the messages
- * of the behavior. Where something will come of it later, the effect lets it come at once.
+ * A context call that `BehaviorTestKit` recorded. `M` is the behavior's message type. Effects with a later outcome,
+ * such as timers, have methods that trigger it immediately.
  */
 export type Effect<M> =
   | Spawned
@@ -25,185 +25,185 @@ export type Effect<M> =
   | StashCleared
   | Failed
 
-/** The tag of an effect. */
+/** The `type` of an effect. */
 export type EffectType = Effect<never>['type']
 
-/** The effect with that tag. */
+/** The effect whose `type` is `T`. */
 export type EffectOf<M, T extends EffectType> = Extract<Effect<M>, { readonly type: T }>
 
 /** A child with a name was started. It does not run; see `childInbox` and `childKit`. */
 export type Spawned = { readonly type: 'Spawned' } & SpawnedChild
 
-/** A child got a generated name. */
+/** A child was spawned with a generated name. */
 export type SpawnedAnonymous = { readonly type: 'SpawnedAnonymous' } & SpawnedChild
 
-/** A child, and what it was started with. */
+/** A spawned child and its spawn arguments. */
 export interface SpawnedChild {
-  /** The last part of its path. */
+  /** The child's name. */
   readonly name: string
-  /** Its address. */
+  /** The child's address. */
   readonly ref: ActorRef<never>
-  /** What it would do. */
+  /** The child's initial behavior. */
   readonly behavior: Behavior<never>
-  /** How it would be run; undefined when nothing was said. */
+  /** The spawn options, if any. */
   readonly options: SpawnOptions<never> | undefined
 }
 
-/** `context.stop` of a child. */
+/** Records a `context.stop` call. */
 export type Stopped = {
   readonly type: 'Stopped'
-  /** The child. */
+  /** The stopped child. */
   readonly ref: ActorRef<never>
 }
 
-/** `context.watch`. */
+/** Records a `context.watch` call. */
 export type Watched = {
   readonly type: 'Watched'
-  /** Who is watched. */
+  /** The watched actor. */
   readonly ref: ActorRef<never>
 }
 
-/** `context.watchWith`. */
+/** Records a `context.watchWith` call. */
 export type WatchedWith<M> = {
   readonly type: 'WatchedWith'
-  /** Who is watched. */
+  /** The watched actor. */
   readonly ref: ActorRef<never>
-  /** What the behavior gets in place of the signal. */
+  /** The message delivered instead of `Terminated`. */
   readonly message: M
 }
 
-/** `context.unwatch`. */
+/** Records a `context.unwatch` call. */
 export type Unwatched = {
   readonly type: 'Unwatched'
-  /** Who is not watched any more. */
+  /** The formerly watched actor. */
   readonly ref: ActorRef<never>
 }
 
-/** How often a timer delivers, and counted from when. */
+/** Whether and how a timer repeats. */
 export type TimerMode = 'Single' | 'FixedDelay' | 'FixedRate'
 
-/** A timer was started. It fires when the test says so: here, or in `kit.advance`. */
+/** A timer was started. Trigger it with `fire` or `kit.advance`. */
 export type TimerScheduled<M> = {
   readonly type: 'TimerScheduled'
-  /** What the timer is cancelled or replaced by. */
+  /** The timer's identifying key. */
   readonly key: string
-  /** What it delivers. */
+  /** The message to deliver. */
   readonly message: M
-  /** How it repeats. */
+  /** How the timer repeats. */
   readonly mode: TimerMode
-  /** Between two deliveries; of a single timer, until the only one. */
+  /** The interval, or a single timer's delay, in milliseconds. */
   readonly delayMs: number
-  /** Until the first delivery. */
+  /** Milliseconds until the first delivery. */
   readonly initialDelayMs: number
-  /** There was a timer under this key already. */
+  /** Whether a timer with this key was already active. */
   readonly replaced: boolean
 } & Fires
 
-/** `timers.cancel`, also of a key that has no timer. */
+/** Records a `timers.cancel` call, even for an unknown key. */
 export type TimerCancelled = {
   readonly type: 'TimerCancelled'
-  /** Which timer. */
+  /** The timer's key. */
   readonly key: string
 }
 
-/** `timers.cancelAll`. */
+/** Records a `timers.cancelAll` call. */
 export type AllTimersCancelled = { readonly type: 'AllTimersCancelled' }
 
-/** `context.setReceiveTimeout`. */
+/** Records a `context.setReceiveTimeout` call. */
 export type ReceiveTimeoutSet<M> = {
   readonly type: 'ReceiveTimeoutSet'
-  /** How long the silence has to be. */
+  /** The idle timeout in milliseconds. */
   readonly delayMs: number
-  /** What it brings. */
+  /** The message delivered on timeout. */
   readonly message: M
 } & Fires
 
-/** `context.cancelReceiveTimeout`. */
+/** Records a `context.cancelReceiveTimeout` call. */
 export type ReceiveTimeoutCancelled = { readonly type: 'ReceiveTimeoutCancelled' }
 
-/** `context.scheduleOnce`. */
+/** Records a `context.scheduleOnce` call. */
 export type Scheduled = {
   readonly type: 'Scheduled'
-  /** After how long. */
+  /** The delay in milliseconds. */
   readonly delayMs: number
-  /** Who gets it. */
+  /** The recipient. */
   readonly target: ActorRef<never>
-  /** What they get. */
+  /** The message to deliver. */
   readonly message: unknown
 } & Fires
 
-/** Something that time brings. */
+/** An effect whose timer the test can fire. */
 export interface Fires {
   /**
-   * Lets time pass until it is due, and lets it happen; the behavior handles what it gets. Fails when
-   * it cannot happen any more.
+   * Advances to the deadline, fires the timer, and runs the behavior on any resulting message. Fails if the timer is
+   * inactive.
    */
   fire(): void
 }
 
-/** `context.messageAdapter`. What `ref` is told waits in `kit.selfInbox`, adapted. */
+/** Records a `context.messageAdapter` call. Messages sent to `ref` appear, adapted, in `kit.selfInbox`. */
 export type MessageAdapterCreated = {
   readonly type: 'MessageAdapterCreated'
-  /** The address that the behavior gives away. */
+  /** The adapter's address. */
   readonly ref: ActorRef<never>
 }
 
 /**
- * `context.ask`. The question is in the inbox of its target; the answer is given here, or through the
- * reply address in the question (it waits in `kit.selfInbox` then). The first one counts.
+ * Records a `context.ask` call. The request is in the target's inbox. Reply with `respond`, or through the request's
+ * reply address, which queues the result in `kit.selfInbox`. Only the first reply counts.
  */
 export type AskInitiated = {
   readonly type: 'AskInitiated'
-  /** Who is asked. */
+  /** The request's recipient. */
   readonly target: unknown
-  /** The message with the reply address. */
+  /** The request, including its reply address. */
   readonly question: unknown
-  /** How long the behavior waits. */
+  /** The ask's timeout in milliseconds. */
   readonly timeoutMs: number
-  /** Gives the answer; the behavior handles what `onReply` makes of it. */
+  /** Replies, and runs the behavior on the result of `onReply`. */
   respond(reply: unknown): void
-  /** Lets the time of the question be up; the behavior handles what `onError` makes of ASK_TIMED_OUT. */
+  /** Fails the ask with ASK_TIMED_OUT, and runs the behavior on the result of `onError`. */
   timeout(): void
-  /** Lets the question fail for another reason. */
+  /** Fails the ask with `error`. */
   fail(error: unknown): void
 }
 
 /**
- * `context.pipeToSelf`. The outcome is given here; that of the promise itself waits in `kit.selfInbox`
- * when it comes first.
+ * Records a `context.pipeToSelf` call. Supply the outcome with `succeed` or `fail`. If the promise settles first, its
+ * outcome waits in `kit.selfInbox`.
  */
 export type PipeToSelfInitiated = {
   readonly type: 'PipeToSelfInitiated'
-  /** Whose outcome is piped. */
+  /** The piped promise. */
   readonly promise: Promise<unknown>
-  /** The behavior handles what `onValue` makes of `value`. */
+  /** Runs the behavior on `onValue(value)`. */
   succeed(value: unknown): void
-  /** The behavior handles what `onError` makes of `error`. */
+  /** Runs the behavior on `onError(error)`. */
   fail(error: unknown): void
 }
 
 /** A message was put into the stash. */
 export type Stashed<M> = {
   readonly type: 'Stashed'
-  /** What was put aside. */
+  /** The stashed message. */
   readonly message: M
 }
 
-/** Messages were taken out of the stash, by the behavior or by a restart; they are handled next, in the same run. */
+/** The behavior or a restart unstashed messages. They are handled next, in the same run. */
 export type Unstashed<M> = {
   readonly type: 'Unstashed'
-  /** In the order in which they are handled. */
+  /** The unstashed messages, in handling order. */
   readonly messages: readonly M[]
 }
 
-/** The stash was emptied; what was in it became dead letters. */
+/** The stash was cleared, and its messages became dead letters. */
 export type StashCleared = { readonly type: 'StashCleared' }
 
-/** The behavior failed, and supervision let the actor live on. One that stops it is thrown at the test instead. */
+/** The behavior failed, and supervision kept the actor alive. Fatal failures are rethrown to the test instead. */
 export type Failed = {
   readonly type: 'Failed'
-  /** What was thrown, or the promise rejected with. */
+  /** The thrown error or rejection reason. */
   readonly cause: unknown
-  /** What supervision made of it. */
+  /** The supervisor's decision. */
   readonly decision: 'Resume' | 'Restart'
 }

@@ -28,20 +28,19 @@ import type { Effect, TimerMode } from './effects.ts'
 import { recordingStash, ReplyRef } from './recording-facilities.ts'
 
 /**
- * A real cell that notes what its behavior does through the context, and does nothing by itself: what
- * it is told waits until the test takes it out or lets it be handled, and its behavior starts when
- * the test says so. Its children are of the same kind; most of them never start.
+ * An actor cell that records its behavior's context calls. It starts and handles messages only when the test triggers
+ * that. Its children are also recording cells, and usually never start.
  */
 export class RecordingCell extends ActorCell {
-  /** What it was told and has not handled, oldest first. */
+  /** The pending messages, oldest first. */
   readonly waiting: unknown[] = []
-  /** What its behavior did and the test has not looked at, oldest first. */
+  /** The recorded effects that the test has not consumed, oldest first. */
   readonly effects: Effect<unknown>[] = []
-  /** All children so far by name, those that have stopped included; of several with one name the last. */
+  /** The latest child of each name, including stopped children. */
   readonly family: Map<string, RecordingCell> = new Map()
-  /** What the last handler returned. */
+  /** The last handler's return value. */
   returned: unknown = Behaviors.same
-  /** What handles the next message, as far as handlers returned it. */
+  /** The initial behavior, or the latest one a handler switched to. */
   behavior: Behavior<unknown> = Behaviors.same
   readonly #world: BehaviorWorld
   #initial: Kind | undefined
@@ -53,23 +52,20 @@ export class RecordingCell extends ActorCell {
     this.#world = world
   }
 
-  // ---- what the test does ----
-
-  /** Starts `kind`, by default what it was spawned with. */
+  /** Starts the given behavior, by default the one passed to `spawn`. */
   start(kind: Kind | undefined = this.#initial): void {
     this.#isStarted = true
     this.behavior = asBehavior(kind ?? { tag: 'same' })
     this.turn(() => super.tellSystem(new SystemMessage('Start', undefined, kind)))
   }
 
-  /** Starts it if nobody did. */
   startOnce(): void {
     if (!this.#isStarted) this.start()
   }
 
   /**
-   * Lets `work` happen and everything that follows from it. Throws what stops the actor, and
-   * ASYNC_HANDLER when a handler returned a promise.
+   * Runs `work`, then all actors until idle. Rethrows a fatal failure, and throws ASYNC_HANDLER if a handler returned a
+   * promise.
    */
   turn(work: () => void): void {
     this.#begin(work)
@@ -83,7 +79,7 @@ export class RecordingCell extends ActorCell {
     this.#throwFatal()
   }
 
-  /** The same for handlers that return promises; waits at most `waitMs` of real time for each step of them. */
+  /** Runs like `turn`, but awaits an async handler, for up to `waitMs` of real time per step. */
   async turnAsync(work: () => void, waitMs: number): Promise<void> {
     this.#begin(work)
     if (!(await this.#world.drainUntil(() => !this.isAwaiting, waitMs))) {
@@ -95,7 +91,7 @@ export class RecordingCell extends ActorCell {
     this.#throwFatal()
   }
 
-  /** Lets `cause` put something into our mailbox, and handles that at once, ahead of what waits. */
+  /** Calls `cause`, and handles the messages it enqueues ahead of those already waiting. */
   play(cause: () => void): void {
     this.turn(() => this.handleWhatComesOf(cause))
   }
@@ -140,8 +136,6 @@ export class RecordingCell extends ActorCell {
     else this.#note({ type: 'Failed', cause, decision })
   }
 
-  // ---- what the runtime does ----
-
   override enqueue(entry: unknown): void {
     if (this.isTerminated || entry === undefined) super.enqueue(entry)
     else this.waiting.push(entry)
@@ -177,8 +171,6 @@ export class RecordingCell extends ActorCell {
     if (messages.length > 0) this.#note({ type: 'Unstashed', messages: messages.map(untold) })
     super.putBack(messages)
   }
-
-  // ---- the context ----
 
   override spawn<C>(behavior: Behavior<C>, name?: string, options?: SpawnOptions<C>): ActorRef<C> {
     const ref = super.spawn(behavior, name, options)
@@ -264,7 +256,7 @@ export class RecordingCell extends ActorCell {
     )
   }
 
-  /** Makes the load of a stored behavior wait for the test, because `create` cannot await it. */
+  /** Queues the signal that loads a stored behavior's state, because `BehaviorTestKit.create` cannot await the load. */
   override giveBack(kept: Special): void {
     if (kept.type === 'Signal') this.tellSpecial(kept)
     else super.giveBack(kept)
@@ -305,7 +297,7 @@ export class RecordingCell extends ActorCell {
       timeout: () => fail(timedOut(target, question, timeoutMs)),
       fail,
     })
-    // Targets that are no refs, such as entities, are not there to get it.
+    // A target that is not a ref may have no `tell`, and then does not receive the request.
     ;(target as Partial<ActorRef<unknown>>).tell?.(question)
   }
 
@@ -339,9 +331,7 @@ export class RecordingCell extends ActorCell {
     })
   }
 
-  // ---- notes ----
-
-  /** Notes an effect; its actions are there for the test, but not seen in comparisons and failures. */
+  /** Records an effect, hiding its methods from comparisons and failure messages. */
   #note(effect: Effect<unknown>): void {
     for (const action of ACTIONS) {
       if (action in effect) Object.defineProperty(effect, action, { enumerable: false })
@@ -360,7 +350,7 @@ export class RecordingCell extends ActorCell {
   }
 }
 
-/** What the effects can do. */
+/** The method names of effects. */
 const ACTIONS = ['fire', 'respond', 'timeout', 'fail', 'succeed'] as const
 
 function timedOut(target: unknown, question: unknown, timeoutMs: number): ActorError {

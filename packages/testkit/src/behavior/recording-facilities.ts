@@ -2,7 +2,7 @@ import type { StashBuffer } from '@troupe/actor'
 import { type ActorCell, FunctionRef } from '@troupe/actor/spi'
 import type { Effect } from './effects.ts'
 
-/** `stash`, with notes of what is put into it and thrown away; what is taken out passes the mailbox. */
+/** Wraps a stash to record `stash` and `clear` calls. `RecordingCell.putBack` records unstashing. */
 export function recordingStash(
   stash: StashBuffer<unknown>,
   note: (effect: Effect<unknown>) => void,
@@ -21,7 +21,7 @@ export function recordingStash(
   })
 }
 
-/** The address of one question of `context.ask`: what it is told first goes to the asker, the rest is too late. */
+/** The reply address of one `context.ask`. Replies after the first become dead letters. */
 export class ReplyRef extends FunctionRef {
   readonly #asker: ActorCell
   readonly #onError: (error: unknown) => unknown
@@ -46,7 +46,7 @@ export class ReplyRef extends FunctionRef {
     }
   }
 
-  /** The question has failed; false when it was settled before. */
+  /** Fails the ask. Returns false if it had already settled. */
   fail(error: unknown): boolean {
     if (this.#isSettled) return false
     this.#isSettled = true

@@ -7,50 +7,50 @@ import { BehaviorWorld } from './behavior-world.ts'
 import { RecordingCell } from './recording-cell.ts'
 
 /**
- * An address whose messages a test takes out one by one, in the order in which they were told.
- * Nothing waits: a message is there as soon as `tell` has returned.
+ * Collects messages for a test to consume in order. Delivery is synchronous: a message is available when `tell`
+ * returns.
  */
 export class TestInbox<in out M> {
-  /** The address. */
+  /** The inbox's address. */
   readonly ref: ActorRef<M>
   readonly #cell: RecordingCell
   readonly #taken: M[] = []
 
-  /** The messages that wait for `cell`. Tests get inboxes from their kit, or from `create`. @internal */
+  /** Wraps the pending messages of `cell`. Tests use `create` or `kit.createInbox`. @internal */
   constructor(cell: RecordingCell) {
     this.#cell = cell
     this.ref = cell
   }
 
-  /** An inbox that belongs to no kit. Its path is `/user/NAME`. */
+  /** Creates a standalone inbox at `/user/NAME`. */
   static create<M = never>(name = 'inbox'): TestInbox<M> {
     const world = new BehaviorWorld(() => {})
     return new TestInbox<M>(new RecordingCell(world, world.system.guardianRef, name))
   }
 
-  /** True when a message waits. */
+  /** Whether any message is waiting. */
   get hasMessages(): boolean {
     return this.messages.length > 0
   }
 
-  /** The messages that wait, oldest first. Looking at them leaves them there. */
+  /** The waiting messages, oldest first. Reading does not consume them. */
   get messages(): readonly M[] {
     return this.#cell.waiting.flatMap((entry) => messagesIn(entry) as M[])
   }
 
-  /** Takes out the next message; fails when none waits. */
+  /** Consumes the next message, or fails if there is none. */
   receiveMessage(): M {
     return this.#next('a message')
   }
 
-  /** Takes out all messages that wait, oldest first. */
+  /** Consumes all waiting messages, oldest first. */
   receiveAll(): M[] {
     const all: M[] = []
     while (this.hasMessages) all.push(this.receiveMessage())
     return all
   }
 
-  /** Takes out the next message, which must equal `expected`. */
+  /** Consumes the next message, which must equal `expected`. */
   expectMessage(expected: M): M {
     const wanted = show(expected)
     const message = this.#next(wanted)
@@ -58,7 +58,7 @@ export class TestInbox<in out M> {
     throw this.#unexpected(wanted, message, differences(message, expected))
   }
 
-  /** Takes out the next message, which must have this `type`. */
+  /** Consumes the next message, which must have this `type`. */
   expectMessageType<T extends (M & { readonly type: string })['type']>(
     type: T,
   ): Extract<M, { readonly type: T }> {
@@ -107,7 +107,7 @@ export class TestInbox<in out M> {
   }
 }
 
-/** What the actor would get: a message as it is, an adapted reply adapted, a timer's message. None for signals. */
+/** Unwraps a mailbox entry into the message that the actor would receive. Signals yield none. */
 function messagesIn(entry: unknown): readonly unknown[] {
   if (!(entry instanceof Special)) return [entry]
   switch (entry.type) {
