@@ -1,25 +1,25 @@
-/** Tells the calls of `node:crypto` that will call back from those that block. Both create the same async resources. */
+/** Distinguishes asynchronous `node:crypto` calls from blocking ones, which create the same async resources. */
 import nodeCrypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
 
 /** Whether the running call of `node:crypto` has a callback. */
 export function isCallbackCall(): boolean {
   if (hasCallback !== undefined) return hasCallback
-  // A module may have taken its reference before the test, so the stack has to name the function.
+  // A module may hold an unwrapped function from before the test, so inspect the stack.
   const { stackTraceLimit } = Error
   Error.stackTraceLimit = 20
   const frames = String(new Error().stack).split('\n')
   Error.stackTraceLimit = stackTraceLimit
   const ofNode = frames.slice(frames.findIndex(isOfNode))
   const caller = ofNode.findIndex((frame) => !isOfNode(frame))
-  // If Node.js is its own caller inside a promise, that is `promisify`.
+  // A call directly from `new Promise` indicates `promisify`.
   return (
     ofNode.slice(0, caller).some((frame) => ALWAYS_CALLS_BACK.test(frame)) ||
     /^\s*at new Promise\b/.test(ofNode[caller] ?? '')
   )
 }
 
-/** Done once and not undone: updating the bindings of ES modules is too slow for each run of a world. */
+/** Wraps the functions with optional callbacks, permanently: updating ES module bindings for each run is too slow. */
 export function watchCryptoCalls(): void {
   if (isWatching) return
   isWatching = true
@@ -47,6 +47,8 @@ let isWatching = false
 let hasCallback: boolean | undefined
 
 const OPTIONAL_CALLBACK = ['sign', 'verify', 'diffieHellman', 'encapsulate', 'decapsulate']
-/** `randomBytes` and `randomInt` with a callback use `randomFill`. */
+/**
+ * Matches stack frames of always-asynchronous functions. Asynchronous `randomBytes` and `randomInt` use `randomFill`.
+ */
 const ALWAYS_CALLS_BACK =
   /at (\S+\.)?(argon2|checkPrime|generateKey|generateKeyPair|generatePrime|hkdf|pbkdf2|randomFill|scrypt) /

@@ -1,4 +1,4 @@
-/** Decides whether `defaults` gives a test cluster the arbiter. A default must never cause a refusal. */
+/** Decides whether `defaults` enables a test cluster's arbiter. A default must never make valid settings invalid. */
 import { switchesOf } from '@troupe/actor/spi'
 import type { ClusterSettings } from '@troupe/cluster'
 import type { SimulatedNode, SimulatedNodeOptions } from './simulated-node.ts'
@@ -33,7 +33,7 @@ export function hasArbiterByDefault(
       )
     )
   } catch {
-    // A function of the options may need a running node. Any other error recurs when that node starts.
+    // An option callback may need a running node. Any other error recurs when that node starts.
     return false
   }
 }

@@ -2,24 +2,24 @@ import type { TracedMessage } from '@troupe/actor/spi'
 import { section } from '../expectation-text.ts'
 import { ago, lineOf, oneLine } from './message-text.ts'
 
-/** The messages around the faults of one run. The list of the last messages loses them if the scenario goes on. */
+/** Keeps the messages around each injected fault, which a long scenario would push out of the failure report. */
 export class Excerpt {
   readonly #now: () => number
   readonly #kept: Line[] = []
-  /** The latest lines that are not kept. */
+  /** The latest lines, buffered as context for the next fault. */
   #before: Line[] = []
   /** The latest notes, for a run without a fault. */
   #notes: Line[] = []
-  /** The disturbed messages that have not been received, each with the number of overtakers that are still shown. */
+  /** The held messages, each with how many more overtaking messages to show. */
   readonly #awaited = new Map<TracedMessage, number>()
-  /** The number of lines that are kept from now on. */
+  /** How many upcoming lines to keep. */
   #following = 0
 
   constructor(now: () => number) {
     this.#now = now
   }
 
-  /** A fault begins at this message or write. `isHeld`: the message will be received or dropped later. */
+  /** Records a fault at this message or write. `isHeld` means it is delivered or dropped later. */
   disturbed(traced: TracedMessage, isHeld: boolean): void {
     this.#add(() => `${isHeld ? 'fault on the way of' : 'fault at'} ${lineOf(traced)}`, true)
     if (isHeld) this.#awaited.set(traced, OVERTAKERS_MAX)
@@ -39,7 +39,7 @@ export class Excerpt {
     this.#add(() => lineOf(traced), isDisturbed)
   }
 
-  /** Something other than a message has happened. */
+  /** Records an event other than a message. */
   note(text: string, isFault: boolean): void {
     this.#notes = [...this.#notes, { at: this.#now(), text: () => text }].slice(-NOTES_MAX)
     this.#add(() => text, isFault)

@@ -8,11 +8,11 @@ export class FastForward {
   readonly #world: World
   readonly #nodes: readonly SimulatedNode[]
   readonly #isEager: boolean
-  /** The processes and fault count of the cluster when it was last seen, if it was healthy. */
+  /** A fingerprint of the running processes and fault count at the last check; undefined if unhealthy. */
   #healthy: string | undefined
   #healthySince = 0
 
-  /** With `isEager`, it waits for no recovery until a node or link has failed. */
+  /** With `isEager`, skipping needs no recovery period until a node or link has failed. */
   constructor(world: World, nodes: readonly SimulatedNode[], isEager: boolean = false) {
     this.#isEager = isEager
     this.#world = world
@@ -25,7 +25,7 @@ export class FastForward {
     const run = (forMs: number): Promise<void> =>
       world.sleep(Math.max(0, Math.min(forMs, end - world.now)))
     await run(Math.min(ms * SHARE_RUN, LEAD_IN_MS_MAX))
-    // Keys expire two round trips after the tick that ends a skip.
+    // Stop skipping early, because key expiry needs two round trips after its timer fires.
     const skipsUntil = this.#hasTimer(isExpiryTick) ? end - STEP_MS : end
     while (world.now < end && isDone?.() !== true) {
       if (this.#isStable() && world.now < skipsUntil && !this.#hasPendingWork()) {
@@ -54,7 +54,7 @@ export class FastForward {
     return now - this.#healthySince >= Math.max(RECOVERY_MS, ...margins)
   }
 
-  /** An ask or async handler may be waiting for a retry; skipping would run into its timeout. */
+  /** Detects a pending ask or async handler, which could time out if its retry were skipped. */
   #hasPendingWork(): boolean {
     return this.#hasTimer((task) => task.whenSkipped === 'Forbid')
   }
@@ -89,11 +89,11 @@ function whenSkipped(task: TimerTask): TimerTask['whenSkipped'] {
   return (task.message as { mustRun?(): boolean }).mustRun?.() === true ? undefined : rule
 }
 
-/** Entities and singleton instances are children of these actors, and do not match. */
+/** Matches the runtime's own actors, but not their children: entities and singleton instances. */
 const RUNTIME_ACTORS =
   /^\/system\/(cluster|cluster-receptionist|replicator|(sharding|singleton)-[^/]+)$/
 
-/** Their repeating timers, by key. A timer that is missing here makes skipping slow, never wrong. */
+/** How to skip each periodic runtime timer, by key. An omission makes skipping slow, never wrong. */
 const RUNTIME_TIMERS = new Map<string, TimerTask['whenSkipped']>([
   ['gossip', 'Postpone'],
   ['heartbeat', 'Postpone'],

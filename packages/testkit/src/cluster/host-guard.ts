@@ -8,15 +8,11 @@ import {
 } from './virtual-process.ts'
 
 /**
- * Keeps simulated code from learning anything of the real world.
+ * Keeps simulations deterministic: while one runs, the real clocks, timers and random functions throw. The first
+ * violation is also reported, because the test might not notice a failed actor.
  *
- * While a world runs, the clocks, timers and random numbers of the host throw when they are called:
- * one reading of the real clock, and the same seed no longer gives the same run. The first violation
- * is also reported, because an actor that fails only stops, and the test might not look.
- *
- * Whoever runs the tests needs the real clock meanwhile, so calls from vitest and from inside Node.js
- * pass, and so do those of a real actor system from before the world began, which may have just ended
- * and still have a turn or a timer to go. What code took out of the globals before is out of reach.
+ * Calls from the test runner and Node.js internals are allowed. So are those of an earlier real actor system, which may
+ * still have a turn or timer pending. References to globals captured earlier cannot be guarded.
  */
 export class HostGuard {
   readonly #report: (error: Error) => void
@@ -35,7 +31,7 @@ export class HostGuard {
     this.#report = report
   }
 
-  /** Guards from now on; returns how to end it. A host that is guarded already is left as it is. */
+  /** Patches the globals unless they are already guarded. Returns a function that restores them. */
   enter(): () => void {
     if (Object.hasOwn(globalThis.Math, GUARDED)) return () => {}
     const undo: (() => void)[] = []
@@ -89,7 +85,10 @@ export class HostGuard {
     }
   }
 
-  /** Allows everything while no simulated code runs: a mock server in this process may use the real clock. */
+  /**
+   * Lifts the guard during `work`, so an in-process mock server can use the real clock. No simulated code runs
+   * meanwhile.
+   */
   async suspendFor<T>(work: Promise<T>): Promise<T> {
     this.#isSuspended = true
     try {
@@ -117,7 +116,7 @@ export class HostGuard {
     })
   }
 
-  /** Returns the replacements if the call is to use them, undefined if it is to be real; or throws. */
+  /** Returns the virtual replacements, or undefined to allow the real call. Throws if it is forbidden. */
   #check(what: string): VirtualGlobals | undefined {
     if (this.#isSuspended) return undefined
     // A mock server in this process needs real timers to reply.
@@ -134,7 +133,7 @@ export class HostGuard {
   }
 }
 
-/** Whether the caller belongs to the host, to the test runner, or to a system that runs for real. */
+/** Returns whether the caller is Node.js, the test runner, or a real actor system. */
 function isOurs(stack: string): boolean {
   const frames = stack.split('\n').filter((line) => /^\s+at /.test(line))
   const caller = frames.find((line) => !OWN_FILES.test(line))
@@ -153,5 +152,5 @@ const GUARDED = Symbol.for('troupe.testkit.guarded')
 const OWN_FILES = /host-guard|virtual-process/
 const HOSTS = /\bnode:|[\\/]node_modules[\\/](?:@?vitest|@jest|jest-(?!mock)[^\\/]+)[\\/]/
 const REAL_PLATFORM = /[\\/]node-platform\.[jt]s\b/
-/** A system that is made for real in the midst of a world is a mistake. */
+/** Detects a real platform being created during a simulation, which is forbidden. */
 const MAKES_PLATFORM = /\bat nodePlatform \(/

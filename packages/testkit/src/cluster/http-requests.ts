@@ -23,14 +23,14 @@ export class HttpRequests {
     return this.hasPending && !this.#isCallerRunning
   }
 
-  /** Simulated code runs from now until the microtask queue is empty. */
+  /** Attributes execution to simulated code, rather than a mock server, until the microtask queue empties. */
   callerRuns(): void {
     if (!this.isServerBusy) return
     this.#isCallerRunning = true
     queueMicrotask(() => process.nextTick(() => (this.#isCallerRunning = false)))
   }
 
-  /** Intercepts the global `fetch` until the result is called. A test's own stub is left in place. */
+  /** Intercepts the global `fetch`, unless the test stubbed it. Returns an undo function. */
   intercept(): () => void {
     if (globalThis.fetch !== hostFetch) return () => {}
     globalThis.fetch = this.#fetch
@@ -69,7 +69,7 @@ export class HttpRequests {
   }
 }
 
-/** Reading a clone buffers the body. If that fails, the caller gets the error when it reads the body. */
+/** Buffers the body by reading a clone. Errors surface when the caller reads the body. */
 async function buffered(request: Promise<Response>): Promise<Response> {
   const response = await request
   await Promise.allSettled([response.clone().arrayBuffer()])

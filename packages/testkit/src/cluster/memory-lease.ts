@@ -13,7 +13,7 @@ export class MemoryLeases {
     return this.#holder
   }
 
-  /** The lease as the node sees it. */
+  /** Returns a node's handle to the lease. */
   for({ address }: UniqueAddress): Lease {
     return {
       acquire: () =>
@@ -30,12 +30,12 @@ export class MemoryLeases {
     }
   }
 
-  /** From now on what the node at `address` asks fails, or is never answered. */
+  /** Makes lease requests from `address` fail or hang. */
   cutOff(address: string, how: 'Fails' | 'IsSilent' = 'Fails'): void {
     this.#fates.set(address, how)
   }
 
-  /** Nobody has the lease, and everybody gets answers again. */
+  /** Releases the lease and undoes every `cutOff`. */
   reset(): void {
     this.#holder = undefined
     this.#fates.clear()

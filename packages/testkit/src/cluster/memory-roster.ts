@@ -1,15 +1,17 @@
 import type { Arbiter } from '@troupe/cluster'
 
-/** The arbiter's record for one test cluster. */
+/** A test cluster's in-memory membership record, accessed through `Arbiter`. */
 export class MemoryRoster {
-  /** Runs a request of `node` at the store. The store of a test app replaces it, to inject its faults. */
+  /** Executes a node's store request. A test app replaces this to inject store faults. */
   serve: <T>(node: string, act: () => Promise<T>, travel: () => Promise<void>) => Promise<T> = (
     _node,
     act,
   ) => act()
   #record: Awaited<ReturnType<Arbiter['read']>>
 
-  /** `travel` precedes each request and its reply. It does not resolve after the process has ended. */
+  /**
+   * Creates a node's arbiter. `travel` delays each request and reply, and never resolves once the process has ended.
+   */
   arbiterOf(node: string, travel: () => Promise<void>): Arbiter {
     const request = async <T>(act: () => T): Promise<T> => {
       await travel()
@@ -31,5 +33,5 @@ export class MemoryRoster {
   }
 }
 
-/** By world: the rosters of the simulated clusters that have `arbiter: true`. */
+/** The roster of each simulated `World` that uses an arbiter. */
 export const rosters: WeakMap<object, MemoryRoster> = new WeakMap()

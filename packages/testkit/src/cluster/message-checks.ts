@@ -13,7 +13,10 @@ export class MessageChecks {
     this.#report = report
   }
 
-  /** `isCalm`: no node is leaving or has just ended, which also stops actors. Returns whether to end a loop here. */
+  /**
+   * Checks a message, and returns whether it is in an endless loop. `isCalm` means no node shutdown could explain a
+   * stopped recipient.
+   */
   received(traced: TracedMessage, now: number, isCalm: boolean): boolean {
     const { id, to, sender, problem } = traced
     if (now !== this.#at) this.#lengths.clear()

@@ -36,10 +36,10 @@ import type {
 import type { SingleFaults } from './single-faults.ts'
 import { WriteLog } from './write-log.ts'
 
-/** Runs virtual time until `work` has resolved, or for `timeoutMs`. Resolves with whether it has. */
+/** Runs virtual time for up to `timeoutMs`, and returns whether `work` resolved. */
 type VirtualWait = (work: Promise<unknown>, timeoutMs: number) => Promise<boolean>
 
-/** Gets each message that is about to enter a mailbox, and returns whether it holds it. */
+/** Inspects a message before it enters a mailbox. Returns true to hold it. */
 type Interceptor = (traced: TracedMessage, held: () => HeldMessage) => boolean
 
 /**
@@ -50,13 +50,13 @@ type Interceptor = (traced: TracedMessage, held: () => HeldMessage) => boolean
 export class MessageLog {
   /** The test's clock. */
   now: () => number
-  /** Gets the exceptions that no supervisor handles, and the messages that could not cross a link. */
+  /** Called for unsupervised exceptions and unserializable messages. */
   onMistake: ((actor: string, error: unknown, isRetry?: boolean) => void) | undefined
-  /** Gets the log lines that the runtime has marked as mistakes of the app. */
+  /** Called for log lines that report an app's mistake. */
   onWarning: ((mistake: Mistake) => void) | undefined
-  /** Gets the warnings of `warnOfEmptyCheck`. */
+  /** Called with the warnings of `warnOfEmptyCheck`. */
   onEmptyCheck: ((text: string) => void) | undefined
-  /** Set by `endTest`. A later warning fails no test, which could no longer remove it from `errors`. */
+  /** Whether `endTest` ran. Later warnings do not fail the test, which can no longer clear them from `errors`. */
   hasTestEnded = false
   /** Turns on the checks of stored actors and of messages. See `TraceListener`. */
   isStrict = false
@@ -64,17 +64,16 @@ export class MessageLog {
   hasIntercepted = false
   /** Called after each handler of the app, and after each change of a replica. */
   onStep: ((step: string) => void) | undefined
-  /** Set by `exploreApp`, like the next three. */
+  /** The fault injector. `exploreApp` sets this and the next three fields. */
   faults: SingleFaults | undefined
   excerpt: Excerpt | undefined
   /** The uid of a crashing node whose replicated writes and calls are lost. */
   mutedNode: string | undefined
   afterWait: <T>(wait: Promise<T>) => Promise<T> = (wait) => wait
-  /** The names of the probes. */
   readonly probes: Set<string> = new Set()
-  /** For each system that has ended: what has happened to its node. */
+  /** How each ended system's node went down. */
   readonly #ended = new WeakMap<ActorSystem, string>()
-  /** The latest ends of nodes. */
+  /** The latest node crashes and shutdowns. */
   #ends: { readonly at: number; readonly text: string }[] = []
   /** The latest passivation of each actor. */
   readonly #passivations = new Map<string, { readonly at: number; readonly text: string }>()
@@ -82,19 +81,19 @@ export class MessageLog {
     (traced) => ({ at: this.now(), order: this.#count + 0.5, traced }),
     (address) => this.nodeNames.get(address) ?? address,
   )
-  /** By address. */
+  /** Node names by address. */
   readonly nodeNames: Map<string, string> = new Map()
   readonly #virtualWait: VirtualWait | undefined
   readonly #checks = new MessageChecks((mistake) => this.onWarning?.(mistake))
   readonly #storedBy = new Map<string, string>()
   readonly #failed = new FailedActors()
   readonly #interceptors = new Set<Interceptor>()
-  /** By the text of each filter of `intercept`: whether it has matched a message, or is awaited. */
+  /** Whether each `intercept` filter has matched or been awaited, keyed by its text. */
   readonly #filters = new Map<string, boolean>()
-  /** The types of the messages that have left the record. Once it is full, every type counts as evicted. */
+  /** The types of messages evicted from the log. At `TYPES_MAX`, every type counts as evicted. */
   readonly #evictedTypes = new Set<string>()
   readonly #explained = new WeakSet<Error>()
-  /** Oldest first, from `#first` on. */
+  /** The recorded messages, oldest first, starting at index `#first`. */
   #entries: (Entry & { readonly bytes: number })[] = []
   #first = 0
   #bytes = 0
@@ -111,7 +110,7 @@ export class MessageLog {
     return this.#virtualWait !== undefined
   }
 
-  /** Records one incarnation of a node. Its system was created with an observer. Call the result when the node has ended. */
+  /** Records the messages of a system, which must have an observer. Call the returned function when its node ends. */
   follow(system: ActorSystem, node: string, isRunning: () => boolean): () => void {
     const isIntercepting = (): boolean => this.#interceptors.size > 0 || this.faults !== undefined
     let check: ReturnType<typeof sendCheck> | undefined
@@ -120,7 +119,7 @@ export class MessageLog {
       try {
         const { settings } = Cluster.get(system)
         ;(check ??= sendCheck(settings))(message, isSharded)
-        // A codec or schema can restore the class.
+        // Skip registered message types, whose codec or schema can restore class instances.
         if (!settings.messageTypes.some(({ type }) => type === typeOf(message)))
           ValueAudit.get(system).checkMethods(
             message,
@@ -203,13 +202,13 @@ export class MessageLog {
       this.#ended.set(system, text)
       this.#ends = [...this.#ends.slice(1 - ENDS_MAX), { at: this.now(), text }]
       if (--recordedNodes > 0) return
-      // Promises are fast again until a later test has an actor of its own.
+      // Reset async context tracking, which slows promises, until a later test needs it.
       followAwaits(false)
       followAwaits(true)
     }
   }
 
-  /** What a test sees. `firstSystem` returns that of the first running node. */
+  /** Creates the test's message API. `firstSystem` returns the first running node's system. */
   tools(firstSystem: () => ActorSystem): MessageTools {
     return {
       createProbe: (name) => this.createProbe(firstSystem(), name),
@@ -275,7 +274,7 @@ export class MessageLog {
     const entries = this.#entries.slice(Math.max(this.#first, this.#entries.length - last))
     const failed = section('actors that have failed:', this.#failed.lines)
     const messages = section('last messages, oldest first:', lastLines(entries, this.now()))
-    // A test may compare the whole text of an ask that has nothing else to report.
+    // Leave an ask error unchanged if nothing else is reported, since tests may compare its text.
     const isPlainAsk = error.name === 'ActorError' && failed.length + messages.length === 0
     const ends = isPlainAsk
       ? []
@@ -297,7 +296,7 @@ export class MessageLog {
     if (hasCause && error.cause === undefined) Object.assign(error, this.#failed.options)
   }
 
-  /** The text of what a test has thrown, with the report of `explain`. */
+  /** Formats a thrown value together with the report of `explain`. */
   reportOf(thrown: unknown): string {
     const error = new Error(reasonOf(thrown))
     if (!this.#explained.has(thrown as Error)) this.explain(error)
@@ -402,7 +401,7 @@ export class MessageLog {
       if (!isWaiting || (await (this.#virtualWait ?? isDoneWithin)(caught, INTERCEPT_MS)))
         return caught
       this.#interceptors.delete(interceptor)
-      // If none came instead, the wanted message may be among the earlier ones.
+      // Show the messages since `intercept` was called, or the earlier ones if there were none.
       this.explain(timeout, { last: this.#count - before || Infinity })
       throw timeout
     })
@@ -484,7 +483,7 @@ function receivedOf({ at, traced }: Entry): ReceivedMessage {
   return { at, ...sentOf(traced), outcome: traced.outcome }
 }
 
-/** The node name of the outside system in recorded messages. */
+/** The node name recorded for the test's own actor system. */
 export const OUTSIDE_NODE = 'test'
 
 /** Counts the running nodes of all tests in this process. */
@@ -493,7 +492,7 @@ const FORGOTTEN = { at: 0, order: 0, traced: {} as TracedMessage, bytes: 0 }
 const ENTRIES_MAX = 10_000
 const TYPES_MAX = 100
 const BYTES_MAX = 64 * 1024 * 1024
-/** After a node has ended, messages to its actors can still be on their way. */
+/** How long after a node ends messages to its actors may still be in flight. */
 const CALM_MS = 10_000
 const ENDS_MAX = 10
 const INTERCEPT_MS = 60_000

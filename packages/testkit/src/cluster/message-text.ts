@@ -1,15 +1,15 @@
-/** Recorded messages as text, for a failing test and for a diagram. */
+/** Formats recorded messages for failure reports and diagrams. */
 import { reasonOf } from '@troupe/actor'
 import { messageText, type TracedMessage } from '@troupe/actor/spi'
 
 export interface Entry {
   readonly at: number
-  /** Sorts messages and writes into one sequence. */
+  /** The position among all messages and writes. */
   readonly order: number
   readonly traced: TracedMessage
 }
 
-/** The last entries, one on each line. Periodic messages would displace all others, so only the last few of a kind stay. */
+/** Formats the latest entries, limiting repeats so that periodic messages do not displace the rest. */
 export function lastLines(entries: readonly Entry[], now: number): string[] {
   const recent = entries.slice(-SEARCHED_MAX)
   const counts = new Map<string, number>()
@@ -30,12 +30,12 @@ export function lastLines(entries: readonly Entry[], now: number): string[] {
 }
 
 export function lineOf(traced: TracedMessage): string {
-  // A timer of the runtime sends the retry of a call, so its caller is often not known.
+  // A runtime timer sends retries, so the original caller is often unknown.
   const from = traced.sender?.name ?? (traced.call?.isRetry ? '(retry)' : OUTSIDE)
   return `${from} → ${traced.to} on ${traced.node}: ${labelOf(traced, 300)}`
 }
 
-/** Such as `Charged from bank/b`. */
+/** Describes a message, such as `Charged from bank/b`. */
 export function nameOf({ type, sender }: TracedMessage): string {
   return sender === undefined ? type : `${type} from ${sender.name}`
 }
@@ -44,7 +44,7 @@ export function ago(at: number, now: number): string {
   return `${((now - at) / 1_000).toFixed(3)} s ago`
 }
 
-/** A column for each actor, in a box for each node. */
+/** Renders a Mermaid diagram with one column per actor, grouped by node. */
 export function sequenceDiagram(entries: readonly Entry[]): string {
   const columns: { readonly name: string; readonly node: string }[] = []
   const columnOf = (name: string, node: string): string => {
@@ -80,7 +80,7 @@ export function oneLine(text: string): string {
   return text.replaceAll(/[\p{Cc}\u2028\u2029]+/gu, ' ')
 }
 
-/** Mermaid reads these characters as syntax or markup, and shows `#59;` as `;`. */
+/** Escapes Mermaid syntax and markup, such as `;` to `#59;`. */
 function escaped(text: string): string {
   return oneLine(text).replaceAll(
     /[#;<>&%$`]|(?<=^(?:no)?wrap):/gi,

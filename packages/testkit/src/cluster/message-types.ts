@@ -2,11 +2,11 @@ import type { TestProbe } from '../test-probe.ts'
 
 /** A message to an actor of the app. A sharded entity is named `TYPE/ID`, and any other actor by its path below the guardian. */
 export interface SentMessage<M = unknown> {
-  /** The node that it has reached. */
+  /** The recipient's node. */
   readonly node: string
-  /** The actor that sent it. Absent if it was sent from outside any actor, as by the test. */
+  /** The sender's name. Absent for senders outside any actor, such as the test. */
   readonly from?: string
-  /** The actor that it is for. */
+  /** The recipient's name. */
   readonly to: string
   /** The message itself, not a copy. For an `entity()` call it is `{ type, args }`, with the method as `type`. */
   readonly message: M
@@ -14,17 +14,17 @@ export interface SentMessage<M = unknown> {
 
 /** A message that an actor has received, or that was dropped on its way there. */
 export interface ReceivedMessage<M = unknown> extends SentMessage<M> {
-  /** When it was received, on the test's clock. */
+  /** The time of receipt, in milliseconds on the test's clock. */
   readonly at: number
   /** `Failed`: the handler threw. `Dropped`: the test dropped it, or it became a dead letter. */
   readonly outcome: 'Handled' | 'Unhandled' | 'Failed' | 'Dropped'
 }
 
-/** A message that `intercept` has stopped in front of its mailbox. */
+/** A message that `intercept` holds before it enters the mailbox. */
 export interface HeldMessage<M = unknown> extends SentMessage<M> {
-  /** Loses the message. Its sender is not told. */
+  /** Drops the message without notifying its sender. */
   drop(): void
-  /** Lets the message in. Call it twice to duplicate the message. If its node has gone down meanwhile, it is dropped. */
+  /** Delivers the message, unless the recipient's node has gone down. Call twice to duplicate it. */
   deliver(): void
 }
 
@@ -32,7 +32,7 @@ export interface HeldMessage<M = unknown> extends SentMessage<M> {
 export interface MessageFilter {
   /** The recipient's whole name, or its part before a `/`. */
   readonly to?: string
-  /** The same for the sender. */
+  /** The sender's whole name, or its part before a `/`. */
   readonly from?: string
   /** The message's `type`, the message itself if it is a string, or the method of an `entity()` call. */
   readonly type?: string
@@ -42,18 +42,18 @@ export interface MessageFilter {
 
 /** Which messages `diagram` draws. */
 export interface DiagramFilter extends MessageFilter {
-  /** Only this many of the latest. Default 50. */
+  /** How many recent messages to draw. Default 50. */
   readonly last?: number
   /** Includes the writes of replicated data, to `replicator/KEY`, and their acknowledgements. Default false. */
   readonly writes?: boolean
 }
 
 /* oxlint-disable typescript/no-explicit-any -- a test reads the fields of a message without naming its type */
-/** Observes and disturbs the messages of the app's actors. The runtime's own messages are left out. */
+/** Observes and intercepts the app's messages, excluding the runtime's own. */
 export interface MessageTools {
-  /** Starts a probe on the first running node. Its expectations run the cluster. */
+  /** Starts a probe on the first running node. Its expectations advance virtual time. */
   createProbe<M>(this: void, name?: string): TestProbe<M>
-  /** What the actors have received, oldest first. The latest 10,000 messages are kept. */
+  /** Returns the received messages, oldest first. The latest 10,000 are kept. */
   messages<M = any>(
     this: void,
     filter?: MessageFilter | ((received: ReceivedMessage<any>) => boolean),
@@ -75,7 +75,7 @@ export interface MessageTools {
     this: void,
     filter: MessageFilter | ((sent: SentMessage<any>) => boolean),
   ): Promise<HeldMessage<M>>
-  /** The latest messages as a Mermaid sequence diagram. */
+  /** Renders the latest messages as a Mermaid sequence diagram. */
   diagram(
     this: void,
     filter?: DiagramFilter | ((received: ReceivedMessage<any>) => boolean),

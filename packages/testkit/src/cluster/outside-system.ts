@@ -42,7 +42,7 @@ interface OutsideRef {
 }
 
 const outsideSystems = new WeakSet<ActorSystem>()
-/** By each system of a test: the outside refs that have crossed a link. */
+/** The test's refs that have been serialized. All systems of a test share one list. */
 const sentRefs = new WeakMap<ActorSystem, OutsideRef[]>()
 
 registerWireValue<OutsideRef>({

@@ -1,15 +1,15 @@
-/** Decides which of the running worlds intercepts the process's globals, sockets and async work. */
+/** Decides which running simulation (`World`) intercepts the process's globals, sockets and async work. */
 
-/** A world's claim to the process. */
+/** A simulation's request to intercept the process's globals. */
 export interface Claim {
   readonly hasVirtualGlobals: boolean
-  /** Higher for a world that was created later. */
+  /** The world's creation order. */
   readonly number: number
   /** Installs the world's interceptors, and returns the functions that remove them. */
   intercept(): (() => void)[]
 }
 
-/** Registers a running world, until the result is called. */
+/** Registers a running world. Returns a function that unregisters it. */
 export function claimProcess(claim: Claim): () => void {
   claims.add(claim)
   handOver()

@@ -12,11 +12,11 @@ import { isCallbackCall, watchCryptoCalls } from './crypto-calls.ts'
 
 /** One operation that runs outside the event loop. */
 interface Job {
-  /** Its kind, as a warning names it. */
+  /** The job's kind, as shown in warnings. */
   readonly name: string
-  /** False if it may never call back, as a message that has no reply. */
+  /** False if the job may never finish, like a worker message without a reply. */
   readonly isFinite: boolean
-  /** For the ways to end other than a callback. */
+  /** Detects completion without a callback. */
   readonly isOver?: () => boolean
   waitedFrom?: number
 }
@@ -28,9 +28,9 @@ interface Job {
  * An async hook finds most of it, because modules keep references such as `promisify(scrypt)` from before the test.
  */
 export class RealWork {
-  /** Set once a node has begun work that virtual time does not wait for. */
+  /** Describes the latest work that virtual time does not wait for. */
   unawaited: string | undefined
-  /** By async resource. */
+  /** The pending jobs, by async resource. */
   readonly #jobs = new Map<object, Job>()
   readonly #ignored = new Set<string>()
   readonly #addons = new WeakSet<object>()
@@ -57,7 +57,7 @@ export class RealWork {
     return this.#jobs.size > 0
   }
 
-  /** Observes until the result is called. */
+  /** Starts tracking work. Returns a function that stops tracking. */
   intercept(): () => void {
     this.#hook.enable()
     const undo = [
@@ -72,7 +72,7 @@ export class RealWork {
       }),
       wrap(MessagePort.prototype, 'postMessage', (port: MessagePort, args, call) => {
         if (this.#isOnNode() && !this.#awaitsVitest()) {
-          // An idle pool or module loader releases its port.
+          // An idle worker pool or module loader unrefs its port.
           const isOver = (): boolean => !(port as unknown as NodeJS.Timeout).hasRef()
           if (silentPorts.has(port)) this.unawaited = WORKER
           else this.#add(port, { name: WORKER, isFinite: false, isOver })
@@ -95,7 +95,7 @@ export class RealWork {
     }
   }
 
-  /** Makes a job of each promise that a method returns. */
+  /** Tracks each promise returned by `owner[key]` as a job. */
   #awaitResults(owner: object, key: string, name: string): () => void {
     return wrap(owner, key, (_, args, call) => {
       const result = call(...args)
@@ -116,7 +116,7 @@ export class RealWork {
         POLL_MS,
       )
       await settled()
-      // A job of another kind may keep a file request waiting for a thread.
+      // Time out file requests only when no other job could be occupying the thread pool.
       const isQuiet =
         !hasEnded && [...this.#jobs.values()].every(({ name }) => name === 'FSREQCALLBACK')
       quietPolls = isQuiet ? quietPolls + 1 : 0
@@ -147,13 +147,17 @@ export class RealWork {
     } else if (UNAWAITED.has(type) && this.#isOnNode()) this.unawaited = UNAWAITED.get(type)
   }
 
-  /** A callback function of `node:fs` may create its request and then throw for an argument. It never calls back. */
+  /**
+   * Abandons pending `node:fs` requests. A call that throws for an invalid argument can leave one that never completes.
+   */
   #dropFileRequests(): void {
     this.#jobs.clear()
     this.unawaited = 'a slow call of node:fs'
   }
 
-  /** Vitest loads modules by messages to its main process. False if the sender is not vitest. */
+  /**
+   * Returns whether the caller is Vitest, which loads modules by messaging its main process, and tracks such imports.
+   */
   #awaitsVitest(): boolean {
     const { stack = '' } = new Error()
     if (!/[\\/]node_modules[\\/]vitest[\\/]/.test(stack)) return false
@@ -185,7 +189,7 @@ export class RealWork {
   }
 }
 
-/** The prototype that implements the `Transform` of all zlib and Brotli streams. */
+/** Finds the prototype that implements `_transform` for zlib and Brotli streams. */
 function zlibPrototype(): object {
   let prototype: object = Gzip.prototype
   while (!Object.hasOwn(prototype, '_transform')) prototype = Object.getPrototypeOf(prototype)
@@ -197,7 +201,7 @@ function isAtRest(stream: Gzip): boolean {
   return stream.destroyed || stream.readableLength >= stream.readableHighWaterMark
 }
 
-/** The native handle of a zlib stream holds its input until the last callback. */
+/** Detects a busy zlib handle, which holds its input until the last callback. */
 function isCompressing(handle: { buffer?: unknown }): boolean {
   const owner = Object.getOwnPropertySymbols(handle).find(
     (key) => key.description === 'owner_symbol',
@@ -207,7 +211,7 @@ function isCompressing(handle: { buffer?: unknown }): boolean {
   )
 }
 
-/** Has `onCall` make each call of a method, until the result is called. */
+/** Routes calls of `owner[key]` through `onCall`. Returns an undo function. */
 function wrap<Self>(
   owner: object,
   key: string,
@@ -223,7 +227,7 @@ function wrap<Self>(
   return () => void Reflect.set(owner, key, real)
 }
 
-/** Only one world observes at a time. */
+/** The installed wrappers, so that no method is wrapped twice. */
 const wrappers = new WeakSet<object>()
 
 /** Ports that have left a message without a reply. Later tests and seeds do not wait for them again. */
@@ -252,6 +256,6 @@ const UNAWAITED = new Map([
   ['PIPECONNECTWRAP', 'a network connection'],
 ])
 const POLL_MS = 2
-/** Counted in polls, so that a blocked event loop does not use up the wait. */
+/** The wait limit for file requests, in polls so that a blocked event loop cannot exhaust it. */
 const FILE_POLLS_MAX = 750
 const WAIT_MS_MAX = 30_000

@@ -1,6 +1,6 @@
 import { addressIn, type TracedMessage } from '@troupe/actor/spi'
 
-/** For an ask that has timed out: what the actor did with the last request of that type, and the cure. */
+/** Explains an ask timeout by the outcome of the last such request, and suggests a fix. */
 export function replyAdvice(
   error: Error,
   entries: readonly { readonly traced: TracedMessage }[],

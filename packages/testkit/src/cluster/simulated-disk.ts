@@ -1,26 +1,26 @@
 import type { Random } from '@troupe/actor'
 import { MemoryDisk } from '../memory-disk.ts'
 
-/** What is wrong with a disk: `Full` takes no more bytes, `Failing` fails now and then, `Slow` takes longer. */
+/** A disk fault: `Full` rejects writes, `Failing` fails randomly, and `Slow` adds latency. */
 export type DiskTrouble =
   | { readonly type: 'Full' }
-  /** `chance`: how likely one request fails, 0 to 1. */
+  /** Each request fails with probability `chance`, 0 to 1. */
   | { readonly type: 'Failing'; readonly chance: number }
-  /** `times`: how many times as long each request takes. */
+  /** Each request's latency is multiplied by `times`. */
   | { readonly type: 'Slow'; readonly times: number }
 
-/** What a disk needs of its world. */
+/** The simulation services that a disk needs. */
 export interface DiskHost {
-  /** Draws what goes wrong. */
+  /** The random source for latencies and failures. */
   readonly random: Random
-  /** Lets `happen` happen `delayMs` of virtual time later. */
+  /** Calls `happen` after `delayMs` of virtual time. */
   after(delayMs: number, happen: () => void): void
 }
 
 /**
- * The disk of one machine. What was not acknowledged at a crash is lost, the request under way perhaps
- * only in part. It may be full (additions fail with ENOSPC, removals work), fail now and then (EIO,
- * nothing is changed), or be slow. Troubles add up, each until it is taken back.
+ * One machine's disk. A crash loses unacknowledged writes, and may tear the current one. The disk can be full (writes
+ * fail with ENOSPC, removals work), fail randomly (EIO, nothing changes), or be slow. Faults combine, and each lasts
+ * until undone.
  */
 export class SimulatedDisk extends MemoryDisk {
   readonly #draws: Random
@@ -46,7 +46,7 @@ export class SimulatedDisk extends MemoryDisk {
     return this.#failed
   }
 
-  /** Something is wrong from now on; returns how to take it back. */
+  /** Injects a fault. Returns a function that undoes it. */
   trouble(trouble: DiskTrouble): () => void {
     const own = { ...trouble }
     this.#troubles.add(own)
@@ -69,7 +69,7 @@ export class SimulatedDisk extends MemoryDisk {
     return this.#refused('unlink', false) ?? super.remove(file)
   }
 
-  /** A request that fails takes as long as one that reads what is not there. */
+  /** Returns a rejecting promise if an active fault fails this request. */
   #refused(call: string, needsSpace: boolean): Promise<never> | undefined {
     for (const trouble of this.#troubles) {
       if (trouble.type === 'Full' && needsSpace) {
@@ -82,7 +82,7 @@ export class SimulatedDisk extends MemoryDisk {
     return undefined
   }
 
-  /** As Node.js has it: an error with the code of the operating system. */
+  /** Rejects with a Node.js-style system error, after the latency of a read. */
   #failure(code: string, text: string): Promise<never> {
     this.#failed++
     const error = Object.assign(new Error(`${code}: ${text}`), { code })

@@ -6,47 +6,47 @@ import { outOfRange } from '@troupe/actor/spi'
 
 /** How long frames take: at least `minMs`, and on average `meanExtraMs` more (exponentially distributed). */
 export interface Delay {
-  /** The shortest way there is, in virtual milliseconds. */
+  /** The minimum latency, in virtual milliseconds. */
   readonly minMs: number
-  /** The mean of what chance adds, in virtual milliseconds. */
+  /** The mean additional random latency, in virtual milliseconds. */
   readonly meanExtraMs: number
   /**
-   * The share of packets that the net loses, from 0 to below 1; default 0. Links lose nothing: as with
-   * TCP, a lost packet is sent again, and what is behind it waits.
+   * The packet loss rate, from 0 to below 1; default 0. As in TCP, lost packets are retransmitted, which delays later
+   * frames but loses none.
    */
   readonly loss?: number
 }
 
-/** A node by its name, or by anything that has one. */
+/** A node or its name. */
 export type NodeName = string | { readonly name: string }
 
-/** Takes back one fault. Taking it back twice, or after `heal()`, does nothing. */
+/** Undoes one fault. Does nothing if repeated, or after `heal()`. */
 export type Undo = () => void
 
 /**
- * The wires between simulated nodes. They carry the real frames, each direction in order, like TCP:
- * nothing is lost or doubled on a link that lives. What can go wrong is delay, a link that breaks with
- * all that was under way on it, and a cut, behind which everything waits until it is healed.
+ * The network between simulated nodes. Like TCP, an open link carries the real frames in order, without loss or
+ * duplication. Faults can delay frames, break a link and lose its frames in flight, or cut it so that frames wait until
+ * it heals.
  *
- * Every fault returns how to take it back; `heal()` takes back all of them.
+ * Lasting faults return an undo function; `heal()` undoes them all.
  */
 export class SimulatedNetwork {
   /** Whether a link that was cut resumes only with its next TCP retransmission. @internal */
   retransmits: boolean
-  /** Knows the nodes of the test, and gets the warnings about faults that have no effect. @internal */
+  /** The log that validates node names and receives warnings about ineffective faults. @internal */
   log: MessageLog | undefined
-  /** The names that have got a port. Some are no cluster nodes. */
+  /** The names passed to `portOf`, including hosts outside the cluster. */
   readonly #hosts = new Set<string>()
   readonly #world: NetworkHost
   readonly #host: WireHost
   readonly #listeners = new Map<string, { readonly onLink: (link: Link) => void }>()
   readonly #wires = new Set<Wire>()
   readonly #paused = new Set<string>()
-  /** How to end the faults that go on, apart from cuts and delays. */
+  /** The undo functions of active faults, except cuts and delays. */
   readonly #open = new Set<Undo>()
   #cuts = new Counted()
   #refused = new Counted()
-  /** Limits in bytes per millisecond, of ways and of readers; the lowest of one place counts. */
+  /** Bandwidth limits on link directions and receiving nodes. The lowest applicable limit wins. */
   readonly #limits = new Set<{ readonly places: readonly string[]; readonly bytesPerMs: number }>()
   #slow = new Map<string, Delay>()
   #delay: Delay = DEFAULT_DELAY
@@ -78,7 +78,7 @@ export class SimulatedNetwork {
         }
         return delayMs
       },
-      // Each way of each wire draws for itself: a fault on one leaves the delays of all others alone.
+      // Each link direction has its own random stream, so a fault cannot change other links' delays.
       random: (way) => random.fork(way),
       carried: (bytes) => {
         this.#bytes += bytes
@@ -98,7 +98,7 @@ export class SimulatedNetwork {
     return this.#frames
   }
 
-  /** Cuts all ways between the groups, in both directions; ways inside a group stay. */
+  /** Blocks traffic between the groups, in both directions. Traffic within a group continues. */
   partition(...groups: readonly (readonly NodeName[])[]): Undo {
     const names = groups.map((group) => group.map((node) => this.#nameOf(node)))
     const text = names.map((group) => group.join()).join(' | ')
@@ -108,13 +108,13 @@ export class SimulatedNetwork {
         for (const a of group) for (const b of other) cuts.push(wayOf(a, b), wayOf(b, a))
       }
     }
-    // A fault plan also draws partitions for a single node.
+    // Do not warn in single-node clusters, where generated fault plans may contain empty partitions.
     if (cuts.length === 0 && this.log?.nodeNames.size !== 1)
       warnOfEmptyCheck(EMPTY_PARTITION, this.log)
     return this.#cut(cuts, `partition ${text}`)
   }
 
-  /** Cuts one node off from all that the world knows by then, in both directions. */
+  /** Cuts `node` off from `others`, in both directions. */
   isolate(node: NodeName, others: readonly NodeName[]): Undo {
     return this.partition(
       [node],
@@ -122,7 +122,7 @@ export class SimulatedNetwork {
     )
   }
 
-  /** Cuts the way from `from` to `to`, and leaves the way back alone. */
+  /** Blocks traffic from `from` to `to`, but not the reverse. */
   cutOneWay(from: NodeName, to: NodeName): Undo {
     return this.#cut(
       [wayOf(this.#nameOf(from), this.#nameOf(to))],
@@ -145,14 +145,13 @@ export class SimulatedNetwork {
     }
   }
 
-  /** A and C see the bridge, and the bridge sees both, but A and C do not see each other. */
+  /** Partitions `left` from `right`. Nodes in neither group still reach both. */
   bridge(left: readonly NodeName[], right: readonly NodeName[]): Undo {
     return this.partition(left, right)
   }
 
   /**
-   * The links that are open between two nodes stand still, in both directions, as TCP does while it
-   * sends again what was lost. Links that are opened meanwhile are not touched.
+   * Stalls the open links between two nodes in both directions, as during TCP retransmission. New links are unaffected.
    */
   stall(a: NodeName, b: NodeName): Undo {
     const text = `stall ${this.#nameOf(a)} – ${this.#nameOf(b)}`
@@ -164,8 +163,8 @@ export class SimulatedNetwork {
   }
 
   /**
-   * The links between two nodes are closed at `at`, and `unaware` is not told: what it sends arrives
-   * nowhere. It learns that they are broken when the fault is taken back.
+   * Closes the links between two nodes only on node `at`. Frames from `unaware` are lost, and it notices only when the
+   * fault is undone.
    */
   halfOpen(at: NodeName, unaware: NodeName): Undo {
     const text = `half-open ${this.#nameOf(at)} – ${this.#nameOf(unaware)}`
@@ -175,7 +174,7 @@ export class SimulatedNetwork {
     })
   }
 
-  /** Requests of `from` to connect to `to` are refused; links that are open stay. */
+  /** Refuses new connections from `from` to `to`. Open links are unaffected. */
   refuse(from: NodeName, to: NodeName): Undo {
     const way = wayOf(this.#nameOf(from), this.#nameOf(to))
     const refused = this.#refused
@@ -183,13 +182,13 @@ export class SimulatedNetwork {
     return this.#undoing(`refuse ${way}`, () => refused.remove(way))
   }
 
-  /** Each link between two nodes carries at most so many bytes a second in each direction. */
+  /** Limits each link between two nodes to `bytesPerSecond` per direction. */
   limitBandwidth(bytesPerSecond: number, a: NodeName, b: NodeName): Undo {
     const ways = [wayOf(this.#nameOf(a), this.#nameOf(b)), wayOf(this.#nameOf(b), this.#nameOf(a))]
     return this.#limit(ways, bytesPerSecond, `limit ${this.#nameOf(a)} – ${this.#nameOf(b)}`)
   }
 
-  /** The node takes at most so many bytes a second from each of its links: senders find their buffers full. */
+  /** Limits how fast `node` reads from each link, so that senders' buffers fill. */
   slowReader(bytesPerSecond: number, node: NodeName): Undo {
     return this.#limit([this.#nameOf(node)], bytesPerSecond, `slow reader ${this.#nameOf(node)}`)
   }
@@ -217,7 +216,7 @@ export class SimulatedNetwork {
     )
   }
 
-  /** Notes a fault that begins; the first call of the result, or `heal()`, ends it. */
+  /** Records a fault, and returns its undo function, which `heal()` also calls. */
   #undoing(text: string, end: () => void): Undo {
     this.#faultCount++
     this.#world.trace.note(text)
@@ -231,7 +230,7 @@ export class SimulatedNetwork {
     return undo
   }
 
-  /** Breaks every link between two nodes, or all links; what was under way on them is lost. */
+  /** Breaks every link between two nodes, or all links. Frames in flight are lost. */
   breakLinks(a?: NodeName, b?: NodeName): void {
     const names = [a, b].flatMap((each) => (each === undefined ? [] : [this.#nameOf(each)]))
     this.#faultCount++
@@ -241,9 +240,9 @@ export class SimulatedNetwork {
     }
   }
 
-  /** Delays of all ways from now on; default 0.5 ms and 0.5 ms more on average. */
+  /** Sets the network-wide latency. Default: 0.5 ms, plus 0.5 ms on average. */
   delay(delay: Delay): void
-  /** Delays between two nodes only, in both directions. */
+  /** Sets the latency between two nodes, in both directions. */
   delay(delay: Delay, a: NodeName, b: NodeName): Undo
   delay(delay: Delay, a?: NodeName, b?: NodeName): Undo {
     const { minMs, meanExtraMs } = delay
@@ -262,7 +261,7 @@ export class SimulatedNetwork {
     }
   }
 
-  /** Takes back all faults. What waited arrives now. */
+  /** Undoes all faults, so that held frames can arrive. */
   heal(): void {
     this.#world.trace.note('heal')
     for (const undo of this.#open) undo()
@@ -272,12 +271,12 @@ export class SimulatedNetwork {
     for (const wire of this.#wires) wire.resume()
   }
 
-  /** True while frames from `from` to `to` are held up. */
+  /** Returns whether a partition or cut blocks frames from `from` to `to`. */
   isCut(from: NodeName, to: NodeName): boolean {
     return this.#cuts.has(wayOf(this.#nameOf(from), this.#nameOf(to)))
   }
 
-  /** Grows with each fault other than a delay. @internal */
+  /** A counter that each fault except a delay increments. @internal */
   get faultCount(): number {
     return this.#faultCount
   }
@@ -288,7 +287,7 @@ export class SimulatedNetwork {
     return nodes.every((from) => nodes.every((to) => !this.isCut(from, to)))
   }
 
-  /** What the processes of one node see; `isUp` tells whether the process still runs. */
+  /** Returns a node's network interface. `isUp` reports whether its process still runs. */
   portOf(node: string, isUp: () => boolean): Network {
     this.#hosts.add(node)
     return {
@@ -318,14 +317,14 @@ export class SimulatedNetwork {
     return wire.open(handlers, () => this.#listeners.get(`${host}:${port}`)?.onLink)
   }
 
-  /** The process of `node` stands still, or goes on: what arrives there waits meanwhile. */
+  /** Holds incoming frames while a node is paused, and releases them afterward. */
   nodePaused(node: string, isPaused: boolean): void {
     this.#faultCount++
     if (isPaused) this.#paused.add(node)
     else if (this.#paused.delete(node)) for (const wire of this.#wires) wire.resume()
   }
 
-  /** The process of `node` is gone: nobody listens there, and the other ends of its links notice. */
+  /** Removes a dead node's listeners and resets its links. */
   nodeDied(node: string): void {
     this.#paused.delete(node)
     for (const address of this.#listeners.keys()) {
@@ -354,12 +353,12 @@ class Counted {
   }
 }
 
-/** When TCP sends again what nobody has acknowledged; later packets tell it soon what else is missing. */
+/** The simulated TCP delay for a packet's first retransmission. Further ones take `RESEND_MS_MAX`. */
 const RESEND_MS = 200
 const RESEND_MS_MAX = 400
 const DEFAULT_DELAY: Delay = { minMs: 0.5, meanExtraMs: 0.5 }
 
-/** What a process that is gone gets when it dials. */
+/** The inert link returned when a dead process connects. */
 const NO_LINK: Link = {
   remote: 'nobody',
   bufferedBytes: 0,

@@ -18,36 +18,36 @@ import { messageTrace, traceLogger } from './trace.ts'
 import { WALL_START_MS, WallClock } from './wall-clock.ts'
 import type { World } from './world.ts'
 
-/** What runs on simulated nodes. */
+/** The configuration of simulated nodes. */
 export interface SimulatedNodeOptions {
-  /** Turns on the defaults of that release, as in `defineApp`: for all nodes, or for each at its start. */
+  /** Enables the given release's defaults, as in `defineApp`. A function is called at each node start. */
   readonly defaults?:
     | ActorSystemOptions['defaults']
     | ((node: SimulatedNode) => ActorSystemOptions['defaults'])
-  /** Settings of the cluster, for all nodes or for each. Default: those of production. */
+  /** Cluster settings, shared or per node. Default: the production settings. */
   readonly settings?: Partial<ClusterSettings> | ((node: SimulatedNode) => Partial<ClusterSettings>)
   /**
-   * What a node knows of the others when it starts, whose system runs already (`node.system`). Default:
-   * the addresses of the first ten nodes, in order. For clusters that look each other up (`bootstrapSeeds`).
+   * Returns a starting node's seed addresses, to test discovery such as `bootstrapSeeds`. `node.system` is already
+   * running. Default: the first ten nodes, in order.
    */
   readonly seedNodes?: (node: SimulatedNode) => Promise<readonly string[]>
-  /** Starts what runs on a node; called at every start, also after a crash. The node is not a member yet. */
+  /** Sets up a node at every start and restart, before it becomes a member. */
   readonly start?: (node: SimulatedNode) => unknown
-  /** Where the logs of a node go. Default: into the trace. */
+  /** Creates a node's logger. By default, logs go into the trace. */
   readonly logger?: (node: SimulatedNode) => Logger
-  /** The wall clocks show multiples of so many milliseconds only, as some hosts do. Default 1. */
+  /** The wall clocks' resolution in milliseconds. Default 1. */
   readonly wallQuantumMs?: number
 }
 
 /** One machine of a simulated cluster. Each restart gives it a new actor system, and keeps its disk. */
 export class SimulatedNode implements Machine {
-  /** What the network knows it by. */
+  /** The node's host name. */
   readonly name: string
-  /** `name:2551`, the same after a restart. */
+  /** The address `name:2551`, unchanged by restarts. */
   readonly address: string
-  /** Stays when the node crashes. Every request takes a moment of virtual time, in which a crash may hit it. */
+  /** The node's disk, which survives crashes. Requests take virtual time, so a crash can interrupt them. */
   readonly disk: SimulatedDisk
-  /** Stays when the node crashes, and goes on meanwhile. */
+  /** The machine's wall clock, which keeps running through crashes. */
   readonly wall: WallClock
   readonly #world: World
   readonly #options: SimulatedNodeOptions
@@ -70,12 +70,12 @@ export class SimulatedNode implements Machine {
     this.#options = options
   }
 
-  /** False before the start, after a crash, and after the system has ended, for whatever reason. */
+  /** Whether the node's process has started and not yet crashed or terminated. */
   get isRunning(): boolean {
     return this.#process !== undefined
   }
 
-  /** Whether the process runs and has a place in a cluster, if only as one that wants to join. */
+  /** Whether `cluster` is available. The node may still be joining. */
   get isStarted(): boolean {
     return this.#process?.cluster !== undefined
   }
@@ -85,12 +85,12 @@ export class SimulatedNode implements Machine {
     return this.#incarnation
   }
 
-  /** The running system; NODE_IS_DOWN when there is none. */
+  /** The running actor system. Throws NODE_IS_DOWN if there is none. */
   get system(): ActorSystem {
     return this.#running().system
   }
 
-  /** The running system's place in the cluster; NODE_IS_DOWN when there is none. */
+  /** The node's `Cluster`. Throws NODE_IS_DOWN if the node is down or still starting. */
   get cluster(): Cluster {
     return this.#running().cluster ?? this.#isDown('is still starting')
   }
@@ -108,7 +108,7 @@ export class SimulatedNode implements Machine {
     return this.#world.messages.createProbe(this.system, name)
   }
 
-  /** The ref to an actor of this node as `other` knows it: what arrives when it is sent there in a message. */
+  /** Converts a local ref into the remote ref that `other` would receive in a message. */
   refFor<M>(other: SimulatedNode, ref: ActorRef<M>): ActorRef<M> {
     if (other === this) return ref
     const local = internal(ref) as LocalRef
@@ -118,9 +118,8 @@ export class SimulatedNode implements Machine {
   }
 
   /**
-   * Resolves or rejects as `promise` does, which the running process has made: an ask, an update. Rejects
-   * with NODE_IS_DOWN when the process ends before, as the connection of a client would break. Without it
-   * such a promise never settles, for its timeout ends with the process.
+   * Awaits a promise from this node, such as an ask, but rejects with NODE_IS_DOWN if the process ends first. Otherwise
+   * the promise would never settle, because its timeout dies with the process.
    */
   whileRunning<T>(promise: Promise<T>): Promise<T> {
     const { onEnd } = this.#running()
@@ -134,7 +133,7 @@ export class SimulatedNode implements Machine {
     })
   }
 
-  /** Resolves when the node can be reached and `options.start` is done; it becomes a member later. */
+  /** Starts the node. Resolves once it listens and `options.start` has finished; it becomes a member later. */
   start(): Promise<void> {
     return this.#world.complete(this.#start())
   }
@@ -186,7 +185,7 @@ export class SimulatedNode implements Machine {
       new Promise((resolve) => platform.timers.start(timerTask(resolve), this.#storeMs))
     const cluster = await Cluster.start(system, {
       arbiter: rosters.get(this.#world)?.arbiterOf(this.name, travel),
-      // Nobody listens in a simulation; a MAC of each frame would only take time.
+      // A simulation has no attackers, so authenticating frames would only cost time.
       disabledFeatures: ['FrameMac'],
       tolerateUnsealedFrames: true,
       ...(typeof settings === 'function' ? settings(this) : settings),
@@ -199,7 +198,7 @@ export class SimulatedNode implements Machine {
     if (this.#process === process) await this.#options.start?.(this)
   }
 
-  /** The process dies at once. What its disk has acknowledged stays, unless `losesDisk`. */
+  /** Kills the process immediately. Acknowledged disk writes survive, unless `losesDisk` is set. */
   crash({ losesDisk = false }: { readonly losesDisk?: boolean } = {}): void {
     if (this.isRunning) {
       this.#end(`crash ${this.name}${losesDisk ? ' with its disk' : ''}`)
@@ -209,8 +208,8 @@ export class SimulatedNode implements Machine {
   }
 
   /**
-   * The process stands still, like one that is stopped by a debugger or collects garbage: its clock
-   * goes on, but nothing else. Returns how to have it go on.
+   * Pauses the process, like a debugger or garbage collection. Its clocks keep running. Returns a function that resumes
+   * it.
    */
   pause(): Undo {
     const { platform } = this.#running()
@@ -225,7 +224,7 @@ export class SimulatedNode implements Machine {
     }
   }
 
-  /** Stops in good order: leaves the cluster, then ends. Resolves when it is down, also if it crashes first. */
+  /** Leaves the cluster and shuts down gracefully. Resolves once the node is down, even through a crash. */
   stop(): Promise<void> {
     const process = this.#running()
     process.isStopping = true
@@ -241,8 +240,7 @@ export class SimulatedNode implements Machine {
   }
 
   /**
-   * From now on the node is started again when it ends by itself (downed by the others, say), as
-   * whoever looks after processes would do. Not after `crash` and `stop`.
+   * Restarts the node whenever it terminates by itself, such as after being downed, but not after `crash` or `stop`.
    */
   supervise(restartAfter: Duration = '2s'): void {
     this.#restartMs = durationMs(restartAfter)
@@ -264,14 +262,14 @@ export class SimulatedNode implements Machine {
     this.wall.jump(byMs)
   }
 
-  /** The wall clock is fast by so many parts of a million (negative: slow); returns how to end that. */
+  /** Makes the wall clock run fast, or slow if `partsPerMillion` is negative. Returns an undo function. */
   driftWall(partsPerMillion: number): Undo {
     this.#world.trace.note(`wall clock of ${this.name} drifts ${partsPerMillion} ppm`)
     this.wall.drift(partsPerMillion, this.#world.now)
     return () => this.wall.drift(0, this.#world.now)
   }
 
-  /** The wall clock stands still; returns how to have it go on from what it shows. */
+  /** Freezes the wall clock. The returned function resumes it from the frozen time. */
   freezeWall(): Undo {
     this.#world.trace.note(`wall clock of ${this.name} is frozen`)
     this.wall.freeze(true, this.#world.now)
@@ -279,8 +277,8 @@ export class SimulatedNode implements Machine {
   }
 
   /**
-   * Every turn of the dispatcher takes `turnMs` of virtual time, one after the other, like on a machine
-   * that has too much to do. Ends with the process, or through what this returns.
+   * Simulates overload: each dispatcher turn takes `turnMs` of virtual time, sequentially. Lasts until undone or the
+   * process ends.
    */
   slow(turnMs: number): Undo {
     const { platform } = this.#running()
@@ -289,7 +287,7 @@ export class SimulatedNode implements Machine {
     return () => platform.slow(0)
   }
 
-  /** Something is wrong with the disk, until it is taken back. */
+  /** Injects a disk fault. Returns an undo function. */
   troubleDisk(trouble: DiskTrouble): Undo {
     this.#world.trace.note(`disk of ${this.name} ${JSON.stringify(trouble)}`)
     return this.disk.trouble(trouble)
@@ -309,13 +307,13 @@ interface Process {
   readonly platform: SimulatedPlatform
   readonly system: ActorSystem
   cluster: Cluster | undefined
-  /** The test wants it to end, and not to come back. */
+  /** Whether the test called `stop`, which prevents an automatic restart. */
   isStopping: boolean
-  /** Who has to know when it ends. */
+  /** Callbacks to run when the process ends. */
   readonly onEnd: Set<() => void>
 }
 
-/** A node that ends while it starts is no failure where nodes are ended on purpose. */
+/** Rethrows any error except NODE_IS_DOWN, which is expected when tests crash nodes. */
 export function unlessEnded(error: unknown): void {
   if (!(error instanceof TestKitError && error.code === 'NODE_IS_DOWN')) throw error
 }

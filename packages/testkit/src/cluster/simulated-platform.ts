@@ -11,39 +11,37 @@ import { TestKitError } from '../errors.ts'
 import type { MemoryDisk } from '../memory-disk.ts'
 import type { WallClock } from './wall-clock.ts'
 
-/** What one process needs of its world. */
+/** The simulation services that a process needs. */
 export interface PlatformHost {
   readonly random: Random
-  /** Whether actors take turns in an order that is drawn, not in the order in which they became busy. */
+  /** Whether ready actors run in random order instead of FIFO. */
   readonly drawsTurns: boolean
-  /** Virtual milliseconds since the world began. */
+  /** Virtual milliseconds since the simulation began. */
   readonly now: number
   readonly skippedMs: number
   readonly isRunning: boolean
   startTimer(task: TimerTask, delayMs: number, owner: SimulatedPlatform): void
   cancelTimer(task: TimerTask): void
   timersOf(owner: SimulatedPlatform): readonly TimerTask[]
-  /** Ends all timers of a process. */
   cancelTimersOf(owner: SimulatedPlatform): void
   enqueue(turn: () => void): void
   runOn(owner: SimulatedPlatform, work: () => void): void
-  /** Has `happen` happen in `delayMs`. */
+  /** Calls `happen` after `delayMs`. */
   after(delayMs: number, happen: () => void): void
   portOf(node: string, isUp: () => boolean): Network
 }
 
-/** What stays of a node when its process ends. */
+/** The parts of a node that outlive its process. */
 export interface Machine {
   readonly name: string
   readonly disk: MemoryDisk
-  /** Its wall clock, which goes on while no process runs. */
+  /** The wall clock, which keeps running between processes. */
   readonly wall: WallClock
 }
 
 /**
- * One process's clock, timers, executor, random numbers, disk and network, from its start to its end.
- * Afterwards nothing of it works any more: the actors of a crashed node are still in memory, but they
- * never run again.
+ * One simulated process's clock, timers, executor, random numbers, disk and network. After `end`, its actors remain in
+ * memory but never run again.
  */
 export class SimulatedPlatform implements Platform {
   readonly clock: Clock
@@ -54,13 +52,13 @@ export class SimulatedPlatform implements Platform {
   readonly network: Network
   readonly #host: PlatformHost
   #hasEnded = false
-  /** How long a turn takes, and when the one that was begun last is over. */
+  /** The virtual duration of a turn. `#freeAt` is when the last scheduled turn ends. */
   #turnMs = 0
   #freeAt = 0
-  /** How often it has looked at the clock, or one of its timers has fired, since time moved last. */
+  /** The number of clock reads and fired timers since virtual time last advanced. */
   #busy = 0
   #busyAt = 0
-  /** What fell due while the process stood still; undefined while it does not. */
+  /** The work that became due during a pause; undefined unless paused. */
   #missed: { readonly turns: (() => void)[]; readonly timers: TimerTask[] } | undefined
 
   constructor(host: PlatformHost, machine: Machine, incarnation: number) {
@@ -100,8 +98,8 @@ export class SimulatedPlatform implements Platform {
   }
 
   /**
-   * The time, and an end to those who keep themselves busy for ever: dispatchers look at the clock every few
-   * turns. Each process counts for itself: a thousand that start together have a lot to do.
+   * Returns the time, and detects infinite loops, since dispatchers read the clock every few turns. The limit is per
+   * process, so that large clusters do not trip it.
    */
   #now(): number {
     const { now } = this.#host
@@ -122,7 +120,7 @@ export class SimulatedPlatform implements Platform {
     else this.#host.runOn(this, turn)
   }
 
-  /** Turns follow each other, and each takes its time. */
+  /** Schedules a turn `#turnMs` after the previous one finishes. */
   #runLate(turn: () => void): void {
     const now = this.#now()
     this.#freeAt = Math.max(now, this.#freeAt) + this.#turnMs
@@ -133,24 +131,24 @@ export class SimulatedPlatform implements Platform {
     })
   }
 
-  /** A timer of this process is due. */
+  /** Fires a due timer, or defers it while paused. */
   due(task: TimerTask): void {
     this.#now()
     if (this.#missed === undefined) this.#host.runOn(this, () => task.fire())
     else this.#missed.timers.push(task)
   }
 
-  /** From now on every turn of the dispatcher takes so long, one after the other; 0: no time at all. */
+  /** Sets the virtual duration of each dispatcher turn. 0 makes turns instantaneous. */
   slow(turnMs: number): void {
     this.#turnMs = turnMs
   }
 
-  /** Stands still: clocks go on, but no turn is run and no timer fires. */
+  /** Suspends turns and timers. The clocks keep running. */
   pause(): void {
     this.#missed ??= { turns: [], timers: [] }
   }
 
-  /** Goes on, and first does what it missed. */
+  /** Resumes the process, starting with the missed turns and timers. */
   resume(): void {
     const missed = this.#missed
     this.#missed = undefined

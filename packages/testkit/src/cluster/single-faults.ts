@@ -1,7 +1,7 @@
 import type { ActorRef } from '@troupe/actor'
 import { addressIn, type Arrival, type Sender, type TracedMessage } from '@troupe/actor/spi'
 
-/** What `exploreApp` does at one point. */
+/** A fault that `exploreApp` can inject. */
 export type MessageFault =
   | 'lose'
   | 'delay'
@@ -16,14 +16,21 @@ export type MessageFault =
 /** A message or write at which a fault can be injected. */
 export interface FaultPoint {
   /**
-   * `Arriving`: in front of the mailbox, for a fault of the link. `Received`: in its handler, for a crash. `Storing`: its
-   * recipient begins a store write. `Calling`: an actor's call to an `entity()` is on its way. `Replicating`: a replicated write.
+   * Where the fault applies:
+   * - `Arriving`: before the mailbox, for link faults.
+   * - `Received`: in the handler, for crashes.
+   * - `Storing`: as the recipient begins a store write.
+   * - `Calling`: during an actor's call to an `entity()`.
+   * - `Replicating`: at a replicated write.
    */
   readonly stage: 'Arriving' | 'Received' | 'Storing' | 'Calling' | 'Replicating'
-  /** Counts the points of its stage from 1; `Calling` counts as `Storing`. Up to the fault, a rerun has the same points. */
+  /**
+   * The point's position within its stage, from 1; `Calling` counts as `Storing`. Reruns number identically until the
+   * fault.
+   */
   readonly number: number
   readonly traced: TracedMessage
-  /** Whether it gets the faults of its stage by default. */
+  /** Whether faults are injected at this point by default. */
   readonly isDefault: boolean
   /** Whether the recipient has replied. */
   hasReply: boolean
@@ -31,7 +38,7 @@ export interface FaultPoint {
   readonly overtakers: TracedMessage[]
 }
 
-/** The effects of faults on the cluster. */
+/** The cluster operations needed to inject faults. */
 export interface FaultHost {
   readonly delayMs: number
   isProbe(name: string): boolean
@@ -43,7 +50,7 @@ export interface FaultHost {
 interface Overtaken {
   readonly point: FaultPoint
   readonly passes: number
-  /** The sender of each message that has reached the recipient's mailbox since. */
+  /** The senders of messages that reached the mailbox during the hold. */
   readonly senders: (string | undefined)[]
   readonly release: () => void
 }
@@ -53,15 +60,18 @@ export class SingleFaults {
   readonly #host: FaultHost
   readonly #choose: (point: FaultPoint) => Injection | undefined
   readonly #counts = { Arriving: 0, Received: 0, Storing: 0, Replicating: 0 }
-  /** By ref: the actors that got it in a message that could cross a link. What they or their children send to it could cross too. */
+  /**
+   * For each ref, the actors that may have received it remotely. Messages to it from them or their children count as
+   * remote too.
+   */
   readonly #holders = new WeakMap<object, Set<string>>()
-  /** By reply address: the requests without a reply, oldest first. */
+  /** The unanswered requests by reply address, oldest first. */
   readonly #requests = new WeakMap<object, FaultPoint[]>()
   readonly #crashesAtReply = new Set<FaultPoint>()
-  /** By route: the deliveries that are held, in order. */
+  /** The held deliveries of each sender-recipient route, in order. */
   readonly #held = new Map<string, (() => void)[]>()
   readonly #overtaken = new Set<Overtaken>()
-  /** By actor: its latest message or work, unless it has begun a store write since. */
+  /** Each actor's latest message, reminder or task, until it begins a store write. */
   readonly #unstored = new Map<string, TracedMessage>()
   /** The only node that lags. Undefined if all do. */
   #laggingNode: string | undefined
@@ -102,7 +112,7 @@ export class SingleFaults {
     return true
   }
 
-  /** A handler begins. Returns what to call when it has settled. */
+  /** Records that a handler begins. May return a callback for when it settles. */
   received(traced: TracedMessage): (() => void) | undefined {
     if (traced.outcome === 'Dropped' || this.#host.isProbe(traced.to)) return undefined
     const { sender, to, node } = traced
@@ -122,12 +132,12 @@ export class SingleFaults {
     return undefined
   }
 
-  /** An `entity()` begins a reminder or task. Reports name it as the cause of the next store write. */
+  /** Records an entity's reminder or task, which reports name as the cause of its next store write. */
   began(actor: string, node: string, work: string): void {
     this.#unstored.set(actor, writeOf(actor, node, work, undefined))
   }
 
-  /** The actor `to` begins a store write, which lands in `landsInMs`. The store's reply takes as long again. */
+  /** Records a store write by actor `to`, and may crash its node. The write and its reply each take `landsInMs`. */
   storing(to: string, node: string, landsInMs: number): void {
     const traced = this.#unstored.get(to) ?? writeOf(to, node, '', undefined)
     this.#unstored.delete(to)
@@ -138,7 +148,7 @@ export class SingleFaults {
     )
   }
 
-  /** One of the app's keys has been written on `node`. */
+  /** Records a replicated write on `node`, and may delay replication. */
   replicating(node: string, key: string, consistency: string, writer: Sender | undefined): void {
     if (this.#held.has(REPLICATION)) return
     const traced = writeOf(`replicator/${key}`, node, consistency, writer)
@@ -159,7 +169,10 @@ export class SingleFaults {
     return this.#held.get(REPLICATION)?.push(deliver) !== undefined
   }
 
-  /** The actor `sender` is telling `recipient` something. The runtime sends the replies of `entity()` types. */
+  /**
+   * Detects replies, and triggers crashes waiting for them. For `entity()` calls any sender counts, because the runtime
+   * replies.
+   */
   sent(recipient: ActorRef<never>, sender: string | undefined): void {
     const requests = this.#requests.get(recipient) ?? []
     const isAnswered = ({ traced }: FaultPoint): boolean =>
@@ -176,7 +189,7 @@ export class SingleFaults {
     return { stage, number, traced, isDefault, hasReply: false, overtakers: [] }
   }
 
-  /** Holds the route for `ms`, or until the result is called. */
+  /** Holds the route's messages for `ms`, or until the returned function is called. */
   #hold(route: string, deliveries: (() => void)[], ms: number = this.#host.delayMs): () => void {
     this.#held.set(route, deliveries)
     const release = (): void => {
@@ -194,7 +207,7 @@ export class SingleFaults {
     )
   }
 
-  /** A call is how an actor writes to an `entity()`, so the caller's node can end before it lands. */
+  /** Crashes the caller's node before its `entity()` call arrives, if that fault is chosen. Returns whether it did. */
   #crashesCaller(traced: TracedMessage): boolean {
     const { call, sender } = traced
     if (call === undefined || !sender?.node || sender.name === ROUTES) return false
@@ -210,7 +223,7 @@ export class SingleFaults {
     const isHeld = (ref: object): boolean => [...(this.#holders.get(ref) ?? [])].some(isWithin)
     const isRemote = sender.node !== node && sender.node !== ''
     const crosses = isRemote || (!isWithin(to) && (via !== 'Direct' || isHeld(recipient)))
-    // A local message can forward a ref that has crossed.
+    // A local message can forward a ref that came from another node.
     for (const ref of refsIn(message, 3).filter((each) => crosses || isHeld(each)))
       this.#holders.set(ref, (this.#holders.get(ref) ?? new Set<string>()).add(to))
     return crosses
@@ -220,7 +233,7 @@ export class SingleFaults {
 /** The name under which the app's HTTP routes send messages. A test also uses routes for its checks. */
 export const ROUTES = '(http)'
 
-/** With `hasReply`, a crash waits for the reply. Otherwise it waits for the handler to settle. */
+/** A fault to inject. A crash follows the reply if `hasReply`, and otherwise the handler's completion. */
 export interface Injection {
   readonly fault: MessageFault
   readonly hasReply: boolean
@@ -232,7 +245,7 @@ export interface Injection {
   readonly node?: string
 }
 
-/** A write has no message, so filters and reports get this one. */
+/** Creates a placeholder message that represents a write in filters and reports. */
 function writeOf(
   to: string,
   node: string,
@@ -254,6 +267,6 @@ function refsIn(value: unknown, depth: number): object[] {
 }
 
 const REPLICATION = 'replication'
-/** Enough for a read that follows the write, and over before a scenario expects a confirmed write on every node. */
+/** The `lag-one` delay: long enough for a stale read, but ending before scenarios expect the write on every node. */
 const ONE_LAGS_MS = 900
 const MOMENT_MS = 0.001

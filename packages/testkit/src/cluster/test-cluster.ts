@@ -10,44 +10,42 @@ import { addressOf, SimulatedNode, type SimulatedNodeOptions } from './simulated
 import { World } from './world.ts'
 import { FastForward } from './fast-forward.ts'
 
-/** How many nodes, and what runs on them. */
+/** The options of a `TestCluster`. */
 export interface TestClusterOptions extends SimulatedNodeOptions {
-  /** How many nodes, or their names. Default 3: `a`, `b`, `c`. The first is the first seed. */
+  /** The node count or names. Default 3: `a`, `b`, `c`. Seed nodes follow this order. */
   readonly nodes?: number | readonly string[]
-  /** The same seed gives the same run. Default 1. */
+  /** The random seed, which determines the run. Default 1. */
   readonly seed?: number
   /**
-   * A store in memory is the arbiter, in place of seeds and downing. After a partition, a link stays silent until its
-   * next TCP retransmission. A function decides for each seed. With `defaults` it is on, unless `seedNodes` or
-   * `settings` choose another way to join or fail over.
+   * Lets an in-memory store decide membership, instead of seed nodes and downing. After a partition, a link stays
+   * silent until its next TCP retransmission. A function decides per random seed. `defaults` enables this, unless
+   * `seedNodes` or `settings` choose another way to join or fail over.
    */
   readonly arbiter?: boolean | ((seed: number) => boolean) | undefined
   /**
-   * Draw which actor has the next turn, of all that have work, instead of the one that has waited
-   * longest. Each actor still gets its messages in order. Default false.
+   * Runs ready actors in random order instead of FIFO. Each actor still receives its messages in order. Default false.
    */
   readonly drawsTurns?: boolean
   /**
-   * Start the nodes within this time, each at a moment drawn from the seed, so that what they do every
-   * second is not done in step. Default 0: all at once.
+   * Staggers node starts randomly over this duration, so that their periodic timers are not synchronized. Default 0.
    */
   readonly startWithin?: Duration
   /** Keep every line of the trace, not only its hash. */
   readonly isTraced?: boolean
   /**
-   * While the cluster runs, `Date`, `performance.now`, `Math.random`, `randomUUID`, `getRandomValues`,
-   * timers, also those of `node:timers`, and `AbortSignal.timeout` follow virtual time
-   * and the seed, and virtual time waits for work on other threads, such as `scrypt` and `readFile`.
-   * Default false: the globals among them throw REAL_WORLD_IN_SIMULATION.
+   * Makes `Date`, `performance.now`, `Math.random`, `randomUUID`, `getRandomValues`, timers (including `node:timers`)
+   * and `AbortSignal.timeout` follow virtual time and the seed while the cluster runs. Virtual time also waits for
+   * other threads, as in `scrypt` and `readFile`. Default false: the global clocks, timers and random functions throw
+   * REAL_WORLD_IN_SIMULATION.
    */
   readonly virtualGlobals?: boolean
 }
 
-/** Virtual time, for the code of a test. */
+/** The test's control over virtual time. */
 export interface VirtualClock {
-  /** Virtual milliseconds since the world began. */
+  /** Virtual milliseconds since the simulation began. */
   readonly now: number
-  /** Lets time pass: milliseconds, or `'250ms'`, `'10s'`, `'5m'`. */
+  /** Advances time by milliseconds, or a duration such as `'10s'`. */
   advance(duration: Duration): Promise<void>
   /** Runs time until `condition()` is true. After `timeout` (default 60 s) it fails, and names failed actors and the last messages. */
   until(
@@ -55,37 +53,44 @@ export interface VirtualClock {
     timeout?: Duration,
     what?: string,
   ): Promise<void>
-  /** Resolves when nothing can happen any more without time passing. */
+  /** Runs all pending work without advancing time. */
   settle(): Promise<void>
 }
 
 /**
- * Runs a cluster in the test's process, on virtual time and a simulated network that carries the real frames. The same
- * seed gives the same run.
+ * Runs a cluster of {@link SimulatedNode}s in the test's process, on virtual time and a {@link SimulatedNetwork} that
+ * carries the real frames. The same seed gives the same run.
  *
- * Time moves only while the test awaits the cluster's clock, a probe or `intercept`. Pass any other promise to `run`:
- * `await cluster.run(ref.ask(...))`.
+ * Time moves only while the test awaits the cluster's clock, a probe or `intercept`. Pass any other promise, such as an
+ * ask, to {@link TestCluster.run}.
+ *
+ * @example
+ * ```ts
+ * await using cluster = await TestCluster.start({ nodes: 3 })
+ * cluster.nodes[2].crash()
+ * await cluster.clock.until(() => cluster.isFormed(['a', 'b']))
+ * ```
  */
 export class TestCluster implements MessageTools, AsyncDisposable {
-  /** The nodes, in the order of their names as given; those that are down too. */
+  /** All nodes, including stopped ones, in the configured order. */
   readonly nodes: Nodes
-  /** What the nodes live in. */
+  /** The simulation that runs the nodes. */
   readonly world: World
-  /** Virtual time: the only one there is for the nodes. */
+  /** The virtual clock that drives all nodes. */
   readonly clock: VirtualClock
   /** Starts a probe on the first running node. Its expectations run virtual time. */
   readonly createProbe: MessageTools['createProbe']
-  /** What the actors have received, oldest first. */
+  /** Returns the messages that actors have received, oldest first. */
   readonly messages: MessageTools['messages']
-  /** Stops the next matching message in front of its mailbox. Awaiting the result runs virtual time. */
+  /** Holds the next matching message before its mailbox. Awaiting the result advances virtual time. */
   readonly intercept: MessageTools['intercept']
-  /** The latest messages as a Mermaid sequence diagram. */
+  /** Renders the latest messages as a Mermaid sequence diagram. */
   readonly diagram: MessageTools['diagram']
   readonly #starts: ((node: SimulatedNode) => unknown)[] = []
   readonly #startWithinMs: number
   readonly #fastForward: FastForward
 
-  /** Nodes that were not started yet; `TestCluster.start` makes a cluster of them. */
+  /** Creates the nodes without starting them, unlike `TestCluster.start`. */
   constructor(options: TestClusterOptions = {}) {
     const names = namesOf(options.nodes ?? 3)
     const seed = options.seed ?? 1
@@ -126,14 +131,14 @@ export class TestCluster implements MessageTools, AsyncDisposable {
     }
   }
 
-  /** Starts all nodes and waits until every one is Up in the eyes of all. */
+  /** Starts all nodes, and waits until all see each other as Up. */
   static async start(options: TestClusterOptions = {}): Promise<TestCluster> {
     const cluster = new TestCluster(options)
     await cluster.form()
     return cluster
   }
 
-  /** Starts the nodes that are not running, and waits until every one is Up in the eyes of all. */
+  /** Starts any stopped nodes, and waits until all see each other as Up. */
   async form(timeout: Duration = '60s'): Promise<void> {
     const moments = this.random('starts')
     const start = async (node: SimulatedNode): Promise<void> => {
@@ -144,10 +149,7 @@ export class TestCluster implements MessageTools, AsyncDisposable {
     await this.clock.until(() => this.isFormed(), timeout, 'a cluster of all nodes')
   }
 
-  /**
-   * Starts something on every node that runs, and on every node whenever it is started from now on.
-   * Like the option `start`, for what a test keeps track of itself.
-   */
+  /** Calls `start` on every running node, and at every later node start, like the `start` option. */
   async onStart(start: (node: SimulatedNode) => unknown): Promise<void> {
     this.#starts.push(start)
     const running = this.nodes.filter(({ isStarted }) => isStarted)
@@ -158,7 +160,7 @@ export class TestCluster implements MessageTools, AsyncDisposable {
     for (const start of this.#starts) await start(node)
   }
 
-  /** The wires between the nodes, and their faults. */
+  /** The simulated network, for injecting faults. */
   get network(): SimulatedNetwork {
     return this.world.network
   }
@@ -182,12 +184,12 @@ export class TestCluster implements MessageTools, AsyncDisposable {
     return this.world.complete(Promise.resolve().then(() => this.#fastForward.advance(ms, isDone)))
   }
 
-  /** Chance for the test itself: independent of all draws of the nodes, the same for the same seed. */
+  /** Returns a seeded random generator for the test, independent of the nodes' generators. */
   random(purpose: string): Random {
     return this.world.random.fork(`test ${purpose}`)
   }
 
-  /** Whether all nodes, or those named, run, see each other Up and reachable, and nobody else. */
+  /** Returns whether all nodes, or those named, are running and see only each other, Up and reachable. */
   isFormed(names?: readonly string[]): boolean {
     for (const name of names ?? []) this.world.messages.checkNode(name)
     const nodes = this.nodes.filter(({ name }) => names?.includes(name) ?? true)
@@ -202,7 +204,7 @@ export class TestCluster implements MessageTools, AsyncDisposable {
     })
   }
 
-  /** One line that says who sees whom, for failure messages. */
+  /** Summarizes each node's membership view in one line, for failure messages. */
   describe(): string {
     const shown = this.nodes.slice(0, SHOWN_MAX).map(describe)
     const more = this.nodes.length - shown.length
@@ -228,13 +230,13 @@ export class TestCluster implements MessageTools, AsyncDisposable {
         this.world.messages.explain(error)
         throw error
       }
-      // The longer it takes, the less it matters when exactly it came true.
+      // Poll less often as the wait grows, since precision then matters less.
       const poll = Math.min(Math.max((this.world.now - start) / 50, POLL_MS_MIN), POLL_MS_MAX)
       await this.world.sleep(Math.min(poll, deadline - this.world.now))
     }
   }
 
-  /** Ends all nodes at once. */
+  /** Crashes all nodes immediately. */
   stop(): void {
     this.world.messages.endTest()
     for (const node of this.nodes) node.crash()
@@ -247,7 +249,7 @@ export class TestCluster implements MessageTools, AsyncDisposable {
   }
 }
 
-/** The nodes of a cluster; typed so that taking the first few apart needs no check. */
+/** A cluster's nodes, typed so that destructuring the first five needs no undefined check. */
 export type Nodes = readonly SimulatedNode[] &
   readonly [SimulatedNode, SimulatedNode, SimulatedNode, SimulatedNode, SimulatedNode]
 
@@ -272,9 +274,9 @@ function namesOf(nodes: number | readonly string[]): readonly string[] {
   return Array.from({ length: nodes }, (_, i) => (i < 26 ? String.fromCharCode(97 + i) : `n${i}`))
 }
 
-/** As in production: with a thousand nodes that all ask each other whether there is a cluster, little else happens. */
+/** Limits the seed nodes, as in production. Otherwise join requests would swamp a large cluster. */
 const SEEDS_MAX = 10
-/** Of nodes, and of the members that each sees, in failure messages. */
+/** The most nodes, and members per node, listed in failure messages. */
 const SHOWN_MAX = 10
 const POLL_MS_MIN = 10
 const POLL_MS_MAX = 100

@@ -2,8 +2,8 @@ import type { Clock, Logger, Observer } from '@troupe/actor'
 import { showShort } from '../matching.ts'
 
 /**
- * What happened, as a hash that is always kept and as lines that are kept on demand. Two runs with
- * the same hash took the same steps at the same moments and sent the same bytes.
+ * Records a run's events as a hash, and optionally as text. Runs with the same hash took the same steps at the same
+ * times and sent the same bytes.
  */
 export class Trace {
   readonly #clock: Clock
@@ -20,7 +20,7 @@ export class Trace {
     this.#isKept = isKept
   }
 
-  /** Whether lines are kept, so that it is worth while to write any. */
+  /** Whether text lines are recorded. */
   get isKept(): boolean {
     return this.#isKept
   }
@@ -29,22 +29,22 @@ export class Trace {
     return hex(this.#high) + hex(this.#low)
   }
 
-  /** How many events were noted. */
+  /** The number of recorded events. */
   get count(): number {
     return this.#count
   }
 
-  /** The last lines, oldest first; none unless they are kept. */
+  /** Returns the last `count` lines, oldest first. Empty unless `isKept`. */
   lines(count: number = Infinity): readonly string[] {
     return this.#lines.slice(-count)
   }
 
-  /** The last lines about anything but frames on their way. */
+  /** Returns the last `count` lines, excluding network frames. */
   events(count: number = Infinity): readonly string[] {
     return this.#events.slice(-count)
   }
 
-  /** Notes an event. `bytes`, those of a frame, go into the hash only, `fields` into the line only. */
+  /** Records an event. A frame's `bytes` affect only the hash, and `fields` only the text. */
   note(event: string, bytes?: Uint8Array, fields?: object): void {
     this.#count++
     const at = this.#clock.monotonicMs()
@@ -54,7 +54,7 @@ export class Trace {
     if (this.#isKept) this.#keep(`${event}${textOf(fields)}`, bytes === undefined)
   }
 
-  /** Adds a line about what follows from the events anyway: the hash knows nothing of it. */
+  /** Adds an explanatory line without affecting the hash. */
   remark(text: string): void {
     if (this.#isKept) this.#keep(text, true)
   }
@@ -65,7 +65,7 @@ export class Trace {
     if (isEvent) keep(this.#events, line)
   }
 
-  /** As `#mix` of each. In large clusters whole views go round by the thousand: a field written for each byte takes long. */
+  /** Hashes each byte like `#mix`, but in local variables: field writes are too slow for large clusters' gossip. */
   #mixAll(bytes: Uint8Array): void {
     let [high, low] = [this.#high, this.#low]
     for (let i = 0; i < bytes.length; i++) {
@@ -107,7 +107,7 @@ const FNV_PRIME = 0x01000193
 const SPREAD = 0x85ebca6b
 const LINES_MAX = 100_000
 
-/** Writes what a node logs, from `info` on, between the other events of the trace. */
+/** Creates a logger that writes `info` and higher levels into the trace. */
 export function traceLogger(trace: Trace, node: string): Logger {
   const write =
     (level: string) =>
@@ -124,7 +124,7 @@ export function traceLogger(trace: Trace, node: string): Logger {
   return logger
 }
 
-/** Shows in the trace which messages the actors of a node handle; not those of the framework's own actors. */
+/** Creates an observer that traces the messages handled by a node's application actors. */
 export function messageTrace(trace: Trace, node: string): Observer {
   return {
     handling: (message, { path }, _carried, handle) => {
@@ -136,7 +136,7 @@ export function messageTrace(trace: Trace, node: string): Observer {
   }
 }
 
-/** The tag of a message and its fields, in one line. */
+/** Formats a message's type and fields on one line. */
 function messageText(message: unknown): string {
   if (typeof message !== 'object' || message === null || !('type' in message))
     return showShort(message)
@@ -145,7 +145,7 @@ function messageText(message: unknown): string {
   return [String(type), ...parts].join(' ')
 }
 
-/** Whose children are those of users: entities and singletons. */
+/** Matches the framework's own actors, but not their children: entities and singletons. */
 const FRAMEWORK =
   /^\/system\/(?:cluster|cluster-receptionist|receptionist|replicator|(?:sharding|singleton)-[^/]+)$/
 const GUARDIAN = /^\/(?:system|user)\//

@@ -25,7 +25,7 @@ const currentNode = new AsyncLocalStorage<Time>()
  * that node's clock, and timers that pause and crash with it; other code gets those of the world.
  */
 export class VirtualGlobals {
-  /** By the name under which `HostGuard` intercepts the original. */
+  /** The replacement functions, keyed by the names that `HostGuard` uses. */
   readonly functions: Readonly<Record<string, (...args: never[]) => unknown>>
   readonly #world: Time
 
@@ -117,7 +117,7 @@ export class VirtualGlobals {
   }
 }
 
-/** What the virtual `setTimeout`, `setInterval` and `setImmediate` return. */
+/** The handle returned by the virtual `setTimeout`, `setInterval` and `setImmediate`. */
 export class VirtualTimeout {
   readonly #timers: TimerService
   readonly #task: TimerTask
@@ -164,7 +164,7 @@ export const scheduler: object = timersPromises.scheduler
 const realTimeout = AbortSignal.timeout.bind(AbortSignal)
 const realSleep: typeof timersPromises.setTimeout = timersPromises.setTimeout
 
-/** What `node:crypto` and `node:timers/promises` call once redirected; `HostGuard` intercepts these. */
+/** The targets of the redirected `node:crypto` and `node:timers/promises` functions, which `HostGuard` intercepts. */
 export const builtins: {
   randomUUID: typeof nodeCrypto.randomUUID
   sleep: typeof realSleep
@@ -175,12 +175,12 @@ export const builtins: {
   every: timersPromises.setInterval,
 }
 
-/** The same for `node:timers`. */
+/** The targets of the redirected `node:timers` functions. */
 export const builtinTimers: Record<string, unknown> = {}
 
 let areRedirected = false
 
-/** Done once and not undone: updating the bindings of ES modules is too slow for each run of a world. */
+/** Redirects Node.js module exports, permanently: updating ES module bindings for each run is too slow. */
 function redirectBuiltins(): void {
   if (areRedirected) return
   areRedirected = true
@@ -197,7 +197,7 @@ function redirectBuiltins(): void {
   syncBuiltinESMExports()
 }
 
-/** As in Node.js, a delay out of range is 1 ms. */
+/** Normalizes a delay. As in Node.js, out-of-range values become 1 ms. */
 function delayOf(ms: unknown): number {
   const delay = Number(ms)
   return delay >= 1 && delay < 2 ** 31 ? Math.trunc(delay) : 1

@@ -1,19 +1,19 @@
 import { outOfRange } from '@troupe/actor/spi'
 
 /**
- * The wall clock of one machine, as a function of the true time: it may drift, jump, and stand still,
- * and it shows whole milliseconds, or only every fifteenth. The monotonic clock does none of that.
+ * A machine's wall clock, derived from virtual time. Unlike the monotonic clock, it can drift, jump, freeze, and have a
+ * coarse resolution such as 15 ms.
  */
 export class WallClock {
   readonly #quantumMs: number
-  /** What it showed at `#sinceMs`, and goes on from. */
+  /** The clock's reading at virtual time `#sinceMs`. */
   #shownMs: number
   #sinceMs = 0
-  /** Milliseconds it goes on in one true millisecond; 0 while it is frozen. */
+  /** Wall milliseconds per virtual millisecond; ignored while frozen. */
   #rate = 1
   #isFrozen = false
 
-  /** `startMs`: what it shows when the world begins. `quantumMs`: it shows multiples of this only. */
+  /** Creates a clock that starts at `startMs`, with a resolution of `quantumMs`. */
   constructor(startMs: number, quantumMs = 1) {
     if (!(quantumMs > 0)) {
       throw outOfRange(`wallQuantumMs must be > 0, got ${quantumMs}`)
@@ -22,23 +22,23 @@ export class WallClock {
     this.#quantumMs = quantumMs
   }
 
-  /** What it shows at the true time `nowMs`. */
+  /** Returns the reading at virtual time `nowMs`. */
   at(nowMs: number): number {
     return Math.floor(this.#exactAt(nowMs) / this.#quantumMs) * this.#quantumMs
   }
 
-  /** Sets it forward, or back with a negative number. */
+  /** Sets the clock forward, or back if `byMs` is negative. */
   jump(byMs: number): void {
     this.#shownMs += byMs
   }
 
-  /** From now on it is fast by so many parts of a million, or slow with a negative number. */
+  /** Makes the clock run fast, or slow if `partsPerMillion` is negative. */
   drift(partsPerMillion: number, nowMs: number): void {
     this.#goOnFrom(nowMs)
     this.#rate = 1 + partsPerMillion / 1_000_000
   }
 
-  /** It stands still, until it is told to go on from what it shows. */
+  /** Freezes the clock, or resumes it from the frozen reading. */
   freeze(isFrozen: boolean, nowMs: number): void {
     this.#goOnFrom(nowMs)
     this.#isFrozen = isFrozen

@@ -1,7 +1,7 @@
 import type { Link, LinkHandlers, Random } from '@troupe/actor'
 import type { Trace } from './trace.ts'
 
-/** What a network needs of its world. */
+/** The simulation services that a network needs. */
 export interface NetworkHost {
   readonly trace: Trace
   readonly random: Random
@@ -9,29 +9,28 @@ export interface NetworkHost {
   after(delayMs: number, happen: () => void): void
 }
 
-/** What wires need of the network they belong to. */
+/** The network services that a connection needs. */
 export interface WireHost {
   readonly world: NetworkHost
-  /** Whether nothing arrives at `to` on the way: it is cut, or `to` stands still. `way`: see `wayOf`. */
+  /** Returns whether the direction `way` (see `wayOf`) is cut, or node `to` is paused. */
   isHeldUp(way: string, to: string): boolean
-  /** Whether what waits on the way was dropped, and arrives only with a later retransmission. */
+  /** Returns whether frames blocked in this direction must await a retransmission. */
   losesPackets(way: string): boolean
-  /** Whether requests to connect on that way are turned away, although somebody listens. */
+  /** Returns whether a fault refuses new connections in this direction. */
   isRefused(way: string): boolean
-  /** How many bytes arrive at `to` on the way in one millisecond at most; Infinity where nothing limits them. */
+  /** Returns the bandwidth limit toward `to`, or Infinity. */
   bytesPerMs(way: string, to: string): number
-  /** How long the next frame takes on that way, in milliseconds. */
+  /** Returns the next frame's latency in this direction. */
   delayMs(way: string, random: Random): number
   random(way: string): Random
   carried(bytes: number): void
-  /** Both ends are closed: the wire is of no further interest. */
+  /** Forgets a connection once both ends have closed. */
   over(wire: Wire): void
 }
 
 /**
- * One connection between two nodes, as TCP would have it: two ways, each in order, on which nothing is
- * lost or doubled. While a way is cut everything on it waits, also the request to connect and the news
- * that the other end has closed; afterwards it goes on. A wire that breaks loses what was on it.
+ * A simulated TCP connection: each direction delivers in order, without loss or duplication. While a direction is cut,
+ * everything waits, including connect and close notifications. Breaking the connection loses the frames in flight.
  */
 export class Wire {
   readonly #host: WireHost
@@ -48,7 +47,7 @@ export class Wire {
     this.#back = new Way(host, this.#near, to, from)
   }
 
-  /** The dialled end connects; `listener` is asked for when the request has arrived. */
+  /** Starts connecting. `listener` is looked up when the request reaches the peer. */
   open(handlers: LinkHandlers, listener: () => ((link: Link) => void) | undefined): Link {
     this.#near.attach(handlers)
     this.#there.push(() => {
@@ -68,13 +67,13 @@ export class Wire {
     return this.#near.node === node || this.#far.node === node
   }
 
-  /** Goes on with what waited behind a cut, or faster where it was slowed down. */
+  /** Reschedules deliveries after a cut or bandwidth limit has ended. */
   resume(): void {
     this.#there.resume()
     this.#back.resume()
   }
 
-  /** From now on nothing arrives at either end, until it is released as often as it was held. */
+  /** Blocks both directions until every `hold` has a matching `release`. */
   hold(): void {
     this.#there.holds++
     this.#back.holds++
@@ -86,10 +85,7 @@ export class Wire {
     this.resume()
   }
 
-  /**
-   * The end at `node` loses its connection; the other end hears nothing of it, and what it sends
-   * arrives nowhere. Returns how to have it find out.
-   */
+  /** Closes the end at `node` without notifying the peer, whose frames are lost. The returned function notifies it. */
   halfOpen(node: string): () => void {
     this.hold()
     const end = this.#near.node === node ? this.#near : this.#far
@@ -100,7 +96,7 @@ export class Wire {
     }
   }
 
-  /** Bytes handed over at `end` that have not arrived. */
+  /** Returns the bytes in flight from `end`. */
   underway(end: WireEnd): number {
     return this.#wayFrom(end).bytes
   }
@@ -111,21 +107,21 @@ export class Wire {
       this.#host.carried(frame.length)
       this.#host.world.trace.note(`${this.#wayFrom(end).name} ${frame.length} B`, frame)
       other.handlers?.onFrame(frame)
-      // A sender that stands still, or cannot be reached, learns later that there is room again.
+      // A paused or unreachable sender gets its drain event later.
       const back = this.#wayFrom(other)
       if (back.isHeldUp) back.push(() => end.drained())
       else end.drained()
     }, frame.length)
   }
 
-  /** One end hangs up: the other hears of it after all that was sent before. */
+  /** Notifies the peer that `end` has closed, after all earlier frames. */
   closed(end: WireEnd, reason: string): void {
     const other = this.#other(end)
     this.#wayFrom(end).push(() => other.ended(reason))
     this.forgetIfClosed()
   }
 
-  /** What is on the wire is lost, and both ends hear of it, each as soon as it can be reached. */
+  /** Drops the frames in flight, and closes each end once it is reachable. */
   break(reason: string): void {
     this.#there.clear()
     this.#back.clear()
@@ -133,7 +129,7 @@ export class Wire {
     this.#back.push(() => this.#near.ended(reason))
   }
 
-  /** The process at one end is gone: it hears of nothing, and the other end of a broken wire. */
+  /** Closes the dead node's end silently, and resets the peer's end. */
   died(node: string): void {
     for (const end of [this.#near, this.#far]) if (end.node === node) end.isClosed = true
     this.break('connection reset')
@@ -154,33 +150,33 @@ export class Wire {
 }
 
 interface Arrival {
-  /** Not before this, and not before those in front of it. */
+  /** The earliest delivery time. Earlier frames can delay it. */
   readonly atMs: number
   readonly bytes: number
   readonly happen: () => void
 }
 
-/** The name of the way from one node to another. */
+/** Returns the key for one direction between two nodes. */
 export function wayOf(from: string, to: string): string {
   return `${from} → ${to}`
 }
 
-/** One direction of a wire: arrivals in order, one timer for the first of them. */
+/** One direction of a connection: a delivery queue with a timer for its head. */
 class Way {
   readonly #host: WireHost
   readonly #end: WireEnd
   readonly name: string
   readonly #random: Random
   #arrivals: Arrival[] = []
-  /** Counts how often the way was cleared: a timer from before has nothing left to do. */
+  /** Incremented to invalidate the pending delivery timer. */
   #epoch = 0
   #isWaiting = false
-  /** Whether the first arrival was slowed down by a limit of bytes. */
+  /** Whether a bandwidth limit applies to the next delivery. */
   #isLimited = false
-  /** When the first arrival was first dropped by a cut. */
+  /** When a cut first dropped the frame at the head of the queue. */
   #lostAt: number | undefined
   #isConnected = false
-  /** How many faults hold up this way of this wire alone. */
+  /** The number of faults blocking this specific connection. */
   holds = 0
   bytes = 0
 
@@ -222,18 +218,18 @@ class Way {
     }
   }
 
-  /** TCP doubles the time between retransmissions, so a link can stay silent for as long again as its cut lasted. */
+  /** The next retransmission time. TCP's exponential backoff can double the length of an outage. */
   get #resumesAt(): number {
     const { now } = this.#host.world
     if (this.#lostAt === undefined) return now
     let timeoutMs = this.#isConnected ? RETRANSMIT_MS : CONNECT_RETRANSMIT_MS
-    // An open connection first sends a loss probe, after about the same time.
+    // An established connection first sends a tail loss probe, after about one timeout.
     let atMs = this.#lostAt + (this.#isConnected ? RETRANSMIT_MS : 0)
     for (; atMs < now; timeoutMs = Math.min(2 * timeoutMs, RETRANSMIT_MS_MAX)) atMs += timeoutMs
     return atMs
   }
 
-  /** Waits for the first arrival, due at `atMs`, or later when its bytes take longer to pass. */
+  /** Schedules the next delivery for `atMs`, or later under a bandwidth limit. */
   #await(atMs: number, bytes: number): void {
     const epoch = this.#epoch
     const rate = this.#host.bytesPerMs(this.name, this.#end.node)
@@ -261,13 +257,13 @@ class Way {
   }
 }
 
-/** The defaults of Linux. */
+/** Linux's default TCP retransmission timeouts. */
 const RETRANSMIT_MS = 200
 const CONNECT_RETRANSMIT_MS = 1_000
 const RETRANSMIT_MS_MAX = 120_000
 
 class WireEnd implements Link {
-  /** Whose end it is. */
+  /** The node at this end. */
   readonly node: string
   readonly remote: string
   handlers: LinkHandlers | undefined
@@ -303,7 +299,7 @@ class WireEnd implements Link {
     this.handlers?.onClose(reason)
   }
 
-  /** The other end has closed, or the wire is broken. */
+  /** Closes this end after a remote close or broken connection. */
   ended(reason: string): void {
     if (this.isClosed) return
     this.isClosed = true

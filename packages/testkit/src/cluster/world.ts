@@ -26,23 +26,22 @@ import { WALL_START_MS } from './wall-clock.ts'
 export let onStall: (world: World, listener: () => void) => void
 
 /**
- * A small world in which whole clusters live: one virtual clock, one list of what happens next, one
- * seed. Nothing in it happens by itself; whoever waits for something runs it, step by step, and the
- * same seed gives the same steps.
+ * A deterministic simulation for clusters, with one virtual clock, event queue and seed. It runs only while a caller
+ * waits on it.
  *
- * A step is a timer or a frame that is due, to which time jumps, with all the turns of actors it leads
- * to. Between steps all promises settle. So hours pass in milliseconds, and nothing is concurrent.
+ * Each step jumps to the next due timer or frame, and runs all resulting actor turns. Promises settle between steps, so
+ * idle time costs nothing and nothing runs concurrently.
  */
 export class World implements PlatformHost {
-  /** What all chance comes from. */
+  /** The seed of all randomness. */
   readonly seed: number
-  /** Chance of the world itself; nodes draw from forks of it. */
+  /** The root random generator, which nodes fork. */
   readonly random: Random
-  /** The wires between the nodes, and their faults. */
+  /** The simulated network, for injecting faults. */
   readonly network: SimulatedNetwork
-  /** What happened, step by step. */
+  /** The run's event trace. */
   readonly trace: Trace
-  /** Whether the order of turns is drawn: which node runs next, and which of its actors. */
+  /** Whether ready nodes and actors run in random order. */
   readonly drawsTurns: boolean
   /** The messages of the app's actors. @internal */
   readonly messages: MessageLog = new MessageLog(
@@ -54,7 +53,7 @@ export class World implements PlatformHost {
   readonly #number = ++worlds
   readonly #turnDraws: Random
   readonly #timers: HeapTimers
-  /** Whose timers they are; those of the world itself have no owner. */
+  /** The process that owns each timer. The simulation's own timers are absent. */
   readonly #owners = new Map<TimerTask, SimulatedPlatform>()
   readonly #globals: VirtualGlobals | undefined
   readonly #guard: HostGuard
@@ -66,10 +65,10 @@ export class World implements PlatformHost {
   #skippedMs = 0
   #turns: (() => void)[] = []
   #steps = 0
-  /** How often a test has waited since time moved last. */
+  /** The number of `sleep` calls since time last advanced. */
   #sleeps = 0
   #failure: { readonly error: unknown } | undefined
-  /** Settles when the one who runs the world at present stops doing so. */
+  /** Whether `end` has been called. */
   #isOver = false
   #driver: Promise<unknown> | undefined
 
@@ -81,7 +80,7 @@ export class World implements PlatformHost {
       readonly virtualGlobals?: boolean
       /** Whether a link that was cut resumes only with its next TCP retransmission. Default false: at once. */
       readonly retransmits?: boolean
-      /** How long an ask may wait that nobody runs the world for, in milliseconds of real time. Default 3000. */
+      /** How long an ask may wait while the simulation is stopped, in real milliseconds. Default 3000. */
       readonly waitMs?: number
     } = {},
   ) {
@@ -126,12 +125,12 @@ export class World implements PlatformHost {
     })
   }
 
-  /** Virtual milliseconds since the world began. */
+  /** Virtual milliseconds since the simulation began. */
   get now(): number {
     return this.#now
   }
 
-  /** Timers fired and turns run so far: a measure of how much has happened. */
+  /** The number of timers fired and turns run. */
   get steps(): number {
     return this.#steps
   }
@@ -141,7 +140,7 @@ export class World implements PlatformHost {
     return this.#skippedMs
   }
 
-  /** True while a caller is waiting for the world, and so running it. */
+  /** Whether a waiting caller is driving the simulation. */
   get isRunning(): boolean {
     return this.#driver !== undefined
   }
@@ -160,12 +159,9 @@ export class World implements PlatformHost {
     onStall = (world, listener) => void world.#sockets.stallListeners.push(listener)
   }
 
-  // ---- waiting ----
-
   /**
-   * Resolves or rejects as `promise` does. The world runs meanwhile: whoever waits first runs it, all
-   * others that wait are served along the way. An error when nothing can happen any more, or not
-   * before the moment `until`, and the promise is still open.
+   * Runs the simulation until `promise` settles, and returns its outcome. The first caller drives it for all concurrent
+   * callers. Throws NEVER_SETTLES if no event is left by virtual time `until`.
    */
   async complete<T>(promise: Promise<T>, until: number = Infinity): Promise<T> {
     let isSettled = false
@@ -186,19 +182,19 @@ export class World implements PlatformHost {
     return promise
   }
 
-  /** Nothing happens any more: who still waits, waits for ever, and costs nothing. */
+  /** Stops the simulation permanently. Pending waits never settle. */
   async end(): Promise<void> {
     this.#isOver = true
     await this.#driver
     await this.onEnd?.()
   }
 
-  /** Nobody waits for `promise`; if it fails, so does the whole run. */
+  /** Fails the run if `promise` rejects, without awaiting it. */
   background(promise: Promise<unknown>): void {
     promise.catch((error: unknown) => (this.#failure ??= { error }))
   }
 
-  /** Lets time pass. */
+  /** Advances virtual time by `ms`. */
   sleep(ms: number): Promise<void> {
     if (++this.#sleeps > SLEEPS_MAX) {
       return Promise.reject(neverSettles(`a test has waited ${SLEEPS_MAX} times`))
@@ -206,7 +202,7 @@ export class World implements PlatformHost {
     return this.complete(new Promise<void>((resolve) => this.after(ms, resolve)))
   }
 
-  /** Runs the world until `work` has resolved, or for `timeoutMs`. Resolves with whether it has. @internal */
+  /** Runs the simulation for up to `timeoutMs`, and returns whether `work` resolved. @internal */
   async isDoneWithin(work: Promise<unknown>, timeoutMs: number): Promise<boolean> {
     let timer!: TimerTask
     const isDone = new Promise<boolean>((resolve, reject) => {
@@ -216,7 +212,7 @@ export class World implements PlatformHost {
     return await this.complete(isDone).finally(() => this.#timers.cancel(timer))
   }
 
-  /** Resolves when nothing can happen any more without time passing. */
+  /** Runs all pending work without advancing time. */
   settle(): Promise<void> {
     return this.sleep(0)
   }
@@ -244,41 +240,39 @@ export class World implements PlatformHost {
     return to - from
   }
 
-  // ---- what happens ----
-
-  /** Has `happen` happen in `delayMs`. */
+  /** Calls `happen` after `delayMs` of virtual time. */
   after(delayMs: number, happen: () => void): void {
     this.#timers.start(timerTask(happen), delayMs)
   }
 
-  /** For platforms. @internal */
+  /** Starts a process's timer. @internal */
   startTimer(task: TimerTask, delayMs: number, owner: SimulatedPlatform): void {
     this.#timers.start(task, delayMs)
     this.#owners.set(task, owner)
   }
 
-  /** For platforms. @internal */
+  /** Cancels a timer. @internal */
   cancelTimer(task: TimerTask): void {
     this.#timers.cancel(task)
     this.#owners.delete(task)
   }
 
-  /** For platforms. @internal */
+  /** Cancels a process's timers. @internal */
   cancelTimersOf(owner: SimulatedPlatform): void {
     for (const task of this.timersOf(owner)) this.cancelTimer(task)
   }
 
-  /** For platforms. @internal */
+  /** Returns a process's timers. @internal */
   timersOf(owner: SimulatedPlatform): readonly TimerTask[] {
     return [...this.#owners].filter(([, each]) => each === owner).map(([task]) => task)
   }
 
-  /** For platforms. @internal */
+  /** Queues a dispatcher turn. @internal */
   enqueue(turn: () => void): void {
     this.#turns.push(turn)
   }
 
-  /** For platforms. @internal */
+  /** Returns a node's network interface. @internal */
   portOf(node: string, isUp: () => boolean): Network {
     return this.network.portOf(node, isUp)
   }
@@ -289,12 +283,10 @@ export class World implements PlatformHost {
     else this.#globals.runOn(owner, work)
   }
 
-  /** What one process sees of the world, from its start to its end. */
+  /** Creates the platform for one process of `machine`. */
   platformFor(machine: Machine, incarnation: number): SimulatedPlatform {
     return new SimulatedPlatform(this, machine, incarnation)
   }
-
-  // ---- running ----
 
   async #driveUntil(isDone: () => boolean, until: number): Promise<boolean> {
     let stopped: () => void = () => {}
@@ -310,7 +302,7 @@ export class World implements PlatformHost {
     try {
       return await outsideActors(() => this.#drive(isDone, until))
     } catch (error) {
-      // What was half done cannot be finished: nobody runs this world again.
+      // An interrupted step cannot be resumed, so every later run must fail too.
       this.#failure ??= { error }
       throw error
     } finally {
@@ -357,7 +349,7 @@ export class World implements PlatformHost {
     return order
   }
 
-  /** Runs all turns there are, and all they lead to, at the present moment. */
+  /** Runs turns until none are left, without advancing time. */
   async #quiesce(): Promise<void> {
     do {
       for (let turns = this.#turns; turns.length > 0; turns = this.#turns) {

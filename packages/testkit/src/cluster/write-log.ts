@@ -3,7 +3,7 @@ import type { Entry } from './message-text.ts'
 
 /** The latest writes of replicated data and their acknowledgements, as messages for a diagram. */
 export class WriteLog {
-  /** Oldest first. */
+  /** The recorded writes and acknowledgements, oldest first. */
   entries: Entry[] = []
   readonly #entryOf: (traced: TracedMessage) => Entry
   readonly #nodeAt: (address: string) => string
