@@ -14,13 +14,13 @@ import { kindOfFailure, shrink, type Shrunk } from './shrink.ts'
 import type { Story } from './story-book.ts'
 import { TestKitError } from '../errors.ts'
 
-/** How often a simulation is played, and what happens when it fails. */
+/** The options for repeating a simulation and shrinking its failures. */
 export interface PlayOptions {
-  /** How many seeds are played, from 1 on. Default 20. */
+  /** How many seeds to run, starting at 1. Default 20. */
   readonly seeds?: number
-  /** Files that earlier failures have left: each is played as a test of its own, for ever. */
+  /** Replay files of earlier failures, each run as a separate regression test. */
   readonly replays?: readonly (string | URL)[]
-  /** How often a failing seed is played again at most, to find the faults that matter. Default 60; 0: never. */
+  /** The maximum reruns for minimizing a failing seed's faults. Default 60; 0 disables shrinking. */
   readonly shrinkRunsMax?: number
 }
 
@@ -46,7 +46,7 @@ export interface Check {
   readonly run: () => Promise<void>
 }
 
-/** One check for each replay file, and one for all seeds. */
+/** Creates one check per replay file, and one for all seeds. */
 export function checksOf(
   name: string,
   options: SimulationOptions & PlayOptions,
@@ -63,7 +63,7 @@ export function checksOf(
   } = seedsOf(globalThis.process.env, count)
   const report = async (first: RunResult, script?: Story): Promise<Error> => {
     const shrunk = await shrunkStory(first, world, body, script === undefined ? shrinkRunsMax : 0)
-    // Once more, with the trace kept, so that the report shows how it came to that.
+    // Rerun with tracing, so that the report shows the events before the failure.
     const again = await runSimulation(first.seed, world, body, true, shrunk?.story ?? script)
     if (shrunk === undefined) return failureReport(command, again, first)
     const failure = first.error instanceof Error ? first.error.message : String(first.error)
@@ -99,7 +99,7 @@ export function checksOf(
   return [...replayed, { title: name, run }]
 }
 
-/** What is left of a failing run; undefined when it could not be played again with the same end. */
+/** Minimizes a failing run. Returns undefined if shrinking is disabled or the run is nondeterministic. */
 async function shrunkStory(
   first: RunResult,
   world: SimulationOptions,
@@ -120,7 +120,7 @@ async function shrunkStory(
   )
 }
 
-/** Where the file is; a disk that takes no file does not hide the failure. */
+/** Writes the replay file and returns its path. Ignores write errors, which would hide the test's failure. */
 function kept(replay: Replay): string | undefined {
   try {
     return writeReplay(replay, FOLDER)
@@ -129,15 +129,15 @@ function kept(replay: Replay): string | undefined {
   }
 }
 
-/** What shrinking has left, and where it was kept. */
+/** A minimized failure and its replay file. */
 export interface Remains {
-  /** The smallest story that still fails. */
+  /** The smallest failing scenario found. */
   readonly shrunk: Shrunk
-  /** The file that replays it; undefined when none was written. */
+  /** The replay file's path, or undefined if none was written. */
   readonly file: string | undefined
 }
 
-/** What a failing seed looks like in the report of the tests. */
+/** Builds the error that reports a failing seed. */
 export function failureReport(
   command: ReplayCommand,
   again: RunResult,
@@ -208,7 +208,7 @@ function counted(count: number, what: string): string {
   return `${count} ${what}${count === 1 ? '' : 's'}`
 }
 
-/** The heads of the lanes, and the last lines; of messages fewer, lest they leave no room for what went wrong. */
+/** Returns the header and last trace lines. Messages have a separate limit, so they cannot displace faults. */
 function shownOf([heads = '', ...lines]: readonly string[]): readonly string[] {
   let [messages, others] = [MESSAGES_SHOWN, LINES_SHOWN]
   const last = lines
@@ -219,7 +219,7 @@ function shownOf([heads = '', ...lines]: readonly string[]): readonly string[] {
 
 const SEEDS = 20
 const SHRINK_RUNS = 60
-/** Files that nobody asked for: where tools keep theirs. */
+/** The folder for generated replay files. */
 const FOLDER = 'node_modules/.troupe/simulations'
 const LINES_SHOWN = 40
 const MESSAGES_SHOWN = 20

@@ -3,23 +3,23 @@ import type { DiskTrouble } from '../cluster/simulated-disk.ts'
 import type { Delay } from '../cluster/simulated-network.ts'
 import { type Duration, durationMs } from '../duration.ts'
 
-/** One thing that goes wrong, at `atMs` after the play begins; what has a duration ends `forMs` later. */
+/** A fault that begins `atMs` into the plan. A lasting fault ends `forMs` later. */
 export type Fault =
   | Lasting<{ readonly type: 'Partition'; readonly groups: readonly (readonly string[])[] }>
   | Lasting<{ readonly type: 'OneWayCut'; readonly from: string; readonly to: string }>
-  /** Two parts that do not see each other; all other nodes see both. */
+  /** Two groups cannot reach each other, but all other nodes reach both. */
   | Lasting<{
       readonly type: 'Bridge'
       readonly left: readonly string[]
       readonly right: readonly string[]
     }>
-  /** A partition that comes and goes, each for half of `periodMs`. */
+  /** A partition that toggles every half `periodMs`. */
   | Lasting<{
       readonly type: 'Flapping'
       readonly groups: readonly (readonly string[])[]
       readonly periodMs: number
     }>
-  /** Nodes are cut off from all others, one after the other, and come back one by one in another order. */
+  /** Nodes are isolated one by one, then reconnected in another order. */
   | Lasting<{
       readonly type: 'Swizzle'
       readonly cuts: readonly string[]
@@ -32,7 +32,7 @@ export type Fault =
       readonly delay: Delay
     }>
   | { readonly type: 'BreakLinks'; readonly atMs: number; readonly a: string; readonly b: string }
-  /** The links that are open stand still; new ones do not. */
+  /** Open links stall; new links work. */
   | Lasting<{ readonly type: 'Stall'; readonly a: string; readonly b: string }>
   /** The links are closed at one end, and the other end does not know. */
   | Lasting<{ readonly type: 'HalfOpen'; readonly at: string; readonly unaware: string }>
@@ -51,7 +51,7 @@ export type Fault =
     }>
   /** The process dies, and starts again `forMs` later. */
   | Lasting<{ readonly type: 'Crash'; readonly node: string; readonly losesDisk: boolean }>
-  /** The process stands still, with its clocks going on. */
+  /** The process pauses while its clocks keep running. */
   | Lasting<{ readonly type: 'Pause'; readonly node: string }>
   /** Each turn of the dispatcher takes `turnMs`. */
   | Lasting<{ readonly type: 'SlowNode'; readonly node: string; readonly turnMs: number }>
@@ -72,45 +72,45 @@ export type Fault =
 
 type Lasting<T> = T & { readonly atMs: number; readonly forMs: number }
 
-/** A story of faults as data, in the order in which they begin: it can be printed, cut short, and kept. */
+/** A schedule of faults as plain data, so it can be printed, shrunk and saved. */
 export interface FaultPlan {
-  /** How long the play takes before everything is healed. */
+  /** Milliseconds until all faults are healed. */
   readonly durationMs: number
-  /** What goes wrong, by the moment in which it begins. */
+  /** The faults, sorted by start time. */
   readonly faults: readonly Fault[]
-  /** Only these nodes are healed at the end; the others are dead from then on. Default: all are healed. */
+  /** The nodes that survive the plan; the others then crash permanently. Default: all. */
   readonly core?: readonly string[]
 }
 
-/** The tag of a fault. */
+/** The `type` of a fault. */
 export type FaultKind = Fault['type']
 
-/** What a plan is drawn from. */
+/** The options for generating a fault plan. */
 export interface FaultOptions {
-  /** The nodes that may be hit, by name. */
+  /** The nodes that faults may affect. */
   readonly nodes: readonly ({ readonly name: string } | string)[]
-  /** How long things go wrong. Default one minute. */
+  /** The plan's length. Default one minute. */
   readonly duration?: Duration
   /**
-   * What may go wrong; each seed leaves some of it out. Default: `Partition`, `OneWayCut`, `Slow`,
-   * `BreakLinks`, `Crash`; all there is: `faults.kinds`.
+   * The allowed faults, from `faults.kinds`. Each seed uses a random subset. Default: `Partition`, `OneWayCut`, `Slow`,
+   * `BreakLinks`, `Crash`.
    */
   readonly kinds?: readonly FaultKind[]
-  /** About how many faults in all, whatever the seed. Default: drawn from 2 to 20, rather few. */
+  /** The approximate number of faults. Default: random from 2 to 20, favoring few. */
   readonly count?: number
   /** How long one fault lasts at most. Default half of `duration`. */
   readonly lastsAtMost?: Duration
-  /** Most nodes that are down at the same time through crashes. Default: a minority, or one of two. */
+  /** The maximum number of simultaneously crashed nodes. Default: a minority, but at least one. */
   readonly crashedMax?: number
-  /** How likely a crash takes the disk with it. Default 0. */
+  /** The probability that a crash also erases the disk. Default 0. */
   readonly diskLossChance?: number
-  /** At the end only a majority, drawn from the seed, is healed; the others stay dead. Default false. */
+  /** Whether only a random majority of nodes survives the plan. Default false. */
   readonly healsCoreOnly?: boolean
 }
 
 /**
- * Draws a plan. Swarm testing: each seed leaves out about half of the kinds, so that rare mixtures
- * turn up, and draws how much and how long (log-uniformly: many small troubles, few large ones).
+ * Generates a random plan. Each seed omits about half the fault kinds (swarm testing), so that rare combinations occur.
+ * Count, size and duration are log-uniform: many small faults, few large ones.
  */
 export function drawPlan(random: Random, options: FaultOptions): FaultPlan {
   const names = options.nodes.map((node) => (typeof node === 'string' ? node : node.name))
@@ -121,7 +121,7 @@ export function drawPlan(random: Random, options: FaultOptions): FaultPlan {
   const count = options.count ?? Math.round(logUniform(random.fork('count'), 2, 20))
   const faults: Fault[] = []
   for (let i = 0; i < count; i++) {
-    // Each fault draws for itself, so that leaving one out leaves the others as they are.
+    // Each fault has its own random stream, so omitting one leaves the others unchanged.
     const draws = random.fork(`fault ${i}`)
     const atMs = Math.floor(draws.next() * length)
     const forMs = Math.ceil(
@@ -237,7 +237,7 @@ function troubleOf(draws: Random): DiskTrouble {
   return { type: 'Full' }
 }
 
-/** Two parts of any size, or sometimes three. */
+/** Splits the nodes randomly into two groups, or sometimes three. */
 function groupsOf(draws: Random, names: readonly string[]): readonly (readonly string[])[] {
   const order = shuffled(draws, names)
   const first = 1 + draws.below(order.length - 1)
@@ -249,7 +249,7 @@ function groupsOf(draws: Random, names: readonly string[]): readonly (readonly s
     .map((group) => group.sort())
 }
 
-/** A majority, of any size. */
+/** Picks a random majority of the nodes. */
 function coreOf(draws: Random, names: readonly string[]): readonly string[] {
   const least = Math.floor(names.length / 2) + 1
   const size = least + draws.below(names.length - least + 1)
@@ -263,13 +263,13 @@ function crashesDuring(
   return faults.filter(
     (each) =>
       each.type === 'Crash' &&
-      // The same machine cannot be crashed twice, and needs some time to come back.
+      // A crashed node counts as down until it has had time to restart.
       each.atMs <= crash.atMs + crash.forMs + RESTART_MS &&
       crash.atMs <= each.atMs + each.forMs + RESTART_MS,
   ).length
 }
 
-/** Between `min` and `max`, each order of magnitude as likely as the others. */
+/** Picks a number between `min` and `max`, with each order of magnitude equally likely. */
 function logUniform(random: Random, min: number, max: number): number {
   return min * (max / min) ** random.next()
 }
@@ -283,7 +283,7 @@ function shuffled<T>(random: Random, items: readonly T[]): T[] {
   return items.map(() => left.splice(random.below(left.length), 1)[0] as T)
 }
 
-/** About half of them, at least one. */
+/** Picks about half the items, and at least one. */
 function someOf<T>(random: Random, items: readonly T[]): readonly T[] {
   const chosen = items.filter(() => random.next() < 0.5)
   return chosen.length > 0 ? chosen : [items[random.below(items.length)] as T]
@@ -291,7 +291,6 @@ function someOf<T>(random: Random, items: readonly T[]): readonly T[] {
 
 const KINDS: readonly FaultKind[] = ['Partition', 'OneWayCut', 'Slow', 'BreakLinks', 'Crash']
 
-/** All kinds of faults there are. */
 export const ALL_KINDS: readonly FaultKind[] = [
   ...KINDS,
   'Bridge',
@@ -309,7 +308,7 @@ export const ALL_KINDS: readonly FaultKind[] = [
   'ClockFreeze',
   'Disk',
 ]
-/** How long after the end of a process it is started again. */
+/** The delay before a terminated process restarts. */
 export const RESTART_MS = 2_000
 const STALL_MS_MAX = 10_000
 const HOUR_MS = 3_600_000

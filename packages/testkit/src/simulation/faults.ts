@@ -12,25 +12,22 @@ import {
 import { bookOf } from './story-book.ts'
 import { outOfRange } from '@troupe/actor/spi'
 
-/** What a play needs: a simulation has it, and so has a test cluster. */
+/** The target of a fault plan: a `Simulation` or `TestCluster`. */
 export interface Stage {
-  /** Who may be hit. */
+  /** The nodes that faults may affect. */
   readonly nodes: readonly SimulatedNode[]
-  /** What may be cut, slowed and broken. */
+  /** The network that receives link faults. */
   readonly network: SimulatedNetwork
-  /** In whose time the plan plays. */
+  /** The clock that schedules the faults. */
   readonly clock: VirtualClock
 }
 
 /**
- * Plays a plan: the faults begin and end as planned, and after `durationMs` everything is healed and
- * every node runs again; only a wall clock that has jumped stays where it is. Nodes that end by
- * themselves (downed by the others) are started again two seconds later, during the play and after it.
- * Resolves when all nodes have been started; they still have to find together:
- * `clock.until(() => cluster.isFormed())`.
+ * Runs a fault plan. After `durationMs`, it heals all faults and restarts all stopped nodes; only wall clock offsets
+ * remain. Nodes that terminate by themselves, as when downed, restart two seconds later, even after the plan. Resolves
+ * once all nodes have started. To await the cluster, use `clock.until(() => cluster.isFormed())`.
  *
- * With a `core` in the plan only the nodes of the core are healed: the others die at the end and stay
- * dead, and the core has to do without them: `cluster.isFormed(core)`.
+ * If the plan has a `core`, the other nodes crash permanently at the end; use `cluster.isFormed(core)`.
  */
 async function play({ nodes, network, clock }: Stage, drawn: FaultPlan): Promise<void> {
   const { faults: planned, durationMs: length, core } = bookOf(network)?.plan(drawn) ?? drawn
@@ -111,7 +108,7 @@ async function play({ nodes, network, clock }: Stage, drawn: FaultPlan): Promise
   await Promise.all(starts)
 }
 
-/** Cuts now, mends half a period later, and so on, until it is ended. */
+/** Toggles a partition every half period. Returns a function that ends it. */
 function flapping(
   network: SimulatedNetwork,
   clock: VirtualClock,
@@ -128,7 +125,7 @@ function flapping(
       else undo()
     }
   }
-  // It only fails when the whole world does, and then the play fails as well.
+  // This rejects only if the simulation fails, which `play` already reports.
   flap().catch(() => undefined)
   return () => {
     isOver = true
@@ -137,8 +134,8 @@ function flapping(
 }
 
 /**
- * Cuts off one node after the other during the first half, and has them back one by one during the second.
- * Source: the swizzle-clogging of FoundationDB's simulator, which found bugs there that nothing else did.
+ * Isolates nodes one by one during the fault's first half, and reconnects them during the second.
+ * Source: swizzle-clogging in FoundationDB's simulator, where it found otherwise undetected bugs.
  */
 function swizzle(
   { nodes, network, clock }: Stage,
@@ -159,7 +156,7 @@ function swizzle(
       if (isOver) return
     }
   }
-  // It only fails when the whole world does, and then the play fails as well.
+  // This rejects only if the simulation fails, which `play` already reports.
   swizzling().catch(() => undefined)
   return () => {
     isOver = true
@@ -167,7 +164,7 @@ function swizzle(
   }
 }
 
-/** Random faults: `plan` draws them, `play` lets them happen; `kinds` are all there are. */
+/** Random fault injection: `plan` generates a schedule, `play` runs it, and `kinds` lists all fault types. */
 export const faults: {
   readonly plan: typeof drawPlan
   readonly play: typeof play

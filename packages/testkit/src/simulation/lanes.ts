@@ -21,7 +21,7 @@ export function laneTrace(names: readonly string[], events: readonly string[]): 
   return [names.map((name) => name.slice(0, 1)).join(' '), ...lines]
 }
 
-/** What a log line or a message says is not looked at: only whose it is. */
+/** Returns the nodes involved in an event. Log lines and messages count only for their own node. */
 function nodesIn(text: string, names: readonly string[]): readonly string[] {
   if (text.startsWith('at the end')) return []
   const own = /^(\S+) (?:(?:info|warn|error):|\S+ ←)/.exec(text)

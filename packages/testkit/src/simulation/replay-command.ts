@@ -1,13 +1,13 @@
-/** How to rerun the test with `variables` set in the environment. */
+/** Builds the command that reruns the test with these environment variables. */
 export type ReplayCommand = (variables: Readonly<Record<string, number | string>>) => string
 
-/** One test of Vitest. */
+/** Identifies one Vitest test. */
 interface Selection {
   readonly file: string | undefined
   readonly pattern: string
 }
 
-/** Without `test`, the runner is unknown. Where the shell may be PowerShell, a second line has its syntax. */
+/** Builds a rerun command, or a generic hint without `test`. Adds a PowerShell variant where that may be the shell. */
 export function replayCommand(variables: Parameters<ReplayCommand>[0], test?: Selection): string {
   const entries = Object.entries(variables)
   const prefix = entries.map(([name, value]) => `${name}=${JSON.stringify(value)}`).join(' ')
@@ -16,7 +16,7 @@ export function replayCommand(variables: Parameters<ReplayCommand>[0], test?: Se
   if (platform !== 'win32' && !env['PSModulePath']) return posix
   const set = entries.map(([name, value]) => `$env:${name}=${literal(String(value))}; `).join('')
   const run = test ? vitest(test, literal) : 'npm test'
-  // The variables would stay in the session, and later runs would skip the other seeds.
+  // Unset the variables afterward, or later runs in the session would skip the other seeds.
   const names = entries.map(([name]) => `Env:${name}`).join(', ')
   return `${posix}\n  in PowerShell: try { ${set}${run} } finally { Remove-Item ${names} }`
 }
@@ -25,7 +25,7 @@ function vitest({ file, pattern }: Selection, quote: (text: string) => string): 
   return `npx vitest run ${file === undefined ? '' : `${quote(file)} `}-t ${quote(pattern)}`
 }
 
-/** PowerShell also ends a string at a typographic quote. */
+/** Quotes a PowerShell string, in which typographic quotes also need escaping. */
 function literal(text: string): string {
   return `'${text.replaceAll(/['‘’]/g, '$&$&')}'`
 }

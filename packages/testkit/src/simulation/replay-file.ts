@@ -4,15 +4,15 @@ import { TestKitError } from '../errors.ts'
 import { ALL_KINDS, type FaultPlan } from './fault-plan.ts'
 import type { Story } from './story-book.ts'
 
-/** A run as a file: which world it was, and what was played in it. */
+/** The contents of a replay file, which reproduces one run. */
 export interface Replay {
-  /** The simulation it belongs to. */
+  /** The simulation's name. */
   readonly simulation: string
-  /** The seed of the world. */
+  /** The run's random seed. */
   readonly seed: number
-  /** What it failed with, for people. */
+  /** The original error message, for information only. */
   readonly failure: string
-  /** The faults and operations that are left. */
+  /** The faults and operations left after shrinking. */
   readonly story: Story
 }
 
@@ -25,7 +25,7 @@ export function writeReplay(replay: Replay, folder: string): string {
   return file
 }
 
-/** Reads a replay; REPLAY_FILE_INVALID when the file is none. */
+/** Reads a replay file. Throws REPLAY_FILE_INVALID if it is unreadable or malformed. */
 export function readReplay(file: string | URL): Replay {
   let content: unknown
   try {

@@ -13,37 +13,36 @@ import { type Duration, durationMs } from '../duration.ts'
 import { KeyedRandom } from '../keyed-random.ts'
 import { keepBook, type Story, StoryBook } from './story-book.ts'
 
-/** The cluster of a simulation, and how long it may live. */
+/** A simulation's cluster options and time limit. */
 export interface SimulationOptions extends Omit<TestClusterOptions, 'seed' | 'isTraced'> {
   /** Longest virtual time one run may take. Default 30 minutes. */
   readonly virtualTimeMax?: Duration
 }
 
-/** What the body of a simulation works with. */
+/** The context passed to a simulation's body. */
 export interface Simulation {
   /** The nodes; all of them have formed a cluster when the body begins. */
   readonly nodes: Nodes
-  /** The wires between them, and their faults. */
+  /** The simulated network, for injecting faults. */
   readonly network: SimulatedNetwork
-  /** Virtual time. */
+  /** The virtual clock. */
   readonly clock: VirtualClock
-  /** All of it, with what is needed more rarely. */
+  /** The underlying cluster, for less common operations. */
   readonly cluster: TestCluster
-  /** Which of the worlds this is. */
+  /** This run's random seed. */
   readonly seed: number
-  /** Starts something on every node that runs, and on every node whenever it is started later. */
+  /** Calls `start` on every running node, and at every later node start. */
   readonly onStart: (start: (node: SimulatedNode) => unknown) => Promise<void>
-  /** Chance for the test itself: independent of all draws of the nodes. */
+  /** Returns a seeded random generator, independent of the nodes' generators. */
   readonly random: (purpose: string) => Random
   /**
-   * The operations of a workload that are to be carried out: all of them, and in a run that is being
-   * shrunk or replayed those that matter. So draw the operations first, as data, then carry out these.
-   * Operations left out must not change the others.
+   * Returns the operations to execute: normally all, but a subset when shrinking or replaying. Generate them as data
+   * first, then execute the result. Omitting an operation must not change the others.
    */
   readonly workload: <T>(name: string, operations: readonly T[]) => readonly T[]
 }
 
-/** What the body of a simulation gets. It has more members than `Simulation`, so that objects of that type stay valid. */
+/** A `Simulation` with message tools. It is a separate type so that existing `Simulation` objects stay valid. */
 export interface SimulationHarness extends Simulation, MessageTools {}
 
 /**
@@ -55,32 +54,32 @@ export type SimulationBody<Given = Simulation> = (simulation: Given) => Promise<
 
 /** How one run ended. */
 export interface RunResult {
-  /** Which world it was. */
+  /** The run's random seed. */
   readonly seed: number
-  /** Equal for two runs that took the same steps and sent the same bytes. */
+  /** A hash that is equal for runs with identical steps and traffic. */
   readonly traceHash: string
   /** How long the run took in virtual time. */
   readonly virtualMs: number
   /** How many timers fired and turns were run. */
   readonly steps: number
-  /** What the body threw; undefined when all went well. */
+  /** The run's error, or undefined on success. */
   readonly error: unknown
-  /** What happened, line by line; empty unless it was asked for. */
+  /** The trace lines; empty unless `isTraced`. */
   readonly lines: readonly string[]
-  /** Those of the lines that are not about frames on their way. */
+  /** The trace lines, excluding network frames. */
   readonly events: readonly string[]
-  /** What was played: faults and operations, as data. */
+  /** The run's faults and operations, as replayable data. */
   readonly story: Story
-  /** The operations of the story themselves, by workload. */
+  /** The executed operations, by workload name. */
   readonly operations: Readonly<Record<string, readonly unknown[]>>
   /** The names of the nodes. */
   readonly nodes: readonly string[]
 }
 
 /**
- * Forms a new cluster from `seed` and runs `body`. Virtual time runs whatever the body awaits, and the run fails if that
- * can never settle. In one of eight seeds the wall clocks advance in steps of 15 ms, so that timestamps collide. With a
- * `script`, it uses those faults and operations in place of random ones.
+ * Forms a new cluster from `seed` and runs `body`. Virtual time advances while the body waits, and the run fails if it
+ * can never finish. One seed in eight uses 15 ms wall clock steps, so that timestamps collide. A `script` replaces the
+ * random faults and operations.
  */
 export async function runSimulation(
   seed: number,
@@ -123,7 +122,7 @@ export async function runSimulation(
   }
   const [lines, events] = [world.trace.lines(), world.trace.events()]
   cluster.stop()
-  // A story that has failed may have left something behind that would go on for ever.
+  // A failed scenario may have left endless background work.
   await world.end()
   return {
     seed,

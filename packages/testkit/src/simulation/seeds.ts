@@ -2,20 +2,20 @@ import { outOfRange } from '@troupe/actor/spi'
 
 export interface Seeds {
   readonly seeds: readonly number[]
-  /** Print what happened. */
+  /** Whether to print the trace. */
   readonly isTraced: boolean
-  /** Play every seed twice, and fail when the second run takes other steps. */
+  /** Whether to run each seed twice, and fail if the runs differ. */
   readonly isTwice: boolean
-  /** Of a seed that fails, say so and no more: neither look for what matters in it, nor keep it. */
+  /** Whether to report failures without shrinking them or writing a replay file. */
   readonly isBrief: boolean
-  /** The file to play instead of seeds. */
+  /** The replay file to run instead of seeds. */
   readonly replay?: string
 }
 
 /**
- * Which seeds to run. TROUPE_SEED runs that one, TROUPE_SEEDS so many (from TROUPE_SEED on, default 1);
- * TROUPE_TRACE=1 shows what happened, TROUPE_TWICE=1 plays each twice; TROUPE_REPLAY names a file to play
- * instead; TROUPE_BRIEF=1 is for who only counts the seeds until one fails. Without them: seeds 1 to `count`.
+ * Selects seeds from the environment, by default 1 to `count`. TROUPE_SEED runs one seed. TROUPE_SEEDS runs that many,
+ * from TROUPE_SEED or 1. TROUPE_TRACE=1, TROUPE_TWICE=1, TROUPE_BRIEF=1 and TROUPE_REPLAY set the other fields of
+ * `Seeds`.
  */
 export function seedsOf(env: Readonly<Record<string, string | undefined>>, count: number): Seeds {
   const first = wholeNumber(env, 'TROUPE_SEED')

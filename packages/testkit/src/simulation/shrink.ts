@@ -1,23 +1,22 @@
 import type { FaultPlan } from './fault-plan.ts'
 import type { Story } from './story-book.ts'
 
-/** What is left of a story that fails, and what it took to find it. */
+/** The result of minimizing a failing scenario. */
 export interface Shrunk {
-  /** The faults and operations that are left. */
+  /** The remaining faults and operations. */
   readonly story: Story
-  /** How often it was played again. */
+  /** The number of reruns used. */
   readonly runs: number
-  /** Nothing more can be left out, one by one; false when the runs were used up before that was known. */
+  /** Whether no single fault or operation can be removed. False if the rerun limit came first. */
   readonly isMinimal: boolean
 }
 
 /**
- * Leaves out faults and operations of `story` as long as `fails` says that the rest still fails in the
- * same way, and at most `runsMax` times: delta debugging (Zeller and Hildebrandt, 2002). First all at
- * once, then halves, quarters and so on, in the end one by one.
+ * Minimizes `story` by delta debugging (Zeller and Hildebrandt, 2002), calling `fails` at most `runsMax` times to check
+ * that the same failure remains. It tries removing all faults and operations, then halves, quarters, and finally single
+ * ones.
  *
- * Intuition: it works because every draw has a purpose of its own, so that what is left out changes
- * nothing else in the run.
+ * This works because random streams are independent, so a removal changes no other random choice.
  */
 export async function shrink(
   story: Story,
@@ -57,7 +56,7 @@ export async function shrink(
   }
 }
 
-/** Something that can be left out. */
+/** A removable fault or operation. */
 type Piece =
   | { readonly plan: number; readonly fault: number }
   | { readonly workload: string; readonly operation: number }
@@ -87,10 +86,7 @@ function storyOf(story: Story, pieces: readonly Piece[]): Story {
   return { plans, workloads: Object.fromEntries(workloads) }
 }
 
-/**
- * What two failures have in common when they are the same one: the kind of error and what it says,
- * without the numbers and without what stands in parentheses.
- */
+/** Returns a failure's fingerprint: its name, code and first line, without numbers or parenthesized text. */
 export function kindOfFailure(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
   const code = 'code' in error ? String(error.code) : ''

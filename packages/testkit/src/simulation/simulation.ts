@@ -26,7 +26,7 @@ export function simulation(
     it.skipIf(isSkipped)(title, { timeout: 600_000 }, run)
 }
 
-/** What a failing seed looks like in the report of the tests. */
+/** Builds the error that reports a failing seed. */
 export function simulationFailure(
   name: string,
   again: RunResult,
@@ -36,12 +36,12 @@ export function simulationFailure(
   return failureReport(commandFor(name), again, first, remains)
 }
 
-/** The command that runs the simulation `name` of the present test file again, with `variables` set. See `seedsOf`. */
+/** Returns the builder of commands that rerun simulation `name` in the current test file. */
 function commandFor(name: string): ReplayCommand {
   return (variables) => {
     const { testPath } = expect.getState()
     const file = testPath && relative(globalThis.process.cwd(), testPath).replaceAll(sep, '/')
-    // A dot matches any character that is special in a shell or a pattern.
+    // Replace characters special to shells or regular expressions with the wildcard `.`.
     return replayCommand(variables, { file, pattern: name.replaceAll(/[^\w ]/g, '.') })
   }
 }

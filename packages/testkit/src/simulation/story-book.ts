@@ -1,17 +1,16 @@
 import type { FaultPlan } from './fault-plan.ts'
 
-/** What was played in one run, as data: enough to play it again, or with less in it. */
+/** A run's faults and operations, as data for replaying or shrinking it. */
 export interface Story {
-  /** The plans of faults, in the order in which they were played. */
+  /** The fault plans, in execution order. */
   readonly plans: readonly FaultPlan[]
-  /** Of each workload, by its name: which of its operations took place, by their place in it. */
+  /** The indexes of the executed operations, by workload name. */
   readonly workloads: Readonly<Record<string, readonly number[]>>
 }
 
 /**
- * Writes down what a run plays. With a `script`, which is the story of an earlier run of the same seed
- * or a part of it, the run plays that instead: all draws stay as they are, because each is made for
- * its own purpose.
+ * Records a run's faults and operations. Given a `script`, all or part of an earlier recording of the same seed, it
+ * replays that instead. Other random choices are unaffected, because their streams are independent.
  */
 export class StoryBook {
   readonly #script: Story | undefined
@@ -32,14 +31,14 @@ export class StoryBook {
     return Object.fromEntries(this.#operations)
   }
 
-  /** The plan to play where `drawn` was drawn. */
+  /** Records and returns the script's next plan, or else `drawn`. */
   plan(drawn: FaultPlan): FaultPlan {
     const plan = this.#script?.plans[this.#plans.length] ?? drawn
     this.#plans.push(plan)
     return plan
   }
 
-  /** The operations to carry out of all that were drawn for one purpose. */
+  /** Records and returns the operations that the script selects, by default all. */
   workload<T>(name: string, operations: readonly T[]): readonly T[] {
     const all = operations.map((_, place) => place)
     const script = this.#script?.workloads[name]
@@ -51,7 +50,7 @@ export class StoryBook {
   }
 }
 
-/** The book of each world that is played for one: by its network, which every stage has. */
+/** Each simulation's recorder, keyed by its network, which every `Stage` has. */
 const books = new WeakMap<object, StoryBook>()
 
 export function keepBook(network: object, book: StoryBook): void {
