@@ -30,37 +30,35 @@ import { Recorder } from './recorder.ts'
 import { checkSerialization } from './serialization.ts'
 import { TestProbe } from './test-probe.ts'
 
-/** What a kit is made with; everything has a default. */
+/** The options of `ActorTestKit.create`. */
 export interface ActorTestKitOptions extends ManualPlatformOptions {
-  /** Turns on the defaults of that release, as in `defineApp`. */
+  /** Enables the given release's defaults, as in `defineApp`. */
   readonly defaults?: ActorSystemOptions['defaults']
   /** The name of the system. Default `test`. */
   readonly name?: string
-  /** The world of the system, for tests of real files and sockets: `nodePlatform()`. Default: manual time. */
+  /** The system's platform. Pass `nodePlatform()` to test real files and sockets. Default: manual time. */
   readonly platform?: Platform
-  /** What should differ from `defaultActorSettings`. */
+  /** Overrides for `defaultActorSettings`. */
   readonly settings?: Partial<ActorSettings>
   /**
-   * How long probes wait for what depends on real I/O, and asks that the test awaits while the clock stands
-   * still, in milliseconds of real time. Default 3000.
+   * The real-time limit in milliseconds for probes awaiting I/O, and for asks while the clock is stopped. Default 3000.
    */
   readonly waitMs?: number
   /** How long a shutdown may take, in milliseconds of real time. Default 10000. */
   readonly shutdownMs?: number
   /**
-   * Sends every message that actors of users and probes get through the codec between nodes and back,
-   * as if each lived on a node of its own. One that does not survive (`checkSerialization`) becomes a
-   * dead letter (NotSerializable), and an error in the log says what is wrong with it. A function says
-   * which messages: those that never leave the node, such as ones with a behavior in them, stay as
-   * they are. Default false.
+   * Round-trips every message to user actors and probes through the network codec. A message that fails
+   * `checkSerialization` becomes a `NotSerializable` dead letter, and the reason is logged. Pass a predicate to exempt
+   * local-only messages, such as those containing a behavior. Default false.
    */
   readonly serializeMessages?: boolean | ((message: unknown) => boolean)
 }
 
 /**
- * A real actor system for one test. Unless it was given another platform its time is manual: nothing
- * that waits happens before the test moves the clock.
+ * A real actor system for one test. By default, timers fire only when the test advances its {@link ManualClock}. Check
+ * replies with a {@link TestProbe}, or run one behavior synchronously with {@link BehaviorTestKit}.
  *
+ * @example
  * ```ts
  * await using kit = ActorTestKit.create()
  * const probe = kit.createProbe<Balance>()
@@ -71,7 +69,7 @@ export interface ActorTestKitOptions extends ManualPlatformOptions {
 export class ActorTestKit implements AsyncDisposable {
   /** The system under test; its guardian does nothing. */
   readonly system: ActorSystem
-  /** What the system logged. */
+  /** The system's captured logs. */
   readonly logs: CapturedLogs
   readonly #core: SystemCore
   readonly #clock: ManualClock | undefined
@@ -103,12 +101,12 @@ export class ActorTestKit implements AsyncDisposable {
     this.system.eventStream.subscribe(UnhandledMessageEvents, this.#unhandled)
   }
 
-  /** A kit with a system of its own, running. */
+  /** Creates a kit and starts its actor system. */
   static create(options: ActorTestKitOptions = {}): ActorTestKit {
     return new ActorTestKit(options)
   }
 
-  /** The clock of the system, to be moved by hand. */
+  /** The system's manual clock, which the test advances. */
   get clock(): ManualClock {
     if (this.#clock !== undefined) return this.#clock
     throw new TestKitError(
@@ -117,12 +115,12 @@ export class ActorTestKit implements AsyncDisposable {
     )
   }
 
-  /** The messages that reached nobody so far, each with its reason, oldest first. */
+  /** The undeliverable messages so far, with their reasons, oldest first. */
   get deadLetters(): readonly DeadLetter[] {
     return this.#deadLetters.events
   }
 
-  /** The messages that their receivers did not know what to do with so far. */
+  /** The messages that actors have left unhandled. */
   get unhandled(): readonly UnhandledMessage[] {
     return this.#unhandled.events
   }
@@ -132,7 +130,7 @@ export class ActorTestKit implements AsyncDisposable {
     return this.#core.userActorOf(behavior, name, options)
   }
 
-  /** Starts a probe for messages of type `M`, which has to be said. Its path ends in `name` and a number. */
+  /** Starts a probe; specify `M` explicitly. Its path ends in `name` and a number. */
   createProbe<M = never>(name = 'probe'): TestProbe<M> {
     return new TestProbe<M>(this.system, `${name}-${++this.#probes}`, {
       failed: this.#failed,
@@ -142,7 +140,7 @@ export class ActorTestKit implements AsyncDisposable {
     })
   }
 
-  /** A probe that gets every message that reaches nobody from now on, or those that are lost for `reason`. */
+  /** Creates a probe for future dead letters, optionally only those with `reason`. */
   createDeadLetterProbe(reason?: DropReason): TestProbe<DeadLetter> {
     return this.#eventProbe('dead-letters', DeadLetterEvents, (event) =>
       reason === undefined ? true : event.reason === reason,
@@ -150,21 +148,21 @@ export class ActorTestKit implements AsyncDisposable {
   }
 
   /**
-   * A probe that gets every message that is thrown away from now on although its receiver is there:
-   * the dead letters without those that came too late or for nobody (ActorStopped, NoSuchActor, LateReply).
+   * Creates a probe for future messages that are dropped although their recipient exists: all dead letters except
+   * `ActorStopped`, `NoSuchActor` and `LateReply`.
    */
   createDroppedProbe(): TestProbe<DeadLetter> {
     return this.#eventProbe('dropped', DeadLetterEvents, ({ reason }) => !TOO_LATE.has(reason))
   }
 
-  /** A probe that gets every message that its receiver does not know what to do with from now on. */
+  /** Creates a probe for future unhandled messages. */
   createUnhandledProbe(): TestProbe<UnhandledMessage> {
     return this.#eventProbe('unhandled', UnhandledMessageEvents, () => true)
   }
 
   #eventProbe<E>(name: string, kind: EventKind<E>, takes: (event: E) => boolean): TestProbe<E> {
     const probe = this.createProbe<E>(name)
-    // Not by telling it: events are there when they are published, and never sent through a codec.
+    // Bypass the mailbox, so that events arrive synchronously and are never serialized.
     const recorder = new Recorder<E>(name, (event) => {
       if (takes(event)) probe.record(event)
     })
@@ -173,8 +171,8 @@ export class ActorTestKit implements AsyncDisposable {
   }
 
   /**
-   * Runs `action` and expects that exactly so many lines like `expected` are logged meanwhile: until
-   * everything has come to rest, on real time as long as a probe would wait. Returns what it returned.
+   * Runs `action`, returns its result, and asserts the exact number of log lines matching `expected`. Waits until
+   * actors are idle, then up to `waitMs` for missing lines.
    */
   async expectLogs<T>(expected: LogExpectation, action: () => T | Promise<T>): Promise<T> {
     const before = this.logs.records.length
@@ -202,7 +200,7 @@ export class ActorTestKit implements AsyncDisposable {
     await this.createProbe('stopped').expectTerminated(ref)
   }
 
-  /** Resolves when nothing can happen any more without time passing (real time: when no promise can go on). */
+  /** Waits until all actors are idle, without advancing time. On real time, only flushes pending microtasks. */
   settle(): Promise<void> {
     return this.#clock === undefined ? settled() : this.#clock.settle()
   }
@@ -243,7 +241,7 @@ function checkOf(
   return (message) => (which(message) ? checkSerialization(message) : message)
 }
 
-/** Lost because of when they came, not because of what happened to them. */
+/** The drop reasons that mean the recipient no longer exists, or never did. */
 const TOO_LATE: ReadonlySet<DropReason> = new Set(['ActorStopped', 'NoSuchActor', 'LateReply'])
 
 const SHUTDOWN_MS = 10_000

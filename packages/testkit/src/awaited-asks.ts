@@ -2,35 +2,35 @@ import type { TimerService, TimerTask } from '@troupe/actor'
 import { PromiseRef } from '@troupe/actor/spi'
 import { later } from './real-time.ts'
 
-/** The time in which asks wait. */
+/** The simulated clock that `AwaitedAsks` watches. */
 export interface StillTime {
-  /** The timers of this time; asks are among them. */
+  /** The clock's timers, including ask timeouts. */
   readonly timers: Pick<TimerService, 'running'>
-  /** Another number whenever the test has moved time, or waited for it, since it was called last. */
+  /** Returns a counter that changes whenever the test advances or settles the clock. */
   readonly moves: () => number
-  /** Ends an ask that waits in vain. */
+  /** Fails a stuck ask. */
   readonly end: (ask: PromiseRef) => void
-  /** Reports a wait of the replicator that the test has begun, and that cannot end. */
+  /** Reports that a replicator call made by the test is stuck. */
   readonly stuck?: () => void
-  /** How long it may wait, in milliseconds of real time. Default 3000. */
+  /** How long an ask may be stuck, in real milliseconds. Default 3000. */
   readonly waitMs?: number
 }
 
 /**
- * Ends the asks that a test awaits while time stands still. Neither an answer nor their timeout would ever
- * come, and the test would hang without a word.
+ * Fails asks that a test awaits while virtual time is stopped. Neither a reply nor a timeout would come, so the test
+ * would hang silently.
  */
 export class AwaitedAsks {
   readonly #time: StillTime
   #isLooking = false
-  /** The timers of the replicator's waits that have not been reported. */
+  /** The timers of the test's replicator calls, until reported as stuck. */
   readonly #waits = new WeakSet<TimerTask>()
 
   constructor(time: StillTime) {
     this.#time = time
   }
 
-  /** To be called with each timer that is started. `isByTest`: no actor is running. */
+  /** Registers each started timer. `isByTest` means that no actor is running. */
   started(task: TimerTask, isByTest = false): void {
     if (isByTest && 'isAwaited' in task) this.#waits.add(task)
     if (this.#isLooking || !this.#isWatched(task)) return
@@ -44,7 +44,7 @@ export class AwaitedAsks {
 
   #lookLater(before: number, looks: number): void {
     const { waitMs = WAIT_MS } = this.#time
-    // Hundreds of simulated clusters are played in that time, and need not stay in memory.
+    // Hundreds of simulated clusters can finish during this wait, and must remain collectable.
     const self = new WeakRef(this)
     later(waitMs / LOOKS, () => {
       const asks = self.deref()
@@ -71,6 +71,6 @@ export class AwaitedAsks {
   }
 }
 
-/** After the first, who stood still, at a breakpoint or without a processor, gets what has come meanwhile. */
+/** Two checks let a process that was paused, as at a breakpoint, handle pending I/O before asks fail. */
 const LOOKS = 2
 const WAIT_MS = 3_000

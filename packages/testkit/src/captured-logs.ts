@@ -3,41 +3,41 @@ import { TestKitError } from './errors.ts'
 import { indented } from './expectation-text.ts'
 import { matches, show } from './matching.ts'
 
-/** The levels of `Logger`, quietest first. */
+/** The levels of `Logger`, least severe first. */
 export type LogLevel = 'trace' | 'debug' | 'info' | 'warn' | 'error'
 
-/** One line that would have been logged. `fields` include those of the child logger it came from. */
+/** A captured log line. `fields` includes the child logger's bindings. */
 export interface LogRecord {
-  /** At which level. */
+  /** The line's severity. */
   readonly level: LogLevel
-  /** The constant part. */
+  /** The constant message text. */
   readonly phrase: string
-  /** The part that varies. */
+  /** The line's structured data. */
   readonly fields: Readonly<Record<string, unknown>>
 }
 
 /** Keeps what a system logs, at every level, instead of writing it. */
 export class CapturedLogs {
-  /** Give this to the system. */
+  /** The logger to pass to the actor system. */
   readonly logger: Logger = this.#loggerWith({})
   readonly #records: LogRecord[] = []
 
-  /** Everything so far, oldest first. */
+  /** All captured lines, oldest first. */
   get records(): readonly LogRecord[] {
     return this.#records
   }
 
-  /** Those with exactly this phrase: phrases are constant, what varies is in the fields. */
+  /** Returns the records with exactly this message text. */
   withPhrase(phrase: string): readonly LogRecord[] {
     return this.#records.filter((record) => record.phrase === phrase)
   }
 
-  /** Those that are meant by `expectation`, however many it expects. */
+  /** Returns the records matching `expectation`, ignoring its `occurrences`. */
   matching(expectation: LogExpectation): readonly LogRecord[] {
     return this.#records.filter((record) => isMeant(record, expectation))
   }
 
-  /** Forgets everything so far. */
+  /** Discards all records. */
   clear(): void {
     this.#records.length = 0
   }
@@ -58,25 +58,25 @@ export class CapturedLogs {
   }
 }
 
-/** Which lines of the log are meant, and how many of them are expected. What is left out may be anything. */
+/** A log line filter and its expected match count. Omitted fields match anything. */
 export interface LogExpectation {
-  /** Exactly this level. */
+  /** The exact level to match. */
   readonly level?: LogLevel
-  /** Exactly this phrase. */
+  /** The exact message text to match. */
   readonly phrase?: string
-  /** A pattern somewhere in the phrase. */
+  /** A pattern to find in the message text. */
   readonly pattern?: RegExp
-  /** At least these fields, each equal in depth; matchers of the test runner may stand in them. */
+  /** Fields that the line must contain, compared deeply. Matchers such as `expect.any` work. */
   readonly fields?: Readonly<Record<string, unknown>>
-  /** The error in the field `err`: its class, a part of its message, or a pattern in it. */
+  /** Matches the `err` field by class, message substring or message pattern. */
   readonly cause?: string | RegExp | ErrorClass
-  /** Anything else. */
+  /** A custom predicate for the line. */
   readonly where?: (record: LogRecord) => boolean
-  /** How many, exactly: more are as wrong as fewer. Default 1. */
+  /** The exact number of matching lines. Default 1. */
   readonly occurrences?: number
 }
 
-/** True when `record` is one of those that are meant. */
+/** Returns whether `record` matches the expectation. */
 export function isMeant(record: LogRecord, expectation: LogExpectation): boolean {
   const { level, phrase, pattern, fields = {}, cause, where } = expectation
   return (
@@ -97,7 +97,7 @@ function isCause(error: unknown, cause: NonNullable<LogExpectation['cause']>): b
     : error.message.search(cause) >= 0
 }
 
-/** Throws when not exactly as many as expected are among `records`, and shows all of them. */
+/** Throws, listing the latest records, unless exactly the expected number match. */
 export function checkLogs(records: readonly LogRecord[], expectation: LogExpectation): void {
   const { occurrences = 1, ...meant } = expectation
   const found = records.filter((record) => isMeant(record, expectation))

@@ -1,11 +1,11 @@
 /** Warns of a check that cannot fail, or of a fault that has no effect. */
 
-/** The test app that records such warnings. The other kits have no listener, and print them. */
+/** Receives warnings about ineffective checks in a test app. Other kits print them. */
 export interface EmptyCheckListener {
   readonly onEmptyCheck?: ((text: string) => void) | undefined
 }
 
-/** Reports `problem`, which names its cure, with the line of the test if that is on the stack. */
+/** Reports `problem`, which should suggest a fix, with the test's source line if available. */
 export function warnOfEmptyCheck(problem: string, listener?: EmptyCheckListener): void {
   const frames = new Error().stack?.split('\n') ?? []
   const caller = frames.find((line) => /:\d+:\d+\)?$/.test(line) && !LIBRARY.test(line))
@@ -20,7 +20,7 @@ export function warnOfEmptyCheck(problem: string, listener?: EmptyCheckListener)
 export const EMPTY_PARTITION =
   "the partition cuts no link; name the nodes of each side, as in partition(['a'], ['b', 'c'])"
 
-/** Keeps each seed of a simulation from repeating a warning. */
+/** The warnings already printed, so that further seeds do not repeat them. */
 const printed = new Set<string>()
 const PRINTED_MAX = 1_000
 const LIBRARY = /\bnode:|node_modules|packages[\\/](?:actor|testkit|troupe)[\\/](?:src|dist)[\\/]/

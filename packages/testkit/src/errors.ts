@@ -1,4 +1,4 @@
-/** Every failure this package throws or rejects with. Each code is explained in docs/reference/errors.md. */
+/** The codes of `TestKitError`, explained in docs/reference/errors.md. */
 export type TestKitErrorCode =
   | 'ACTOR_STOPPED'
   | 'ASYNC_HANDLER'
@@ -12,10 +12,10 @@ export type TestKitErrorCode =
   | 'REPLAY_FILE_INVALID'
   | 'SHUTDOWN_TIMED_OUT'
 
-/** A failure of the test, or of the way it uses the test kit. */
+/** A failed expectation, or misuse of the test kit. */
 export class TestKitError extends Error {
   override readonly name = 'TestKitError'
-  /** Which failure it is; the same in every release. */
+  /** The error code, stable across releases. */
   readonly code: TestKitErrorCode
 
   constructor(code: TestKitErrorCode, message: string, options?: { readonly cause?: unknown }) {

@@ -1,24 +1,24 @@
 import { show } from './matching.ts'
 
-/** What a failed expectation of a probe tells. */
+/** The details of a probe's failed expectation. */
 export interface FailedExpectation {
   /** The path of the probe. */
   readonly who: string
-  /** What should have come. */
+  /** A description of the expected message. */
   readonly wanted: string
-  /** What came instead, as the end of "but …". */
+  /** The actual outcome, phrased to follow "but". */
   readonly instead: string
-  /** Lines of the comparison, if there is something to compare. */
+  /** The field differences, one per line. */
   readonly different?: readonly string[]
-  /** All that was taken out before, oldest first. */
+  /** The messages consumed earlier, oldest first. */
   readonly before: readonly unknown[]
-  /** All that has come and was not looked at yet. */
+  /** The messages not yet consumed. */
   readonly waiting: readonly unknown[]
-  /** Who has failed meanwhile, perhaps instead of sending what was expected. */
+  /** Recent actor failures, which may explain a missing message. */
   readonly failed?: readonly string[]
 }
 
-/** The text of a failure: what was expected, what came, where they differ, and what came before. */
+/** Formats a failure: the expected and actual messages, their differences, and earlier messages. */
 export function expectationText(failed: FailedExpectation): string {
   const { who, wanted, instead, different = [], before, waiting, failed: actors = [] } = failed
   const left = before.length - SHOWN_MAX
@@ -43,7 +43,7 @@ export function section(title: string, lines: readonly string[]): string[] {
   return lines.length === 0 ? [] : [title, ...lines.map(indented)]
 }
 
-/** By two, also where a value takes several lines. */
+/** Indents every line by two spaces. */
 export function indented(text: string): string {
   return text.replace(/^/gm, '  ')
 }

@@ -1,12 +1,12 @@
 import { type ActorFailed, ActorFailedEvents, type ActorSystem, reasonOf } from '@troupe/actor'
 import { Recorder } from './recorder.ts'
 
-/** Remembers the last actors that have failed: who waits in vain mostly waits for one of them. */
+/** Records the latest actor failures, the usual cause of a missing reply. */
 export class FailedActors {
   readonly #failures: { readonly path: string; readonly cause: unknown }[] = []
   #count = 0
 
-  /** From now on those of `system`, whose paths begin with `where`. */
+  /** Records the failures in `system`, prefixing each path with `where`. */
   watch(system: ActorSystem, where = ''): void {
     const recorder = new Recorder<ActorFailed>('failed', ({ ref, cause }) => {
       this.#count += 1
@@ -16,17 +16,16 @@ export class FailedActors {
     system.eventStream.subscribe(ActorFailedEvents, recorder)
   }
 
-  /** A line for each, oldest first. */
+  /** One line per failure, oldest first. */
   get lines(): readonly string[] {
     return this.#failures.map(({ path, cause }) => `${path}: ${reasonOf(cause)}`)
   }
 
-  /** How many failures there were so far. */
   get count(): number {
     return this.#count
   }
 
-  /** For the error of a test: with the last failure as its cause, if there is one, whose stack shows the place. */
+  /** Error options with the latest failure, if any, as `cause`, so that reports show its stack. */
   get options(): { readonly cause?: unknown } {
     const last = this.#failures.at(-1)
     return last === undefined ? {} : { cause: last.cause }

@@ -2,19 +2,17 @@ import type { Clock, TimerService, TimerTask } from '@troupe/actor'
 import { Heap, outOfRange } from '@troupe/actor/spi'
 
 /**
- * Timers for clocks that are moved by hand. Exact to the fraction of a millisecond, and in a fixed
- * order: by deadline, then by when they were started. Nothing fires by itself; whoever moves the
- * clock also fires what has become due.
+ * Timers for manual clocks, with sub-millisecond precision, ordered by deadline and then by start. The code that
+ * advances the clock must also fire them.
  *
- * Intuition: a binary heap; the next to fire lies on top. A task's `slot` is its place in the heap,
- * so that cancelling needs no search.
+ * A task's `slot` is its index in a binary heap, so cancelling needs no search.
  */
 export class HeapTimers implements TimerService {
   readonly #clock: Clock
   readonly #tasks = new Heap<TimerTask>((task, slot) => (task.slot = slot))
   readonly #hear: (task: TimerTask) => void
 
-  /** `clock`: deadlines are counted from its time. `hear`: called with each timer that is started. */
+  /** Computes deadlines from `clock`, and calls `hear` for each started timer. */
   constructor(clock: Clock, hear: (task: TimerTask) => void = () => {}) {
     this.#clock = clock
     this.#hear = hear
@@ -41,19 +39,19 @@ export class HeapTimers implements TimerService {
     return this.#tasks.items()
   }
 
-  /** When the next timer is due; undefined when none is running. */
+  /** Returns the earliest deadline, or undefined without timers. */
   nextDeadlineMs(): number | undefined {
     return this.#tasks.first?.deadlineMs
   }
 
-  /** Takes out the next timer that is due at `nowMs`, for the caller to fire. */
+  /** Removes and returns the next timer due by `nowMs`, without firing it. */
   takeDue(nowMs: number): TimerTask | undefined {
     const next = this.#tasks.first
     if (next === undefined || next.deadlineMs > nowMs) return undefined
     return this.#tasks.removeAt(0)
   }
 
-  /** Fires the next timer, whenever it is due. False when none is running. */
+  /** Fires the next timer, even if not yet due. Returns false without timers. */
   fireNext(): boolean {
     const next = this.takeDue(Infinity)
     next?.fire()

@@ -3,16 +3,15 @@ import { Xoshiro128 } from '@troupe/actor/spi'
 import { ActorError } from '@troupe/actor'
 
 /**
- * Chance that repeats: the same seed gives the same numbers, bytes and ids.
+ * A deterministic random generator: the same seed gives the same numbers, bytes and ids.
  *
- * A fork draws from a sequence of its own, which depends on the seed, the purposes on the way to it,
- * and how many forks had the same purpose before. Draws for one purpose therefore do not change when
- * those for another are added or removed.
+ * Each fork's sequence depends only on the seed, its chain of `purpose` labels, and the number of earlier forks with
+ * that label. Using one fork therefore never affects another.
  */
 export class KeyedRandom implements Random {
   readonly #key: string
   readonly #numbers: Xoshiro128
-  /** How many there were for each purpose; most draw for themselves and have none. */
+  /** The fork count per purpose, allocated lazily because most generators never fork. */
   #forks: Map<string, number> | undefined
 
   constructor(seed: number | string) {
@@ -46,12 +45,12 @@ export class KeyedRandom implements Random {
     const forks = (this.#forks ??= new Map())
     const count = forks.get(purpose) ?? 0
     forks.set(purpose, count + 1)
-    // With its length in front no purpose can look like two.
+    // The length prefix keeps keys unambiguous if `purpose` contains separators.
     return new KeyedRandom(`${this.#key}/${purpose.length}:${purpose}:${count}`)
   }
 }
 
-/** Four words for a generator, each a hash of the whole text (FNV-1a with a different start, mixed at the end). */
+/** Hashes `text` into four seed words, using FNV-1a with different offsets. */
 function wordsOf(text: string): Uint32Array {
   const bytes = utf8.encode(text)
   return Uint32Array.from([1, 2, 3, 4], (lane) => {
@@ -61,7 +60,7 @@ function wordsOf(text: string): Uint32Array {
   })
 }
 
-/** Spreads every bit over the whole word (the finish of MurmurHash3): FNV alone leaves similar texts similar. */
+/** Applies the MurmurHash3 finalizer, because FNV alone gives similar strings similar hashes. */
 function mixed(word: number): number {
   let hash = Math.imul(word ^ (word >>> 16), 0x85ebca6b)
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)

@@ -11,21 +11,20 @@ import { MemoryDisk } from './memory-disk.ts'
 import { settled } from './real-time.ts'
 
 /**
- * Time in the hands of a test. It moves only in `advance`, and then from timer to timer: each fires
- * at its exact moment, and what it sets off has come to rest before the next one fires.
+ * A clock that moves only when the test advances it. Each timer fires at its exact deadline, and actors become idle
+ * before the next one fires.
  *
- * One clock may serve several systems. Real I/O does not wait for it: tests of files and sockets
- * use real time.
+ * Several systems can share one clock. Real I/O ignores it, so test files and sockets on real time.
  */
 export class ManualClock implements Clock {
   /** Timers on this clock, to be fired by `advance`. */
   readonly timers: HeapTimers = new HeapTimers(this, (task) => this.#asks.started(task))
-  /** Runs the turns of actors, and keeps count of them to know when they have come to rest. */
+  /** Runs actor turns, and counts them to detect idleness. */
   readonly executor: Executor
   #nowMs: number
   #wallAheadMs: number
   #turns = 0
-  /** Turns, readings of the clock, and timers fired since anything was known to have come to rest. */
+  /** Turns since actors were last idle. This and the next two counters detect infinite loops. */
   #turnsSinceRest = 0
   #readings = 0
   #fired = 0
@@ -35,8 +34,8 @@ export class ManualClock implements Clock {
   #last: Promise<unknown> = Promise.resolve()
 
   /**
-   * `wallMs`: what the wall clock shows at the start; default 2026-01-01. The other clock starts at 0.
-   * `waitMs`: as of `ManualPlatformOptions`.
+   * Starts the wall clock at `wallMs` (default 2026-01-01), and the monotonic clock at 0. See `ManualPlatformOptions`
+   * for `waitMs`.
    */
   constructor(wallMs: number = WALL_START_MS, waitMs?: number) {
     this.#nowMs = 0
@@ -48,7 +47,7 @@ export class ManualClock implements Clock {
     })
     this.#wallAheadMs = wallMs
     const run = (turn: () => void): void => {
-      // After a failure nothing goes on: `settle` and `advance` tell the test.
+      // Run nothing after a failure, which `settle` and `advance` rethrow.
       if (this.#failure !== undefined) return
       this.#turns++
       if (++this.#turnsSinceRest > TURNS_MAX) {
@@ -65,7 +64,7 @@ export class ManualClock implements Clock {
   }
 
   monotonicMs(): number {
-    // Dispatchers look at the clock every few turns, so actors that keep each other busy for ever end here.
+    // Dispatchers read the clock every few turns, so this catches endless message loops.
     if (++this.#readings > READINGS_MAX) {
       throw neverSettles(`the clock was read ${READINGS_MAX} times without becoming idle`)
     }
@@ -81,14 +80,14 @@ export class ManualClock implements Clock {
     this.#wallAheadMs += byMs
   }
 
-  /** Lets time pass. Resolves when all timers that fell due have fired, and their consequences are over. */
+  /** Advances time. Resolves once all due timers have fired and actors are idle. */
   advance(by: Duration): Promise<void> {
     return this.advanceUntil(() => false, by).then(() => {})
   }
 
   /**
-   * Lets time pass until `isThere`, but no longer than `atMost`; resolves with whether it is there.
-   * Asked whenever everything has come to rest, so the clock stops at the timer that made it true.
+   * Advances time by up to `atMost`, until `isThere` holds, and returns whether it does. It is checked whenever actors
+   * are idle, so time stops at the timer that satisfied it.
    */
   advanceUntil(isThere: () => boolean, atMost: Duration): Promise<boolean> {
     const byMs = durationMs(atMost)
@@ -97,7 +96,7 @@ export class ManualClock implements Clock {
     return done
   }
 
-  /** Lets time pass, in which none of `probes` may get a message, nor may one wait there already. */
+  /** Advances time, and fails if any of `probes` then has an unconsumed message. */
   async expectNoMessageFor(duration: Duration, ...probes: readonly Silent[]): Promise<void> {
     if (probes.length === 0)
       warnOfEmptyCheck('expectNoMessageFor got no probe; pass the probes after the duration')
@@ -129,7 +128,7 @@ export class ManualClock implements Clock {
     this.#fired = 0
   }
 
-  /** Fires what is due already, and resolves when actors and promises have come to rest. */
+  /** Fires the timers already due, and waits until actors and promises are idle. */
   async settle(): Promise<void> {
     await this.#quiet()
     for (;;) {
@@ -156,32 +155,32 @@ export class ManualClock implements Clock {
   }
 }
 
-/** What can be silent: probes. */
+/** A probe, as `expectNoMessageFor` uses it. */
 export interface Silent {
-  /** Fails if a message waits or comes. */
+  /** Fails if a message is waiting or arrives. */
   expectNoMessage(): Promise<void>
 }
 
-/** What a manual platform is made of. */
+/** The options of `manualPlatform`. */
 export interface ManualPlatformOptions {
-  /** Shared with other systems of the test. Default: a clock of its own. */
+  /** A clock to share with other systems. Default: a new clock. */
   readonly clock?: ManualClock
   /** The same seed gives the same random numbers and ids. Default 1. */
   readonly seed?: number | string
-  /** Survives the system that writes to it. Default: a disk of its own. */
+  /** A disk that outlives the system. Default: a new disk. */
   readonly disk?: MemoryDisk
   /**
-   * When an ask that a test awaits has timed out although the clock stands still, in milliseconds of real
-   * time. Default 3000. A clock that is given has its own.
+   * The real milliseconds after which an ask times out while the clock is stopped. Default 3000. Ignored if `clock` is
+   * given.
    */
   readonly waitMs?: number
 }
 
-/** A platform on which nothing happens by itself: time, timers and chance are the test's. */
+/** A platform whose time, timers and randomness the test controls. */
 export interface ManualPlatform extends Platform {
-  /** To be moved by the test. */
+  /** The clock that the test advances. */
   readonly clock: ManualClock
-  /** Files in memory. */
+  /** The in-memory disk. */
   readonly disk: MemoryDisk
 }
 

@@ -1,10 +1,8 @@
 import { inspect, isDeepStrictEqual } from 'node:util'
 
 /**
- * True when a probe takes `actual` for `expected`: equal in depth, refs equal when they name the same
- * incarnation. Values that know how to compare themselves (`equals`) do it. Instances that show
- * nothing of their state match only themselves: calling two of them equal would be a guess. Where a
- * matcher of the test runner stands (`expect.any(Number)`), it decides.
+ * Compares messages deeply. Matchers such as `expect.any(Number)` and `equals` methods take precedence, so refs match
+ * by incarnation. Class instances without visible state match only by identity.
  */
 export function matches(actual: unknown, expected: unknown): boolean {
   if (Object.is(actual, expected)) return true
@@ -31,16 +29,13 @@ export function matches(actual: unknown, expected: unknown): boolean {
   )
 }
 
-/** One place where a message is not what was expected, as a failure shows it. */
+/** One mismatched field of a message. */
 interface Difference {
   readonly path: string
   readonly what: string
 }
 
-/**
- * Where `actual` is not what was expected, one line for each field, at most ten. None when the whole
- * is different, so that there is nothing to point at.
- */
+/** Describes up to ten mismatched fields, one per line. Returns none if the values cannot be compared by field. */
 export function differences(actual: unknown, expected: unknown): string[] {
   const found: Difference[] = []
   collect(actual, expected, '', found)
@@ -69,7 +64,7 @@ function collect(actual: unknown, expected: unknown, path: string, found: Differ
   }
 }
 
-/** True for two things of one kind that can be compared field by field. */
+/** Returns whether two values can be compared field by field. */
 function haveFields(
   actual: unknown,
   expected: unknown,
@@ -85,7 +80,7 @@ function fieldsOf(value: unknown): ReadonlyMap<unknown, unknown> {
   return value instanceof Map ? value : new Map(Object.entries(value as object))
 }
 
-/** `order.lines[0].price`, `prices.get('apple')`. */
+/** Appends `key` to a path, as in `order.lines[0]` or `prices.get('apple')`. */
 export function pathTo(path: string, key: unknown, inside: unknown): string {
   if (inside instanceof Map) return `${path}.get(${show(key)})`
   if (Array.isArray(inside)) return `${path}[${String(key)}]`
@@ -117,7 +112,7 @@ function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null
 }
 
-/** A value as failures show it; matchers of the test runner as it names them. */
+/** Formats a value for failure messages, showing matchers by name. */
 export function show(value: unknown): string {
   return inspect(readable(value, DEPTH_SHOWN), {
     depth: DEPTH_SHOWN,
@@ -127,13 +122,13 @@ export function show(value: unknown): string {
   })
 }
 
-/** A value in one line, cut off where it gets long. */
+/** Formats a value on one truncated line. */
 export function showShort(value: unknown): string {
   const text = inspect(value, { breakLength: Infinity, compact: true, depth: 2, maxArrayLength: 5 })
   return text.length > SHORT_MAX ? `${text.slice(0, SHORT_MAX)}…` : text
 }
 
-/** The value itself, or where matchers stand in it a copy with their names. */
+/** Replaces matchers with their names, copying the value only if needed. */
 function readable(value: unknown, depth: number): unknown {
   if (!isObject(value) || depth === 0) return value
   if (typeof value['asymmetricMatch'] === 'function') return new MatcherName(value)

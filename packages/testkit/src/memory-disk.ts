@@ -1,11 +1,10 @@
 import type { Disk, Random } from '@troupe/actor'
 
 /**
- * A disk that is as durable as the real one and lives as long as the test: it survives the crash of
- * the system that writes to it, without what was not acknowledged by then.
+ * An in-memory disk. Like a real one, it keeps acknowledged writes when its system crashes.
  *
- * Requests are served one after the other. Each takes `latency()`, by default one turn of promises,
- * and is acknowledged when it is on the disk.
+ * Requests run sequentially. Each waits for `latency()`, by default a resolved promise, and is acknowledged once
+ * applied.
  */
 export class MemoryDisk implements Disk {
   readonly #latency: () => Promise<void>
@@ -57,9 +56,8 @@ export class MemoryDisk implements Disk {
   }
 
   /**
-   * The machine goes down. What was not acknowledged is gone, and its promises never settle: nobody
-   * is left to hear of them. With `random` the write that was under way may have happened, an
-   * addition also in part.
+   * Simulates a crash: unacknowledged requests are lost, and their promises never settle. With `random`, the current
+   * write may still apply, and an append may apply partially.
    */
   crash(random?: Random): void {
     this.#crashes++
@@ -68,7 +66,7 @@ export class MemoryDisk implements Disk {
     this.#last = Promise.resolve()
   }
 
-  /** The disk is lost with all that was on it. */
+  /** Deletes all files, simulating disk loss. */
   clear(): void {
     this.#files.clear()
   }
@@ -92,8 +90,8 @@ export class MemoryDisk implements Disk {
 }
 
 interface Write {
-  /** Makes it durable. */
+  /** Applies the whole write. */
   readonly finish: () => void
-  /** A crash in the middle of it. */
+  /** Simulates a crash during the write. */
   readonly tear: (random: Random) => void
 }

@@ -2,9 +2,8 @@ import type { Disk } from '@troupe/actor'
 import { MemoryDisk } from './memory-disk.ts'
 
 /**
- * A store for durable keys (`DurableStore` of `@troupe/replicator`) that lives as long as the test, or
- * as the disk it is given: a simulated node's disk loses what a real one would lose, and fails when it
- * is told to. Everything is kept in one file, a log that is written anew when most of it is of no use.
+ * A `DurableStore` (see `@troupe/replicator`) for tests. On a simulated node's disk, it is subject to that disk's
+ * crashes and faults. Records are kept in one log file, which is compacted when mostly obsolete.
  */
 export class MemoryStore {
   readonly #disk: Disk
@@ -12,16 +11,16 @@ export class MemoryStore {
   #records = new Map<number, Uint8Array>()
   #liveBytes = 0
   #fileBytes = 0
-  /** What is at the end of the file is not known, after a write has failed. */
+  /** Whether a failed write may have corrupted the log's end. */
   #isTailUnknown = false
 
-  /** `file`: its name on the disk. */
+  /** Keeps the log in `file` on `disk`. */
   constructor(disk: Disk = new MemoryDisk(), file: string = 'durable-keys') {
     this.#disk = disk
     this.#file = file
   }
 
-  /** All records. What a crash has left of the last write is dropped. */
+  /** Loads all records, discarding a torn last write. */
   async load(): Promise<ReadonlyMap<number, Uint8Array>> {
     const log = (await this.#disk.read(this.#file)) ?? new Uint8Array()
     this.#records = new Map()
@@ -32,7 +31,7 @@ export class MemoryStore {
     return new Map(this.#records)
   }
 
-  /** Writes records, and removes those that are undefined: all of it or nothing. */
+  /** Atomically writes the records, removing those set to undefined. */
   async write(changes: ReadonlyMap<number, Uint8Array | undefined>): Promise<void> {
     const batch = encode(changes)
     try {
@@ -52,12 +51,12 @@ export class MemoryStore {
     this.#apply(changes)
   }
 
-  /** Nothing has to be done. */
+  /** Does nothing. */
   close(): Promise<void> {
     return Promise.resolve()
   }
 
-  /** Returns how many bytes of the log make sense. */
+  /** Applies the log's valid prefix, and returns its length. */
   #replay(log: Uint8Array): number {
     const view = new DataView(log.buffer, log.byteOffset, log.byteLength)
     let at = 0
@@ -89,7 +88,7 @@ function applied(records: Map<number, Uint8Array>, changes: Changes): Map<number
   return records
 }
 
-/** Length and checksum, then for each record its id, its length (REMOVED for none) and its bytes. */
+/** Encodes a batch: length and checksum, then each record's id, length (or `REMOVED`) and bytes. */
 function encode(changes: Changes): Uint8Array {
   let length = HEADER_BYTES
   for (const record of changes.values()) length += RECORD_BYTES + (record?.length ?? 0)
@@ -123,7 +122,7 @@ function decode(bytes: Uint8Array): Changes {
   return changes
 }
 
-/** FNV-1a. */
+/** Computes the FNV-1a hash. */
 function checksum(bytes: Uint8Array): number {
   let hash = 0x811c9dc5
   for (const byte of bytes) hash = Math.imul(hash ^ byte, 0x01000193)

@@ -1,17 +1,14 @@
-/**
- * The only file of the test kit that touches the timers of the host. They are taken once, so that a
- * test which fakes the globals does not stop the test kit as well.
- */
+/** The test kit's access to real timers. They are captured at load, so that faking the globals cannot stall the kit. */
 const { clearTimeout, setImmediate, setTimeout } = globalThis
 const { hrtime } = process
 
-/** Real milliseconds since an arbitrary moment. */
+/** Returns real milliseconds since an arbitrary moment. */
 export function elapsed(): number {
   const [seconds, nanoseconds] = hrtime()
   return seconds * 1e3 + nanoseconds / 1e6
 }
 
-/** Resolves when no promise of this process can go on by itself: all that is not I/O has settled. */
+/** Resolves after all pending microtasks have run. */
 export function settled(): Promise<void> {
   return new Promise((resolve) => void setImmediate(resolve))
 }

@@ -1,13 +1,12 @@
 import type { ActorRef, AskOptions } from '@troupe/actor'
 import { ActorError } from '@troupe/actor'
 
-/** Subscribes to an event stream in place of an actor, so that events are there as soon as they are published. */
+/** An event stream subscriber that records events synchronously, without a mailbox. */
 export class Recorder<in out E> implements ActorRef<E> {
   readonly path: string
   readonly #events: E[] = []
   readonly #onEvent: (event: E) => void
 
-  /** `onEvent` is called for each event as it comes. */
   constructor(name: string, onEvent: (event: E) => void = () => {}) {
     this.path = `/testkit/${name}`
     this.#onEvent = onEvent

@@ -6,11 +6,10 @@ import { TestKitError } from './errors.ts'
 import { pathTo, show } from './matching.ts'
 
 /**
- * Sends `message` through the codec that carries messages between nodes, and returns what another
- * node would get. Throws NOT_SERIALIZABLE when anything of it does not arrive as it was, and names
- * each such field: functions and symbols, instances that lose their class, errors that lose theirs,
- * and whatever goes round in a circle. `undefined`, NaN, dates, maps, sets, bytes,
- * bigints, refs, refs to entities and replicated values arrive.
+ * Round-trips `message` through the network codec, and returns what another node would receive. Throws
+ * NOT_SERIALIZABLE, naming each field that would not survive: functions, symbols, circular references, and instances or
+ * errors that lose their class. `undefined`, NaN, dates, maps, sets, bytes, bigints, actor and entity refs, and CRDTs
+ * are supported.
  */
 export function checkSerialization<M>(message: M): M {
   const scan = new Scan()
@@ -29,10 +28,10 @@ export function checkSerialization<M>(message: M): M {
   return arrived as M
 }
 
-// One for all: the names of fields are learnt once, as on a link.
+// All calls share one codec, which caches field names like a real link.
 let roundTrip: ReturnType<typeof payloadRoundTrip> | undefined
 
-/** What stands in a message that the codec refuses or takes apart; and the refs in it. */
+/** Collects a message's refs, and the values that the codec would reject or alter. */
 class Scan {
   readonly problems: string[] = []
   readonly refs = new Set<ActorRef<never>>()
@@ -70,7 +69,7 @@ class Scan {
   }
 }
 
-/** Where what has arrived is not what was sent; both are known to hold nothing but data and refs. */
+/** Yields the differences after a round trip. Both values must contain only data and refs. */
 function* changes(sent: unknown, arrived: unknown, path: string): Generator<string> {
   if (Object.is(sent, arrived)) return
   const isSame =
@@ -109,12 +108,12 @@ function isSameRef(ref: ActorRef<never>, other: unknown): boolean {
   return typeof other === 'object' && other !== null && isRef(other) && ref.equals(other)
 }
 
-/** What the codec knows how to bring over. */
+/** Returns whether the codec supports this object's class. */
 function isKnown(value: object): boolean {
   return PROTOTYPES.has(Object.getPrototypeOf(value)) || ArrayBuffer.isView(value)
 }
 
-/** Compared as a whole. */
+/** Returns whether the value is compared whole, not by field. */
 function isLeaf(value: object): boolean {
   return (
     value instanceof Date ||
@@ -124,14 +123,14 @@ function isLeaf(value: object): boolean {
   )
 }
 
-/** What is in a set was looked at one by one before: it holds data and refs. */
+/** Compares whole values. Sets need only equal sizes, because `Scan` checked their elements. */
 function isSameLeaf(sent: object, arrived: object): boolean {
   if (sent instanceof Set) return sent.size === (arrived as Set<unknown>).size
   if (sent instanceof Date) return Object.is(sent.getTime(), (arrived as Date).getTime())
   return isDeepStrictEqual(sent, arrived)
 }
 
-/** Fields, elements or entries. What else an error carries than its text is a field. */
+/** Returns the fields, elements or entries, including an error's `cause` and `errors`. */
 function partsOf(value: object): ReadonlyMap<unknown, unknown> {
   if (value instanceof Map) return value
   if (value instanceof Set) return new Map([...value].map((each, index) => [index, each]))

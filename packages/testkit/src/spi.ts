@@ -1,4 +1,4 @@
-/** For the `troupe` package. It may change in any release. */
+/** Internal API for the `troupe` package. It may change in any release. */
 export { MemoryRoster, rosters } from './cluster/memory-roster.ts'
 export { matcherOf } from './cluster/message-log.ts'
 export { startOutsideSystem } from './cluster/outside-system.ts'

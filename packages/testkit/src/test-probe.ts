@@ -11,24 +11,24 @@ import { differences, matches, show } from './matching.ts'
 import { isDoneWithin } from './real-time.ts'
 
 /**
- * What to do with a message that `fishForMessage` looks at: keep it and end, keep it and go on, leave
- * it out and go on, or fail for a reason.
+ * The verdict on a message in `fishForMessage`: `Complete` keeps it and stops, `Continue` keeps it, `Ignore` skips it,
+ * and `{ fail }` fails the test.
  */
 export type Fishing = 'Complete' | 'Continue' | 'Ignore' | { readonly fail: string }
 
 /** How long a block of expectations may take. */
 export interface TimeFrame {
-  /** It fails when the block ends earlier. */
+  /** The block's minimum duration. */
   readonly atLeast?: Duration
-  /** It fails when the block ends later; expectations in it wait no longer than what is left. */
+  /** The block's maximum duration, which also limits the expectations inside it. */
   readonly atMost: Duration
 }
 
-/** How `awaitAssert` tries. */
+/** The retry options of `awaitAssert`. */
 export interface AwaitOptions {
-  /** How long to go on. Default: what is left of the block; on real time else as long as the probe waits. */
+  /** How long to retry. Default: the rest of the `within` block, or else the probe's timeout (0 on a manual clock). */
   readonly within?: Duration
-  /** The time between two tries, of the clock that the test is about. Default 100 ms. */
+  /** The interval between attempts, on the test's clock. Default 100 ms. */
   readonly every?: Duration
 }
 
@@ -38,17 +38,25 @@ interface ProbedCluster {
   readonly wait: ((work: Promise<unknown>, timeoutMs: number) => Promise<boolean>) | undefined
   /** Adds the cluster's failed actors and last messages to a failure. */
   explain(error: Error): void
-  /** What has happened to the probe's node, if it has gone down. */
+  /** Describes how the probe's node went down, if it has. */
   ended(): string | undefined
   readonly listener: EmptyCheckListener
 }
 
 /**
- * An actor that collects messages, so that a test can expect them in order. Get one from `createProbe`, and pass its
- * `ref` as a reply address. Each expectation consumes the message that it looks at, even if it fails.
+ * An actor that collects messages, so that a test can expect them in order. Get one from
+ * {@link ActorTestKit.createProbe} or a test cluster, and pass its `ref` as a reply address. Each expectation, such as
+ * {@link TestProbe.expectMessage}, consumes its message even if it fails.
  *
- * On a test cluster, an expectation runs virtual time until a message arrives, by default for up to a minute. On the
- * manual clock of `ActorTestKit`, time passes only as far as `within` allows, and real I/O then gets 3 s more.
+ * On a test cluster, an expectation advances virtual time until a message arrives, by default for up to a minute. On a
+ * {@link ManualClock}, time passes only as far as `within` allows, and real I/O then gets 3 s more.
+ *
+ * @example
+ * ```ts
+ * const probe = kit.createProbe<string>()
+ * greeter.tell({ type: 'Greet', replyTo: probe.ref })
+ * await probe.expectMessage('hello')
+ * ```
  */
 export class TestProbe<in out M> {
   /** The address of the probe. */
@@ -62,7 +70,7 @@ export class TestProbe<in out M> {
   readonly #taken: M[] = []
   readonly #terminated: ActorRef<never>[] = []
   readonly #wakers = new Set<() => void>()
-  /** When the innermost block must be over, on the system's clock. */
+  /** The innermost `within` block's deadline, on the system's clock. */
   #deadlineMs = Infinity
   #endedInSilence = false
 
@@ -130,12 +138,12 @@ export class TestProbe<in out M> {
     this.record(checked as M)
   }
 
-  /** All messages so far, those still waiting included, oldest first. */
+  /** All received messages, consumed or not, oldest first. */
   get received(): readonly M[] {
     return [...this.#taken, ...this.#waiting]
   }
 
-  /** Adds a message as if the probe had got it: for events that reach it without being told. @internal */
+  /** Adds a message directly, bypassing the mailbox. @internal */
   record(message: M): void {
     this.#waiting.push(message)
     this.#wake()
@@ -143,7 +151,7 @@ export class TestProbe<in out M> {
 
   /** Waits for the next message, and fails unless it equals `expected`. */
   async expectMessage(expected?: M, within?: Duration): Promise<M> {
-    // With `within`, undefined only fills the place of the first argument.
+    // When `within` is given, undefined is a deliberate placeholder.
     if (expected === undefined && within === undefined && arguments.length > 0)
       this.#warn(
         'expectMessage(undefined) accepts any message; pass the expected one, or use receiveMessage()',
@@ -155,7 +163,7 @@ export class TestProbe<in out M> {
     throw this.#unexpected(wanted, message, differences(message, expected))
   }
 
-  /** The next message, which must have this `type`, or be an instance of this class. */
+  /** Waits for the next message, which must have this `type` or class. */
   expectMessageType<T extends (M & Typed)['type']>(
     type: T,
     within?: Duration,
@@ -173,8 +181,8 @@ export class TestProbe<in out M> {
   }
 
   /**
-   * The next message, for which `predicate` must hold; `description` says in a failure what it asks for. Default:
-   * its source.
+   * Waits for the next message, which must satisfy `predicate`. Failures show `description`, by default the predicate's
+   * source.
    */
   expectMessageWhere<S extends M>(
     predicate: (message: M) => message is S,
@@ -197,12 +205,12 @@ export class TestProbe<in out M> {
     throw this.#unexpected(description, message)
   }
 
-  /** The next message, whatever it is. */
+  /** Waits for the next message, and returns it. */
   receiveMessage(within?: Duration): Promise<M> {
     return this.#next('a message', within)
   }
 
-  /** The next `count` messages; `within` is for all of them together. */
+  /** Waits for the next `count` messages. `within` limits the total time. */
   async receiveMessages(count: number, within?: Duration): Promise<M[]> {
     const limit = this.#limit(within)
     const messages: M[] = []
@@ -263,7 +271,7 @@ export class TestProbe<in out M> {
       )
   }
 
-  /** Watches `ref` and waits until it has stopped; at once when it already has. */
+  /** Watches `ref`, and waits for it to stop unless it already has. */
   async expectTerminated(ref: ActorRef<never>, within?: Duration): Promise<void> {
     this.watch(ref)
     const isThere = (): boolean => this.#terminated.some((each) => each.equals(ref))
@@ -271,7 +279,7 @@ export class TestProbe<in out M> {
     throw this.#failure(`the end of ${ref.path}`, 'it is still running')
   }
 
-  /** Watches `ref` from now on; `expectTerminated` does it by itself. */
+  /** Starts watching `ref`. `expectTerminated` does this automatically. */
   watch(ref: ActorRef<never>): void {
     ;(this.ref as unknown as ActorRef<WatchRequest>).tell(new WatchRequest(watchable(ref)))
   }
@@ -308,8 +316,8 @@ export class TestProbe<in out M> {
   }
 
   /**
-   * Runs a block of expectations that must be over when `frame` has passed on the system's clock. All
-   * expectations in it share what is left. Blocks nest: an inner one has at most what is left of the outer.
+   * Runs a block that must finish within `frame` on the system's clock. Its expectations and nested blocks share the
+   * remaining time.
    */
   async within<T>(frame: Duration | TimeFrame, block: () => T | Promise<T>): Promise<T> {
     const { atLeast = 0, atMost } = typeof frame === 'object' ? frame : { atMost: frame }
@@ -331,7 +339,7 @@ export class TestProbe<in out M> {
         `it took ${tookMs} ms`,
       )
     }
-    // A silence lasts to the end of the block, and a host's timer may be late.
+    // A final `expectNoMessage` can wait until the deadline, and real timers may fire late.
     if (tookMs > allowedMs && !this.#endedInSilence) {
       throw this.#failure(`a block that takes at most ${allowedMs} ms`, `it took ${tookMs} ms`)
     }
@@ -362,21 +370,21 @@ export class TestProbe<in out M> {
     return message
   }
 
-  /** A budget that several waits share: what is left of it, each time. */
+  /** Returns a function that gives the remainder of a timeout shared by several waits. */
   #limit(within: Duration | undefined): () => number | undefined {
     if (within === undefined) return () => undefined
     const deadlineMs = this.#nowMs + durationMs(within)
     return () => Math.max(0, deadlineMs - this.#nowMs)
   }
 
-  /** How long to wait: what was said, or what the block has left, or else `byDefault`. */
+  /** Returns the timeout: `within`, capped by the block's remaining time, or `byDefault` if neither applies. */
   #limitMs(within: Duration | undefined, byDefault: number): number {
     const { remaining } = this
     if (within !== undefined) return Math.min(durationMs(within), remaining)
     return remaining === Infinity ? byDefault : remaining
   }
 
-  /** True once `isThere`, which is asked again whenever something came or time passed. */
+  /** Waits until `isThere` holds. Returns false on timeout. */
   async #isThereWithin(isThere: () => boolean, within: Duration | undefined): Promise<boolean> {
     this.#endedInSilence = false
     if (isThere()) return true
@@ -410,7 +418,7 @@ export class TestProbe<in out M> {
     for (const waker of this.#wakers) waker()
   }
 
-  /** `message` was taken out, and is not what it should be. */
+  /** Builds the error for a consumed message that did not match. */
   #unexpected(
     wanted: string,
     message: M,
@@ -458,7 +466,7 @@ interface Typed {
 // `never[]` accepts every constructor, whatever its parameters.
 type ClassOf<C> = abstract new (...args: never[]) => C
 
-/** Asks the probe's actor to watch. */
+/** Makes the probe's actor watch `ref`. */
 export class WatchRequest {
   readonly ref: ActorRef<never>
   constructor(ref: ActorRef<never>) {
@@ -470,7 +478,7 @@ const STAYS_UP = 'create it on a node that stays up, with t.nodes[i].createProbe
 const BY_HAND = 'A probe from the constructor does not run virtual time; use node.createProbe().'
 const WAIT_MS = 3_000
 const VIRTUAL_WAIT_MS = 60_000
-/** Two hours at one message a second. */
+/** The minimum messages before `fishForMessage` gives up: two hours at one per second. */
 const FISHED_MESSAGES = 7_200
 const FISHING_MS = 3_600_000
 const NO_MESSAGE_MS = 100

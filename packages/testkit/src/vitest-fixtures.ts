@@ -2,17 +2,17 @@ import { test, type TestAPI } from 'vitest'
 import { ActorTestKit, type ActorTestKitOptions } from './actor-test-kit.ts'
 import type { TestProbe } from './test-probe.ts'
 
-/** What a test made with `actorTest` may ask for. */
+/** The fixtures of `actorTest`. */
 export interface ActorFixtures {
-  /** What the kit is made with; override it with `actorTest.extend({ kitOptions: { … } })`. */
+  /** The kit's options. Override them with `actorTest.extend({ kitOptions: { … } })`. */
   kitOptions: ActorTestKitOptions
-  /** A kit of its own for each test, shut down afterwards. */
+  /** A new kit for each test, shut down afterward. */
   kit: ActorTestKit
-  /** Makes probes of that kit. */
+  /** Creates probes in `kit`. */
   probe: ProbeFactory
 }
 
-/** Starts a probe for messages of type `M`, which has to be said: `probe<Answer>()`. */
+/** Starts a probe. Specify the message type explicitly: `probe<Reply>()`. */
 export type ProbeFactory = <M = never>(name?: string) => TestProbe<M>
 
 /**

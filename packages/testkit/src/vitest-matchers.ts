@@ -8,30 +8,30 @@ import { TestProbe } from './test-probe.ts'
 import { wrongType } from '@troupe/actor/spi'
 
 /**
- * What `expect` understands about probes and kits. Those that wait return a promise: `await` them.
- * They say what the methods of the same meaning say.
+ * The `expect` matchers for probes and kits. Await those that return a promise. Failure messages match the equivalent
+ * probe methods.
  */
 export interface ActorMatchers<T> {
-  /** The next message of the probe equals `message`; it is taken out. There is no `not`: see `toReceiveNothing`. */
+  /** Consumes the next message, which must equal `message`. Instead of `.not`, use `toReceiveNothing`. */
   toReceive(message: MessageOf<T>, within?: Duration): Promise<void>
-  /** No message waits for the probe or comes. */
+  /** Asserts that no message is waiting or arrives. */
   toReceiveNothing(within?: Duration): Promise<void>
-  /** The actor stops, as the probe sees it. */
+  /** Asserts that the actor `ref` stops. */
   toTerminate(ref: ActorRef<never>, within?: Duration): Promise<void>
-  /** Somewhere among all that the probe has got so far is a message that equals `message`. Does not wait. */
+  /** Asserts, without waiting, that the probe has received `message`. */
   toHaveReceived(message: MessageOf<T>): void
-  /** All that the probe has got so far, in order, is this. Does not wait. */
+  /** Asserts, without waiting, that the probe has received exactly `messages`, in order. */
   toHaveReceivedExactly(messages: readonly MessageOf<T>[]): void
-  /** Every message of the kit's system has reached somebody so far. Does not wait. */
+  /** Asserts that the kit has no dead letters so far. */
   toHaveNoDeadLetters(): void
-  /** Every message of the kit's system was understood so far. Does not wait. */
+  /** Asserts that the kit has no unhandled messages so far. */
   toHaveNoUnhandled(): void
 }
 
-/** The messages of a probe. */
+/** A probe's message type. */
 export type MessageOf<T> = T extends TestProbe<infer M> ? M : never
 
-/** What a matcher is told, and says. */
+/** The `this` context of a matcher. */
 interface State {
   readonly isNot?: boolean
 }
@@ -117,7 +117,7 @@ export const actorMatchers: ActorMatcherFunctions = {
   },
 }
 
-/** The outcome of an expectation: its failure is the message; `otherwise` is one for `not`. */
+/** Converts an expectation into a matcher result. `otherwise` is the failure message under `.not`. */
 async function outcomeOf(expectation: Promise<unknown>, otherwise: string): Promise<Outcome> {
   try {
     await expectation

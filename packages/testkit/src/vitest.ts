@@ -1,6 +1,6 @@
 /**
- * The test kit as vitest likes it: a `test` with a kit and probes in it, and what `expect` then
- * understands. Importing this entry teaches `expect` the matchers.
+ * The Vitest integration: a `test` with kit and probe fixtures. Importing this module also registers the `expect`
+ * matchers.
  */
 import { expect } from 'vitest'
 import { type ActorMatchers, actorMatchers } from './vitest-matchers.ts'
