@@ -87,8 +87,8 @@ export default defineConfig({
           ],
           pool: 'threads',
           maxWorkers,
-          // Files share the threads and the modules of those before them: loading these anew took longer
-          // than most tests. Modules keep no state, and what else is shared is looked after.
+          // Files share the threads and the modules of those before them: loading these again takes longer
+          // than most tests. Module state, such as registered CRDT types, therefore outlives a file.
           isolate: false,
           setupFiles: ['test/repo/same-world.ts'],
           // Ends what hangs. Time that counts is virtual, and a busy machine must not fail a test.

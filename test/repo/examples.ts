@@ -38,7 +38,7 @@ function pages(checkout: string): string[] {
 }
 
 function examplesOf(checkout: string, page: string, output: string): Example[] {
-  const text = readFileSync(join(checkout, page), 'utf8')
+  const text = withPatchedApp(checkout, readFileSync(join(checkout, page), 'utf8'))
   return [...text.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, code = ''], index) => {
     const folder = page.replace(/^docs\/|\.md$/g, '').replaceAll('/', '-')
     const name = `${folder}-${index + 1}`
@@ -50,4 +50,20 @@ function examplesOf(checkout: string, page: string, output: string): Example[] {
     const prints = [...code.matchAll(/\/\/ prints (.*)$/gm)].map(([, line = '']) => line)
     return { name, file, code, prints, kind }
   })
+}
+
+/** A page with a `diff` block continues the README's `app.ts`. Its examples import the patched module. */
+function withPatchedApp(checkout: string, text: string): string {
+  return text.replace(
+    /^```diff\n((?:-.*\n)+)((?:\+.*\n)+)```$/m,
+    (_, removed: string, added: string) => {
+      const [app = ''] =
+        /^```ts\n\/\/ app\.ts.*?^```$/ms.exec(readFileSync(join(checkout, 'README.md'), 'utf8')) ??
+        []
+      const before = removed.replace(/^-/gm, '')
+      if (!app.includes(before))
+        throw new Error(`the README's app.ts lacks these lines:\n${before}`)
+      return app.replace(before, () => added.replace(/^\+/gm, ''))
+    },
+  )
 }

@@ -1,4 +1,5 @@
 # Prometheus alert rules. Add this file to rule_files, and scrape /_troupe/metrics of every node.
+# Set scrape_interval and evaluation_interval to 15s: the default of 1m is too long for the windows of 1m and 2m.
 groups:
   - name: troupe
     rules:
