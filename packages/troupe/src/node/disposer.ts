@@ -12,5 +12,8 @@ export interface CreatedDep {
 export function disposerOf(dep: unknown): (() => unknown) | undefined {
   const own = dep as Partial<AsyncDisposable & Disposable> | undefined
   if (own?.[Symbol.asyncDispose] !== undefined) return () => own[Symbol.asyncDispose]?.()
-  return own?.[Symbol.dispose] === undefined ? undefined : () => void own[Symbol.dispose]?.()
+  if (own?.[Symbol.dispose] === undefined) return undefined
+  return () => {
+    own[Symbol.dispose]?.()
+  }
 }
