@@ -13,11 +13,14 @@ export interface BatcherOptions<Item, Result> {
    */
   readonly linger?: (flush: () => void) => () => void
   readonly now: () => number
-  /** An item that has waited this long is not sent: its caller has timed out. */
+  /** Returns how long an item may wait. While the store is busy, older items are rejected without being sent. */
   readonly timeoutMs: () => number
 }
 
-/** Group commit: items that arrive in one turn, or while the store is busy, go in one batch. */
+/**
+ * Group commit: batches the items that arrive in one event loop turn or while the store is busy, up to `ITEMS_MAX` and
+ * `BYTES_MAX` per batch.
+ */
 export class Batcher<Item, Result> {
   readonly #options: BatcherOptions<Item, Result>
   readonly #waiting: Batch<Item, Result>[] = []
@@ -119,7 +122,7 @@ export class Batcher<Item, Result> {
   }
 }
 
-/** Returns whether this batch error was checked before. All calls of a failed batch share one error. */
+/** Returns whether this batch error was passed here before, so that the circuit breaker counts a failed batch once. */
 export function isRepeatedFailure(error: unknown): boolean {
   const wasSeen = batchFailures.get(error as Error)
   if (wasSeen === false) batchFailures.set(error as Error, true)

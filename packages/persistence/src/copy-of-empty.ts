@@ -38,10 +38,7 @@ export function copyOfEmpty<State>(
 
 const uses = new WeakMap<object, number>()
 
-/**
- * Detects instances that need no copy: enum-like constants such as `Status.NEW`, and frozen instances without nested
- * objects.
- */
+/** Detects instances that need no copy: they hold no objects, and are frozen or enum-like, such as `Status.NEW`. */
 function isConstant(instance: object): boolean {
   const statics = Object.values(Object.getOwnPropertyDescriptors(instance.constructor ?? {}))
   const isFlat = Object.values(instance).every((field) => Object(field) !== field)

@@ -31,8 +31,8 @@ export interface Delete<out Persisted, in State> {
 }
 
 /**
- * A callback that runs only after the store confirms a write. If it returns an effect, that runs next; other results
- * are ignored.
+ * A callback that runs after the store confirms the effect's write, if any. If it returns an effect, that runs next;
+ * other results are ignored.
  */
 export type Then<Persisted, State> = (state: State) => Effect<Persisted, State> | void
 

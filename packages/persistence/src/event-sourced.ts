@@ -28,8 +28,8 @@ export interface EventSourcedOptions<
   /** Encodes the stored events. Default: `jsonCodec()`. */
   readonly eventCodec?: Codec<Event>
   /**
-   * Encodes snapshots. If it decodes one as undefined, the state is rebuilt from all events, which must still exist.
-   * Default: `jsonCodec()`.
+   * Encodes snapshots. If it decodes one as undefined, the state is rebuilt from all events, so they must still exist,
+   * and `eventsKept` must be Infinity. Default: `jsonCodec()`.
    */
   readonly stateCodec?: Codec<State>
   /**

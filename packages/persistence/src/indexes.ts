@@ -45,7 +45,10 @@ export interface IndexHit {
   readonly version: number
 }
 
-/** An index's running or finished backfill. It is canceled when a write leaves a further entity unindexed. */
+/**
+ * One backfill of an index, running or finished. A write that omits the index cancels it, if the written entity needs
+ * indexing and did not before.
+ */
 export interface IndexRound {
   /** The name of the index. */
   readonly index: string
@@ -71,9 +74,12 @@ export interface IndexStore {
   find(range: IndexRange): Promise<readonly IndexHit[] | undefined>
   /** Returns the current backfill round of each index. */
   rounds(): Promise<readonly IndexRound[]>
-  /** Starts a backfill round unless one exists. Every write either precedes the round or can cancel it. */
+  /**
+   * Starts a backfill round unless one exists. Every write either precedes the round or can cancel it. A lock timeout
+   * can leave the round unstarted, so check `rounds`.
+   */
   begin(index: string): Promise<void>
-  /** Finds unindexed entities among the `limit` of the index's type that follow the id `after`, initially `''`. */
+  /** Scans up to `limit` entities of the index's type after the id `after` (initially `''`) for unindexed ones. */
   missing(index: string, after: string, limit: number): Promise<MissingPage>
   /** Completes the round if it is still current. Given a `problem`, records that instead. */
   finish(index: string, round: string, problem?: string): Promise<void>

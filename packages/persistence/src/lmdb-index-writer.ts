@@ -6,10 +6,11 @@ import type { IndexEntry, IndexRound } from './indexes.ts'
 export interface IndexTables {
   readonly root: RootDatabase
   /**
-   * Each entity's index entries, by id. They are stale unless its `Head` has `isIndexed`, which release 0.2.0 drops.
+   * Each entity's index entries, by id. They are stale if its `Head` lacks `isIndexed`, as after a write by release
+   * 0.2.0.
    */
   readonly indexed: Database<readonly IndexEntry[], string>
-  /** Entity ids, keyed by the index name's hash followed by the position. */
+  /** Entity ids, keyed by the index name's hash followed by `IndexHit.position`. */
   readonly entries: Database<string, Uint8Array>
   readonly rounds: Database<IndexRound, string>
   /**

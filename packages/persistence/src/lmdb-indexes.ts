@@ -102,7 +102,7 @@ export function entriesOf(
   return heads.get(id)?.isIndexed === true ? indexed.get(id) : undefined
 }
 
-/** Returns a new snapshot, or undefined if an already committed transaction did not maintain the indexes. */
+/** Returns a new snapshot, or undefined if the last commit before this call did not maintain the indexes. */
 function maintained(latest: () => Tables): Tables | undefined {
   const before = lastCommitOf(latest())
   const tables = latest()

@@ -67,5 +67,5 @@ export const ROW_PREFIX_BYTES = 32
 const NUMBER_BYTES = 9
 const ESCAPE = 4
 const ESCAPED_LENGTH_LIMIT = 64
-/** Precedes a string that is empty or starts with a control character. */
+/** Precedes a string that is empty or starts with a character code below 28. */
 const STRING_MARK = 27

@@ -37,7 +37,7 @@ interface Group {
   readonly generation: number
 }
 
-/** Raises the epoch of an entity and of its group, and changes nothing else. */
+/** A load's request to raise the epochs of an entity and its group. It may create an empty record. */
 export interface Claim extends Pick<Write, 'id' | 'epoch'> {
   readonly fence: LoadFence | undefined
 }

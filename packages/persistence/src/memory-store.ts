@@ -43,7 +43,8 @@ export type StoreFault = 'FailsBefore' | 'FailsAfter'
 /** Options for `memoryStore`. */
 export interface MemoryStoreOptions {
   /**
-   * Chooses a fault for each call, or undefined for success. Returning a promise delays the call. Default: no faults.
+   * Chooses a fault for each {@link StoreCall}, or undefined for success. Returning a promise delays the call.
+   * Listings, such as `ids`, and backfill calls are exempt. Default: no faults.
    */
   readonly fault?: (call: StoreCall) => StoreFault | undefined | Promise<StoreFault | undefined>
 }

@@ -7,11 +7,13 @@ export interface PersistenceMetrics {
   readonly writes: number
   /** Writes that failed; whether they are stored is not known. */
   readonly writeFailures: number
-  /** Writes rejected because another actor with the same id had written. */
+  /** Writes rejected for a stale revision or group generation, as when another actor with the same id has written. */
   readonly conflicts: number
   /** Actors that were stopped because their entity has a newer owner. */
   readonly fenced: number
-  /** Writes that can never be stored: not encodable, or too large. */
+  /**
+   * Changes of `DurableState` and `EventSourced` actors that the codec or the store refused, such as oversized ones.
+   */
   readonly refused: number
   /** States that were loaded. */
   readonly recoveries: number

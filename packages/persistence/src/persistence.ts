@@ -184,7 +184,7 @@ export class Persistence {
     return await this.#call(() => rows.expiring(checked))
   }
 
-  /** The store's indexes, behind its circuit breaker. Undefined if it has none. */
+  /** The store's indexes, behind its circuit breaker. Undefined unless it has `stateIndexes`, `rows` and `peek`. */
   get indexes(): IndexStore | undefined {
     return (this.#indexes ??= this.#guardedIndexes())
   }
@@ -440,7 +440,7 @@ function textIn(query: IdQuery, name: 'tag' | 'after'): Partial<IdQuery> {
   throw badQuery(`${name} must be a string, got ${typeof text}`)
 }
 
-/** Sorts after all ids, which keeps the health check's query cheap. */
+/** The highest code point. Hardly any id sorts after it, which keeps the health check's query cheap. */
 const LAST_ID = '\u{10FFFF}'
 
 const extension: Extension<Persistence> = {

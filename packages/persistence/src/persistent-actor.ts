@@ -45,12 +45,12 @@ import { strictHandler } from './strict-checks.ts'
 /** The options shared by `DurableState` and `EventSourced`. */
 export interface PersistentOptions<in out Command, in out State> {
   /**
-   * The entity's permanent key in the store, made of its type and id: `account|42`. The bare entity id is rejected
-   * (INVALID_ID), because entities of other types would share its state. Use 1 to 500 characters, without control
-   * characters.
+   * The entity's permanent key in the store, made of its type and id: `account|42`. With `epoch`, the bare entity id is
+   * rejected (INVALID_ID), because entities of other types would share its state. Use 1 to 500 characters, without
+   * control characters.
    */
   readonly id: string
-  /** The state before anything was written, and after everything was deleted. Each use gets a deep copy. */
+  /** The state before the first write and after a deletion. Each use gets a deep copy, where copying is possible. */
   readonly empty: State
   /**
    * The fencing epoch: pass a sharded actor's `entity.epoch`. Once an owner with a higher epoch has loaded the state,
@@ -66,8 +66,8 @@ export interface PersistentOptions<in out Command, in out State> {
    */
   readonly onRecovered?: (state: State, context: ActorContext<Command>) => void
   /**
-   * Handles signals; return `Behaviors.same`, `unhandled` or `stopped`. An actor that is stopped during a write
-   * receives the state from before that write. Default: unhandled.
+   * Handles signals once the state is loaded; return `Behaviors.same`, `unhandled` or `stopped`. An actor that is
+   * stopped during a write receives the state from before that write. Default: unhandled.
    */
   readonly onSignal?: (
     state: State,
@@ -75,8 +75,8 @@ export interface PersistentOptions<in out Command, in out State> {
     context: ActorContext<Command>,
   ) => Behavior<Command>
   /**
-   * Called when a command's change cannot be encoded or is too large, so that you can reply. The state is unchanged,
-   * and the refusal is always counted and logged. Default: an ask fails with NOT_ENCODABLE.
+   * Called when the codec (NOT_ENCODABLE) or the store refuses a command's change, so that you can reply. The state is
+   * unchanged, and the refusal is always counted and logged. Default: an ask fails with NOT_ENCODABLE.
    */
   readonly onRefused?: (state: State, command: Command, reason: string) => void
   /** The maximum number of queued commands. Excess commands become dead letters (MailboxFull). Default 4,096. */
@@ -185,11 +185,11 @@ class PersistentActor<Command, Persisted, State> {
   /** The pipelined write in flight. Never rejects. */
   #writing: Promise<void> | undefined
   /**
-   * The writes per command type since the stash was last empty. Beyond STASH_WAITS_MAX, a type is assumed never to
-   * unstash.
+   * Counts pipelined writes with a callback, per command type, since the stash was last empty. Beyond STASH_WAITS_MAX,
+   * a type's callbacks are assumed never to unstash.
    */
   #stashWaits: Map<string, number> | undefined
-  /** A stop or failure that takes effect once the pipeline has drained. */
+  /** The result to apply once the pipeline has drained, after a stop, a failure or a refused write. */
   #ending: (() => Behavior<Command>) | undefined
 
   constructor(recipe: Recipe<Command, Persisted, State>, context: ActorContext<Command>) {
@@ -507,7 +507,7 @@ class PersistentActor<Command, Persisted, State> {
         carried,
         stored: this.#storing(),
       })
-      // The state was mutated in place, so later commands would change what this command's callback sees.
+      // The state object was reused, so later commands could mutate what this command's callback sees.
       if (change.next === state && typeof state === 'object') return this.#drain(turn)
       // Commands that are already in the mailbox join this write.
       if (latest === undefined) signalSelf(this.#context, ADVANCE)
@@ -534,7 +534,7 @@ class PersistentActor<Command, Persisted, State> {
     return this.#ending === undefined ? Behaviors.same : this.#drain(turn)
   }
 
-  /** Suspends commands until every write has settled, then completes the current command with `finish`. */
+  /** Suspends commands until every write has settled. Then runs `#ending` if it is set, and otherwise `finish`. */
   #drain(turn: Turn<Command>, finish?: () => Next<Command>): Next<Command> {
     if (this.#turn !== turn) return Behaviors.same
     this.#release()
@@ -719,7 +719,7 @@ function checkIsMoreThanName(
   { id, epoch }: { readonly id: string; readonly epoch?: number },
   { path }: ActorRef<never>,
 ): void {
-  // An epoch indicates a sharded actor, whose name is its bare entity id.
+  // Sharded actors pass an epoch, and are named after their bare entity id.
   if (epoch === undefined || !path.endsWith(`/${nameFor(id)}`)) return
   throw new PersistenceError(
     'INVALID_ID',

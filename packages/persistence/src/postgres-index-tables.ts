@@ -1,6 +1,7 @@
 /**
- * Appends index entries to an entity's `tags`, after `ENTRIES_MARK`, as `NAME` or `NAME KEY`. A write with unchanged
- * entries thus takes the fast path, and one from release 0.2.0 removes them and fires the trigger.
+ * Appends index entries to an entity's `tags`, after `ENTRIES_MARK`, as `NAME` or `NAME KEY`. The `index_tags` trigger
+ * then maintains the index tables whenever that column changes. This includes writes by release 0.2.0, which knows no
+ * indexes and so drops the entries.
  */
 import { postgresFunction } from '@troupe/actor/spi'
 import { ENTRIES_MARK, type IndexEntry } from './indexes.ts'
@@ -30,7 +31,10 @@ export function unpackTags(packed: readonly string[]): {
 
 const MARK = `E'\\x01indexes'`
 
-/** The round named '' is a sentinel that each `begin_index` updates, to conflict with concurrent writes. */
+/**
+ * The index tables. `begin_index` updates the sentinel row named '' when it starts a backfill round, to conflict with
+ * concurrent writes.
+ */
 const TABLES = `
     create table SCHEMA.entity_index_entries (
       name text collate "C" not null, place bytea not null, id text collate "C" not null, primary key (name, place)
@@ -48,8 +52,9 @@ const placeOf = (id: string): string =>
   `decode(split_part(entry, ' ', 2), 'hex') || convert_to(${id}, 'UTF8')`
 
 /**
- * Deleting from `entity_index_rounds` locks that table until the commit, even without a match, so `begin_index` waits.
- * Above READ COMMITTED, the delete could miss a new round; locking the sentinel round '' then fails the write.
+ * The triggers that maintain tags and index entries. Their delete from `entity_index_rounds` locks that table until the
+ * commit, even without a match, so `begin_index` waits. Above READ COMMITTED, the delete could miss a new backfill
+ * round; locking the sentinel row '' then fails the write.
  */
 const TRIGGER_FUNCTIONS = `
     create or replace function SCHEMA.reindex_tags() returns trigger language plpgsql

@@ -67,13 +67,13 @@ const ALTER_ENTITIES = `
     create trigger clear_rows after truncate on SCHEMA.entities execute function SCHEMA.erase_rows()`
 
 /*
- * Locking. A batch locks groups in the order of their names, then records in the order of their ids, so
- * batches cannot deadlock. Creating a record takes a shared lock on its group. Raising the group's epoch or
- * generation takes an exclusive lock, and so waits for every creation that has passed the old values.
- * A change of an existing record locks no group.
+ * Locking. A batch locks groups in the order of their names, then records in the order of their ids, so batches cannot
+ * deadlock. Creating a record takes a shared lock on its group. Raising the group's epoch or generation takes an
+ * exclusive lock, and so waits for every creation that was checked against the old values. Updating an already written
+ * record locks no group.
  *
- * `locks` is 'Brief' for a first attempt, 'Skip' to report locked items instead of waiting, and 'Wait' for
- * one such item alone.
+ * `locks` is 'Brief' for a first attempt, 'Skip' to report locked items instead of waiting, and 'Wait' for one such
+ * item alone.
  */
 
 /** Locks the group `g.name`, creating it if needed, and adds it to `held`; or to `busy` if it is skipped. */
@@ -97,7 +97,10 @@ const LOCK_GROUP = `loop
           insert into SCHEMA.entity_groups values (g.name, 0, 0) on conflict do nothing;
         end loop`
 
-/** Waits for a locked record and releases it again, so that its group is not locked during the wait. */
+/**
+ * Builds SQL for 'Wait' mode that waits until the item's record is unlocked, by locking it and rolling back. It runs
+ * before the group is locked, so the wait does not block the group's other entities.
+ */
 const awaitRecord = (items: string): string => `if locks = 'Wait' then
           begin
             perform from SCHEMA.entities where id = ${items} -> 0 ->> 'id' for update;
@@ -122,7 +125,7 @@ const skipLocked = (needsGroup: string): string => `if locks = 'Skip' then
 
 /**
  * Returns a row per load, with the higher of the record's and its group's epochs. The record and generation come from
- * one snapshot. A load that raises no epoch locks nothing.
+ * one snapshot. A first attempt takes locks only to raise an epoch or create a record.
  */
 const LOAD = postgresFunction(
   'load_records',
@@ -207,10 +210,10 @@ const CHANGE_ROWS = `owner := ${hashOf('w.id')};
           end if`
 
 /**
- * Returns the writes that were not stored. Values are ranges of `data`: a state is [start, length, version],
- * and events are a sequence of such triples. `groups` lists the groups in which a record may be created or
- * removed. The first update is the usual case, and fires no trigger. It needs no group, so the first attempt
- * omits the name; if the record then turns out to be absent, the write is reported as locked and sent again.
+ * Returns the writes that were not stored. Values are ranges of `data`: a state is [start, length, version], and events
+ * are a sequence of such triples. `groups` lists the groups in which a record may be created or removed. The first
+ * update is the usual case, and fires no trigger. It needs no group, so an update's first attempt omits the group's
+ * name; if the record is absent, the write is reported as locked and sent again.
  */
 const WRITE = postgresFunction(
   'write_records',
@@ -354,8 +357,8 @@ const EXPIRING = postgresFunction(
 )
 
 /**
- * Schema version 4's additions: rows, expiry times and group fences. They have a separate version table, because
- * release 0.2.0 does not start if `migrations` lists a version above 3.
+ * The additions after schema version 3: rows, expiry times, group fences, views and indexes. They have a separate
+ * version table, because release 0.2.0 does not start if `migrations` lists a version above 3.
  */
 export const ROWS_LAYOUT: PostgresLayout = {
   versionTable: 'row_migrations',

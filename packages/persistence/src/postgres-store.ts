@@ -98,7 +98,7 @@ class PostgresStore implements PersistenceStore {
   #hasLoneWrite = false
   readonly #loads = this.#batcher(LOADS)
   readonly #writes = this.#batcher(WRITES)
-  /** A separate queue for slow writes of many rows, so they do not delay other writes. */
+  /** A separate queue for slow, large writes with rows, so they do not delay other writes. */
   readonly #bulkWrites = this.#batcher(WRITES)
   readonly #gets = this.#batcher(GETS)
   readonly rows: RowStore = {

@@ -111,7 +111,7 @@ const COLLECTIONS = `create view SCHEMA.entity_collections as
       from ${OWNERS}
       ${rows("'/c/'", "key >= p.prefix and key < set_byte(p.prefix, length(p.prefix) - 1, ascii('0'))")}`
 
-/** Lists a record's streams. A function overrides the planner's estimate of 100 elements per array. */
+/** Lists a record's streams. As a function with `rows 1`, it avoids the planner's estimate of 100 per array. */
 const STREAMS_OF = `create function SCHEMA.view_streams(streams jsonb)
     returns table (name text, trimmed bytea, last bytea) language plpgsql stable strict cost 20 rows 1 as $function$
     begin

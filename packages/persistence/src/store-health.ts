@@ -19,8 +19,8 @@ export interface PersistenceHealth {
 /**
  * Tracks a store's availability, even while idle, with periodic checks that never overlap.
  *
- * The states are not reached → healthy ⇄ failing. One actor's failed call changes nothing, because it may concern only
- * that actor. A successful call restores health.
+ * The store counts as failing once a check fails or the circuit breaker opens. One actor's failed call may concern only
+ * that actor. A successful call restores health if the breaker is closed.
  */
 export class StoreHealth {
   readonly #system: ActorSystem

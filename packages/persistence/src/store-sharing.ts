@@ -12,8 +12,8 @@ import type { PersistenceStore } from './store.ts'
 /**
  * Detects nodes that keep one entity type in separate stores, where a rebalanced entity would restart empty.
  *
- * For each type that it loads, a node registers an actor named after its store's identity with the
- * receptionist. A node that finds only other stores registered refuses to load the type. Nodes that
+ * For each type that it loads with an epoch, up to `TYPES_MAX`, a node registers an actor named after its store's
+ * identity with the receptionist. A node that finds only other stores registered refuses to load the type. Nodes that
  * registered at the same time log an error.
  */
 export class StoreSharing {
@@ -30,7 +30,10 @@ export class StoreSharing {
     this.#timeoutMs = timeoutMs
   }
 
-  /** Rejects if other nodes keep the type of `id`, its part before `|`, in another store. */
+  /**
+   * Registers this store for the type of `id`, its part before `|`. Rejects if only other stores are registered for a
+   * nonempty type.
+   */
   check(id: string): Promise<void> | undefined {
     const type = id.slice(0, Math.max(0, id.indexOf('|')))
     if (!this.#checks.has(type) && this.#checks.size < TYPES_MAX) {

@@ -38,7 +38,7 @@ export interface Peeked {
   readonly tags: readonly string[]
   /** The last write's index entries, if any. */
   readonly indexes?: readonly IndexEntry[] | undefined
-  /** The group's generation when the record was created, which differs after a removal. 0 in a store without rows. */
+  /** The group's generation at the record's creation, which distinguishes a recreated record. 0 without row support. */
   readonly generation: number
 }
 
@@ -132,7 +132,7 @@ export interface RowStore {
 export type WriteOutcome =
   /** Stored durably. */
   | { readonly type: 'Written' }
-  /** Not stored: the entity is at another revision. */
+  /** Not stored: the write's revision or generation is stale. */
   | {
       readonly type: 'Conflict'
       readonly revision: number
@@ -154,15 +154,15 @@ export interface IdQuery {
   readonly limit: number
 }
 
-/** An entry of the due-time index. */
+/** An entry of the due-time or expiry index. */
 export interface Due {
   /** The entity's id. */
   readonly id: string
-  /** The `dueAt` of the entity's latest write. */
+  /** The `dueAt` of the entity's latest write, or its `expiresAt` for `RowStore.expiring`. */
   readonly dueAt: number
 }
 
-/** One page of the due-time index. */
+/** A query for one page of the due-time or expiry index. */
 export interface DueQuery {
   /** The latest `dueAt` to include, in epoch milliseconds. */
   readonly until: number
@@ -208,7 +208,10 @@ export interface PersistenceStore {
   write(write: Write): Promise<WriteOutcome>
   /** Lists the ids of entities with a state or events, in a store-defined order. */
   ids(query: IdQuery): Promise<readonly string[]>
-  /** Lists entities with `dueAt <= until`, ordered by `dueAt`, then id. Only durable timers need it. */
+  /**
+   * Lists entities with `dueAt <= until`, ordered by `dueAt`, then id. Without it, writes with `dueAt` are refused, and
+   * `entity()` finds its stored work through a tag instead.
+   */
   due?(query: DueQuery): Promise<readonly Due[]>
   /** Present if the store supports rows, `expiresAt`, group fences and `removes`: all of them, or none. */
   readonly rows?: RowStore
