@@ -58,7 +58,7 @@ export async function decrementOnDemand(
   } finally {
     demand.remove(caller)
   }
-  // For a durable key, this waits until the decrement is stored.
+  // For a durable key without `writeBehindMs`, this empty update waits until the decrement is stored.
   if (caller.isServed) await data.update(key, () => {})
   return caller.isServed
 }

@@ -80,15 +80,15 @@ export const Replicate: {
     consistency: ReadConsistency,
     replyTo: ActorRef<GetReply<T, View>>,
   ): ReplicatorCommand
-  /** Deletes the key. Its name is reusable once all members have the deletion. */
+  /** Deletes the key. See {@link DistributedData.delete} for when its name is reusable. */
   delete<T extends Crdt, View>(
     key: Key<T, View>,
     consistency: WriteConsistency,
     replyTo: ActorRef<DeleteReply<T, View>>,
   ): ReplicatorCommand
   /**
-   * Creates a command that subscribes an actor to a key. The actor gets `Changed` with the current value, if there
-   * is one, and after changes. The subscription ends when the actor stops.
+   * Creates a command that subscribes an actor to a key. The actor gets `Changed` with the current value, if there is
+   * one, and after changes. The subscription ends when the actor stops, unless `subscriber` is an entity ref.
    *
    * @example
    * ```ts

@@ -64,8 +64,8 @@ export let isWrapper: (data: DistributedData) => boolean
  * app gets it as `data`.
  *
  * - A local {@link read} sees all writes of this node at once.
- * - Every {@link update} is applied locally at once, and spreads to all members. Its consistency level only decides
- *   when it is confirmed.
+ * - An {@link update} is applied locally at once, unless it awaits `readFirst` or the loading of durable keys. It
+ *   spreads to all members. Its consistency level only decides when it is confirmed.
  * - Replicas that have received the same writes are equal, whatever the order.
  *
  * @example
@@ -356,8 +356,8 @@ export class DistributedData {
   }
 
   /**
-   * Works like {@link invariant}, but only the member with the lowest address calls `enforce`. Install it on every
-   * node. Each node acts at most once, but another may become the lowest later, so `enforce` must be idempotent.
+   * Works like {@link invariant}, but only the voting member with the lowest address calls `enforce`. Install it on
+   * every node. Each node acts at most once, but another may become the lowest later, so `enforce` must be idempotent.
    */
   enforceOnce<View>(
     source: Replicated<View>,
@@ -393,15 +393,18 @@ export class DistributedData {
   }
 
   /**
-   * Whether this node has received all data of the members that were there before it. Until then, local reads can
-   * miss keys and entries. A node whose clock is over a minute behind cannot become complete. Once true it stays
-   * true; `health` reports later clock skew.
+   * Whether this node has received all data of the members that were Up before it. Until then, local reads can miss
+   * keys and entries. It stays false while this node rejects most peers' data because its clock is over a minute
+   * behind. Once true it stays true; `health` reports later clock skew.
    */
   get isComplete(): boolean {
     return this.#replicator.isComplete
   }
 
-  /** Resolves once `isComplete` is true, or rejects with NOT_COMPLETE after `timeoutMs`. Use it in readiness checks. */
+  /**
+   * Resolves once `isComplete` is true, for readiness checks. Rejects with NOT_COMPLETE after `timeoutMs`, or with
+   * STORE_NOT_LOADED.
+   */
   whenComplete({ timeoutMs }: { readonly timeoutMs: number }): Promise<void> {
     const { members } = this.#replicator
     return this.#node.whenLoaded(() =>

@@ -33,9 +33,11 @@ export interface Environment {
   post(to: UniqueAddress, message: ReplicatorMessage): void
   /** Backpressure: false while the link to the node is filling up. */
   hasRoom(to: UniqueAddress): boolean
-  /** Whether both this node and `node` support `ReplicaAges`. False before their first handshake. */
+  /**
+   * Whether both this node and `node` support the protocol feature `ReplicaAges`. False before their first handshake.
+   */
   sharesAges(node: UniqueAddress): boolean
-  /** Whether both this node and `node` support `SpentIds`. */
+  /** Whether both this node and `node` support the protocol feature `SpentIds`. False before their first handshake. */
   dropsSpentIds(node: UniqueAddress): boolean
   /** See `Cluster.isCutOff`. */
   readonly isCutOff: () => boolean

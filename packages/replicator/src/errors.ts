@@ -1,4 +1,4 @@
-/** Every failure this package throws or rejects with. Each code is explained in docs/reference/errors.md. */
+/** The codes of `ReplicatorError`. Each is explained in docs/reference/errors.md. */
 export type ReplicatorErrorCode =
   | 'ASYNC_UPDATE'
   | 'INVALID_CONSISTENCY'

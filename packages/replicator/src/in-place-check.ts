@@ -86,7 +86,7 @@ export class InPlaceCheck {
     return found
   }
 
-  /** Yields every held object, plus undefined per key, so that keys without objects consume budget too. */
+  /** Yields the objects in the application's keys, plus undefined per key, so that every key consumes scan budget. */
   *#places(): Generator<Place | undefined> {
     // Bound the scan by the current size, so that it ends even while keys are being added.
     let keysLeft = this.#table.size

@@ -16,21 +16,21 @@ export interface ReplicatorMetrics {
   readonly bytes: number
   /** The memory of all keys on this node, estimated from a sample. Always set by `DistributedData`. */
   readonly heapBytes?: number
-  /** Updates made on this node. */
+  /** Updates attempted on this node. */
   readonly updates: number
-  /** Delta messages sent, counted per recipient. */
+  /** Deltas and key deletions sent, counted per recipient. */
   readonly deltasSent: number
   /** Delta messages received. */
   readonly deltasReceived: number
-  /** Bytes of state and key names sent, excluding framing. */
+  /** Bytes of state and key names sent in deltas, excluding framing. */
   readonly bytesSent: number
-  /** Bytes of state and key names received, excluding framing. */
+  /** Bytes of state and key names received in deltas, excluding framing. */
   readonly bytesReceived: number
   /** Anti-entropy rounds that this node started. */
   readonly digestRounds: number
   /** Keys or entries that anti-entropy found to differ. */
   readonly repairs: number
-  /** Objects that were found changed in place. Always set by `DistributedData`. */
+  /** Objects found changed in place, and values changed outside an update. Always set by `DistributedData`. */
   readonly changedInPlace?: number
   /** Rejected changes and calls, by reason. */
   readonly refused: ReadonlyMap<string, number>
@@ -38,7 +38,7 @@ export interface ReplicatorMetrics {
   readonly storeFailures: number
   /**
    * Milliseconds that the last probe write took to reach every member, or the pending probe's age if greater. Undefined
-   * without `probeIntervalMs`.
+   * before the first probe, or without `probeIntervalMs`.
    */
   readonly convergenceMs: number | undefined
   /** How well each of the other nodes keeps up with this one. */

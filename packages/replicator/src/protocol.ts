@@ -118,7 +118,7 @@ export type ReplicatorMessage =
       readonly refused: readonly string[]
       readonly leftOver: readonly string[]
     }
-  /** Tells the receiver to drop these replica ids, whose writes another replica has taken over. */
+  /** Tells the receiver to drop these replica ids, whose writes were taken over. Only earlier releases send it. */
   | { readonly type: 'Forget'; readonly replicas: readonly string[] }
   /** Requests a key's state. `digest` describes the sender's own value. */
   | {

@@ -119,10 +119,10 @@ export interface TableSettings {
 }
 
 /**
- * Owns this node's values, by key, and the digest tree over them. Other components only read the values.
+ * Owns this node's values, by key, and the digest tree over them. Updates, merges and deletions go through it.
  *
- * A deleted key keeps an entry without a value, which rejects merges until all members have the deletion (see
- * `Housekeeping`). A key keeps the type with which this node first saw it.
+ * A deleted key keeps an entry without a value, which rejects merges until `Housekeeping` drops it, after all members
+ * have the deletion. A key keeps the type with which this node first saw it.
  */
 export class ReplicaTable {
   readonly #entries = new Map<string, Entry>()
@@ -148,7 +148,10 @@ export class ReplicaTable {
   #comparedSinceWallMs = 0
   /** Whether this node stores a key. */
   isDurable: (name: string) => boolean = () => false
-  /** Called when the program or an edge feed encodes a value of an `OR` type, or merges a state into one. */
+  /**
+   * Called when code outside the replicator encodes an observed-remove CRDT, such as an `ORSet`, or merges a state into
+   * one during an update. Such a copy could restore removed elements, so `SpentIds` must then keep replica ids.
+   */
   onProgramCopy: () => void = () => {}
   /** Called when a write or merge finds that the value was changed outside an update. */
   onOutsideChange: (entry: Entry) => void = () => {}
@@ -281,7 +284,7 @@ export class ReplicaTable {
     return entry
   }
 
-  /** Backdates a deletion to the monotonic time `at`, when another node learned of it. */
+  /** Backdates a deletion to `at`, the monotonic time at which another node learned of it. */
   deletedSince(name: string, at: number): void {
     const entry = this.#entries.get(name)
     if (entry?.isDeleted === true) entry.changedAt = Math.min(entry.changedAt, at)
@@ -495,7 +498,7 @@ const DELETED: Digest = { high: 0xdead, low: 0xdead }
 const LAYOUT_BYTES_MAX = 2 * 1_024 * 1_024
 const NO_BYTES = new Uint8Array()
 
-/** Hashes a name to 64 bits to avoid collisions: FNV-1a over code units with two seeds, then mixed. */
+/** Hashes a name to 64 bits to avoid collisions: two FNV-1a-style hashes over its code units, each then mixed. */
 export function hashName(name: string): Digest {
   let high = 0x811c9dc5
   let low = 0x9e3779b9

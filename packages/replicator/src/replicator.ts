@@ -38,7 +38,8 @@ import { adviseOnType, UpdateCallback } from './update-callback.ts'
  * Holds one node's replicas, and drives the replication protocol.
  *
  * Local calls, peer messages, ticks and membership changes all enter here, and are dispatched to the components.
- * Changes are applied immediately. Sending, acknowledging and notifying listeners happen in `flush`, once per turn.
+ * Changes are applied immediately. `flush` sends them and notifies listeners once per turn; quorum writes and
+ * acknowledgements are sent sooner.
  */
 export class Replicator {
   readonly table: ReplicaTable
@@ -279,7 +280,7 @@ export class Replicator {
     this.#startWrite(entry, from, entry.changes, consistency, done)
   }
 
-  /** Merges the peers' values of `key` into the local replica, then calls `done`. */
+  /** Merges as many peers' values of `key` as `consistency` requires into the local replica, then calls `done`. */
   read(key: AnyKey, consistency: ReadConsistency, done: (result: ReadResult) => void): void {
     const { name } = key
     const isDeleted = this.find(key)?.isDeleted === true
@@ -597,7 +598,7 @@ export class Replicator {
     this.#taken(from, message)
   }
 
-  /** Acknowledges a received change, after storing it if the key is durable. */
+  /** Acknowledges a received change. For a durable key without `writeBehindMs`, waits until it is stored. */
   #taken(from: UniqueAddress, { name, number }: MessageOf<'Delta' | 'Deletion'>): void {
     const entry = this.durable && this.table.find(name)
     if (entry === undefined) {
@@ -642,7 +643,8 @@ export class Replicator {
   // ---- loading durable keys ----
 
   /**
-   * Loads durable keys, and must finish before any other call. Rejects with STORE_NOT_LOADED, and can then be retried.
+   * Loads durable keys. It must finish before writes, ticks and membership changes. Rejects with STORE_NOT_LOADED, and
+   * can then be retried.
    */
   async load(): Promise<void> {
     const recovery = this.#recovery
@@ -692,7 +694,10 @@ export class Replicator {
 
   // ---- ticks ----
 
-  /** Starts an anti-entropy round with a random peer that has no large backlog. */
+  /**
+   * Retries pending sync requests and housekeeping facts. Then, if the initial sync allows, starts an anti-entropy
+   * round with a random peer that has no large backlog.
+   */
   gossipTick(): void {
     this.#repair.tick()
     this.#housekeeping.inheritance.resend()
@@ -786,7 +791,7 @@ export class Replicator {
   }
 
   /**
-   * Passes this leaving node's housekeeping facts to its peers, and its counter rights to one of `staying`. Returns a
+   * Passes this leaving node's housekeeping facts to its peers, and its counter rights to nodes in `staying`. Returns a
    * completion check, which ignores members without a replicator.
    */
   handOver(staying: readonly UniqueAddress[], awaitsWrites: boolean): () => boolean {

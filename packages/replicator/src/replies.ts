@@ -35,15 +35,15 @@ export interface UpdateTimeout<T extends Crdt, View> {
   readonly reason: ShortfallReason
 }
 /**
- * Either the update's callback threw, and its earlier changes stay, or the update was rejected without effect. After a
- * rejection, `cause` is a `ReplicatorError`, such as STORE_NOT_LOADED or TOO_MANY_KEYS.
+ * The update's callback threw or was async (ASYNC_UPDATE), and its changes so far stay. Or the update was rejected
+ * without effect: `cause` is then a `ReplicatorError`, such as STORE_NOT_LOADED or TOO_MANY_KEYS.
  */
 export interface ModifyFailure<T extends Crdt, View> {
   readonly type: 'ModifyFailure'
   readonly key: Key<T, View>
   readonly cause: unknown
 }
-/** The key was deleted, and is unusable until all members have the deletion. */
+/** The key was deleted. See {@link DistributedData.delete} for when its name is reusable. */
 export interface DataDeleted<T extends Crdt, View> {
   readonly type: 'DataDeleted'
   readonly key: Key<T, View>

@@ -8,20 +8,23 @@ import { ReplicatorError } from './errors.ts'
 export interface ReplicatorSettings {
   /** How often to compare digests with one random node, in milliseconds. Repairs what deltas missed. */
   readonly gossipIntervalMs: number
-  /** Milliseconds before unacknowledged changes are resent. The delay doubles while the peer is unresponsive. */
+  /**
+   * The minimum milliseconds before unacknowledged changes are resent. While the peer is unresponsive, the delay
+   * doubles, up to eightfold.
+   */
   readonly resendMs: number
-  /** The maximum bytes of state per message. Larger values are split. */
+  /** The approximate maximum bytes of state per message. Larger values are split. */
   readonly messageBytesMax: number
   /**
    * The maximum size of one value written to a register, map or set: 1 to 960 KiB, in bytes. A larger value fails only
    * its own update, with `ModifyFailure` (INVALID_VALUE). Values from other nodes are still accepted. Default 512 KiB.
    */
   readonly valueBytesMax: number
-  /** The maximum unacknowledged bytes in flight to one node. Further changes wait. */
+  /** The unacknowledged bytes in flight to one node at which further changes wait. Quorum writes are exempt. */
   readonly windowBytes: number
   /**
    * The maximum number of keys on this node, including tombstones of deleted keys. Creating another gives
-   * `ModifyFailure` (TOO_MANY_KEYS). Keys from other nodes are still accepted.
+   * `ModifyFailure` (TOO_MANY_KEYS). Troupe's own keys and those from other nodes are still accepted.
    */
   readonly keysMax: number
   /** Milliseconds between the small test writes that measure the `convergenceMs` metric. Default: no such writes. */
@@ -129,7 +132,7 @@ export function replicatorSettings(
 /** The lowest allowed `valueBytesMax`, because smaller values are not always measured. */
 const VALUE_BYTES_LEAST = 1_024
 
-/** The hard limit on a message's state. A larger frame would break the link. */
+/** The hard limit on the bytes of state in one message, which the wire codec enforces. */
 export const MESSAGE_BYTES_LIMIT: number = 1_024 * 1_024
 
 /**

@@ -72,8 +72,8 @@ export type AnySource = AnyKey | Derived<unknown>
  * ```
  *
  * Removing a source element removes its results. Changes are applied incrementally, and only for a read or a
- * subscriber. Callbacks run once per element, and must be pure. If one throws, that element is skipped, and the error
- * is logged and counted (`FunctionFailed`).
+ * subscriber. Callbacks must be pure. They run once per added element, unless a fold is recomputed. If one throws, that
+ * element is skipped, and the error is logged and counted (`FunctionFailed`).
  */
 export const Derive: {
   /** Derives the set of distinct results of `image`. */

@@ -22,7 +22,7 @@ export interface Difference {
   readonly gone: readonly Followed[]
 }
 
-/** Keeps a snapshot of a source set, to report additions and removals at a cost proportional to the changes. */
+/** Keeps a snapshot of a source set, to report additions and removals, usually without scanning the whole set. */
 export class FollowedSet {
   readonly #find: () => AnySetValue | undefined
   readonly #elements = new Map<string, Followed>()

@@ -34,7 +34,9 @@ interface Life {
  * a life has ended.
  */
 export class CounterLife {
-  /** Set when the marks change. `Replicator` resets it and rewrites the key, so that its first record has all marks. */
+  /**
+   * Set when the marks change. `Replicator` resets it and stores a snapshot, so the key's first record has all marks.
+   */
   isRemarked = false
   /** Set when received totals were discarded as obsolete. `Replicator` resets it, and sends the key to all members. */
   hasRefused = false

@@ -16,10 +16,10 @@ import type { DurableSettings, DurableStore } from './durable-store.ts'
 /**
  * Writes the changes of durable keys to a store, from which `Recovery` loads them.
  *
- * Each key is a log of deltas, which a snapshot replaces once it exceeds twice the value's size. One write runs at a
- * time, and changes made meanwhile are batched into the next, so a slow disk costs latency but not throughput. Merging
- * is idempotent, so failed writes are retried. Retries are delayed, because some stores log every failure at length,
- * often to the disk that is full.
+ * Each key is a log of deltas, which a new snapshot replaces once it has too many bytes or records relative to the last
+ * one. One write runs at a time, and changes made meanwhile are batched into the next, so a slow disk costs latency but
+ * not throughput. Merging is idempotent, so failed writes are retried. Retries are delayed, because some stores log
+ * every failure at length, often to the disk that is full.
  */
 export class DurableKeys {
   readonly #table: ReplicaTable
@@ -143,7 +143,7 @@ export class DurableKeys {
     this.note(this.#notes)
   }
 
-  /** Schedules a header write. Each such write calls `notes`. */
+  /** Marks the header as outdated, and schedules a write if any key is stored. Each header write calls `notes`. */
   note(notes: Notes | undefined): void {
     this.#notes = notes
     this.#hasHeader = false
@@ -173,7 +173,7 @@ export class DurableKeys {
     this.drop(this.release(name))
   }
 
-  /** Writes this turn's changes in one batch, unless `writeBehindMs` defers them. */
+  /** Starts writing the pending changes, unless `writeBehindMs` defers them. */
   flush(): void {
     if (this.#writeBehindMs === 0 || this.#waiting.length > 0) this.#write()
   }
@@ -266,7 +266,7 @@ export class DurableKeys {
     return isHeaderOld || this.#dirty.size + this.#obsolete.size > 0
   }
 
-  /** Encodes as many dirty keys as fit into the next write. */
+  /** Encodes dirty keys for the next write, until `BATCH_BYTES` is reached and a failed write's keys are covered. */
   #pages(): readonly Page[] {
     const pages: Page[] = []
     let id = this.#lastId
@@ -404,7 +404,7 @@ export class DurableKeys {
   }
 }
 
-/** Counts an `LWWMap`'s entries and tombstones. Only that type shrinks without a change, by dropping tombstones. */
+/** Counts an `LWWMap`'s entries and tombstones, to detect that dropping tombstones has shrunk it. 0 for other types. */
 function countOf(entry: Entry | undefined): number {
   return entry?.value instanceof LWWMap ? entry.value.size + entry.value.tombstones : 0
 }
@@ -420,7 +420,7 @@ interface Kept {
   /** The size of all the key's records. `wholeBytes` counts only the last snapshot. */
   bytes: number
   wholeBytes: number
-  /** The number of entries and tombstones at the last load or snapshot. */
+  /** The result of `countOf` at the last load or snapshot. Used only for snapshots above `SLACK_BYTES`. */
   wholeCount: number
   /** Whether the next write must replace the records with a snapshot. */
   isOutdated: boolean

@@ -48,7 +48,7 @@ export class Recovery {
   #isOld = false
   #unsent: ReadonlySet<string> | undefined
   #expiryMsOf: (name: string) => number = () => Infinity
-  /** Like `#expiryMsOf`, but ignores expiry settings older than those of the store's writer. */
+  /** Returns a key's shorter expiry under two settings: this process's, and that of the store's last writer. */
   #laterExpiryMsOf: (name: string) => number = () => Infinity
   /** The records of possibly expired keys, held until `use` or `decide`. */
   #unused = new Map<string, SetAside[]>()
@@ -132,7 +132,7 @@ export class Recovery {
     return this.#isOld ? [] : this.#unused.keys()
   }
 
-  /** Restores a key that may have expired, so that a read or an update sees its stored value. */
+  /** Restores a key that may have expired, so that a read or update sees it. Does nothing if the store is too old. */
   use(name: string): void {
     const records = this.#unused.get(name)
     if (records === undefined || this.#isOld) return

@@ -31,8 +31,8 @@ export class CatchUp {
   }
 
   /**
-   * Whether to run anti-entropy with `node` now. Before its initial sync has arrived, a comparison would only find that
-   * all keys differ.
+   * Whether to run anti-entropy with `node` now. While this node's initial sync is receiving data or still lacks that
+   * peer's, a comparison would mostly find keys that are about to arrive.
    */
   mayCompareWith(node: string): boolean {
     return !this.isBusy && (this.#members.hasAllOfOthers || this.#members.hasAllOf(node))

@@ -23,8 +23,8 @@ interface Question {
  * Finds the differences between this replica and a peer by walking their digest trees.
  *
  * Ranges whose digests differ are subdivided down to keys, and for large values down to entries. Changes may be in
- * flight, so a mismatch counts only if a second request confirms it. One request is outstanding at a time, and each
- * reply fits in one message.
+ * flight, so a key or entry counts as different only if a second request confirms it. One request is outstanding at a
+ * time, and each reply fits in one message.
  */
 export class Comparison {
   readonly #table: ReplicaTable

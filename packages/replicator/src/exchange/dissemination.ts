@@ -59,7 +59,9 @@ export class Dissemination {
     this.#peers.delete(node)
   }
 
-  /** Whether the backlog for `node` is small enough to make comparing digests useful. */
+  /**
+   * Whether comparing digests with `node` is useful: its backlog is small, and it is not receiving its initial sync.
+   */
   isQuiet(node: UniqueAddress): boolean {
     const peer = this.#peers.get(nodeKey(node))
     return peer !== undefined && !peer.isCatchingUp && peer.behind <= A_LITTLE
@@ -189,8 +191,9 @@ export class Dissemination {
   // ---- sending ----
 
   /**
-   * Sends queued changes as far as each peer's window allows. While `isMerging`, only peers that have a backlog or are
-   * catching up get any. Returns true if deferred changes need another flush after `REST_MS`.
+   * Sends queued changes as far as each peer's window allows. While local writes are being batched (`isMerging`), only
+   * peers with a backlog or an unfinished initial sync get any. Returns true if deferred changes need another flush
+   * after `REST_MS`.
    */
   flush(now: number, isMerging: boolean = false): boolean {
     const encoded = new Map<string, Encoded>()
@@ -358,7 +361,10 @@ interface Encoded extends Changes {
 }
 
 const OVERHEAD_BYTES = 24
-/** The largest backlog, in keys, at which anti-entropy runs. Beyond it, comparisons mostly find queued changes. */
+/**
+ * The largest backlog, in keys, at which this node starts anti-entropy with a peer. Beyond it, comparisons mostly find
+ * queued changes.
+ */
 const A_LITTLE = 1_000
 
 /**

@@ -29,7 +29,7 @@ export class MemberView {
   readonly #keptPlaces = new KeptPlaces()
   readonly #taking = new Map<string, UniqueAddress>()
   readonly #sentAll = new Set<string>()
-  /** Peers whose timestamps this node has refused, with the time, and whether their state was requested again since. */
+  /** Peers whose timestamps this node refused as too far ahead: when, and whether it has requested their data again. */
   readonly #refused = new Map<string, { readonly at: number; readonly isAskedAgain: boolean }>()
   #isClockBehind = false
   /** When each peer last refused a timestamp from this node. */
@@ -167,7 +167,10 @@ export class MemberView {
     return this.#isClockBehind && !this.#hasCaughtUp
   }
 
-  /** Picks the next peer whose refused data to request again, in case this node's clock was corrected. */
+  /**
+   * While this node's clock is behind, it rejects peers' writes for their future timestamps. Returns those peers in
+   * rotation, so that the caller can request their data again in case the clock was corrected.
+   */
   nextToAskAgain(now: number): string | undefined {
     const [node] = this.isClockBehind ? this.#refused.keys() : []
     if (node === undefined) return undefined
@@ -209,7 +212,7 @@ export class MemberView {
     return this.#members.get(this.#self)?.status
   }
 
-  /** Whether this node has the lowest address of all members, and so runs `enforceOnce` callbacks. */
+  /** Whether this node has the lowest address of the voting members, and so runs `enforceOnce` callbacks. */
   get isFirst(): boolean {
     return this.isMember && this.counted.every((other) => compareText(this.#self, other) < 0)
   }
@@ -289,9 +292,9 @@ function takesPart(member: Member | undefined): boolean {
   return counts(member) || member?.status === 'WeaklyUp' || member?.status === 'Exiting'
 }
 
-/** Five anti-entropy rounds at the default interval. */
+/** How long reads keep the former majority after an eviction: five anti-entropy rounds at the default interval. */
 const REPAIR_MS = 10_000
-/** Timestamp refusals within this window are attributed to the same clock error. */
+/** Refusals of too-new timestamps within this window are attributed to the same clock error. */
 const TOGETHER_MS = 60_000
 const STILL_REFUSED_MS = 30_000
 

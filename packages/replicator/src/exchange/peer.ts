@@ -47,7 +47,7 @@ export interface PeerSettings {
  */
 export class Peer {
   readonly node: UniqueAddress
-  /** Whether every change is pushed to this peer. Other peers get only quorum writes and repairs. */
+  /** Whether every change is pushed to this peer. Other peers get the initial sync, quorum writes and repairs. */
   readonly isNeighbour: boolean
   readonly #settings: PeerSettings
   readonly #lags = new Map<string, Lag>()
@@ -183,7 +183,10 @@ export class Peer {
     if (lag !== undefined) this.#close(name, lag)
   }
 
-  /** Whether the peer has the key's changes up to `upTo`. */
+  /**
+   * Whether the peer has acknowledged the key's changes up to `upTo`. Without a backlog, true only for a neighbour that
+   * has finished its initial sync.
+   */
   has(name: string, upTo: number): boolean {
     const lag = this.#lags.get(name)
     return lag === undefined ? this.isNeighbour && this.isUpToDate : lag.from >= upTo
@@ -405,7 +408,7 @@ const NONE: readonly Range[] = []
 /** The maximum number of messages in flight to an unresponsive peer. */
 const PROBES = 8
 const MESSAGES_MAX = 4_096
-/** The pause between sends to a peer that no quorum needs. It batches about twenty writes. */
+/** The pause between sends to a peer that no quorum needs, so that one delta carries several writes. */
 export const REST_MS = 5
 /** The largest multiplier of the resend interval. */
 const BACKOFF_MAX = 8

@@ -18,7 +18,7 @@ export type Fact = { readonly at: number } & (
   | { readonly kind: 'Ids'; readonly name: string } // See `SpentIds`; never stored.
 )
 
-/** The order is part of the protocol. */
+/** The kinds of `Age`. Their order is part of the wire protocol. */
 // prettier-ignore
 export const AGE_KINDS = [
   'Running', 'Used', 'Deleted', 'Departed', 'Active', 'Inactive',

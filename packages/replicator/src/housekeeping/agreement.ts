@@ -24,7 +24,7 @@ interface Batch {
 
 /**
  * The leader's side of a multi-step agreement with all members, such as on keys to expire. Names are proposed in
- * batches, one message at a time. A batch advances when all members have replied, without any refused names.
+ * batches, one message at a time. Once all members have replied, the names that none refused advance to the next step.
  *
  * After a membership change, a missing reply or a new leader, all batches restart, so steps must be idempotent.
  */
@@ -51,7 +51,7 @@ export class Agreement<Step extends string> {
     this.#pace = pace
   }
 
-  /** Resumes paused batches, and proposes `names`. Call `stop` first if `others` have changed. */
+  /** Resumes paused batches, and proposes `names`, up to `IN_PROGRESS_MAX`. Call `stop` first if `others` changed. */
   tick(others: readonly string[], names: Iterable<string>): void {
     if (this.#sent !== undefined && !this.#hasProgressed) this.stop()
     this.#hasProgressed = false

@@ -23,7 +23,10 @@ export class Granters {
     return this.#policies.size !== before && Math.min(before, this.#policies.size) <= NAMES_MAX
   }
 
-  /** Marks the key as granted indefinitely after a `grant()` outside `grantOnDemand`. Returns whether `own` changed. */
+  /**
+   * Marks the key as granted indefinitely after a `grant()` outside `grantOnDemand`, unless `NAMES_MAX` is exceeded.
+   * Returns whether `own` changed.
+   */
   calledGrant(name: string): boolean {
     return !this.#policies.has(name) && this.#policies.size <= NAMES_MAX && this.granting(name, 1)
   }

@@ -54,7 +54,9 @@ export class History {
     return copies
   }
 
-  /** Drops facts older than `before`, and returns the dropped, unconfirmed copies. */
+  /**
+   * Drops facts older than `before`. Also drops and returns such unconfirmed copies, once `overdue` has listed them.
+   */
   forgetBefore(before: number): readonly Copy[] {
     for (const [id, { at }] of this.#latest) if (at < before) this.#latest.delete(id)
     return this.#remove(({ fact, isOverdue }) => isOverdue === true && fact.at < before)

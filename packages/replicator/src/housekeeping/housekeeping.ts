@@ -325,7 +325,10 @@ export class Housekeeping {
     this.#store()
   }
 
-  /** Updates the store's header at shutdown. The cluster's last member includes its key access times. */
+  /**
+   * Updates the store's header at shutdown, if the initial sync has finished. The cluster's last member includes its
+   * key access times.
+   */
   close(isLast: boolean): void {
     if (!this.#members.isComplete) return
     this.#isClosing = true
@@ -455,7 +458,10 @@ export class Housekeeping {
     if (replicas.length > 0) this.#env.log.warn({ replicas }, RIGHTS_STRANDED)
   }
 
-  /** Scans the values for departed replicas, when due. Returns whether this node, as leader, started a takeover. */
+  /**
+   * Scans the values for departed replicas, when due. Returns whether this node, as leader, began to take over their
+   * counts and rights.
+   */
   #prune(now: number): boolean {
     const { pruneAfterMs } = this.#env.settings
     const pruning = this.#pruning
@@ -488,8 +494,8 @@ export class Housekeeping {
   }
 
   /**
-   * Whether all members have the feature `SpentIds`. Only such nodes understand the second counter slot that a compact
-   * takeover uses.
+   * Whether all members have the feature `SpentIds`. Earlier releases understand neither the `Spent` step nor the
+   * counter state that the CRDTs' `takeOver` writes.
    */
   get #areAllCurrent(): boolean {
     return this.#members.others.every((node) => this.#env.dropsSpentIds(node))
@@ -596,8 +602,8 @@ export class Housekeeping {
   }
 
   /**
-   * How long a replica must be inactive before being forgotten: until stored copies from before then are too old to
-   * restore.
+   * How long a departed replica must be inactive before being forgotten: `SETTLE_MS`, or with a durable store, until
+   * stored copies from before then are too old to restore.
    */
   get #inactiveMinMs(): number {
     if (this.#durable === undefined) return SETTLE_MS

@@ -59,7 +59,7 @@ export class PrunedValues {
     }
   }
 
-  /** Takes over the counter rights of the store's previous process. */
+  /** Takes over the rights that the store's previous process held in durable bounded counters. */
   inherit(predecessor: string, entries: Iterable<Entry> = this.#table.entries): void {
     for (const entry of entries)
       if (entry.value instanceof BoundedCounter && this.#durable?.isDurable(entry.name) === true)
@@ -67,8 +67,8 @@ export class PrunedValues {
   }
 
   /**
-   * Transfers this node's counter rights to `heirs`, ordered youngest first, since a rolling deploy replaces those
-   * last.
+   * Transfers this node's rights in each counter to one of `heirs`, preferably one that grants them. `heirs` is ordered
+   * youngest first, since a rolling deploy replaces those last.
    */
   giveRightsTo(heirs: readonly UniqueAddress[], granters: Granters): void {
     for (const entry of this.#table.entries) {

@@ -95,7 +95,8 @@ export class Pruning {
   }
 
   /**
-   * Whether the remnant has been inactive since `at`. An unknown one qualifies, unless its replica is still waiting.
+   * Whether `remnant` (a CRDT type and departed replica) has been inactive since `at`. An unknown one qualifies, unless
+   * its replica is still waiting for `pruneAfterMs`.
    */
   isInactiveSince(remnant: string, at: number): boolean {
     const inactiveAt = this.#inactiveAt.get(remnant)

@@ -8,8 +8,9 @@ import type { Copy } from './copy.ts'
  * - No node took its rights before the cluster stopped: its peers' copies, transitively, still list it as an
  *   unpruned peer.
  * - No node has taken them since: each of those copies is announced by the first process to restore it.
- * - If the predecessor outlived other nodes, one of them has rejoined with the copy that it left with. This guards
- *   against a restored backup. A newer copy proves nothing, since its decrements may arrive after its announcement.
+ * - If the predecessor outlived other nodes, `isPredecessorGone` is set, or one of them has rejoined with the copy that
+ *   it left with. This guards against a restored backup. A newer copy proves nothing, since its decrements may arrive
+ *   after its announcement.
  * - The predecessor's header is overwritten, so that no later process repeats the takeover.
  * - No member has announced a clone of the copy. All members must first acknowledge this node's announcement, so at
  *   least one of two clones detects the other.

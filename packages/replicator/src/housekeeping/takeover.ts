@@ -32,8 +32,8 @@ export class Takeover {
   }
 
   /**
-   * Starts a roll call of all members. Without it, a partitioned leader could store a takeover that the next leader
-   * repeats.
+   * Starts a roll call: all `members` must reply before the takeover. Without it, a partitioned leader could store a
+   * takeover that the next leader repeats.
    */
   callRoll(round: number, members: Iterable<string>): void {
     this.#rollCall = { round, awaited: new Set(members) }

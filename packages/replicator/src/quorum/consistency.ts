@@ -43,9 +43,9 @@ export interface MajorityPlusOptions extends MajorityOptions {
 }
 
 /**
- * Confirms a write once this node has applied it, and for a durable key stored it. Other nodes get it later, so a crash
- * can lose it, unlike with {@link writeMajority}. It works during a partition, and is the default of
- * {@link DistributedData.update}.
+ * Confirms a write once this node has applied it, and for a durable key without `writeBehindMs`, stored it. Other nodes
+ * get it later, so a crash can lose it, unlike with {@link writeMajority}. It works during a partition, and is the
+ * default of {@link DistributedData.update}.
  *
  * @example
  * ```ts
@@ -93,7 +93,7 @@ export function writeAll({ timeoutMs }: Timeout): WriteConsistency {
 
 /** Reads only this node's replica. */
 export const readLocal: ReadConsistency = { type: 'ReadLocal' }
-/** Merges the values of `replicas` nodes (at least 2, including this one). */
+/** Merges the values of `replicas` nodes, at least 2. This node counts as one after its initial sync. */
 export function readFrom(replicas: number, { timeoutMs }: Timeout): ReadConsistency {
   return { type: 'ReadFrom', replicas: checkReplicas(replicas), timeoutMs: checkTimeout(timeoutMs) }
 }

@@ -56,7 +56,8 @@ export class PendingReads {
     const digest = (): Digest => this.#table.find(name)?.digest ?? NO_CONTENT
     const ids: number[] = []
     const now = this.#env.now()
-    // After an eviction, await extra replies only briefly, so that another failed node does not fail the read.
+    // Evicted members may have held a confirmed write, so shortly after an eviction, aim for the former, larger
+    // majority. Settle for the current one after a fifth of the timeout, in case another node has failed.
     const wanted = plan.isMajority ? this.#members.repliesAfterEviction(now) : 0
     const mustWait = (replies: number): boolean =>
       this.#env.isCutOff() || (replies < wanted && this.#env.now() < now + timeoutMs / 5)

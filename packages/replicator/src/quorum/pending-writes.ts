@@ -19,7 +19,8 @@ export interface WritePlan {
 
 /**
  * Tracks writes that await a quorum. A peer counts once it acknowledges a delta containing the write, or all the key's
- * changes up to it. Writes travel in ordinary deltas, and are sent separately only to lagging peers.
+ * changes up to it. Writes travel in ordinary deltas. They are sent separately on a retry, and to peers that lag or are
+ * not neighbours.
  *
  * The fastest `needed` peers get a write immediately. Sends to the others are batched if they follow closely, to reduce
  * their load.
@@ -70,7 +71,7 @@ export class PendingWrites {
     if (!quorum.isDone) this.#fresh.push(pending)
   }
 
-  /** Sends new writes that the last flush left out, except to surplus peers whose sends are being batched. */
+  /** Sends new writes that the last flush left out. Skips peers beyond the quorum whose sends are being batched. */
   hurryFresh(now: number): void {
     const fresh = this.#fresh
     this.#fresh = []

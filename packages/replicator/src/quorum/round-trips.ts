@@ -12,12 +12,12 @@ export class RoundTrips {
     this.#byNode.set(node, Math.max(afterMs, before + (afterMs - before) / 8))
   }
 
-  /** Raises the estimate to `forMs`, after a read has ended without this peer's reply. */
+  /** Raises the peer's estimate, if it has one, to at least `forMs`, after a read has ended without its reply. */
   silent(node: string, forMs: number): void {
     if (forMs > (this.#byNode.get(node) ?? Infinity)) this.#byNode.set(node, forMs)
   }
 
-  /** Makes reads contact this slow peer last, for `AVOID_MS`. */
+  /** Makes `avoidedLast` order this slow peer last, for `AVOID_MS`. */
   avoid(node: string, now: number): void {
     this.#avoidedUntil.set(node, now + AVOID_MS)
   }
