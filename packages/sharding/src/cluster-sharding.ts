@@ -44,7 +44,7 @@ export interface StartOptions {
    */
   readonly lease?: (owner: UniqueAddress, shard: ShardId) => Lease
   /**
-   * Until `endStandby`, this node hosts shards only while no other node is ready to. It routes as usual.
+   * Until `endStandby`, this node hosts shards only while too few other nodes are ready to. It routes as usual.
    *
    * @internal
    */

@@ -14,8 +14,8 @@ export function entityPath(typeName: string, entityId: string): string {
 /** Routes messages to the entities of one type. */
 export interface EntityRoutes {
   /**
-   * Routes a message to `entityId`. Returns the entity if it runs on this node. Pass that as `last` with the next
-   * message to skip the lookup.
+   * Routes a message to `entityId`. Returns the entity if it runs on this node and got the message directly. Pass that
+   * as `last` with the next message to skip the lookup.
    */
   route(entityId: string, message: unknown, last: Entity | undefined): Entity | undefined
   /** Returns the entity's node, if it is known and remote. */
@@ -90,8 +90,8 @@ export class EntityRef<in M> implements Askable<M> {
   }
 
   /**
-   * Sends `message` and returns at once. Delivery is at most once, and in order for each sender, also while the
-   * actor moves. It never throws: a message that cannot be delivered becomes a dead letter.
+   * Sends `message` and returns at once. Delivery is at most once, and in order for each sender, also while the actor
+   * moves, unless that handoff times out. It never throws: a message that cannot be delivered becomes a dead letter.
    */
   tell(message: M): void {
     const entity = this.#routes.route(this.entityId, message, this.#last)

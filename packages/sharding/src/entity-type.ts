@@ -17,8 +17,8 @@ export interface EntityContext {
    */
   readonly epoch: number
   /**
-   * Stops this sharded actor after the messages that it already has. A later message starts it again, and none is
-   * lost. Prefer it to `Behaviors.stopped`, which loses the mailbox.
+   * Stops this sharded actor after the messages in its mailbox. Later messages are buffered, and start it again. Prefer
+   * it to `Behaviors.stopped`, which loses the mailbox.
    */
   passivate(): void
 }

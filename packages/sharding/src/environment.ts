@@ -20,9 +20,7 @@ export interface Environment<M = never> {
   readonly role: string | undefined
   /** False if this node routes to entities but hosts none. */
   readonly isHosting: boolean
-  /**
-   * Whether the region stays on standby until `endStandby`. Every region also waits for the replicator's initial sync.
-   */
+  /** Whether the region stays on standby until `endStandby`, besides waiting for the replicator's initial sync. */
   readonly awaitsSetup: boolean
   /** Whether a region on standby hands off its shards once another node is ready. */
   readonly givesBackShards: boolean

@@ -1,4 +1,4 @@
-/** Every failure this package throws. Each code is explained in docs/reference/errors.md. */
+/** The codes of `ShardingError`. Each is explained in docs/reference/errors.md. */
 export type ShardingErrorCode =
   | 'ENTITY_TYPE_NOT_STARTED'
   | 'ENTITY_TYPE_STARTED_OTHERWISE'

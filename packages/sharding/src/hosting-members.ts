@@ -20,7 +20,7 @@ export function oldestHost(
   return membersByAge(state, role)[0]
 }
 
-/** Returns the members with `role`, oldest first. */
+/** Returns the members with `role`, oldest first, omitting those that were never Up. */
 export function membersByAge(
   state: ClusterState,
   role: string | undefined,

@@ -169,6 +169,6 @@ export type RegionTraffic =
 export interface Admission {
   readonly other: boolean
   readonly external: boolean
-  /** Message types whose handlers have stalled. If there are any, asks of all other types are served. */
+  /** Message types whose handlers have stalled. If there are any, asks of other types are served too. */
   readonly stalled: readonly string[]
 }

@@ -10,7 +10,7 @@ export interface ShardRegionState {
   readonly shards: readonly ShardId[]
   /** The number of messages buffered until a shard has an owner, an entity has stopped, or a link has room. */
   readonly keptMessages: number
-  /** The number of messages buffered, however briefly, since this node started. */
+  /** The number of messages that have waited, however briefly, for a shard's owner or an entity's start. */
   readonly keptTotal: number
   /** The number of entity messages that this node dropped, by reason. Each is also a dead letter. */
   readonly dropped: ReadonlyMap<string, number>

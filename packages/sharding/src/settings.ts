@@ -9,11 +9,14 @@ export interface ShardingSettings {
   /** A new cluster allocates no shards until this many hosting nodes are Up and registered. */
   readonly hostsMin: number
   /**
-   * Milliseconds without a message before an entity is passivated, unless it is busy or has stashed messages or a
-   * pending single timer. 0 means never.
+   * Milliseconds without a message before an entity is passivated, unless it is remembered, is busy, or has stashed
+   * messages or a pending single timer. 0 means never.
    */
   readonly passivateAfterMs: number
-  /** The maximum number of this type's entities per node. Starting another passivates one. 0 means unlimited. */
+  /**
+   * The maximum number of this type's entities per node. Starting another passivates one. 0 means unlimited. Ignored
+   * with `rememberEntities`.
+   */
   readonly entitiesMax: number
   /** Selects the entity to passivate when `entitiesMax` is exceeded. */
   readonly passivateFirst: PassivationOrder
@@ -24,7 +27,7 @@ export interface ShardingSettings {
   readonly mailboxCapacity: number
   /**
    * The maximum number of messages that a node buffers for moving shards, shards without a known owner, and stopping
-   * entities. Further ones are dropped (ShardBufferFull).
+   * entities. Further ones are dropped (ShardBufferFull). Mailbox contents that move with a shard get extra room.
    */
   readonly bufferMax: number
   /** The retry interval for requests between regions and the coordinator, in milliseconds. */
@@ -48,11 +51,14 @@ export interface ShardingSettings {
    * starts its entity immediately.
    */
   readonly startsPerSecond: number
-  /** Milliseconds before a failed remembered entity restarts, unless a message starts it sooner. */
+  /**
+   * Milliseconds before a remembered entity that failed or stopped itself restarts, unless a message starts it sooner.
+   */
   readonly restartAfterMs: number
   /**
-   * How long the entities of a leaving node may run, in milliseconds. After 60% of it, their unhandled messages
-   * go to the new owner. That transfer may take another `handOffTimeoutMs`.
+   * How long the entities of a leaving node may run, in milliseconds. After 60% of it, their unhandled messages go to
+   * the new owner. That transfer may take another `handOffTimeoutMs`. If an app leaves it unset, running `entity()`
+   * methods get extra time.
    */
   readonly leaveTimeoutMs: number
 }

@@ -3,7 +3,10 @@ import { ShardingError } from './errors.ts'
 /** Identifies a group of entities that move together. Ranges from 0 to the shard count minus 1. */
 export type ShardId = number
 
-/** Returns an entity's shard. For a given shard count, the result is the same on all nodes, and never changes. */
+/**
+ * Returns an entity's shard under the default `shardBy` and `spread`. For a given shard count, the result is the same
+ * on all nodes, and never changes.
+ */
 export function shardOf(entityId: string, shards: number): ShardId {
   const hash = hashOf(entityId)
   // Mix in the high bits, because FNV's low bits are weak, and `shards` is rarely prime.
@@ -23,7 +26,7 @@ export function tryShardOf(
   }
 }
 
-/** Computes the 32-bit FNV-1a hash. */
+/** Computes the 32-bit FNV-1a hash of the UTF-16 code units. */
 export function hashOf(text: string): number {
   let hash = 0x811c9dc5
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
@@ -47,8 +50,8 @@ export function checkEntityId(entityId: unknown): void {
 }
 
 /**
- * Rejects control characters and lone surrogates. Encoding would alter a lone surrogate, and so address a different
- * entity.
+ * Rejects control characters below U+0020, and lone surrogates. Encoding would alter a lone surrogate, and so address a
+ * different entity.
  */
 function isPlainText(text: string): boolean {
   for (const char of text) {

@@ -32,7 +32,7 @@ export interface QueryOptions {
 export interface Shards<in M> {
   /** The name of the entity type. */
   readonly typeName: string
-  /** Returns a ref to an entity, which starts only with its first message. */
+  /** Returns a ref to an entity, without starting it. */
   entityRef(entityId: string): EntityRef<M>
   /** This node's sharding state, for dashboards and tests. */
   readonly state: ShardRegionState

@@ -12,7 +12,7 @@ import type {
 
 /** An allocation strategy that consults an actor, a database or a service. */
 export interface AsyncAllocation {
-  /** Chooses one of `hosts` for an unallocated shard. Undefined selects the node with the fewest shards. */
+  /** Chooses one of `hosts` for an unallocated shard. Undefined selects the least loaded node on the newest version. */
   allocate(shard: ShardId, hosts: readonly ShardHost[]): Promise<UniqueAddress | undefined>
   /** Returns the shards to move, most urgent first. Default: none. */
   rebalance?(hosts: readonly ShardHost[]): Promise<readonly ShardId[]>
@@ -22,8 +22,8 @@ export interface AsyncAllocation {
 
 /**
  * Adapts an asynchronous allocation strategy. If `allocate` fails or times out, a warning is logged, and the shard goes
- * to the node with the fewest shards. It also goes there if the chosen node is unavailable. The result of `rebalance`
- * is applied one `rebalanceMs` later.
+ * to the least loaded node on the newest version. It also goes there if the chosen node is unavailable. The result of
+ * `rebalance` is applied at the next rebalancing check.
  */
 export function asyncAllocation(asked: AsyncAllocation): AllocationStrategy {
   return (context) => new Answers(asked, context)

@@ -15,8 +15,8 @@ export function shardLocations(type: {
 
 /**
  * Places shards as {@link shardLocations} specifies, such as near their data or away from a node to be stopped. Shards
- * move when that map changes. A shard with no entry, or whose node is unavailable, goes to the node with the fewest
- * shards and stays there meanwhile.
+ * move when that map changes. A shard with no entry, or whose node is unavailable, goes to the least loaded node on the
+ * newest version and stays there meanwhile.
  */
 export function externalAllocation({ system, typeName }: AllocationContext): ShardAllocation {
   const data = DistributedData.get(system)

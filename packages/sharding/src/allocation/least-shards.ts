@@ -3,8 +3,8 @@ import type { AllocationContext, ShardAllocation, ShardHost } from './shard-allo
 
 /**
  * Allocates each shard to the node with the fewest. This is the default strategy. During a rolling update it prefers
- * nodes on the newest version, so that shards move only once. Such a node gets at most a quarter more than an even
- * share, so that a canary does not take all the shards of crashed nodes.
+ * nodes on the newest version, so that shards move only once. Given `context`, it fills a node only to 1.25 times an
+ * even share, rounded up, so that a canary does not take all the shards of crashed nodes.
  */
 export function leastShards(context?: Pick<AllocationContext, 'shards'>): ShardAllocation {
   const total = context?.shards ?? Infinity

@@ -2,7 +2,7 @@ import type { ActorSystem } from '@troupe/actor'
 import type { UniqueAddress } from '@troupe/cluster'
 import type { ShardId } from '../shard-id.ts'
 
-/** A node that may get shards: Up, reachable, and not leaving. */
+/** A node that may get shards: a reachable, full member that hosts the type and is not leaving. */
 export interface ShardHost {
   /** The node's address and uid. */
   readonly node: UniqueAddress
@@ -24,8 +24,8 @@ export interface ShardAllocation {
    */
   allocate(shard: ShardId, hosts: readonly ShardHost[]): ShardHost | undefined
   /**
-   * Returns the shards to move, most urgent first. Each is passed to `allocate` once its entities have stopped. Called
-   * every `rebalanceMs` while no shard is moving.
+   * Returns the shards to move, most urgent first. Each moved shard is passed to `allocate` once its entities have
+   * stopped. Called every `rebalanceMs` while shards and members are stable, and sooner while a new cluster forms.
    */
   rebalance(hosts: readonly ShardHost[]): readonly ShardId[]
 }

@@ -28,7 +28,7 @@ import { Succession, type SuccessionEffect } from './succession.ts'
 
 /** A command for the coordinator actor on the same node. */
 export type CoordinatorCommand =
-  /** Hands over the coordinator role before this node leaves. Replies once a successor has taken over, or none can. */
+  /** Hands over this leaving node's coordinator role. Replies once a successor has it, if none can, or on timeout. */
   { readonly type: 'Resign'; readonly replyTo: ActorRef<'Done'> }
 
 type Message =
@@ -532,8 +532,8 @@ class CoordinatorDriver {
   }
 
   /**
-   * Claims the coordinator role if the oldest node does not respond, as when a rolling deploy adds a type that it
-   * lacks. Older nodes try first, and `Succession` lets at most one succeed.
+   * Claims the coordinator role if all members are reachable but no coordinator responds, as when a rolling deploy adds
+   * a type that the oldest node lacks. Older nodes try first, and `Succession` lets at most one succeed.
    */
   #volunteer(): void {
     const { cluster, coordinatorRole } = this.#env
@@ -548,8 +548,8 @@ class CoordinatorDriver {
   }
 
   /**
-   * Announces this coordinator to unregistered regions. They try the oldest node, which cannot redirect them if it
-   * lacks the type.
+   * Announces this coordinator to unregistered regions while the oldest node is unregistered too. They try that node,
+   * which cannot redirect them if it lacks the type.
    */
   #announce(acting: Coordinator): void {
     const { cluster, coordinatorRole } = this.#env

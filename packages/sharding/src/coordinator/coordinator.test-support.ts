@@ -27,7 +27,10 @@ export function hostsOf(
   }
 }
 
-/** What a coordinator does, as words: `b HostShard 3 @1`. Persisting is acknowledged at once unless held back. */
+/**
+ * Drives a coordinator, and records its effects as text, such as `B HostShard 3`. Writes are acknowledged at once,
+ * unless `holdsWrites` is set.
+ */
 export class Script {
   readonly coordinator: Coordinator
   readonly stored: { shard: number; home: ShardHome | undefined; epoch: number }[] = []
@@ -88,12 +91,12 @@ export class Script {
     return this.do(this.coordinator.registered(node, registration, now), now)
   }
 
-  /** The home of `shard` has got the last message of `node`. */
+  /** Reports that the shard's owner has received the last message from `node`. */
   drained(node: UniqueAddress, shard: number): this {
     return this.do(this.coordinator.drained(node, shard, this.epochOf(shard)))
   }
 
-  /** What it said since it was last asked. */
+  /** The effects recorded since the last access, which clears them. */
   get said(): readonly string[] {
     const said = this.#said
     this.#said = []
@@ -129,7 +132,7 @@ function wordsOf(message: (CoordinatorEffect & { type: 'Send' })['message']): st
   }
 }
 
-/** A coordinator with the given nodes registered, all of them Up. */
+/** Creates a coordinator with these nodes Up and registered. */
 export function withNodes(...nodes: readonly UniqueAddress[]): Script {
   const script = new Script()
   script.do(script.coordinator.hostsChanged(hostsOf(nodes), 0))

@@ -39,15 +39,15 @@ export interface CoordinatorStart {
  * Allocates one entity type's shards to nodes, usually from the oldest node. A shard's *home* is its owner and epoch.
  *
  * A home is stored on a majority before it is announced, so a successor knows it, and two coordinators cannot both
- * succeed. In a handoff, each region buffers the shard's messages and sends the old owner a final `Drained` marker.
- * After all markers, the owner stops its entities, and only then is the shard reallocated, so no message is lost or
- * reordered. A removed node's shards stay unallocated until that node has certainly stopped.
+ * succeed. In a handoff, each region buffers the shard's messages and sends the old owner a final `Drained` marker,
+ * which preserves message order. After all markers or a timeout, the owner stops its entities, and only then is the
+ * shard reallocated. A removed node's shards stay unallocated until that node has certainly stopped.
  *
  * Shard states: unallocated → storing → allocated → moving (draining, then stopping) → storing → …. If the owner is
  * removed: lost → unallocated.
  *
  * A new coordinator becomes *open*, and starts allocating and moving shards, once all possible hosts have registered or
- * `opensAt` has passed.
+ * `opensAt` has passed. A new cluster also needs `hostsMin` hosts.
  *
  * Does no I/O: methods return effects. Invariant: a lost shard has no home, and a moving shard has one.
  */
@@ -59,7 +59,7 @@ export class Coordinator {
   readonly #homes: ShardHomes
   readonly #moves: Moves
   readonly #lost = new LostShards()
-  /** Shards for which a region is awaiting an owner. */
+  /** Shards that need an owner, because a region requested them or their owner stopped them. */
   readonly #wanted = new Set<ShardId>()
   readonly #isNewCluster: boolean
   #isOpen = false
@@ -269,7 +269,7 @@ export class Coordinator {
     this.#reviewStandby(now)
     const ended = this.#lost.tick(now)
     const effects: CoordinatorEffect[] = []
-    // Allocation is lazy: other shards wait until a region requests them.
+    // Without `hostsAll`, allocation is lazy: other shards wait until a region requests them.
     for (const shard of this.#wanted) effects.push(...this.#allocate(shard))
     // Delay allocating all shards while a new cluster forms, or its first node would get every one.
     const isEarly = this.#isNewCluster && this.#regions.isForming && now < this.#start.opensAt
@@ -311,7 +311,7 @@ export class Coordinator {
 
   // ---- moving ----
 
-  /** Starts handoffs that even out the load, unless shards or members are already in transition. */
+  /** Starts up to `movesMax` handoffs that the strategy proposes, unless shards or members are in transition. */
   rebalance(now: number): readonly CoordinatorEffect[] {
     if (!this.#isOpen || !this.#isCalm) return []
     const effects: CoordinatorEffect[] = []

@@ -142,7 +142,7 @@ function isCount(value: unknown): value is number {
 
 const CLAIM = 'claim|'
 /**
- * Exceeds the moves that a coordinator can make per second. At one term per second, epochs are safe integers until
- * 2242.
+ * The size of each term's epoch range, which exceeds the moves that a coordinator can make per second. At one term per
+ * second, epochs are safe integers until the year 2242.
  */
 const EPOCHS_PER_TERM = 2 ** 20

@@ -60,7 +60,9 @@ export class Succession {
     return this.#predecessor?.node
   }
 
-  /** Starts an election if the role is vacant and this is the oldest eligible node. */
+  /**
+   * Starts an election if the role is vacant and `isOldest`: this is the oldest eligible node, or acts in its place.
+   */
   membersChanged(isOldest: boolean): readonly SuccessionEffect[] {
     const isOurTurn = isOldest && this.#stage === 'Idle' && this.holder === undefined
     return isOurTurn ? this.#load() : []

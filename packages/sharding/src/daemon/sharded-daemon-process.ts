@@ -73,7 +73,7 @@ export class ShardedDaemonProcess {
     return new ShardedDaemonProcess(data, name, key)
   }
 
-  /** The wanted number of workers, as known on this node. Undefined before the first workers start. */
+  /** The wanted number of workers. Undefined until this node has the replicated count. */
   get count(): number | undefined {
     return this.#data.read(this.#key)?.value?.count
   }

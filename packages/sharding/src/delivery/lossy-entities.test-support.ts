@@ -7,15 +7,15 @@ export interface WorldOptions {
   readonly seed: number
   readonly loss?: number
   readonly doubling?: number
-  /** Longest delay on the way; messages overtake each other. */
+  /** The maximum random delay added to a message. It reorders messages unless `isOrderly` is set. */
   readonly delayMaxMs?: number
-  /** How long an entity takes for one message. */
+  /** The maximum time that an entity takes per message. */
   readonly workMs?: number
-  /** How probable it is that an entity ends with a message; half of them crash, the others end in order. */
+  /** The probability that an entity stops at a message. Half of the stops are crashes, unless `isOrderly` is set. */
   readonly ends?: number
-  /** How probable it is that a consumer fails with a message, and goes on. */
+  /** The probability that a consumer fails on a message and resumes. */
   readonly fails?: number
-  /** Links hold and keep their order, and no entity crashes: all end in order, as when they are passivated. */
+  /** Makes links reliable and ordered, and all stops graceful, as in passivation. */
   readonly isOrderly?: boolean
   readonly settings?: Partial<OutboxSettings>
 }
@@ -26,12 +26,15 @@ interface Packet extends Numbered {
 type Event = { readonly at: number; readonly order: number; readonly happen: () => void }
 
 /**
- * One sender and some entities with a net between them that loses, doubles and reorders, in virtual time.
- * Entities end and start again all the time, without the sender being told. The machines are the real ones.
+ * Simulates a producer's real `Outbox` and its entities' `Inbox`es in virtual time, over a network that can lose,
+ * duplicate and reorder messages. Entities can stop or crash at random.
  */
 export class LossyEntities {
   now = 0
-  /** What was delivered, what the consumers have confirmed, and what the sender has heard of that; by entity. */
+  /**
+   * The deliveries by entity. `done` has the messages that consumers confirmed; `confirmed`, those that the producer
+   * knows to be confirmed.
+   */
   readonly delivered = new Map<string, number[]>()
   readonly done = new Set<number>()
   readonly confirmed: number[] = []
@@ -60,7 +63,7 @@ export class LossyEntities {
     this.#perform(this.outbox.accept({ entityId, message }, this.now).effects)
   }
 
-  /** The sender starts again with what a durable queue has. */
+  /** Restarts the producer with its unconfirmed messages, as if from a durable queue. */
   restartSender(currentSeqNr: number): void {
     const { unconfirmed } = this.outbox
     this.#incarnation++
@@ -68,7 +71,7 @@ export class LossyEntities {
     this.#perform(this.outbox.restore({ currentSeqNr, unconfirmed }, this.now))
   }
 
-  /** Lets things happen until `isOver`, or until it is too late. */
+  /** Runs events until `isOver` holds. Returns false if the virtual time reaches `untilMs` first. */
   run(isOver: () => boolean, untilMs: number): boolean {
     while (!isOver()) {
       const next = this.#events[0]

@@ -247,7 +247,7 @@ interface Stream<A> {
   resentFrom: number | undefined
   /** When the entity reported having no messages. The next resend clears it. */
   begunAt: number | undefined
-  /** The time of the last confirmation, resend or reminder. */
+  /** When the reminder timeout last restarted: at the first send, a confirmation, a resend or a reminder. */
   heardAt: number
   /** The time of the last new message or confirmation. */
   usedAt: number

@@ -14,12 +14,13 @@ const STRATEGIES: Readonly<Record<PassivationOrder, new (max: number) => Passiva
 }
 
 /**
- * Selects the entity to passivate when a node exceeds `entitiesMax`:
+ * Selects the entity to passivate when a node exceeds `entitiesMax`. Each order tries to skip entities with pending
+ * work.
  *
  * - `LeastRecentlyUsed`: the one idle the longest.
  * - `LeastFrequentlyUsed`: the one with the fewest messages since it started.
  * - `MostRecentlyUsed`: the one used last, which suits cyclic access.
- * - `TinyLfu`: the one with the fewest recent messages, with some room reserved for new entities.
+ * - `TinyLfu`: one with few recent messages, with some room reserved for new entities.
  */
 export type PassivationOrder =
   | 'LeastFrequentlyUsed'

@@ -10,7 +10,7 @@ export interface PassivationStrategy {
   remove(slot: Slot): void
 }
 
-/** Passivates the entity that has been idle the longest. A scan over all ids displaces even frequently used ones. */
+/** Prefers to passivate the least recently used entity. A scan over all ids displaces even frequently used ones. */
 export class LeastRecentlyUsed implements PassivationStrategy {
   readonly #max: number
   readonly #running = new RecencyList()
@@ -37,8 +37,8 @@ export class LeastRecentlyUsed implements PassivationStrategy {
 }
 
 /**
- * Passivates the most recently used entity, other than the new one. This suits cycles through more entities than fit,
- * where the one just used is needed last.
+ * Prefers to passivate the most recently used entity, other than the new one. This suits cycles through more entities
+ * than fit, where the one just used is needed last.
  */
 export class MostRecentlyUsed implements PassivationStrategy {
   readonly #max: number
@@ -66,7 +66,7 @@ export class MostRecentlyUsed implements PassivationStrategy {
 }
 
 /**
- * Passivates the entity with the fewest messages since it started, and on a tie the least recently used. Counts never
+ * Passivates an entity with the fewest messages since it started, preferably the least recently used. Counts never
  * decay, so formerly popular entities linger.
  *
  * Invariant: while there are entities, `#lowest` is their smallest message count.

@@ -69,7 +69,10 @@ export class RecencyList {
 /** Whether the entity has pending work, so that another should be evicted instead. */
 export type HasWork = (slot: Slot) => boolean
 
-/** Returns the nearest entity from `first` on that has no pending work, skipping `newcomer`. Falls back to `first`. */
+/**
+ * Searches up to `CANDIDATES_MAX` entities from `first` on for one without pending work, other than `newcomer`. Falls
+ * back to `first`.
+ */
 export function preferIdle(
   first: Slot | undefined,
   direction: 'newer' | 'older',

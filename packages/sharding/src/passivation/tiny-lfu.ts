@@ -3,12 +3,12 @@ import type { PassivationStrategy } from './passivation-strategy.ts'
 import { type HasWork, preferIdle, RecencyList, type Slot } from './recency-list.ts'
 
 /**
- * Passivates the entity with the fewest recent messages, with some room reserved for new entities.
+ * Passivates entities with few recent messages, with some room reserved for new entities.
  *
- * New entities enter an LRU window. When it overflows, its oldest entity displaces the main area's least recently used
- * one only if it is used more often, so a scan cannot displace popular entities. In the main area, another use promotes
- * an entity from probation to the protected segment, which is evicted last. Hill climbing continuously adapts the
- * window's size to the workload.
+ * New entities enter an LRU window. When it overflows, its oldest entity competes with the main area's least recently
+ * used one. If just one has pending work, it stays; otherwise the more frequently used one does, so a scan cannot
+ * displace popular entities. In the main area, another use promotes an entity from probation to the protected segment,
+ * which is evicted last. Hill climbing continuously adapts the window's size to the workload.
  *
  * Source: W-TinyLFU (Einziger, Friedman, Manes, 2017) with hill climbing (Einziger, Eytan, Friedman, Manes, 2018).
  */

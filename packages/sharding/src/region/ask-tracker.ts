@@ -27,8 +27,8 @@ let activeTrackers = 0
  * Distinguishes asks sent by entities, which a handoff may have to serve, from new requests, which it must buffer.
  * There is one tracker per node, because entities ask across types.
  *
- * On Node.js 20 an enabled `AsyncLocalStorage` slows down every promise, so the tracker is only on during handoffs that
- * have had to serve an ask.
+ * On Node.js 20 an enabled `AsyncLocalStorage` slows down every promise, so the tracker is only turned on when a
+ * handoff, on this node or a peer, starts serving buffered asks.
  */
 export class AskTracker {
   isOn = false

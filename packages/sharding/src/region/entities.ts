@@ -13,7 +13,8 @@ export interface Entity {
   readonly shard: ShardId
   readonly ref: EntityCell
   /**
-   * The idle check count at the entity's last message. Bitwise inverted if a timer started it and no message followed.
+   * The idle check count at the entity's start or last message. Bitwise inverted if a timer started it and no message
+   * followed.
    */
   usedAt: number
   /** The entity's entry in the passivation strategy, if `entitiesMax` is set. Cleared when it begins to stop. */

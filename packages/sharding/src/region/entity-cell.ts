@@ -6,7 +6,7 @@ import { ActorCell, type Gate, mailboxSize, Special, stopAfterMailbox } from '@t
  * tick of a loop that the next incarnation starts again.
  */
 export class EntityCell extends ActorCell {
-  /** The direct message that was handled last, in case the handler stashes it. */
+  /** The last handled message that was sent to this incarnation's ref, in case the handler stashes it. */
   direct: unknown = undefined
   intake: { admits(message: unknown): boolean; readonly hasWork?: boolean } | undefined = undefined
   /** How many routed messages the mailbox has accepted. It wraps around, to stay a small integer. */
@@ -49,7 +49,8 @@ export class EntityCell extends ActorCell {
 
   override run(throughput: number): void {
     super.run(throughput)
-    // Only a running handler can still stash `direct`. Clear it, so that an idle entity retains no large message.
+    // Release the last message, so that an idle entity does not keep it in memory. If the actor is suspended (`held`),
+    // an async handler may still stash it, and `stashEntry` must then recognize it.
     if (this.extras?.held === undefined) this.direct = undefined
   }
 

@@ -64,10 +64,11 @@ export interface Ended {
 /**
  * Starts and stops a region's entities, which are its child actors.
  *
- * A stopping entity first handles its queued messages, then gets the stop message or is stopped. Later messages wait
- * for its next incarnation, so passivation loses and reorders nothing. Unhandled messages (its *backlog*) and timers
- * are *parked* for the next incarnation, even after a failure. The mailbox goes to dead letters only if the entity
- * stops itself, its supervisor stops it, or it may already be running elsewhere.
+ * A stopping entity first handles its queued messages, then gets the stop message or is stopped. Later messages wait in
+ * order for its next incarnation. Unhandled messages sent to its id (its *backlog*) are *parked* for that incarnation,
+ * even after an unsupervised failure. After a handoff or eviction, so are its one-shot timers. The backlog goes to dead
+ * letters if the entity stops itself, is stopped by its supervisor, keeps failing to start, or may already be running
+ * elsewhere, or if it is evicted while the buffer is full.
  *
  * After a long process pause, entities handle no messages until this node's membership is confirmed, because other
  * nodes may have started them.
@@ -103,7 +104,7 @@ export class EntityHost<M> {
   readonly #idleBacklogs = new WeakMap<Entity, { usedAt: number; size: number }>()
   /** The failure history of incarnations that inherited a failed predecessor's messages. */
   readonly #restarts = new WeakMap<Entity, Restarts>()
-  /** Set if the type uses `rememberEntities`. */
+  /** Set if the type uses `rememberEntities`, and this node hosts it. */
   readonly #remembering: Remembering | undefined
 
   constructor(context: ActorContext<HostCommand | Wake>, env: Environment<M>) {
@@ -306,7 +307,10 @@ export class EntityHost<M> {
     return this.#parked.has(shard)
   }
 
-  /** Whether any entity or descendant has messages to handle. Self-sent ones count only briefly: they may be an endless loop. */
+  /**
+   * Whether any entity or descendant has messages to handle; false for daemons. Messages sent to an entity's actor ref,
+   * rather than its id, count only briefly: they may be an endless loop.
+   */
   get hasBacklog(): boolean {
     if (this.#type.isDaemon === true) return false
     const now = this.#now()
@@ -369,7 +373,7 @@ export class EntityHost<M> {
     return isVisible && this.#entities.hasRecent(checks)
   }
 
-  /** Whether messages queued at descendants keep the entity active. They do so only while their number shrinks. */
+  /** Whether messages queued at descendants keep the entity active. After the first check, their number must shrink. */
   #awaitsChildren(entity: Entity): boolean {
     const size = descendantBacklog(entity.ref)
     if (size === 0) return false

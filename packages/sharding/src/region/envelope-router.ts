@@ -27,9 +27,9 @@ export type Recipients = Pick<
 /**
  * Routes messages to entities.
  *
- * A message for a running local entity, or for a shard with a known remote owner, bypasses the region's mailbox. Any
- * other becomes a `Route` command to the region. While a shard has such commands queued, its later messages queue
- * behind them, which preserves order.
+ * A message for a running local entity bypasses the region's mailbox. So does a local sender's message for a known
+ * remote owner, unless others are waiting for that link. Any other becomes a `Route` command to the region. While a
+ * shard has such commands queued, its later messages queue behind them, which preserves order.
  *
  * After `close`, all messages are dropped with the given reason.
  */

@@ -16,7 +16,10 @@ import type { EntityType } from '../entity-type.ts'
 import { type EntityCell, isRouted } from './entity-cell.ts'
 import type { Restarts } from './restarts.ts'
 
-/** Why an entity stops. `Wish`: it called `passivate`. `Shard`: its shard moves or stops. */
+/**
+ * Why an entity stops. `Wish`: it called `passivate`. `Shard`: its shard moves or stops. `Idle` also covers an entity
+ * that failed or stopped itself.
+ */
 export type StopCause = 'Idle' | 'Evicted' | 'Wish' | 'Shard'
 
 /**
@@ -114,14 +117,14 @@ export class GracefulStop implements Gate {
     this.#ignoresChildren = true
   }
 
-  /** Removes the queued messages after the current handler, so that the entity stops next. */
+  /** Calls `cutShortNow`, unless the stop began within `BRIEF_MS` or the entity is a daemon worker. */
   cutShort(now: number): void {
     // Give a temporary incarnation time to handle the ask that it was started for.
     if (now - this.#beganAt < BRIEF_MS || this.#type.isDaemon === true) return
     this.cutShortNow()
   }
 
-  /** Works like `cutShort`, but without the initial grace period. */
+  /** Moves the queued messages to `unhandled` after the current handler, so that the entity stops sooner. */
   cutShortNow(): void {
     if (this.#isCutPending) return
     this.#isCutPending = true

@@ -77,7 +77,10 @@ export class HandOffAsks {
     this.#stopping.delete(shard)
   }
 
-  /** Decides which buffered asks to serve, from this node's buffer (`isLocal`) or a peer's. */
+  /**
+   * Decides which kinds of buffered asks a stopping shard should deliver now, because the entities delaying its handoff
+   * (`blockers`) may await them. `isLocal` is true for asks buffered on this node, and false for a peer's.
+   */
   admission(
     shard: ShardId,
     blockers: readonly Blocker[],
@@ -138,7 +141,7 @@ export class HandOffAsks {
   }
 }
 
-/** The delay before serving asks of unknown origin. Most handoffs and asks finish within it. */
+/** The minimum delay before serving asks of unknown origin. Most handoffs and asks finish within it. */
 const SETTLE_MS = 100
 const REMOTE_AFTER_MS = 1_500
 const EXTERNAL_AFTER_MS = 3_000

@@ -17,7 +17,9 @@ export interface LeaveTimes {
   readonly transfer: number
   /** Until when entities keep handling queued messages, if no node takes over. */
   readonly drain: number
-  /** Equals `leaveTimeoutMs`. Afterwards, the leave waits only for stopping entities and message transfers. */
+  /**
+   * Equals `leaveTimeoutMs`. Afterwards, the leave waits only for handlers, stopping entities and message transfers.
+   */
   readonly timeout: number
   /** The extra duration allowed for transferring messages after the last wait: `handOffTimeoutMs`. */
   readonly handOff: number

@@ -43,9 +43,9 @@ export type LeaveEffect =
   | { readonly type: 'Done' }
 
 /**
- * The state machine of one region's graceful leave. It ends when all shards and buffered messages have moved or, in
- * `GivenUp`, when the entities have stopped. It does no I/O: the region actor calls `finish` whenever something has
- * stopped, moved or closed.
+ * The state machine of one region's graceful leave. It ends when all shards and buffered messages have moved, when the
+ * entities have stopped in `GivenUp`, or when the region is closed. It does no I/O: the region actor calls `finish`
+ * whenever something has stopped, moved or closed.
  */
 export class Leave {
   readonly #times: LeaveTimes

@@ -28,7 +28,10 @@ export class ParkedWork {
     this.#context = context
   }
 
-  /** Parks a message or timer, and schedules a `Wake`: at a timer's due time, or after `restMs`. */
+  /**
+   * Parks a message or timer. Schedules a `Wake` at a timer's due time or after a finite `restMs`, unless an earlier
+   * one is scheduled or `holdAllBut` excludes the message.
+   */
   add(envelope: Envelope, restMs: number): void {
     const { shard, entityId, message } = envelope
     const { timers, system } = this.#context
@@ -55,7 +58,7 @@ export class ParkedWork {
     this.#isDue = isDue
   }
 
-  /** Returns the entities of `shard` for which `take` has work. */
+  /** Returns the entities of `shard` for which a `Wake` was scheduled and `take` would return work. */
   dueIn(shard: ShardId): readonly string[] {
     return [...(this.#shards.get(shard) ?? [])].flatMap(([id, { dueAt }]) =>
       dueAt < Infinity && this.isDue(shard, id) ? id : [],

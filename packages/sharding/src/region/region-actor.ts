@@ -47,7 +47,7 @@ export type RegionCommand =
   | { readonly type: 'SetupEnded' }
   | { readonly type: 'ReplicaTick' }
   | HandOverAll
-  /** Forwards the buffered messages to a staying node. Replies once all have been passed to the link. */
+  /** Forwards buffered messages, except local callers' asks, to a staying node, if any. Replies once they are sent. */
   | { readonly type: 'RelayBuffers'; readonly replyTo: ActorRef<'Done'> }
 
 /** Hands off all shards, and stops any that remain after the timeout. Replies once none is left. */
@@ -139,7 +139,7 @@ export function regionActor<M>(
  * Feeds messages to the `Region` state machine, and performs its effects. It starts and stops entities, communicates
  * with the coordinator, follows membership, and hands off shards when the node leaves.
  *
- * Hosting pauses while the node is in a partition's minority, and ends permanently with its membership.
+ * Hosting pauses while the node is on a partition's losing side, and ends permanently with its membership.
  */
 class RegionDriver<M> implements LeaveFacts {
   readonly #context: ActorContext<RegionActorMessage>

@@ -76,7 +76,7 @@ export class Region {
     return this.#keptCount
   }
 
-  /** The number of messages ever buffered. */
+  /** The number of messages ever buffered by `keep`. */
   get keptTotal(): number {
     return this.#keptTotal
   }
@@ -104,7 +104,7 @@ export class Region {
     return this.#hosted.get(shard)?.epoch
   }
 
-  /** Whether the shard's entities may run on this node. */
+  /** Whether this node hosts the shard, and is neither waiting to start it nor stopping it. */
   isOpen(shard: ShardId): boolean {
     return this.#hosted.get(shard)?.stage === 'Open'
   }
@@ -487,7 +487,7 @@ export class Region {
     return { type: 'Register', shards, hosted, isHosting, isLeaving: this.#isLeaving, term }
   }
 
-  /** Repeats the owner request for each shard with buffered messages. */
+  /** Repeats the owner request for each shard that has buffered messages and is not hosted here. */
   retry(): readonly RegionEffect[] {
     return [...this.#kept].flatMap(([shard, kept]) => {
       if (this.#hosted.has(shard)) return []

@@ -7,8 +7,8 @@ export interface StandbySettings {
 }
 
 /**
- * Decides whether a region on standby hosts shards: only while there is no ready host. The region decides
- * this itself, because its coordinator may run a release that knows nothing of standby.
+ * Decides whether a region on standby hosts shards: only while no other host is ready, or before the first allocation,
+ * fewer than `hostsMin`. The region decides this itself, because its coordinator may run a release without standby.
  *
  * Pure. Times are monotonic milliseconds.
  */
@@ -43,8 +43,8 @@ export class Standby {
   }
 
   /**
-   * Whether standby can end before the initial sync, which never finishes if a member runs no replicator. It can if
-   * some host is ready, and none of the members whose data is `awaited` is a host.
+   * Whether standby can end before the replicator's initial sync, which never finishes if a member runs no replicator.
+   * It can if some host is ready, and data is `awaited` only from members that have not replied as hosts.
    */
   awaitsNoHost(awaited: readonly UniqueAddress[]): boolean {
     return (

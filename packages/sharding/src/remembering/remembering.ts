@@ -66,9 +66,9 @@ interface OpenShard {
 /**
  * Restarts remembered entities without a message, after a handoff, a crash or a full cluster restart.
  *
- * Each shard's ids are in a replicated set, which only its owner writes. An id is added before the entity first starts,
- * and removed when it passivates itself. If late updates from other nodes make the set and the running entities differ,
- * missing entities are started, and missing ids are added.
+ * Each shard's ids are in a replicated set, to which only its owner adds. An id is added before the entity first
+ * starts, and removed when it passivates itself. If late updates from other nodes make the set and the running entities
+ * differ, missing entities are started, and missing ids are added.
  */
 export class Remembering {
   readonly #log: SparingLog
@@ -126,7 +126,7 @@ export class Remembering {
     this.#starts.removeShard(shard)
   }
 
-  /** Whether the shard's handoff must wait for pending writes, which the next owner would otherwise miss. */
+  /** Whether the handoff must wait for pending writes, which the next owner would miss. False after `leavesBy`. */
   holds(shard: ShardId): boolean {
     const open = this.#open.get(shard)
     return open?.leavesBy !== undefined && !open.memory.isIdle && this.#now() < open.leavesBy
@@ -145,7 +145,7 @@ export class Remembering {
 
   // ---- entities ----
 
-  /** Whether a stopped entity is already remembered, so that it can start without a write. */
+  /** Whether the entity is queued for an automatic start, and so can start without storing its id. */
   isKnown(id: string): boolean {
     return this.#starts.has(id)
   }
@@ -162,7 +162,10 @@ export class Remembering {
     return false
   }
 
-  /** Schedules a stopped entity's restart, or forgets it if it passivated itself and has no waiting messages. */
+  /**
+   * Forgets a stopped entity that passivated itself and has no waiting messages. Otherwise schedules its restart,
+   * unless its shard is stopping.
+   */
   ended(id: string, shard: ShardId, how: Ending): void {
     const open = this.#open.get(shard)
     if (open === undefined) return
