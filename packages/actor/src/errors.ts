@@ -1,4 +1,4 @@
-/** Every failure this package throws or rejects with. Each code is explained in docs/reference/errors.md. */
+/** The codes of `ActorError`. Each is explained in docs/reference/errors.md. */
 export type ActorErrorCode =
   | 'ACTOR_STOPPING'
   | 'ASK_TIMED_OUT'

@@ -289,7 +289,7 @@ export class Cluster {
   /**
    * True after a process pause longer than `stallLimitMs`, until a majority confirms that this node is still a member.
    * Messages from other nodes wait meanwhile. With an arbiter, it is also true while the node has no lease, but
-   * messages then do not wait.
+   * messages then do not wait. After shutdown, it stays true.
    *
    * Check it before any work that another node may have taken over, and resume with {@link Cluster.whenNotFenced}.
    */

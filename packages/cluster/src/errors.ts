@@ -1,4 +1,4 @@
-/** Every failure this package throws or rejects with. Each code is explained in docs/reference/errors.md. */
+/** The codes of `ClusterError`. Each is explained in docs/reference/errors.md. */
 export type ClusterErrorCode =
   | 'ADDRESS_IN_USE'
   | 'ALREADY_STARTED'

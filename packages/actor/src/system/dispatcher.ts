@@ -97,7 +97,10 @@ export class Dispatcher {
   /** The actor whose turn is interrupted for a clock reading. `#rest` is the turn's remaining message count. */
   #paused: Runnable | null = null
   #rest = 0
-  /** How long handlers have been slow, at most twice `BURST_MS`. Fast ones reduce it. */
+  /**
+   * Recent milliseconds spent in slow handlers, capped at twice `BURST_MS`. From `BURST_MS` on, slow turns halve
+   * `#turn` if other actors wait. Time in fast handlers is subtracted while `#turn` is at its maximum.
+   */
   #slowMs = 0
   /**
    * The total time spent in slow handlers. Below `BURST_MS`, I/O never interrupts a turn, which short tests with

@@ -191,7 +191,10 @@ function firstLoss(value: unknown, walk: Walk): string | undefined {
   return undefined
 }
 
-/** Searches a value's items or fields for a loss, ignoring the value's own class. */
+/**
+ * Returns the path and description of the first item or field that serialization would alter, if any. Ignores the
+ * value's own class.
+ */
 function lossInParts(value: object, walk: Walk): string | undefined {
   if (ArrayBuffer.isView(value)) return undefined
   const parts = types.isMap(value) || types.isSet(value) ? [...value] : value

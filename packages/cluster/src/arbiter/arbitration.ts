@@ -256,7 +256,10 @@ export class Arbitration {
     return !isProven && isHeard && hadStoreAt === heardAt
   }
 
-  /** Lists members missing from the roster. They were evicted, because a node registers before it joins. */
+  /**
+   * Lists the members that were known before the roster was read, but are missing from it. They were evicted, because a
+   * node registers before it joins.
+   */
   #evicted({ members }: Round, { nodes }: Roster, now: number): readonly Member[] {
     const absent = members.filter(
       ({ node, isReplaced }) => !isReplaced && !nodes.some(({ uid }) => uid === node.uid),

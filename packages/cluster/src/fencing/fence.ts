@@ -111,5 +111,5 @@ export class Fence implements Gate {
 
 /** The most messages between two clock reads. */
 const STRIDE_MAX = 16
-/** If two clock reads are further apart than this, a read per message is affordable. */
+/** If more milliseconds than this pass between clock reads, messages are slow enough to read the clock for each. */
 const SHORT_MS = 0.01

@@ -42,8 +42,8 @@ export interface MembershipRules extends Applicant, LeaderRules {
  * One node's membership state machine.
  *
  * Each node repeatedly gossips its view to a peer, which merges it. Once all voting members have seen the same view,
- * the leader (the first in address order, without an election) advances the members: Joining becomes Up, Leaving
- * becomes Exiting, and departed members are removed.
+ * the leader (normally the first reachable voting member in address order, without an election) advances the members:
+ * Joining becomes Up, Leaving becomes Exiting, and departed members are removed.
  *
  * Pure: it takes messages, observations and the time, and returns effects. Invariants: a member's status only moves
  * forward; a removed incarnation never returns; the leader acts only on convergence, except to make members WeaklyUp.

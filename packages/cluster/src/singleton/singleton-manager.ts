@@ -409,7 +409,8 @@ export class SingletonManager {
 }
 
 /**
- * Each node's epoch range, which outlasts a week of restarts. With one `upNumber` per second, epochs stay safe integers
- * until the year 2242.
+ * How many fencing epochs each node has for its singleton instances, starting at its `upNumber` times this. That covers
+ * a week of restarts. `upNumber` starts at the cluster's founding time in seconds, so epochs stay safe integers until
+ * the year 2242.
  */
 const EPOCHS_PER_NODE = 2 ** 20

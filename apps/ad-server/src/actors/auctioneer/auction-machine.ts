@@ -42,8 +42,8 @@ export class AuctionMachine<Bids> {
   }
 
   /**
-   * Whether to defer a page's `repriced` entries. Constant edits prevent second passes, so first passes still reprice a
-   * few pages.
+   * Whether to postpone a page's price changes to the second pass, because their number, `repriced`, is large. Constant
+   * edits can prevent that pass, so after `PAUSE_FACTOR` postponed pages, the next is written anyway.
    */
   defers(repriced: number): boolean {
     const isFirst = this.#state.pass?.kind !== 'Second'

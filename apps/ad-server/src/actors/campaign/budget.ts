@@ -111,8 +111,8 @@ export class Budget {
   }
 
   /**
-   * Grants a lease; a retried request gets the same one. A node gets at most its share of the free budget, but at least
-   * one impression's price while the budget covers it.
+   * Grants a lease of up to the node's share of the budget, or refuses if it would be below `leastMicros`. A smaller
+   * share is raised to `leastMicros`, except for a reserve lease. A retried request gets the same lease.
    */
   grantLease(request: LeaseRequest, now: number): BudgetOutcome<LeaseReply> {
     assertAmount(request.leastMicros)

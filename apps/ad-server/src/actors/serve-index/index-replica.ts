@@ -113,7 +113,8 @@ export class IndexReplica {
     if (key === undefined) return
     for (const creativeId of changed) {
       const view = bucket.get(creativeId)
-      // This node's own removals have left the flat index before their notification.
+      // `#reportRemoval` reports only entries that are still in `flat`. That skips this node's own removals, which
+      // `write` has already applied there.
       if (isNotified && view === undefined) {
         this.#reportRemoval(key.namespace, creativeId)
         this.#tombstones.add(name)

@@ -46,7 +46,7 @@ export type ServeIndexCommand =
       readonly scope: IndexScope
       readonly replyTo?: ActorRef<RemoveReply>
     }
-  /** Removes what has expired. WriteLocal. A timer sends it every two minutes. */
+  /** Removes expired entries from up to `BATCH_SLOTS` slots. WriteLocal. A timer sends it every two minutes. */
   | { readonly type: 'Sweep' }
 
 /** The slots of one site, or all. */

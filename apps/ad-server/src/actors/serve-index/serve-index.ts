@@ -12,7 +12,7 @@ import { type Candidate, type ServeView, serveView } from '../../shared/serve-vi
  */
 export const BUCKETS = 32
 
-/** The lifetime of candidates that are not refreshed. */
+/** The lifetime of candidates that are not refreshed. `IndexWriter` adjusts it to the scenario clock's speed. */
 export const CANDIDATE_TTL_MS = 7_200_000
 
 /** The most entries swept from one bucket, so that sweeping never stalls serving. */
