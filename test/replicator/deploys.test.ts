@@ -5,6 +5,7 @@ import {
   DistributedData,
   GCounterKey,
   grantOnDemand,
+  type KeyIds,
   LWWMapKey,
   ORSetKey,
   PNCounterMapKey,
@@ -217,6 +218,23 @@ describe('expiry', () => {
 
     expect(dataOf(a).read(Roles)?.toJSON()).toEqual(['user'])
     expect(atStart).toEqual([[Roles.name, Session.name], 1])
+  })
+
+  it('lists a stored key for GetKeyIds before it is restored', async () => {
+    await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
+    const [a, b] = cluster.nodes
+    await cluster.run(dataOf(b).update(Session, (hits) => hits.increment()))
+    await b.stop()
+    cluster.network.partition([a], [b])
+    await b.start()
+    const { keyIds } = await cluster.run(
+      dataOf(b).replicator.ask<KeyIds>((replyTo) => ({ type: 'GetKeyIds', replyTo }), {
+        timeoutMs: 1_000,
+      }),
+    )
+
+    expect(dataOf(b).isComplete).toBe(false)
+    expect([...keyIds]).toEqual([Session.name])
   })
 
   it.each(['before', 'after'])(

@@ -362,7 +362,7 @@ export class ReplicatorActor {
         this.replicator.subscriptions.flush()
         return
       case 'GetKeyIds':
-        message.replyTo.tell({ type: 'KeyIds', keyIds: new Set(this.replicator.table.names()) })
+        message.replyTo.tell({ type: 'KeyIds', keyIds: new Set(this.replicator.names()) })
         return
       case 'GetReplicaCount':
         message.replyTo.tell({ type: 'ReplicaCount', count: this.replicator.members.count })
