@@ -73,6 +73,14 @@ describe('disposeDeps', () => {
     expect([made.length, ends(), shared.ends]).toEqual([7, [1], 0])
   })
 
+  it('spares a shared pool when the only node is deployed', async () => {
+    const { app, shared, ends } = shop()
+    const t = await testApp(app, { nodes: 1 })
+    await t.deploy(app)
+    await t.stop()
+    expect([ends(), shared.ends]).toEqual([[1], 0])
+  })
+
   it('disposes after each run of a search, also one that fails', async () => {
     const { app, shared, made, ends } = shop()
     const scenario = async () => expect(made.filter((pool) => pool.ends === 0)).toHaveLength(1)

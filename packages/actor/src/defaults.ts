@@ -15,6 +15,8 @@ export interface Switches {
   readonly ordersLongStashes: boolean
   /** In tests, the options `arbiter`, `strict: 'warnings'`, `disposeDeps` and `delaySockets` are on by default. */
   readonly enablesTestOptions: boolean
+  /** In a test app, virtual time passes while a real database waits for a lock. */
+  readonly passesLocks: boolean
   /** Under `strict: 'warnings'`, a check or fault that has no effect fails its test. */
   readonly failsEmptyChecks: boolean
 }
@@ -29,6 +31,7 @@ const SWITCHES = new Map<unknown, Switches>([
       awaitsChildResults: false,
       ordersLongStashes: false,
       enablesTestOptions: false,
+      passesLocks: false,
       failsEmptyChecks: false,
     },
   ],
@@ -41,6 +44,7 @@ const SWITCHES = new Map<unknown, Switches>([
       awaitsChildResults: true,
       ordersLongStashes: true,
       enablesTestOptions: true,
+      passesLocks: true,
       failsEmptyChecks: true,
     },
   ],

@@ -136,7 +136,7 @@ export const REPLICATOR_FIGURES: readonly Figure<ReplicatorMetrics & ReplicatorH
   ],
   [
     'replicator_repairs_total',
-    'Keys sent to other nodes by anti-entropy.',
+    'Differing keys or entries found by anti-entropy.',
     ({ repairs }) => repairs,
   ],
   [

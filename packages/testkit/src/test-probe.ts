@@ -151,12 +151,15 @@ export class TestProbe<in out M> {
 
   /** Waits for the next message, and fails unless it equals `expected`. */
   async expectMessage(expected?: M, within?: Duration): Promise<M> {
-    // When `within` is given, undefined is a deliberate placeholder.
-    if (expected === undefined && within === undefined && arguments.length > 0)
-      this.#warn(
-        'expectMessage(undefined) accepts any message; pass the expected one, or use receiveMessage()',
-      )
-    if (expected === undefined) return this.receiveMessage(within)
+    if (expected === undefined) {
+      const any = await this.receiveMessage(within)
+      // With `within`, undefined only fills the place of the first argument.
+      if (any !== undefined && within === undefined && arguments.length > 0)
+        this.#warn(
+          'expectMessage(undefined) accepts any message; pass the expected one, or use receiveMessage()',
+        )
+      return any
+    }
     const wanted = show(expected)
     const message = await this.#next(wanted, within)
     if (matches(message, expected)) return message

@@ -138,7 +138,7 @@ it.skipIf(!postgresPrograms())(
       DATABASE_URL: `postgres://postgres:hunter2@127.0.0.1:${port}/postgres`,
     }
     expect(await succeed(shop, ['npm', 'test', '--', 'real-database'], env)).toMatch(
-      /Tests +11 passed/,
+      /Tests +13 passed/,
     )
   },
 )

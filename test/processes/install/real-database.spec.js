@@ -51,7 +51,7 @@ async function sellOnce(t) {
   const ann = t.client.buyer('ann').buy()
   await t.clock.advance(5)
   const sales = await Promise.all([ann, t.client.buyer('bob').buy()])
-  if (sales[0] === sales[1]) throw new Error(`sold: ${sales}`)
+  if (sales[0] === sales[1]) throw new Error(`sold: ${sales.join()}`)
 }
 
 describe.each(Object.entries(STYLES))('through %s', (_, buy) => {
@@ -89,6 +89,21 @@ it('leaves no transaction open when a scenario ends during a hold', async () => 
     },
   )
   expect(pool.idleCount).toBe(pool.totalCount)
+})
+
+it('lets the holder of a contended lock wait for a timer, also without a hold', async () => {
+  const pause = () => new Promise((resolve) => setTimeout(resolve, 20))
+  expect(
+    await explore(({ id }) => inTransaction(pool, id, true, pause), { randomRuns: 1 }),
+  ).toEqual({ runs: 1 })
+  expect(warn).not.toHaveBeenCalled()
+})
+
+it("frees the lock of a handler that the test's end has cut short", async () => {
+  const t = await testApp(manualApp, { nodes: 1 })
+  await (await t.nodes[0].deps.db.connect()).query('begin; select from seat for update')
+  await t.stop()
+  expect((await pool.query('update seat set owner = null')).rowCount).toBe(1)
 })
 
 it("closes the connections of the manual's app after each test", async () => {

@@ -3,7 +3,7 @@ import { elementKey } from './element-key.ts'
 
 interface Comparable {
   toJSON(): unknown
-  /** Present only on maps. */
+  /** Present on maps and `VersionVector`. */
   entries?(): Iterable<readonly [string, unknown]>
   /** A method of sets, and a list in the registers that can hold several values. */
   readonly values?: (() => Iterable<unknown>) | readonly unknown[]
@@ -18,7 +18,7 @@ export function compareByContent(value: object): void {
 }
 
 /** All values share one getter, so that it takes no memory in each. */
-const CONTENT: PropertyDescriptor = { enumerable: true, get: contentOf }
+const CONTENT: PropertyDescriptor = { enumerable: true, configurable: true, get: contentOf }
 
 function contentOf(this: Comparable): unknown {
   if (this.entries !== undefined) return Object.fromEntries(this.entries())

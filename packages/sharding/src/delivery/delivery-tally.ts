@@ -61,7 +61,7 @@ const FIGURES: readonly Figure<DeliveryTally>[] = [
   ],
   [
     'sharding_delivery_reminders_total',
-    'Messages resent because their entity did not confirm them in time.',
+    'Reminders sent to entities that did not confirm a message in time.',
     ({ reminders }) => reminders,
   ],
 ]

@@ -12,9 +12,9 @@ interface Request {
  * SDK or a spy calls a reference that it has taken earlier.
  */
 export class CapturedFetches {
-  /** The polls for which each request has kept virtual time waiting. */
-  readonly #pending = new Map<Request, number>()
-  /** The URLs, without their query, that have outlasted the wait. They are long polls or streams. */
+  /** For each request: the polls since it began or, once it has them, since its response headers. */
+  readonly #pending = new Map<Request, { polls: number; hasHeaders: boolean }>()
+  /** The URLs, without their query, that have sent no headers in time, such as long polls. */
   readonly #ignored = new Set<string>()
 
   get hasPending(): boolean {
@@ -25,8 +25,11 @@ export class CapturedFetches {
   intercept(): () => void {
     const listener = (message: unknown, channel: string | symbol): void => {
       const { request } = message as { request: Request }
-      if (channel !== CREATED) this.#pending.delete(request)
-      else if (!request.upgrade && !this.#ignored.has(urlOf(request))) this.#pending.set(request, 0)
+      if (channel === HEADERS && this.#pending.has(request))
+        this.#pending.set(request, { polls: 0, hasHeaders: true })
+      else if (channel !== CREATED) this.#pending.delete(request)
+      else if (!request.upgrade && !this.#ignored.has(urlOf(request)))
+        this.#pending.set(request, { polls: 0, hasHeaders: false })
     }
     for (const channel of CHANNELS) subscribe(channel, listener)
     return () => {
@@ -35,12 +38,12 @@ export class CapturedFetches {
     }
   }
 
-  /** Counts one poll. Stops waiting for each request that has had `pollsMax`, and passes its origin to `onGiveUp`. */
+  /** Counts one poll, and ends the waits that are too long. `onGiveUp` gets the origin of each request that has no headers after `pollsMax`. */
   polled(pollsMax: number, onGiveUp: (origin: string) => void): void {
-    for (const [request, polls] of this.#pending) {
-      this.#pending.set(request, polls + 1)
-      if (polls < pollsMax) continue
+    for (const [request, wait] of this.#pending) {
+      if (++wait.polls <= (wait.hasHeaders ? BODY_POLLS_MAX : pollsMax)) continue
       this.#pending.delete(request)
+      if (wait.hasHeaders) continue
       this.#ignored.add(urlOf(request))
       onGiveUp(String(request.origin))
     }
@@ -52,4 +55,7 @@ function urlOf({ origin, path }: Request): string {
 }
 
 const CREATED = 'undici:request:create'
-const CHANNELS = [CREATED, 'undici:request:trailers', 'undici:request:error']
+const HEADERS = 'undici:request:headers'
+/** A stream, or a large body that the caller does not read, never completes. */
+const BODY_POLLS_MAX = 250
+const CHANNELS = [CREATED, HEADERS, 'undici:request:trailers', 'undici:request:error']

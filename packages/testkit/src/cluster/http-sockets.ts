@@ -15,7 +15,7 @@ interface Exchange {
   /** Undefined until the first bytes of the reply. */
   quietMs?: number
   /** Whether the connection may still be logging in. */
-  isNew: boolean
+  readonly isNew: boolean
   /** Whether the socket was corked to delay the request. */
   isHeld?: boolean
   isHttp?: boolean
@@ -47,8 +47,10 @@ export class ClientSockets {
   /** The last peer that virtual time has stopped waiting for. */
   unawaited: string | undefined
   readonly stallListeners: (() => void)[] = []
-  /** Set in the random runs of `exploreApp`. */
+  /** Chooses how long to hold each request. Set only in random runs with `delaySockets`. */
   delay: DelayRequest | undefined
+  /** The real milliseconds without a reply after which a request counts as blocked by a lock. */
+  blockedMs: number = Infinity
   readonly #pending = new Map<Socket, Exchange>()
   readonly #dialled = new WeakSet<Socket>()
   readonly #ignored = new WeakSet<Socket>()
@@ -77,7 +79,7 @@ export class ClientSockets {
 
   get #awaited(): (readonly [Socket, Exchange])[] {
     return [...this.#pending].filter(
-      (each) => !isHeld(...each) && !(this.#isYielding && isBlocked(...each)),
+      (each) => !isHeld(...each) && !(this.#isYielding && isBlocked(...each, this.blockedMs)),
     )
   }
 
@@ -97,7 +99,8 @@ export class ClientSockets {
       this.#fetches.intercept(),
       observe('connect', (socket) => {
         this.#dialled.add(socket)
-        this.#expectReply(socket, true)
+        // Each random run may log in again, so it skips the longer wait. Its `RealWork` awaits a password's hash.
+        this.#expectReply(socket, this.delay === undefined)
       }),
       observe('write', (socket, bytes) => {
         // Standard output and the pipes of child processes are sockets without a port.
@@ -115,7 +118,7 @@ export class ClientSockets {
       for (const each of undo) each()
       if (this.delay === undefined || this.#pending.size === 0) return
       // While virtual time stands still, the test itself may wait for a held connection, or for its lock.
-      later(BLOCKED_MS, () => {
+      later(this.blockedMs, () => {
         if (number === this.#interceptions) for (const each of this.#pending) release(...each)
       })
     }
@@ -128,12 +131,10 @@ export class ClientSockets {
     this.#expectReply(socket, false)
     const exchange = this.#pending.get(socket)
     if (this.delay === undefined || exchange === undefined || exchange === last) return
-    const statement = statementOf(bytes)
-    if (statement !== undefined) exchange.isNew = false
     if (last !== undefined && isUnanswered(socket, last)) return
     const ms = this.delay({
       socket,
-      statement,
+      statement: statementOf(bytes),
       isHttp: typeof bytes === 'string' && REQUEST_LINE.test(bytes),
     })
     if (ms === 0) return
@@ -185,13 +186,9 @@ export class ClientSockets {
       )
         this.#giveUp(socket, exchange)
     }
-    if (
-      this.delay === undefined ||
-      this.#isYielding ||
-      !this.#awaited.some((each) => isBlocked(...each))
-    )
+    if (this.#isYielding || !this.#awaited.some((each) => isBlocked(...each, this.blockedMs)))
       return
-    // The holder of the lock may need virtual time, for a held request or a timer. So that now passes at the real pace.
+    // The holder of the lock may need virtual time, for a held request or a timer. So each poll lets 1 ms of it pass.
     this.#isYielding = true
     this.#after(1, () => (this.#isYielding = false))
   }
@@ -224,10 +221,8 @@ function isUnanswered(socket: Socket, { quietMs, bytesRead }: Exchange): boolean
 }
 
 /** Whether a request has had no reply for so long that it probably waits for a lock. */
-function isBlocked(socket: Socket, exchange: Exchange): boolean {
-  return (
-    exchange.isHttp !== true && exchange.waitedMs > BLOCKED_MS && isUnanswered(socket, exchange)
-  )
+function isBlocked(socket: Socket, exchange: Exchange, blockedMs: number): boolean {
+  return exchange.isHttp !== true && exchange.waitedMs > blockedMs && isUnanswered(socket, exchange)
 }
 
 /** Ending a socket or an HTTP request uncorks it, which cuts a hold short. */
@@ -291,7 +286,6 @@ function observe(
 }
 
 const REQUEST_LINE = /^[A-Z]+ \S+ HTTP\//
-const BLOCKED_MS = 50
 const QUIET_MS = 25
 /** During a login, a driver may hash the password on another thread before it writes again. */
 const LOGIN_QUIET_MS = 250

@@ -155,6 +155,11 @@ export class World implements PlatformHost {
     this.#sockets.delay = delay
   }
 
+  /** Lets virtual time pass at the real pace while a driver's request has had no reply for `realMs`. @internal */
+  passLocksAfter(realMs: number): void {
+    this.#sockets.blockedMs = realMs
+  }
+
   static {
     onStall = (world, listener) => void world.#sockets.stallListeners.push(listener)
   }

@@ -92,13 +92,6 @@ export async function runScenario(
       const missed: OnMissed = (path, kind) => isAppCalling() && plan.onMissed?.(path, kind)
       return new LateDeps(call, missed, plan.deepDeps)
     }
-    let heldUntil = 0
-    if (onRequest !== undefined)
-      world.delayRequests((request) => {
-        const ms = isAppCalling() ? onRequest({ ...request, note }) : 0
-        heldUntil = Math.max(heldUntil, world.now + ms)
-        return ms
-      })
     const placed = {
       ...options,
       allocation: plan.isSpread ? spreadTypes() : undefined,
@@ -106,6 +99,10 @@ export async function runScenario(
     }
     const backend = await virtualBackend(app, cluster, memoryStore(), placed, record)
     await startOrStop(backend, () => {})
+    if (onRequest !== undefined) {
+      world.delayRequests((request) => (isAppCalling() ? onRequest({ ...request, note }) : 0))
+      world.passLocksAfter(BLOCKED_MS)
+    }
     // A scenario catches the errors of its waits, so a failed restart or the time limit ends it from outside.
     let abort!: (error: unknown) => void
     const aborted = new Promise<never>((_, reject) => (abort = reject))
@@ -176,8 +173,8 @@ export async function runScenario(
       return { tookMs: world.now - startedAt, failure: { cause, text } }
     } finally {
       messages.faults = undefined
-      // A held request would otherwise reach the database during the next run, or leave its transaction open.
-      if (heldUntil > world.now) await backend.sleep(heldUntil - world.now).catch(() => {})
+      // Let all holds end. Otherwise a request could reach the database in the next run, or a transaction stay open.
+      if (onRequest !== undefined) await backend.sleep(HOLD_MS_MAX).catch(() => {})
       // The errors that `stop` would throw have been reported, or would hide the scenario's own.
       await t.stop().catch(() => {})
     }
@@ -237,6 +234,10 @@ async function crashAndRestart(
   await waitFor(backend, isBack, REJOIN_MS)
 }
 
+/** Longer holds add up along a chain of actors, and fail apps that are correct. */
+export const HOLD_MS_MAX = 50
+/** Short, because the holds make many runs wait for a lock. */
+const BLOCKED_MS = 50
 const SKIPPED_MS_MIN = 1_000
 const IN_FLIGHT_MS = 20
 /** A node cannot join during a partition that the scenario has made. */

@@ -9,11 +9,6 @@ import { type CreatedDep, disposerOf } from '../node/disposer.ts'
 export class OwnedDeps {
   readonly #open = new Map<object, CreatedDep>()
   readonly #factories = new Set<object>()
-  readonly #warn: (text: string) => void
-
-  constructor(warn: (text: string) => void) {
-    this.#warn = warn
-  }
 
   /** Takes over a dependency. Returns the function that disposes it, at most once. */
   readonly own = (created: CreatedDep): (() => unknown) => {
@@ -25,48 +20,66 @@ export class OwnedDeps {
       if (this.#factories.has(factory)) freshFactories.add(factory)
     } else if (previous === factory) this.#open.delete(dep)
     this.#factories.add(factory)
-    return () => this.#dispose(dep)
-  }
-
-  /** Calls each factory a second time that has only run once, as with one node, to see whether it shares its result. */
-  async findShared(): Promise<void> {
-    const unknown = [...this.#open.values()].filter(({ factory }) => !freshFactories.has(factory))
-    const again = unknown.map(async (created) => {
-      const { dep, factory, node } = created
-      // A factory that now throws or hangs is creating something, so it counts as fresh.
-      freshFactories.add(factory)
-      const second = await factory(node)
-      if (second !== dep) return await disposerOf(second)?.()
-      freshFactories.delete(factory)
-      return this.#open.delete(dep)
-    })
-    if (again.length > 0) await isDoneWithin(Promise.allSettled(again), WAIT_MS)
+    return async () => (await this.#take(dep)) && disposerOf(dep)?.()
   }
 
   /** Disposes what is left, on real time, after the nodes have ended. A failure is only a warning. */
   async disposeAll(): Promise<void> {
-    await this.findShared()
     await Promise.all(
       [...this.#open.values()].map(async ({ name, dep }) => {
         try {
-          if (await isDoneWithin(Promise.resolve(this.#dispose(dep)), WAIT_MS)) return
-          this.#warn(
-            `the disposer of ${name} did not finish within ${WAIT_MS} ms of the test's end. It may wait for a crashed node; await all requests, or pass disposeDeps: false`,
+          if (
+            !(await this.#take(dep)) ||
+            (await isDoneWithin(Promise.resolve(disposerOf(dep)?.()), WAIT_MS))
+          )
+            return
+          warn(
+            `the disposer of ${name} did not finish within ${WAIT_MS} ms`,
+            'A handler of a crashed node may still hold a connection, and its locks. See docs/testing-apps.md#a-real-database',
           )
         } catch (error) {
-          this.#warn(
-            `the disposer of ${name} failed at the test's end: ${reasonOf(error)}. If it closes something that nodes share, pass disposeDeps: false`,
+          warn(
+            `the disposer of ${name} failed`,
+            `${reasonOf(error)}. If it closes something that nodes share, pass disposeDeps: false`,
           )
         }
       }),
     )
   }
 
-  #dispose(dep: object): unknown {
-    return this.#open.delete(dep) && disposerOf(dep)?.()
+  /** Returns whether the caller has to dispose `dep`. That is true at most once. */
+  async #take(dep: object): Promise<boolean> {
+    const created = this.#open.get(dep)
+    this.#open.delete(dep)
+    return (
+      created !== undefined && (freshFactories.has(created.factory) || !(await isShared(created)))
+    )
   }
 }
 
+/** Calls a factory again that has only run once, as with one node. One that now throws or hangs counts as fresh. */
+async function isShared({ dep, factory, node }: CreatedDep): Promise<boolean> {
+  let second: unknown
+  const again = async (): Promise<void> => {
+    second = await factory(node)
+    if (second !== dep) await disposerOf(second)?.()
+  }
+  await isDoneWithin(
+    again().catch(() => {}),
+    WAIT_MS,
+  )
+  if (second !== dep) freshFactories.add(factory)
+  return second === dep
+}
+
+/** Bypasses the test's record, which prints nothing in the runs of a search that have a fault. */
+function warn(problem: string, advice: string): void {
+  if (!printed.has(problem))
+    globalThis.console.error(`Warning at the end of the test: ${problem}. ${advice}`)
+  printed.add(problem)
+}
+
+const printed = new Set<string>()
 /** The first factory that has returned each object, in any test of this process. */
 const factoryOf = new WeakMap<object, object>()
 /** The factories that have returned different objects within one test. */

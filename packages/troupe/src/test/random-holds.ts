@@ -1,9 +1,10 @@
 /** The short delays of one random run of `exploreApp`. */
-import { messageText, timerTask } from '@troupe/actor/spi'
+import { timerTask } from '@troupe/actor/spi'
 import { type FaultPoint, KeyedRandom, nameOf } from '@troupe/testkit/spi'
 import type { RunningNode } from '../node/running-node.ts'
 import type { BlindSpots } from './blind-spots.ts'
-import type { DepCall, RunPlan, SocketRequest } from './explored-run.ts'
+import { callText, valueText } from './call-text.ts'
+import { type DepCall, HOLD_MS_MAX, type RunPlan, type SocketRequest } from './explored-run.ts'
 
 interface Hold {
   /** The same in a rerun with fewer holds. */
@@ -55,7 +56,7 @@ export class RandomHolds {
   /** A dependency has returned a promise to `node`. `note` adds a line to the report. */
   call({ path, args, result, node, note, stalled }: DepCall, spots: BlindSpots): Promise<unknown> {
     const caller = `${node.tracer?.sender?.name ?? 'the app'} on ${node.name}`
-    const text = `${path}(${path.endsWith('.auth') ? '***' : args.map(textOf).join(', ')})`
+    const text = callText(path, args)
     const index = this.#calls.push({ path, text, caller })
     let during: readonly Call[] = []
     const event = (ms: number): string => {
@@ -81,7 +82,7 @@ export class RandomHolds {
       )
     }
     const late = result.then(
-      (value) => settle(textOf(value)).then(() => value),
+      (value) => settle(valueText(value, text)).then(() => value),
       (error: unknown) => settle('an error').then(() => Promise.reject(error as Error)),
     )
     // The dependency may have handled its own rejection. One that no code handles shows in the other runs.
@@ -128,20 +129,5 @@ function sleepOn(
   })
 }
 
-/** Hides the password of a URL, a field or an SQL literal. A driver's client shows its options when it is printed. */
-function textOf(value: unknown): string {
-  const text = messageText([value], 2_000)
-    .replace(/^\[ | \]$/g, '')
-    .replace(/(:\/\/[^\s/:]*:)\S*@/g, '$1***@')
-    .replace(
-      /(password\w*['"]?[\s:=]+)(?:(['"`])(?:\\.|\2\2|(?!\2).)*\2?|(?<==)[^\s&'"]+)/gi,
-      '$1***',
-    )
-  return text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}…` : text
-}
-
 const CHANCES = [0.2, 0.5, 0.5, 1]
-/** Longer holds add up along a chain of actors, and fail apps that are correct. */
-const HOLD_MS_MAX = 50
-const TEXT_MAX = 200
 const CALLS_MAX = 100

@@ -36,6 +36,7 @@ export class RealBackend implements Backend {
   readonly hasArbiter: boolean
   readonly roster: MemoryRoster = new MemoryRoster()
   readonly slots: SlotKeys = new SlotKeys()
+  /** On real time, even a crashed node disposes its dependencies, so this only spares the shared ones. */
   readonly owned: OwnedDeps | undefined
   #delays: ReadonlyMap<string, number> = new Map()
   #offsetMs = 0
@@ -48,8 +49,7 @@ export class RealBackend implements Backend {
   constructor(app: App, opened: PersistenceStore, options: TestAppOptions, record: TestRecord) {
     this.record = record
     record.watch(this.messages, app)
-    this.owned =
-      options.disposeDeps === true ? new OwnedDeps((text) => record.advise(text)) : undefined
+    this.owned = options.disposeDeps === true ? new OwnedDeps() : undefined
     this.options = options
     this.hasArbiter = options.arbiter === true
     this.store = new TestStore(opened, this.#platform.random, this.roster)
@@ -126,8 +126,6 @@ export class RealBackend implements Backend {
   async stop(): Promise<void> {
     this.isStopped = true
     await this.starting
-    // On real time, even a crashed node disposes its dependencies.
-    await this.owned?.findShared()
     for (const machine of this.machines) machine.crash()
     await Promise.all(this.machines.map(({ ended }) => ended))
     for (const timer of this.#timers) clearTimeout(timer)

@@ -74,7 +74,8 @@ export class TestRecord implements TimelineSink {
     messages.isStrict = this.listsWarnings
     messages.onWarning = (mistake) => this.#warn(mistake, this.hasFaults || messages.hasIntercepted)
     messages.onEmptyCheck = (text) => {
-      this.advise(text)
+      this.#logger?.warn({}, text)
+      this.#print(text, printableLines(text), 'Warning')
       if (failsEmptyChecks && !messages.hasTestEnded) this.#list(text, printableLines(text))
     }
     messages.onMistake = (actor, thrown, isRetry) => {
@@ -122,12 +123,6 @@ export class TestRecord implements TimelineSink {
     const report = printableLines([phrase, ...details].join('\n'))
     this.#print(key, report, 'Warning')
     if (!isExcused) this.#list(key, report, err)
-  }
-
-  /** Prints a warning about the test itself once, or logs it if the test has a logger. */
-  advise(text: string): void {
-    this.#logger?.warn({}, text)
-    this.#print(text, printableLines(text), 'Warning')
   }
 
   #list(key: string, report: string, err?: unknown): void {

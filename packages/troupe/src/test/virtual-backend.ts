@@ -1,4 +1,4 @@
-import { timerTask } from '@troupe/actor/spi'
+import { switchesOf, timerTask } from '@troupe/actor/spi'
 import type { PersistenceStore } from '@troupe/persistence'
 import { MemoryStore, TestKitError } from '@troupe/testkit'
 import type { SimulatedNode, TestCluster, TestClusterOptions } from '@troupe/testkit/cluster'
@@ -16,6 +16,9 @@ import type { TestAppOptions } from './types.ts'
 
 /** How long a request to a healthy store travels, and its reply too. */
 export const STORE_TRAVEL_MS = 0.5
+
+/** Long, because a slow statement that is taken for a locked one makes the run depend on the machine's speed. */
+const BLOCKED_MS = 500
 
 /** The nodes to which a test has deployed. The others run its first app. */
 const deployed = new WeakMap<SimulatedNode, Release>()
@@ -48,6 +51,7 @@ export async function virtualBackend(
   record?: TestRecord,
 ): Promise<Backend> {
   const { world, network } = cluster
+  if (switchesOf(app.defaults).passesLocks) world.passLocksAfter(BLOCKED_MS)
   const random = cluster.random('store')
   const roster = rosters.get(world)
   const store = new TestStore(opened, random, roster)
@@ -77,7 +81,7 @@ export async function virtualBackend(
     })
   store.onDue = hold
   await store.readDueTimes()
-  const owned = disposeDeps === true ? new OwnedDeps((text) => record?.advise(text)) : undefined
+  const owned = disposeDeps === true ? new OwnedDeps() : undefined
   if (owned !== undefined) world.onEnd = () => owned.disposeAll()
   const started = new WeakMap<object, RunningNode>()
   const releaseOf = (node: SimulatedNode): Release => deployed.get(node) ?? { app, deps }

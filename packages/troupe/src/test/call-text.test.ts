@@ -1,0 +1,21 @@
+import { expect, it } from 'vitest'
+import { callText, valueText } from './call-text.ts'
+
+it.each([
+  ['db.query', ['update users set password = $1', ['hunter2']]],
+  ['db.query', ["alter role ann password 'hunter2'"]],
+  ['db.query', [`${'long '.repeat(60)} password = $1`, ['hunter2']]],
+  ['db.open', ['postgres://ann:hunter2@db/shop']],
+  ['mail.send', [{ user: 'ann', pass: 'hunter2' }]],
+  ['api.get', [{ headers: { authorization: 'Basic hunter2' } }]],
+  ['redis.call', ['AUTH', 'hunter2']],
+  ['users.checkPassword', ['ann', 'hunter2']],
+])('hides the password of %s with %j', (path, args) => {
+  expect(callText(path, args)).toContain('***')
+  expect(callText(path, args)).not.toContain('hunter2')
+})
+
+it('hides the result of a call that names a secret, and shows other calls whole', () => {
+  expect(valueText('hunter2', callText('vault.get', ['db-password']))).toBe('***')
+  expect(callText('db.take', ['author', { id: 1 }])).toBe("db.take('author', { id: 1 })")
+})
