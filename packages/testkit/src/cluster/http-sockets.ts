@@ -10,9 +10,9 @@ import { statementOf } from './statement-of.ts'
 interface Exchange {
   bytesRead: number
   waitedMs: number
-  /** Includes earlier exchanges that this one followed without a pause. */
+  /** The total wait, including earlier exchanges on this socket that led to this one without a pause. */
   totalMs: number
-  /** Undefined until the first bytes of the reply. */
+  /** The time since bytes last arrived. Undefined until the reply begins. */
   quietMs?: number
   /** Whether the connection may still be logging in. */
   readonly isNew: boolean
@@ -46,6 +46,7 @@ subscribe('net.server.socket', (message) => {
 export class ClientSockets {
   /** The last peer that virtual time has stopped waiting for. */
   unawaited: string | undefined
+  /** Each is called once, when a socket has used a third of its time to reply. */
   readonly stallListeners: (() => void)[] = []
   /** Chooses how long to hold each request. Set only in random runs with `delaySockets`. */
   delay: DelayRequest | undefined
@@ -169,7 +170,7 @@ export class ClientSockets {
     this.#pending.delete(socket)
   }
 
-  /** Lets a moment of real time pass, and forgets the exchanges that are over. */
+  /** Waits 1 ms of real time, and drops the exchanges that have finished. */
   async poll(): Promise<void> {
     await pause(1)
     this.#fetches.polled(this.#waitMs, (origin) => this.#warnOf(origin, this.#waitMs))
@@ -249,7 +250,7 @@ function portsOf({ localPort, remotePort }: Socket): string {
   return `${localPort} ${remotePort}`
 }
 
-/** Each channel fills some of these. */
+/** A message of a diagnostics channel. Each channel sets only some of these fields. */
 interface ChannelMessage {
   readonly socket: Socket
   readonly request: ClientRequest

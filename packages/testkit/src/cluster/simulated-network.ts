@@ -23,6 +23,16 @@ export type NodeName = string | { readonly name: string }
 /** Undoes one fault. Does nothing if repeated, or after `heal()`. */
 export type Undo = () => void
 
+/** The settings that a network's world and cluster choose after its construction. */
+interface Setup {
+  /** Whether a link that was cut resumes only with its next TCP retransmission. */
+  retransmits: boolean
+  /** Knows the test's nodes, and receives the warnings about faults that have no effect. */
+  log?: MessageLog
+}
+
+export let setupOf: (network: SimulatedNetwork) => Setup
+
 /**
  * The network between simulated nodes. Like TCP, an open link carries the real frames in order, without loss or
  * duplication. Faults can delay frames, break a link and lose its frames in flight, or cut it so that frames wait until
@@ -31,10 +41,7 @@ export type Undo = () => void
  * Lasting faults return an undo function; `heal()` undoes them all.
  */
 export class SimulatedNetwork {
-  /** Whether a link that was cut resumes only with its next TCP retransmission. @internal */
-  retransmits: boolean
-  /** The log that validates node names and receives warnings about ineffective faults. @internal */
-  log: MessageLog | undefined
+  readonly #setup: Setup
   /** The names passed to `portOf`, including hosts outside the cluster. */
   readonly #hosts = new Set<string>()
   readonly #world: NetworkHost
@@ -54,14 +61,18 @@ export class SimulatedNetwork {
   #frames = 0
   #faultCount = 0
 
+  static {
+    setupOf = (network) => network.#setup
+  }
+
   constructor(world: NetworkHost, retransmits = false) {
     this.#world = world
-    this.retransmits = retransmits
+    this.#setup = { retransmits }
     const random = world.random.fork('network')
     this.#host = {
       world,
       isHeldUp: (way, to) => this.#cuts.has(way) || this.#paused.has(to),
-      losesPackets: (way) => this.retransmits && this.#cuts.has(way),
+      losesPackets: (way) => this.#setup.retransmits && this.#cuts.has(way),
       isRefused: (way) => this.#refused.has(way),
       bytesPerMs: (way, to) => {
         let lowest = Infinity
@@ -109,8 +120,8 @@ export class SimulatedNetwork {
       }
     }
     // Do not warn in single-node clusters, where generated fault plans may contain empty partitions.
-    if (cuts.length === 0 && this.log?.nodeNames.size !== 1)
-      warnOfEmptyCheck(EMPTY_PARTITION, this.log)
+    if (cuts.length === 0 && this.#setup.log?.nodeNames.size !== 1)
+      warnOfEmptyCheck(EMPTY_PARTITION, this.#setup.log)
     return this.#cut(cuts, `partition ${text}`)
   }
 
@@ -206,7 +217,7 @@ export class SimulatedNetwork {
 
   #nameOf(node: NodeName): string {
     if (typeof node !== 'string') return node.name
-    if (!this.#hosts.has(node)) this.log?.checkNode(node)
+    if (!this.#hosts.has(node)) this.#setup.log?.checkNode(node)
     return node
   }
 

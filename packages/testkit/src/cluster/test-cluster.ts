@@ -5,9 +5,9 @@ import { TestKitError } from '../errors.ts'
 import { hasArbiterByDefault } from './default-arbiter.ts'
 import { MemoryRoster, rosters } from './memory-roster.ts'
 import type { MessageTools } from './message-types.ts'
-import type { SimulatedNetwork } from './simulated-network.ts'
+import { setupOf, type SimulatedNetwork } from './simulated-network.ts'
 import { addressOf, SimulatedNode, type SimulatedNodeOptions } from './simulated-node.ts'
-import { World } from './world.ts'
+import { internalsOf, World } from './world.ts'
 import { FastForward } from './fast-forward.ts'
 
 /** The options of a `TestCluster`. */
@@ -110,7 +110,7 @@ export class TestCluster implements MessageTools, AsyncDisposable {
     const { arbiter = hasArbiterByDefault(this.nodes, options) } = options
     if (typeof arbiter === 'function' ? arbiter(seed) : arbiter === true) {
       rosters.set(world, new MemoryRoster())
-      world.network.retransmits = true
+      setupOf(world.network).retransmits = true
     } else seeds.push(...names.slice(0, SEEDS_MAX).map(addressOf))
     const tools = world.messages.tools(
       () => (this.nodes.find(({ isRunning }) => isRunning) ?? this.nodes[0]).system,
@@ -219,8 +219,10 @@ export class TestCluster implements MessageTools, AsyncDisposable {
       let holds = condition()
       if (types.isPromise(holds))
         holds =
-          (await this.world.isDoneWithin(holds, Math.max(deadline - this.world.now, 0))) &&
-          (await holds)
+          (await internalsOf(this.world).isDoneWithin(
+            holds,
+            Math.max(deadline - this.world.now, 0),
+          )) && (await holds)
       if (holds) return
       if (this.world.now >= deadline) {
         const error = new TestKitError(

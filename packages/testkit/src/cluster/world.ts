@@ -7,11 +7,11 @@ import { KeyedRandom } from '../keyed-random.ts'
 import { settled } from '../real-time.ts'
 import { HostGuard } from './host-guard.ts'
 import { HttpRequests } from './http-requests.ts'
-import { ClientSockets, type DelayRequest } from './http-sockets.ts'
+import { ClientSockets } from './http-sockets.ts'
 import { MessageLog } from './message-log.ts'
 import { claimProcess } from './process-owner.ts'
 import { RealWork } from './real-work.ts'
-import { SimulatedNetwork } from './simulated-network.ts'
+import { setupOf, SimulatedNetwork } from './simulated-network.ts'
 import {
   type Machine,
   neverSettles,
@@ -22,8 +22,14 @@ import { Trace } from './trace.ts'
 import { VirtualGlobals } from './virtual-process.ts'
 import { WALL_START_MS } from './wall-clock.ts'
 
-/** Calls `listener` once, when a socket has used a third of its time to reply. */
-export let onStall: (world: World, listener: () => void) => void
+/** Returns the parts of a world that only the test kits use. */
+export let internalsOf: (world: World) => {
+  readonly sockets: ClientSockets
+  /** The tasks that `end` awaits once virtual time has stopped. */
+  readonly afterEnd: (() => Promise<void>)[]
+  /** Runs the world until `work` has resolved, or for `timeoutMs`. Resolves with whether it has. */
+  isDoneWithin(work: Promise<unknown>, timeoutMs: number): Promise<boolean>
+}
 
 /**
  * A deterministic simulation for clusters, with one virtual clock, event queue and seed. It runs only while a caller
@@ -46,10 +52,9 @@ export class World implements PlatformHost {
   /** The messages of the app's actors. @internal */
   readonly messages: MessageLog = new MessageLog(
     () => this.#now,
-    (work, timeoutMs) => this.isDoneWithin(work, timeoutMs),
+    (work, timeoutMs) => this.#isDoneWithin(work, timeoutMs),
   )
-  /** Called by `end`, when virtual time has stopped. @internal */
-  onEnd: (() => Promise<void>) | undefined
+  readonly #afterEnd: (() => Promise<void>)[] = []
   readonly #number = ++worlds
   readonly #turnDraws: Random
   readonly #timers: HeapTimers
@@ -92,7 +97,7 @@ export class World implements PlatformHost {
     this.#timers = new HeapTimers(clock, (task) => this.#asks.started(task, !this.isRunning))
     this.trace = new Trace(clock, options.isTraced ?? false)
     this.network = new SimulatedNetwork(this, options.retransmits)
-    this.network.log = this.messages
+    setupOf(this.network).log = this.messages
     const time = {
       clock: { ...clock, wallMs: () => Math.floor(WALL_START_MS + this.#now) },
       timers: this.#timers,
@@ -150,18 +155,12 @@ export class World implements PlatformHost {
     return this.#sockets.unawaited ?? this.#work?.unawaited
   }
 
-  /** Lets `delay` hold the requests of client sockets. @internal */
-  delayRequests(delay: DelayRequest): void {
-    this.#sockets.delay = delay
-  }
-
-  /** Lets virtual time pass at the real pace while a driver's request has had no reply for `realMs`. @internal */
-  passLocksAfter(realMs: number): void {
-    this.#sockets.blockedMs = realMs
-  }
-
   static {
-    onStall = (world, listener) => void world.#sockets.stallListeners.push(listener)
+    internalsOf = (world) => ({
+      sockets: world.#sockets,
+      afterEnd: world.#afterEnd,
+      isDoneWithin: (work, timeoutMs) => world.#isDoneWithin(work, timeoutMs),
+    })
   }
 
   /**
@@ -191,7 +190,7 @@ export class World implements PlatformHost {
   async end(): Promise<void> {
     this.#isOver = true
     await this.#driver
-    await this.onEnd?.()
+    for (const task of this.#afterEnd) await task()
   }
 
   /** Fails the run if `promise` rejects, without awaiting it. */
@@ -207,8 +206,7 @@ export class World implements PlatformHost {
     return this.complete(new Promise<void>((resolve) => this.after(ms, resolve)))
   }
 
-  /** Runs the simulation for up to `timeoutMs`, and returns whether `work` resolved. @internal */
-  async isDoneWithin(work: Promise<unknown>, timeoutMs: number): Promise<boolean> {
+  async #isDoneWithin(work: Promise<unknown>, timeoutMs: number): Promise<boolean> {
     let timer!: TimerTask
     const isDone = new Promise<boolean>((resolve, reject) => {
       this.#timers.start((timer = timerTask(() => resolve(false))), timeoutMs)

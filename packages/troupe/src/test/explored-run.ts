@@ -10,7 +10,7 @@ import {
   type Injection,
   SingleFaults,
   startOutsideSystem,
-  onStall,
+  internalsOf,
 } from '@troupe/testkit/spi'
 import type { App } from '../api/app.ts'
 import type { RunningNode } from '../node/running-node.ts'
@@ -79,11 +79,12 @@ export async function runScenario(
   const cluster = new TestCluster({ ...clusterOptions(options, app), seed: options.seed ?? 1 })
   const { world } = cluster
   const { messages } = world
+  const { sockets } = internalsOf(world)
   const outside = await startOutsideSystem(cluster)
   try {
     const excerpt = new Excerpt(() => messages.now())
     const note: DepCall['note'] = (text, isFault) => excerpt.note(text, isFault)
-    const stalled: DepCall['stalled'] = (listener) => onStall(world, listener)
+    const stalled: DepCall['stalled'] = (listener) => void sockets.stallListeners.push(listener)
     // While no one runs virtual time, the test itself is calling, and would wait for a late promise forever.
     const isAppCalling = (): boolean => messages.faults !== undefined && world.isRunning
     const depViews = (node: RunningNode): LateDeps => {
@@ -100,8 +101,8 @@ export async function runScenario(
     const backend = await virtualBackend(app, cluster, memoryStore(), placed, record)
     await startOrStop(backend, () => {})
     if (onRequest !== undefined) {
-      world.delayRequests((request) => (isAppCalling() ? onRequest({ ...request, note }) : 0))
-      world.passLocksAfter(BLOCKED_MS)
+      sockets.delay = (request) => (isAppCalling() ? onRequest({ ...request, note }) : 0)
+      sockets.blockedMs = BLOCKED_MS
     }
     // A scenario catches the errors of its waits, so a failed restart or the time limit ends it from outside.
     let abort!: (error: unknown) => void

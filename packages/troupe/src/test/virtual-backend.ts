@@ -2,7 +2,7 @@ import { switchesOf, timerTask } from '@troupe/actor/spi'
 import type { PersistenceStore } from '@troupe/persistence'
 import { MemoryStore, TestKitError } from '@troupe/testkit'
 import type { SimulatedNode, TestCluster, TestClusterOptions } from '@troupe/testkit/cluster'
-import { rosters } from '@troupe/testkit/spi'
+import { internalsOf, rosters } from '@troupe/testkit/spi'
 import type { App } from '../api/app.ts'
 import { type NodeOptions, RunningNode } from '../node/running-node.ts'
 import { POLL_MS } from '../entity/work/scheduler.ts'
@@ -51,7 +51,7 @@ export async function virtualBackend(
   record?: TestRecord,
 ): Promise<Backend> {
   const { world, network } = cluster
-  if (switchesOf(app.defaults).passesLocks) world.passLocksAfter(BLOCKED_MS)
+  if (switchesOf(app.defaults).passesLocks) internalsOf(world).sockets.blockedMs = BLOCKED_MS
   const random = cluster.random('store')
   const roster = rosters.get(world)
   const store = new TestStore(opened, random, roster)
@@ -82,7 +82,7 @@ export async function virtualBackend(
   store.onDue = hold
   await store.readDueTimes()
   const owned = disposeDeps === true ? new OwnedDeps() : undefined
-  if (owned !== undefined) world.onEnd = () => owned.disposeAll()
+  if (owned !== undefined) internalsOf(world).afterEnd.push(() => owned.disposeAll())
   const started = new WeakMap<object, RunningNode>()
   const releaseOf = (node: SimulatedNode): Release => deployed.get(node) ?? { app, deps }
   await cluster.onStart(async (node) => {
