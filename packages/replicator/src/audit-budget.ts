@@ -1,6 +1,6 @@
 /**
- * Limits how many written values this node audits, since `ValueAudit` only limits each key. Over budget, it admits a
- * sample, plus one whole update per key per second.
+ * Limits how many written values this node checks for lossy encoding, since `ValueAudit` only limits each key. Over
+ * budget, it admits a sample, plus one whole update per key per second.
  */
 export class AuditBudget {
   #credit = BURST

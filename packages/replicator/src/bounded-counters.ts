@@ -16,7 +16,8 @@ export function grantOnDemand(
   // Register first, or the listener's `grant()` would be mistaken for a direct call by the application.
   replicator?.granting(key.name, 1)
   const unsubscribe = data.subscribe(key, () => {
-    // Callers on this node come first. Otherwise two nodes could pass the last rights back and forth.
+    // Serve this node's waiting decrements before granting. Otherwise two nodes could pass the last rights back and
+    // forth.
     demands.get(data)?.get(key.name)?.serve()
     void data.update(key, (counter) => counter.grant())
   })

@@ -56,7 +56,7 @@ export interface UpdateOptions {
 /** Returns the internal `Replicator`, for Troupe's own packages. */
 export let replicatorOf: (data: DistributedData) => Replicator
 export let inPlaceCheckOf: (data: DistributedData) => ReplicatorActor['inPlaceCheck']
-/** True for an application's proxy or stand-in, which has no replicator of its own. */
+/** Whether `data` is an application's proxy or test double, which has no replicator of its own. */
 export let isWrapper: (data: DistributedData) => boolean
 
 /**
@@ -261,7 +261,7 @@ export class DistributedData {
    * that called this. A current member's id is ignored.
    */
   retire(replica: string): void {
-    // No replica has a longer id, and the other members could not decode it.
+    // No replica has an id over 64 characters, and the other members could not decode one.
     if (typeof replica !== 'string' || replica.length > 64) return
     if (this.loading === undefined) this.#replicator.retire(replica)
     else void this.loading.then(() => this.retire(replica))

@@ -18,10 +18,10 @@ export interface Environment {
   readonly callbackLog?: MistakeLog
   /** Logs suspected mistakes, only in tests with `strict: 'warnings'`. */
   readonly suspicionLog?: MistakeLog
-  /** Like `suspicionLog`, but the test does not fail. */
+  /** Logs advice in tests with `strict: 'warnings'`, without failing the test. */
   readonly adviceLog?: MistakeLog
   readonly audit?: ValueAudit
-  /** Set in tests and under `troupe dev`. */
+  /** Traces messages and writes. Set in tests and under `troupe dev`. */
   readonly tracer?: MessageTracer | undefined
   readonly counters: Counters
   /** Milliseconds on the monotonic clock. */
@@ -39,7 +39,7 @@ export interface Environment {
   sharesAges(node: UniqueAddress): boolean
   /** Whether both this node and `node` support the protocol feature `SpentIds`. False before their first handshake. */
   dropsSpentIds(node: UniqueAddress): boolean
-  /** See `Cluster.isCutOff`. */
+  /** Whether this node has lost contact with a member and the store, and so may have been evicted. */
   readonly isCutOff: () => boolean
   /** Requests one `Replicator.flush` at the end of the turn, however often it is called until then. */
   soon(): void

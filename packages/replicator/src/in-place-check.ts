@@ -13,7 +13,7 @@ interface Place {
 }
 
 interface Suspect extends Place {
-  /** Identifies the write, together with `valueHash`: each write stores a new copy and hash. */
+  /** The mutated object. With `valueHash`, it reveals a later write, which stores a new copy and hash. */
   readonly value: unknown
   readonly valueHash: number
   readonly since: number
@@ -137,6 +137,6 @@ function isSameWrite({ held, value, valueHash }: Omit<Suspect, 'since'>): boolea
 }
 
 const SUSPECT_MS = 60_000
-/** The budget of a tick. Each key and entry costs `STEP_BYTES`, and an object also its encoded size. */
+/** How many bytes one tick may scan. Each key and entry counts as `STEP_BYTES`, plus an object's encoded size. */
 const TICK_BYTES = 192_000
 const STEP_BYTES = 128

@@ -22,9 +22,9 @@ export interface ReplicatorMetrics {
   readonly deltasSent: number
   /** Delta messages received. */
   readonly deltasReceived: number
-  /** Bytes of state and key names sent in deltas, excluding framing. */
+  /** Bytes sent in deltas: CRDT state, its layout metadata and key names, excluding framing. */
   readonly bytesSent: number
-  /** Bytes of state and key names received in deltas, excluding framing. */
+  /** Bytes received in deltas: CRDT state, its layout metadata and key names, excluding framing. */
   readonly bytesReceived: number
   /** Anti-entropy rounds that this node started. */
   readonly digestRounds: number

@@ -24,7 +24,10 @@ import { MESSAGE_BYTES_LIMIT } from './settings.ts'
 /** Why a change was refused. `NotStored` means that it was merged but not persisted, so the sender retries. */
 export type NotTakenReason = RefusalReason | 'NotStored'
 
-/** See `Housekeeping`. `Inactive` to `Forgotten` need the feature `ReplicaAges`; `Spent` and `Drop` need `SpentIds`. */
+/**
+ * The phases of garbage collection; see `Housekeeping`. `Inactive` to `Forgotten` need the feature `ReplicaAges`;
+ * `Spent` and `Drop` need `SpentIds`.
+ */
 export type HousekeepingStep = (typeof STEPS)[number]
 const STEPS = [
   'Ask',
@@ -52,7 +55,7 @@ export type ReplicatorMessage =
       readonly valueType: string
       readonly pieces: number
       readonly state: Uint8Array
-      /** The layout (see `LayoutWriter`) of the whole reassembled state. */
+      /** Details that the reassembled state omits, such as property order; see `LayoutWriter`. */
       readonly layout?: Uint8Array | undefined
     }
   /** Part of the state of the delta with this number, which is too large for one message. */
@@ -208,8 +211,8 @@ const delta: Codec<MessageOf<'Delta'>> = {
             ? NO_BYTES
             : new Uint8Array(reader.view()),
     }
-    // Copy, since the message may outlive its frame. Without a layout, decoded byte arrays keep the frame's class, such
-    // as Buffer.
+    // Copy the state, since the message may outlive its frame's buffer. If the sender included no `layout`, keep the
+    // buffer's class, such as Buffer, for decoded byte arrays.
     const view = message.state
     message.state = message.layout ? new Uint8Array(view) : Uint8Array.prototype.slice.call(view)
     return message

@@ -26,7 +26,7 @@ export class Entry implements Hashed {
   toldUpTo = 0
   /** The monotonic time of the last local or merged change. */
   changedAt = 0
-  /** When `AuditBudget` last granted this key its once-per-second audit. */
+  /** When `AuditBudget` last allowed this key's once-per-second check for lossy encoding. */
   auditedAt: number | undefined
   /**
    * `changes` as last recorded by the replicator, so that scans need not touch the value. If `changes` is higher, the
@@ -106,7 +106,7 @@ export function isRefusal(outcome: MergeOutcome): outcome is RefusalReason {
 
 export interface Changes {
   readonly state: Uint8Array
-  /** See `LayoutWriter`. */
+  /** Details that `state` omits, such as property order; see `LayoutWriter`. */
   readonly layout?: Uint8Array | undefined
   readonly upTo: number
 }
@@ -155,7 +155,7 @@ export class ReplicaTable {
   onProgramCopy: () => void = () => {}
   /** Called when a write or merge finds that the value was changed outside an update. */
   onOutsideChange: (entry: Entry) => void = () => {}
-  /** The metadata of counters that `Recovery` has set aside, by key. */
+  /** The metadata of counters that `Recovery` has taken out of the table until the initial sync ends, by key. */
   readonly livesAside: Map<string, CounterLife> = new Map()
 
   /** `onChange` is called after each change, with the entry's previous change number. */
@@ -213,7 +213,7 @@ export class ReplicaTable {
     for (const entry of this.#entries.values()) if (!entry.isDeleted) yield entry.name
   }
 
-  /** The current digest tree over all keys. Hashing is lazy, so that a hot key is hashed once per access. */
+  /** The current digest tree over all keys. Changed keys are rehashed when this is read, rather than on every write. */
   get tree(): DigestTree<Entry> {
     for (const entry of this.#unhashed) {
       const { digest } = entry
@@ -295,7 +295,7 @@ export class ReplicaTable {
     return this.#deleted
   }
 
-  /** Names whose tombstones are dropped, but which await `release`. */
+  /** The names of deleted keys whose tombstones are dropped, but which are unusable until `release`. */
   get retired(): ReadonlySet<string> {
     return this.#retired
   }
@@ -310,7 +310,7 @@ export class ReplicaTable {
     if (entry !== undefined) this.#drop(entry)
   }
 
-  /** Drops an idle key without leaving a tombstone. */
+  /** Drops a key without leaving a tombstone, and reports it as expired. */
   expire(entry: Entry): void {
     const from = entry.changes
     entry.delete('Expired')
@@ -325,7 +325,7 @@ export class ReplicaTable {
     return entry
   }
 
-  /** Makes a retired name usable again. */
+  /** Makes a deleted key's name usable again, after `retire`. */
   release(name: string): void {
     this.#retired.delete(name)
   }
@@ -391,7 +391,8 @@ export class ReplicaTable {
     const upTo = value.writeChanges(writer, from, bytesMax)
     let layout = entry.life?.layout(from) ?? writer.layout()
     if (layout.length > LAYOUT_BYTES_MAX) {
-      // Retry with fewer entries, unless the state is far beyond `bytesMax`, which indicates a single entry.
+      // The layout is too large. Retry with fewer entries, unless the state is far beyond `bytesMax`, which indicates a
+      // single large entry.
       if (writer.length < 2 * bytesMax) return this.changesOf(entry, from, writer.length >> 2)
       const lost =
         'order, undefined properties and the class of Buffers are dropped; split the value'
@@ -450,8 +451,8 @@ export class ReplicaTable {
   }
 
   #drop(entry: Entry): void {
-    // A recreated key must not reuse event numbers. `changes` bounds them, and one total avoids remembering dropped
-    // keys.
+    // A recreated key must not reuse this replica's CRDT event numbers. The dropped key used at most `changes` of them,
+    // and a single total avoids remembering each key.
     this.#replica.eventsUsed += entry.changes
     this.#entries.delete(entry.name)
     this.#deleted.delete(entry)
@@ -494,7 +495,7 @@ class KeyTree extends DigestTree<Entry> {
 /** The digest of a value, or a table, without content. */
 export const NO_CONTENT: Digest = { high: 0, low: 0 }
 const DELETED: Digest = { high: 0xdead, low: 0xdead }
-/** A layout of this size still fits in a frame with the largest state. */
+/** The size limit of `Changes.layout`, so that it fits in one frame with the largest state. */
 const LAYOUT_BYTES_MAX = 2 * 1_024 * 1_024
 const NO_BYTES = new Uint8Array()
 

@@ -61,7 +61,9 @@ type Message =
   | { readonly type: 'HousekeepingTick' }
   | { readonly type: 'Loaded' }
   | { readonly type: 'Repeat'; readonly subscribe: () => void }
-  /** Triggers the check for an incomplete initial sync or clock skew. */
+  /**
+   * Shows listeners the stored keys that are not restored yet, and warns of an incomplete initial sync or clock skew.
+   */
   | { readonly type: 'CompleteTick' }
   | { readonly type: 'Cluster'; readonly event: ClusterEvent }
 
@@ -85,7 +87,7 @@ export class ReplicatorActor {
   #isFlushDue = false
   /** Whether the node is shutting down as the cluster's only member. */
   #isLast = false
-  /** Whether peers acknowledged all writes at shutdown. If that timed out, the handover does not wait again. */
+  /** Whether peers acknowledged all writes at shutdown. If that timed out, `#handOver` does not wait for them again. */
   #hasDrained = false
   /** The first attempt to load durable keys, which calls wait for. */
   #firstLoad: Promise<void> = Promise.resolve()
@@ -164,7 +166,8 @@ export class ReplicatorActor {
     system.coordinatedShutdown.addTask('before-cluster-shutdown', 'send the last changes', () =>
       this.#drained(),
     )
-    // Use step 2, because singletons and app actors can write until they stop in steps 0 and 1.
+    // Hand over in step 2 of this shutdown phase, because singletons and app actors can write until they stop in steps
+    // 0 and 1.
     addShutdownStep(
       system.coordinatedShutdown,
       'cluster-exiting',
@@ -317,7 +320,7 @@ export class ReplicatorActor {
     timers.startTimerWithFixedDelay('gossip', { type: 'GossipTick' }, gossipIntervalMs)
     const sweepMs = Math.min(Math.max(tombstoneMs / 10, SWEEP_MIN_MS), SWEEP_MAX_MS)
     timers.startTimerWithFixedDelay('sweep', { type: 'SweepTick' }, sweepMs)
-    // The test kit uses the timer's name when it skips time.
+    // The test kit tells from the timer's name whether keys can expire while it skips time.
     const key = Object.keys(this.#settings.expireAfterMs).length > 0 ? 'expiry' : 'housekeeping'
     timers.startTimerWithFixedDelay(key, { type: 'HousekeepingTick' }, HOUSEKEEPING_MS)
     timers.startTimerWithFixedDelay('complete', { type: 'CompleteTick' }, INCOMPLETE_WARN_MS)

@@ -136,7 +136,10 @@ export class Replicator {
 
   // ---- local reads and subscriptions ----
 
-  /** Returns the current entry of a key or derived value. */
+  /**
+   * Returns the current entry of a key or derived value. A listener that is being shown an unrestored key reads stored
+   * values without restoring them.
+   */
   look(source: AnySource): Entry | undefined {
     if (isDerived(source)) {
       this.counters.derivedReads++
@@ -145,13 +148,16 @@ export class Replicator {
     return (this.subscriptions.isPreviewing && this.#previewOf(source)) || this.find(source)
   }
 
-  /** Returns a key's stored value without restoring it, for listeners called by `showStoredKeys`. */
+  /** Returns a key's stored value without restoring it, unless the table has the key or its type differs. */
   #previewOf({ name, type }: AnyKey): Entry | undefined {
     const entry = this.table.find(name) ? undefined : this.#recovery?.storedEntry(name)
     return entry?.type?.typeName === type.typeName ? entry : undefined
   }
 
-  /** Returns the key's entry, if any, and records the access. Counts and throws KEY_HAS_OTHER_TYPE. */
+  /**
+   * Returns the key's entry, if any, and records the access. First restores a stored key that was held back as possibly
+   * expired. Counts and throws KEY_HAS_OTHER_TYPE.
+   */
   find(key: AnyKey): Entry | undefined {
     if (!this.members.hasRecovered) this.#recovery?.use(key.name)
     try {
@@ -164,7 +170,7 @@ export class Replicator {
     }
   }
 
-  /** See `DistributedData.keys`. */
+  /** Lists the undeleted keys, including stored ones held back as possibly expired. */
   names(): IterableIterator<string> {
     const stored = [...(this.#recovery?.unusedNames ?? [])].filter((name) => !this.table.find(name))
     return stored.length === 0 ? this.table.names() : [...this.table.names(), ...stored].values()
@@ -175,7 +181,7 @@ export class Replicator {
     const end = isDerived(source)
       ? this.#derivations.hear(source, hear)
       : this.#hearKey(source, hear)
-    // A `whenNeeded` call may be waiting for this listener.
+    // Request a flush, because a `whenNeeded` call may be waiting for this listener.
     this.#env.soon()
     return end
   }
@@ -335,7 +341,7 @@ export class Replicator {
       this.#env.tracer === undefined
         ? reply
         : this.#watch({ name: entry.name, from, upTo }, consistency, reply)
-    // Await the local store after the quorum, since its write runs in the meantime.
+    // Wait for the local store only after the quorum. That costs no time, since the store's write runs meanwhile.
     const doneHere = (result: WriteResult): void => {
       if (this.durable === undefined) done(result)
       else {
@@ -399,7 +405,7 @@ export class Replicator {
 
   // ---- sending ----
 
-  /** Ends a turn: sends queued changes and acknowledgements, and notifies listeners. */
+  /** Ends a turn: sends queued messages, starts store writes, notifies listeners and checks the `when` conditions. */
   flush(): void {
     this.#send()
     if (!this.#isResendRunning && this.#dissemination.isWaiting) {
@@ -572,7 +578,7 @@ export class Replicator {
       this.#env.log.warn(fields, SETTINGS_DIFFER[name])
     }
     this.#acknowledge(from, message.number)
-    // The peer has already compared both replicas, and requested what it lacked.
+    // Skip this node's own comparison: the peer has already compared both replicas, and requested what it lacked.
     this.#dissemination.peer(node)?.wasCompared()
     this.#catchUp.goOn()
   }
@@ -711,7 +717,8 @@ export class Replicator {
     const others = this.members.others.filter((each) => this.#dissemination.isQuiet(each))
     const node = others[this.#env.below(others.length)]
     if (node === undefined) return
-    // During the initial sync, a second peer would send everything again. But a WeaklyUp node gets data no other way.
+    // Skip anti-entropy during the initial sync, or a second peer would send everything again. A WeaklyUp node is
+    // exempt, because it has not requested a sync yet.
     if (!this.#catchUp.mayCompareWith(nodeKey(node)) && this.members.status !== 'WeaklyUp') return
     this.counters.repairRounds++
     this.#repair.begin(nodeKey(node), false)
@@ -747,7 +754,7 @@ export class Replicator {
     if (this.#housekeeping.granters.granting(name, change)) this.#housekeeping.grantsChanged()
   }
 
-  /** See `DistributedData.retire`. */
+  /** Declares that `replica` will never write again; see `DistributedData.retire`. */
   retire(replica: string): void {
     this.#housekeeping.retire(replica)
   }
@@ -760,7 +767,7 @@ export class Replicator {
       this.#housekeeping.memberChanged(change)
       if (change.type === 'Joined') {
         this.#dissemination.add(change.node, change.isNeighbour)
-        // Prompt the new member, whose sync request was ignored if it came before this node saw the join.
+        // Prompt the new member to repeat its sync request, which was ignored if it came before this node saw the join.
         if (this.members.isComplete) this.#repair.begin(nodeKey(change.node), false)
       } else {
         this.#dissemination.remove(change.node)

@@ -20,7 +20,7 @@ export class UpdateCallback {
   run(modify: (value: never) => unknown, value: never): void {
     const { counters } = this.#env
     const created = createdValues
-    // A nested update, or a read of a derived value, can create a CRDT too.
+    // Count nested updates and derived reads, so that the CRDTs they create are not blamed on the callback.
     const calls = counters.updates + counters.derivedReads
     this.#returned = modify((this.#argument = value))
     this.#hasCreatedValue =

@@ -8,7 +8,7 @@ export class DerivedResult {
   readonly #fold: Fold<unknown, unknown>
   readonly #source: FollowedSet
   readonly #failed: (error: unknown) => void
-  /** The accumulator. It advances even if the register `value` rejects it. */
+  /** The fold's accumulator. It is updated even if storing it in `value` throws. */
   #result: unknown
 
   constructor(

@@ -15,7 +15,7 @@ export interface Derived<out View> extends Replicated<View> {
   readonly keys: readonly AnyKey[]
 }
 
-/** The result of `Derive.fold`. */
+/** The read-only register that holds the result of `Derive.fold`. */
 export interface Folded<R> extends ReadonlyLWWRegister<R> {
   readonly value: R
 }

@@ -19,9 +19,9 @@ type Counter = GCounter | PNCounter | BoundedCounter
 interface Life {
   /** Each process's mark: the time of its first write. A process gets a new mark only after dropping the key. */
   readonly marks: ReadonlyMap<string, number>
-  /** The latest of the `marks` that was loaded from a store. */
+  /** The latest time in `marks` that this node or a peer loaded from a store. */
   readonly storedUpTo: number
-  /** Totals of processes with a mark below this predate the key's expiry or deletion. */
+  /** A wall-clock cutoff. If a process first wrote before it, its totals predate the key's expiry or deletion. */
   readonly floor: number
 }
 
@@ -35,7 +35,8 @@ interface Life {
  */
 export class CounterLife {
   /**
-   * Set when the marks change. `Replicator` resets it and stores a snapshot, so the key's first record has all marks.
+   * Set when the first-write times in `#life` change. `Replicator` resets it and stores a snapshot, so that the key's
+   * first record has them all.
    */
   isRemarked = false
   /** Set when received totals were discarded as obsolete. `Replicator` resets it, and sends the key to all members. */
@@ -45,7 +46,10 @@ export class CounterLife {
   readonly #life = { marks: new Map<string, number>(), storedUpTo: 0, floor: 0 }
   #markedAt = 0
   #hasWritten = false
-  /** This process's mark in a copy that `Recovery` set aside, or 0. A different mark would invalidate that copy. */
+  /**
+   * This process's first-write time in a value that `Recovery` set aside, or 0. It is reused, because a later time
+   * would make that value look obsolete.
+   */
   readonly #markAside: number
 
   static of(value: Crdt, replica: Replica, aside?: CounterLife): CounterLife | undefined {
@@ -60,11 +64,11 @@ export class CounterLife {
     this.#markAside = (aside && aside.#life.marks.get(replica.id)) ?? 0
   }
 
-  /** Records a local write, marking this process if necessary. */
+  /** Records the time of this process's first write to the counter. Called after every local change. */
   written(): void {
     const { marks, floor } = this.#life
-    // Renew this process's mark on its first write, so that an increment on top of a restored total is not discarded
-    // with that total. Bounded counters keep their mark, or stale rights would survive too.
+    // Replace any restored first-write time of this process, so that a new increment is not discarded with an obsolete
+    // total. Bounded counters keep the old time, or stale rights would survive too.
     const keepsMark = this.#hasWritten || this.#counter instanceof BoundedCounter
     this.#hasWritten = true
     if (keepsMark && marks.has(this.#replica.id)) return
@@ -78,7 +82,10 @@ export class CounterLife {
     this.isRemarked = true
   }
 
-  /** Treats restored totals as current, because this node is voting on the key's expiry and may still refuse. */
+  /**
+   * Stops treating totals loaded from a store as possibly obsolete. Called when this node may refuse, or has refused,
+   * the key's expiry.
+   */
   keptAlive(): void {
     this.#life.storedUpTo = 0
   }
@@ -88,7 +95,8 @@ export class CounterLife {
   }
 
   /**
-   * Encodes the marks for the changes after `from`. If none is new, includes only the earliest and the writers' marks.
+   * Encodes the processes' first-write times for a delta of the changes after `from`. If no time has changed since,
+   * includes only the earliest one and those of the delta's writers.
    */
   layout(from: number): Uint8Array {
     if (from <= this.#markedAt) return encode(lifeCodec, this.#life)
@@ -98,13 +106,14 @@ export class CounterLife {
   }
 
   /**
-   * Merges a state, discarding either side's totals from an earlier life. `isStored` means it comes from this node's
-   * store.
+   * Merges a state, discarding either side's totals from before the key expired or was deleted. `isStored` means that
+   * the state comes from this node's store.
    */
   merge(reader: ByteReader, layout: Uint8Array, isStored: boolean): void {
     const [ours, self] = [this.#life, this.#replica.id]
     const theirs = { ...decode(lifeCodec, layout) }
-    // Skip this process's mark: `Recovery` also replays its current writes as stored records.
+    // Do not count this process's first-write time as stored: `Recovery` also replays its current writes as stored
+    // records.
     for (const [id, mark] of isStored ? theirs.marks : [])
       if (id !== self) theirs.storedUpTo = Math.max(theirs.storedUpTo, mark)
     const isAgreed = [...theirs.marks].every(([id, mark]) => ours.marks.get(id) === mark)
@@ -120,7 +129,8 @@ export class CounterLife {
     incoming.merge(reader)
     const floor = Math.max(endOf(ours, theirs), endOf(theirs, ours, this.#replica.id))
     const [oldHere, oldThere] = [endedIn(ours, theirs, floor), endedIn(theirs, ours, floor)]
-    // A process that never wrote has no mark, so use that of the process that took over its rights.
+    // Select the totals of the processes in `old`. A process that never wrote has no entry in `marks`, so judge it by
+    // `taker`, the process that took over its rights.
     const among =
       (old: Set<string>, { marks }: Life) =>
       (writer: string, taker: string) =>
@@ -136,7 +146,10 @@ export class CounterLife {
   }
 }
 
-/** Returns the floor of `older`, raised if `newer` is a later life. `self` is the process that holds `newer`. */
+/**
+ * Returns the first-write time below which the totals of `older` are obsolete. It rises if `newer` shows that the key
+ * was recreated. `self` is the process that holds `newer`.
+ */
 function endOf(older: Life, newer: Life, self?: string): number {
   const first = firstMark(newer)
   const hasEnded = [...older.marks].some(([id, mark]) =>
@@ -145,7 +158,7 @@ function endOf(older: Life, newer: Life, self?: string): number {
   return Math.max(older.floor, hasEnded ? Math.min(first, older.storedUpTo + 1) : 0)
 }
 
-/** Returns the processes whose totals in `life` must be discarded. */
+/** Returns the processes in `life` whose totals predate the key's expiry or deletion. */
 function endedIn(life: Life, other: Life, floor: number): Set<string> {
   const ended = new Set<string>()
   for (const [id, mark] of life.marks)
@@ -154,8 +167,8 @@ function endedIn(life: Life, other: Life, floor: number): Set<string> {
 }
 
 /**
- * Whether `otherMark` supersedes `mark`. Only restored marks qualify: others may belong to a member that refused the
- * expiry, whose totals still count.
+ * Whether a process's first-write time `mark` is superseded by its time on another replica. Only times loaded from a
+ * store qualify: others may belong to a member that refused the key's expiry, whose totals still count.
  */
 function isReplaced({ storedUpTo }: Life, mark: number, otherMark: number): boolean {
   return mark <= storedUpTo && mark < otherMark

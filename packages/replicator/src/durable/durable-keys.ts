@@ -31,18 +31,18 @@ export class DurableKeys {
   readonly #kept = new Map<string, Kept>()
   /** Keys with changes that are not stored yet. */
   readonly #dirty = new Map<string, Entry>()
-  /** Records that the next write removes. */
+  /** The ids of the records that the next write removes. */
   readonly #obsolete = new Set<number>()
   readonly #timer: TimerTask
   /** Times out a store write, so that callers never wait indefinitely. */
   readonly #patience: TimerTask
-  /** When the node that wrote the store was last known to run. */
+  /** The wall-clock time at which the stored data was last known to be up to date. */
   #aliveAt = 0
   #waiting: Waiting[] = []
   #lastId = HEADER_ID
   /**
-   * A failed write may have been stored. The next one reuses its record numbers, so it has to cover the same
-   * keys, and remove the records that it does not overwrite.
+   * The keys and last record id of a failed write, which may have been stored anyway. The next write reuses those ids,
+   * so it must cover the same keys, and remove the records that it does not overwrite.
    */
   #inDoubt: { readonly entries: ReadonlySet<Entry>; readonly lastId: number } | undefined
   #notes: Notes | undefined
@@ -80,7 +80,7 @@ export class DurableKeys {
     return this.#keys.find(name) === true || this.#prefixes.some((each) => name.startsWith(each))
   }
 
-  /** Whether the key is durable, or still has records from earlier settings, which each start restores. */
+  /** Whether the key is durable, or was under earlier settings and still has records. Each start restores those too. */
   isStored(name: string): boolean {
     return this.#kept.has(name) || this.isDurable(name)
   }
@@ -98,13 +98,13 @@ export class DurableKeys {
 
   // ---- existing records ----
 
-  /** Records the loaded store's record ids, and when its writer was last known alive. */
+  /** Continues numbering after the loaded records' `ids`, and keeps the store's liveness timestamp. */
   opened(ids: Iterable<number>, aliveAt: number): void {
     this.#aliveAt = aliveAt
     for (const id of ids) this.#lastId = Math.max(this.#lastId, id)
   }
 
-  /** Registers a restored record, stored under `ids`, with its key. */
+  /** Adds a restored record's store `ids` and size to its key's bookkeeping. */
   holds(ids: readonly number[], record: DurableRecord): void {
     const kept = this.#keptOf(record.name)
     kept.ids.push(...ids)
@@ -137,13 +137,16 @@ export class DurableKeys {
     return ids
   }
 
-  /** Records in the header that this node is up to date now, which bounds the store's age. */
+  /** Sets the liveness timestamp in the store's header to now. The next process computes the store's age from it. */
   alive(): void {
     this.#aliveAt = this.#env.wallMs()
     this.note(this.#notes)
   }
 
-  /** Marks the header as outdated, and schedules a write if any key is stored. Each header write calls `notes`. */
+  /**
+   * Marks the store's header as outdated, and schedules a write if any key is stored. `notes` supplies the header's
+   * housekeeping metadata.
+   */
   note(notes: Notes | undefined): void {
     this.#notes = notes
     this.#hasHeader = false
@@ -168,7 +171,7 @@ export class DurableKeys {
     this.changed(entry)
   }
 
-  /** Removes all records of a deleted or expired key. */
+  /** Schedules the removal of all records of a deleted or expired key. */
   forget(name: string): void {
     this.drop(this.release(name))
   }
@@ -198,7 +201,7 @@ export class DurableKeys {
     )
     // `#notes` is unset if loading failed, and the store must then stay untouched.
     if (this.#notes === undefined) return
-    // Two rounds, because the header and removals may queue behind a running write.
+    // Wait for up to two writes, because the header and removals may queue behind a running one.
     for (let writes = 0; writes < 2 && this.trouble === undefined; writes++) {
       this.#write()
       if (this.#isWriting) await new Promise<void>((resolve) => this.#onSettled.push(resolve))
@@ -337,7 +340,7 @@ export class DurableKeys {
       const ids = written.map(([id]) => id)
       this.#lastId = Math.max(this.#lastId, ...ids)
       if (this.#table.find(entry.name) !== entry) {
-        // The key was dropped during the write.
+        // The key was dropped during the write, so remove its new records too.
         for (const id of ids) this.#obsolete.add(id)
         continue
       }
@@ -370,7 +373,7 @@ export class DurableKeys {
     this.#inDoubt = { entries: tried, lastId: Math.max(lastId, this.#inDoubt?.lastId ?? 0) }
     this.#giveUp((entry) => tried.has(entry))
     this.#isResting = true
-    // A running write-behind timer could delay the retry.
+    // Cancel any write-behind timer, which could delay the retry.
     if (this.#isTimerRunning) this.#env.timers.cancel(this.#timer)
     this.#isTimerRunning = false
     this.#writeIn(RETRY_MS)
@@ -409,18 +412,24 @@ function countOf(entry: Entry | undefined): number {
   return entry?.value instanceof LWWMap ? entry.value.size + entry.value.tombstones : 0
 }
 
-/** Supplies the header's notes. `hasAllChanges` is true if this write covers every pending change. */
+/**
+ * Supplies the housekeeping metadata for the store's header. `hasAllChanges` is true if the write covers every pending
+ * change.
+ */
 type Notes = (hasAllChanges: boolean) => HeaderNotes
 
 /** Bookkeeping for one key's stored records. */
 interface Kept {
   ids: number[]
-  /** The highest stored change number. */
+  /** The key's change number (`Entry.changes`) up to which it is stored. */
   upTo: number
   /** The size of all the key's records. `wholeBytes` counts only the last snapshot. */
   bytes: number
   wholeBytes: number
-  /** The result of `countOf` at the last load or snapshot. Used only for snapshots above `SLACK_BYTES`. */
+  /**
+   * An `LWWMap`'s number of entries and tombstones at the last load or snapshot. Used only for snapshots above
+   * `SLACK_BYTES`.
+   */
   wholeCount: number
   /** Whether the next write must replace the records with a snapshot. */
   isOutdated: boolean
@@ -447,7 +456,10 @@ const BATCH_BYTES = 4 * 1_024 * 1_024
 const SLACK_BYTES = 16 * 1_024
 /** Records that a small key may accumulate before compaction. Kept low, because startup loads every record. */
 const SLACK_RECORDS = 16
-/** A key may have one extra record per this many bytes, so that large keys are rewritten rarely. */
+/**
+ * For every this many bytes in a key's snapshot, one more delta record is allowed before compaction, so that large keys
+ * are rewritten rarely.
+ */
 const RECORD_BYTES = 24
 const RETRY_MS = 250
 const STORE_TIMEOUT_MS = 10_000

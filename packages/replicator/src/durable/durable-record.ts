@@ -12,8 +12,8 @@ export type DurableRecord =
       readonly valueType: string
       readonly state: Uint8Array
       /**
-       * An optional trailer (see `LayoutWriter`). Release 0.1.0 ignores it, so it needs no new format version. Without
-       * it, byte arrays decode to the record's class: Buffer for LMDB.
+       * Details that `state` omits, such as property order (see `LayoutWriter`). Release 0.1.0 ignores this trailer, so
+       * it needs no new format version. Without it, byte arrays decode to the record's class: Buffer for LMDB.
        */
       readonly layout?: Uint8Array | undefined
     }
@@ -24,7 +24,7 @@ export type DurableRecord =
       readonly deletedAt: number
     }
 
-/** The id reserved for the header record, which holds the format version and the writer. */
+/** The id reserved for the header record, which holds the format version and a `Header`. */
 export const HEADER_ID = 0
 
 /**
@@ -35,13 +35,16 @@ export interface HeaderNotes {
   readonly ages?: readonly Age[]
   /** The wall-clock time at which `ages` was computed. */
   readonly notedAt?: number
-  /** The earlier process that wrote the keys, if `replica` stopped before recovering or changing them. */
+  /**
+   * The uid of the earlier process that wrote the keys. Set until the process `replica` finishes recovery or changes a
+   * key.
+   */
   readonly writer?: string
   /** The keys that the remaining members may lack. Set only if the node left gracefully. */
   readonly unsent?: readonly string[] | undefined
 }
 
-/** Identifies the store's last writer, and the wall-clock time it was last known alive. */
+/** Identifies the process that last wrote the store, and the wall-clock time it was last known alive. */
 export interface Header extends HeaderNotes {
   /** The uid of the writing process. */
   readonly replica: string

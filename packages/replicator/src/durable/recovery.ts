@@ -19,11 +19,13 @@ import type { StaleDeletions } from './stale-deletions.ts'
 /** The result of recovering a store whose age is near or above `tombstoneMs`. */
 export interface Return {
   readonly awayMs: number
-  /** Whether the store was restored, because no member has dropped tombstones that it missed. */
+  /** Whether the store was restored. That is safe only if peers still remember every removal that it missed. */
   readonly isTakenBack: boolean
   /** The number of stored keys. */
   readonly keys: number
-  /** Keys with discarded changes that the cluster lacks: either removed since, or never replicated. */
+  /**
+   * The keys whose discarded records held changes that the cluster lacks: either removed since, or never replicated.
+   */
   readonly lost: readonly string[]
 }
 
@@ -43,14 +45,14 @@ export class Recovery {
   readonly #keys: DurableKeys
   readonly #dissemination: Pick<Dissemination, 'forget' | 'written'>
   readonly #staleDeletions: StaleDeletions | undefined
-  /** The wall-clock time when the store's writer was last known alive; Infinity for a new store. */
+  /** The wall-clock time when the store's previous process was last known alive; Infinity for a new store. */
   #aliveAt = Infinity
   #isOld = false
   #unsent: ReadonlySet<string> | undefined
   #expiryMsOf: (name: string) => number = () => Infinity
-  /** Returns a key's shorter expiry under two settings: this process's, and that of the store's last writer. */
+  /** Returns a key's `expireAfterMs` in this process or in the store's previous process, whichever is shorter. */
   #laterExpiryMsOf: (name: string) => number = () => Infinity
-  /** The records of possibly expired keys, held until `use` or `decide`. */
+  /** The stored records of possibly expired keys, by key, until `use` or `decide` handles them. */
   #unused = new Map<string, SetAside[]>()
   #aside: Iterable<SetAside> = []
   #scratch: ReplicaTable | undefined
@@ -127,7 +129,9 @@ export class Recovery {
     }
   }
 
-  /** The keys that `use` would restore. */
+  /**
+   * The names of stored keys that are not restored yet because they may have expired. Empty if the store is too old.
+   */
   get unusedNames(): Iterable<string> {
     return this.#isOld ? [] : this.#unused.keys()
   }
@@ -141,7 +145,7 @@ export class Recovery {
     this.#keys.rewrite(name)
   }
 
-  /** Decodes the stored value of one of the `unusedNames`, without restoring the key. */
+  /** Decodes the stored value of a possibly expired key, without restoring the key. */
   storedEntry(name: string): Entry | undefined {
     const records = this.#unused.get(name)
     if (records === undefined || this.#isOld) return undefined
@@ -183,7 +187,7 @@ export class Recovery {
     return this.#env.wallMs() - this.#aliveAt
   }
 
-  /** The maximum age of a store that is restored at once. The reserve covers joining, syncing and clock skew. */
+  /** The maximum age of a store that is restored at once. `#reserveMs` allows for joining, syncing and clock skew. */
   get #usableMs(): number {
     return this.#env.settings.tombstoneMs - this.#reserveMs
   }
@@ -199,8 +203,8 @@ export class Recovery {
   }
 
   /**
-   * Rechecks the store's age before this node exchanges data. If joining took so long that peers may have dropped
-   * tombstones, sets all durable keys aside.
+   * Rechecks the store's age on membership changes until the initial sync ends. If joining took so long that peers may
+   * have dropped tombstones, takes all durable keys out of the table until `decide` runs.
    */
   meetOthers(): void {
     if (this.#isOld || this.#awayMs <= this.#usableMs) return
@@ -219,9 +223,9 @@ export class Recovery {
   }
 
   /**
-   * Restores or discards the records set aside, once this node has its peers' data. Returns a report only for an old
-   * store. Peers may have dropped tombstones older than `forgottenBefore`. `outlivedMs` is how long the cluster has run
-   * without the store's writer.
+   * Restores or discards the records that were held back, once this node has its peers' data. Returns a report only for
+   * an old store. Peers may have dropped tombstones older than `forgottenBefore`. `outlivedMs` is how long the cluster
+   * has run without the store's previous process.
    */
   async decide(forgottenBefore: number, outlivedMs?: number): Promise<Return | undefined> {
     const awayMs = this.#awayMs
@@ -229,8 +233,8 @@ export class Recovery {
     const names = new Set<string>()
     const restored = new Set<string>()
     const lost = new Set<string>()
-    // Add the safety margin only if the cluster kept running without the store's writer. Otherwise it cannot have
-    // dropped a deletion that is still in the store.
+    // Apply a safety margin to stored deletions only if the cluster kept running without the store's previous process.
+    // Otherwise the cluster cannot have dropped them.
     const reserveMs = outlivedMs === undefined ? 0 : this.#reserveMs
     await this.#inTurns(this.#undecided(), ({ ids, record }) => {
       names.add(record.name)
@@ -260,7 +264,8 @@ export class Recovery {
   #isObsolete(name: string, outlivedMs: number | undefined): boolean {
     if (outlivedMs === undefined || this.#expiryMsOf(name) === Infinity) return false
     const expiryMs = this.#laterExpiryMsOf(name)
-    // After a crash, peers expire nothing for `expiryMs`. Until then, a key that they lack was never replicated.
+    // The stored value is obsolete if peers acknowledged it before shutdown, or may have expired it. They expire
+    // nothing for `expiryMs` after a crash, so until then, a key that they lack was never replicated.
     return this.#unsent?.has(name) === false || (outlivedMs >= expiryMs && !this.#table.find(name))
   }
 
@@ -270,7 +275,7 @@ export class Recovery {
     try {
       const from = this.#table.find(record.name)?.changes ?? 0
       this.#restore(ids, record)
-      // The initial sync has finished, so send the restored changes explicitly.
+      // Send the restored changes like a local write, because peers may have synced with this node already.
       const entry = this.#table.find(record.name)
       if (entry !== undefined && entry.changes > from) this.#dissemination.written(entry, from)
       return true

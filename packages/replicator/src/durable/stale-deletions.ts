@@ -32,12 +32,15 @@ export class StaleDeletions {
     this.#keys = keys
   }
 
-  /** Whether the key's last received deletion was revoked. */
+  /** Whether the key's last received deletion was rejected as older than the recreated key. */
   isRevoked(name: string): boolean {
     return this.#revoked.has(name)
   }
 
-  /** Checks a received deletion. Returns false if it is revoked, and must not be applied. */
+  /**
+   * Returns whether to apply a received deletion. If it predates the recreated key, makes all members drop it, and
+   * resends the key.
+   */
   admit(name: string, deletedAt: number): boolean {
     this.#revoked.delete(name)
     const entry = this.#table.find(name)
@@ -46,7 +49,9 @@ export class StaleDeletions {
     return false
   }
 
-  /** Revokes any stale deletion that arrived before the key's stored value could be restored. */
+  /**
+   * Drops a received deletion that predates the key's stored value, on all members, so that the value can be restored.
+   */
   makeRoomFor(name: string): void {
     if (!this.#revoke(name, this.#table.find(name)?.deletedAt ?? 0)) return
     this.#table.retire(name)
@@ -55,8 +60,8 @@ export class StaleDeletions {
   }
 
   /**
-   * Makes all members drop the deletion if it is stale; one of unknown age (0) may be recent. Every release accepts
-   * `Retire` from non-leaders.
+   * Tells all peers to drop a durable key's deletion if it predates `before`, and returns whether it did. A deletion of
+   * unknown time (0) may be recent, and stays. Every release accepts `Retire` from non-leaders.
    */
   #revoke(name: string, deletedAt: number): boolean {
     if (deletedAt === 0 || deletedAt >= this.before || !this.#keys?.isDurable(name)) return false

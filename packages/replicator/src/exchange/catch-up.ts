@@ -38,7 +38,7 @@ export class CatchUp {
     return !this.isBusy && (this.#members.hasAllOfOthers || this.#members.hasAllOf(node))
   }
 
-  /** Requests state from the next awaited members, when due. */
+  /** Requests data from the members that have not sent theirs: from one at first, then from all the rest. */
   goOn(): void {
     const { awaited } = this.#members
     if (this.#hasMost) for (const node of awaited) this.#repair.begin(node, true)

@@ -134,7 +134,8 @@ export class Comparison {
 }
 
 /**
- * Handles a reply without mismatches. If a key's digest differs but all its entries match, its removals must differ.
+ * Handles a reply without mismatches. If it covers all entries of a key whose digest differs, reports that the key's
+ * removals differ.
  */
 function hiddenIn({ of, bits }: Question): readonly Difference[] {
   return of !== '' && bits === 0 ? [{ of, ids: [] }] : []

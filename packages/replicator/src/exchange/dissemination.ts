@@ -130,7 +130,8 @@ export class Dissemination {
   }
 
   /**
-   * Queues for `node` the entries that `renew` gives new change numbers. Peers already waiting for them still get them.
+   * Calls `renew`, which gives some entries new change numbers, and queues those for `node`. Peers already waiting for
+   * them still get them.
    */
   #renew(node: string, entry: Entry, renew: () => void): void {
     const from = entry.changes
@@ -351,7 +352,7 @@ function tooLarge(bytes: number): string {
   return `its removals take ${bytes} bytes, more than the message limit of ${MESSAGE_BYTES_LIMIT}; divide it among several keys`
 }
 
-/** Advances `toldUpTo` past the changes after `from`, unless that would skip unsent ones. */
+/** Records that the changes after `from` are queued for sending, unless earlier ones are not yet. */
 function told(entry: Entry, from: number): void {
   if (entry.toldUpTo === from) entry.toldUpTo = entry.changes
 }

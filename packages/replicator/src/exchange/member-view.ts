@@ -34,7 +34,7 @@ export class MemberView {
   #isClockBehind = false
   /** When each peer last refused a timestamp from this node. */
   readonly #refusedBy = new Map<string, number>()
-  /** Whether the initial sync has finished with this node's clock not behind. */
+  /** Whether this node has ever had all peers' initial data while its clock was not judged to be behind. */
   #hasCaughtUp = false
   /** Whether this node's stored keys have been restored or discarded. */
   hasRecovered = true
@@ -146,8 +146,8 @@ export class MemberView {
 
   #judgeClock(): void {
     if (!this.hasAllOfOthers) return
-    // Blame this node's clock only if it disagrees with a majority. A new node counts only its peers, so one can
-    // suffice.
+    // Blame this node's clock only if it disagrees with a majority. A new node leaves itself out of the count, so a
+    // single peer can be that majority.
     const all = this.#hasCaughtUp ? this.#taking.size + 1 : this.#sentAll.size
     if (this.#refused.size === 0) this.#isClockBehind = false
     else if (this.#refused.size * 2 > all) this.#isClockBehind = true
@@ -253,7 +253,7 @@ export class MemberView {
   }
 
   /**
-   * Returns how many peers a majority read should await shortly after evictions; otherwise 0.
+   * Returns how many peers a majority read should await shortly after members were evicted; otherwise 0.
    *
    * If three of five members have a write and two of those are evicted, a majority of the remaining three may lack it.
    * So reads keep the former quorum size until anti-entropy has spread the write.
@@ -309,13 +309,13 @@ export class KeptPlaces {
   /** The addresses of the voting members. */
   #filled: ReadonlySet<string> = new Set()
   #leaving: readonly string[] = []
-  /** Since when each vacant address has had no successor; Infinity while one is joining. */
+  /** Since when no process has been joining at each former voter's address; Infinity while one is. */
   readonly #emptySince = new Map<string, number>()
 
   update(members: readonly Member[], now: number): void {
     const filled = new Set<string>()
     const awaited = new Set<string>()
-    // A graceful leave can end before this node has seen the member as Exiting.
+    // Treat members last seen as Leaving as gone: they can be removed before this node sees them as Exiting.
     const ended = new Set(this.#leaving)
     this.#leaving = members.flatMap(({ status, node }) =>
       status === 'Leaving' ? node.address : [],
@@ -336,7 +336,7 @@ export class KeptPlaces {
     this.#filled = filled
   }
 
-  /** Returns the vacant addresses that still count for majorities. */
+  /** Returns the addresses of restarting members, which still count for majorities. */
   at(now: number): readonly string[] {
     if (this.#emptySince.size === 0) return NONE
     return [...this.#emptySince].flatMap(([address, since]) =>

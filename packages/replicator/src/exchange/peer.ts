@@ -148,7 +148,7 @@ export class Peer {
     lag.ahead = [...lag.ahead, { from, upTo: until }]
   }
 
-  /** Extends the key's backlog to `until`, because pending changes may have been renumbered. */
+  /** Extends the key's backlog, if any, to `until`, because a repair may have given its pending changes new numbers. */
   hasMoved(name: string, until: number): void {
     if (this.#lags.has(name)) this.needs(name, until, until)
   }
@@ -177,7 +177,7 @@ export class Peer {
     this.#changesOf = changesOf
   }
 
-  /** Drops the backlog of a key that the peer refused, or that cannot be sent. */
+  /** Drops the backlog of a key that was refused by the peer, dropped locally, or cannot be encoded. */
   forget(name: string): void {
     const lag = this.#lags.get(name)
     if (lag !== undefined) this.#close(name, lag)
@@ -312,7 +312,7 @@ export class Peer {
       if (lag.from >= lag.initial) this.#initialDone(lag)
       if (lag.from >= lag.until) this.#close(sent.name, lag)
     }
-    // Assume that earlier messages have arrived too.
+    // For the lag metric, assume that earlier messages have arrived too.
     const since = Math.max(sent.at, this.#behindSince ?? 0)
     this.#behindSince = this.#lags.size === 0 ? undefined : since
     return sent

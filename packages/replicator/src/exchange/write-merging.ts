@@ -18,7 +18,8 @@ export class WriteMerging {
 
   /** Whether to delay the unsent writes. If not, the caller must send them now. */
   holds(now: number): boolean {
-    // Require time to have passed, so that writes under a test's stopped clock count as one burst.
+    // Delay only if time has passed since the last send, so that writes under a test's stopped clock count as one
+    // burst.
     if (now > this.#sentAt && now < this.#holdsUntil) return true
     if (this.#unsent === 0) return false
     const isSameInterval = now - this.#countedFrom < 2 * MERGE_MS
@@ -32,7 +33,7 @@ export class WriteMerging {
   }
 }
 
-/** The longest that a write waits, apart from the timer's granularity. */
+/** The longest that batching delays sending a write, apart from the timer's granularity. */
 export const MERGE_MS = 30
 /** Batching starts after this many writes within `2 * MERGE_MS`, spread over several turns. */
 export const SUSTAINED_WRITES = 128

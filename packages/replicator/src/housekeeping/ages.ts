@@ -5,17 +5,17 @@ import type { Granted } from './granters.ts'
 export type Fact = { readonly at: number } & (
   | { readonly kind: 'Running' } // The cluster has held its data continuously since `at`.
   | { readonly kind: 'Used' | 'Deleted'; readonly name: string } // `name` is the key.
-  | { readonly kind: 'AllUsed' } // Any key may have been read or written.
+  | { readonly kind: 'AllUsed' } // Any key may have been read or written as late as `at`.
   | { readonly kind: 'Departed'; readonly name: string } // The replica `name` has left. Ignored if it is still a member.
   | { readonly kind: 'Active' | 'Inactive' | 'Forgotten'; readonly name: string } // `name` encodes a CRDT type and a departed replica; see `Pruning`.
   | { readonly kind: 'HandedOver'; readonly name: string } // The sender has reported all its key accesses. `name` hashes its expiry settings.
   | { readonly kind: 'Retired'; readonly replica: string; readonly heir: string }
-  | { readonly kind: 'Outlived'; readonly name: string } // The cluster kept running without this member, so its store is stale.
-  | { readonly kind: 'OutlivedEarlierRelease' } // Like `Outlived`, for a member without the `ReplicaAges` feature.
+  | { readonly kind: 'Outlived'; readonly name: string } // The cluster kept running without the member `name`, so that member's store is stale.
+  | { readonly kind: 'OutlivedEarlierRelease' } // The cluster kept running after a member without the `ReplicaAges` feature left.
   | { readonly kind: 'Expires'; readonly afterMs: Readonly<Record<string, number>> } // A member's `expireAfterMs`.
   | { readonly kind: 'Copy'; readonly copy: Copy } // Describes a node's stored data; see `History`.
   | { readonly kind: 'Grants'; readonly names: Granted } // The counters whose rights the sender grants; never stored or forwarded.
-  | { readonly kind: 'Ids'; readonly name: string } // See `SpentIds`; never stored.
+  | { readonly kind: 'Ids'; readonly name: string } // Tells `SpentIds` where else values may be kept; never stored.
 )
 
 /** The kinds of `Age`. Their order is part of the wire protocol. */
@@ -26,8 +26,8 @@ export const AGE_KINDS = [
 ] as const
 
 /**
- * The wire and storage form of a `Fact`. A relative age needs no shared clock, and a delay only makes the fact seem
- * more recent, which is safe.
+ * The wire and storage form of a `Fact`. A relative age needs no shared clock. A delay only makes the fact seem more
+ * recent, which postpones cleanup and is therefore safe.
  */
 export interface Age {
   readonly kind: (typeof AGE_KINDS)[number]

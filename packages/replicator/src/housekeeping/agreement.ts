@@ -1,23 +1,26 @@
 import { pagesOf } from './ages.ts'
 
-/** A step that the leader must apply and send to all other members. */
+/**
+ * One phase of a cluster-wide agreement, such as expiring the keys in `names`. The leader applies it, and sends it to
+ * all other members.
+ */
 export interface AgreedStep<Step extends string> {
   readonly round: number
   readonly step: Step
   readonly names: readonly string[]
 }
 
-/** A member's reply to a step. */
+/** A member's reply to the leader's `Step` message. */
 export interface StepTaken {
   readonly round: number
-  /** The names that the member vetoes. */
+  /** The proposed items, such as keys to expire, that the member vetoes. */
   readonly refused: readonly string[]
-  /** The names that an earlier agreement left unfinished. */
+  /** The deleted keys whose tombstones the member has dropped, but whose names are not reusable yet. */
   readonly leftOver: readonly string[]
 }
 
 interface Batch {
-  /** The index of the batch's next step. */
+  /** The position in `Agreement.#steps` of the step that this batch takes next. */
   readonly index: number
   names: readonly string[]
 }
@@ -41,17 +44,23 @@ export class Agreement<Step extends string> {
   #hasProgressed = false
   readonly #leftOver = new Set<string>()
   readonly #inProgress = new Set<string>()
-  /** Whether members may hold names from an unfinished earlier attempt. */
+  /** Whether an interrupted attempt may have left deleted keys' names blocked on some member. */
   #mayHaveLeftOver = true
 
-  /** `nextRound` must return numbers that are unique across agreements. `pace` sets when a batch advances. */
+  /**
+   * `nextRound` supplies request ids, which must be unique across agreements. `pace` sets when a batch takes its next
+   * step.
+   */
   constructor(steps: readonly Step[], nextRound: () => number, pace: 'AtOnce' | 'AtNextTick') {
     this.#steps = steps
     this.#nextRound = nextRound
     this.#pace = pace
   }
 
-  /** Resumes paused batches, and proposes `names`, up to `IN_PROGRESS_MAX`. Call `stop` first if `others` changed. */
+  /**
+   * Resumes the batches that waited for a tick, and proposes the items in `names`, up to `IN_PROGRESS_MAX`. Starts over
+   * if a request has stalled. Call `stop` first if `others` changed.
+   */
   tick(others: readonly string[], names: Iterable<string>): void {
     if (this.#sent !== undefined && !this.#hasProgressed) this.stop()
     this.#hasProgressed = false
@@ -59,14 +68,18 @@ export class Agreement<Step extends string> {
     this.#ready.push(...this.#paused.splice(0))
     const proposed = [...pagesOf(this.#admit([this.#leftOver, names]), String)]
     this.#leftOver.clear()
-    // Send `Ask` even without names, because only its reply reports unfinished ones.
+    // Send `Ask` even with nothing to propose, because only its replies list the deleted keys that still await
+    // `Release`.
     if (this.#mayHaveLeftOver && proposed.length === 0 && this.#steps[0] === 'Ask')
       proposed.push([])
     this.#mayHaveLeftOver = false
     for (const page of proposed) this.#ready.push({ index: 0, names: page })
   }
 
-  /** Returns the next step to send, if any. The leader applies it too, and passes its result to `answered`. */
+  /**
+   * Returns the next request for all members, if one is ready. The leader applies it too, and passes its result to
+   * `answered`.
+   */
   next(): AgreedStep<Step> | undefined {
     const batch = this.#sent === undefined ? this.#ready.shift() : undefined
     if (batch === undefined) return undefined

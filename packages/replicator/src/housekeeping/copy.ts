@@ -8,17 +8,25 @@ export interface Unpruned {
 export interface Copy extends Unpruned {
   readonly writer: string
   /**
-   * The members that may have outlived the writer, and spent or taken over counter rights that this copy still shows.
+   * The members that may have outlived the process `writer`, and spent or taken over counter rights that its store
+   * still shows.
    */
   readonly survivors: readonly string[]
   /**
-   * The `survivors`, plus the members that were stopping together with the writer. Absent in copies from release 0.5.
+   * The `survivors`, plus the members that were stopping together with the process `writer`. Absent in stores from
+   * release 0.5.
    */
   readonly peers?: readonly string[]
-  /** Set if the writer stopped gracefully, with all changes stored. */
+  /** Set if the process that wrote the store stopped gracefully, with all changes stored. */
   readonly isClosed?: true | undefined
-  /** Set if a member left before the writer and was not pruned yet. That member may have restarted since. */
+  /**
+   * Set if the process that wrote the store saw another member leave, and had not begun to prune its id. That member
+   * may have restarted since, so `Succession` makes an extra check.
+   */
   readonly hasOutlived?: true | undefined
-  /** The process that restored this copy. Set only in its announcement; see `Succession`. */
+  /**
+   * The uid of the process that restored this store. Set only when that process announces this to its peers; see
+   * `Succession`.
+   */
   readonly successor?: string
 }

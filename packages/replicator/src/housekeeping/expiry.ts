@@ -52,7 +52,10 @@ export class Expiry {
     this.#usedAt.delete(name)
   }
 
-  /** Drops the times of keys that were deleted, or never arrived. With many keys, each call checks the next part. */
+  /**
+   * Drops the last-use times of keys that were deleted, or never arrived. With many keys, each call checks the next
+   * batch.
+   */
   sweep(now: number): void {
     this.#unswept ??= this.#usedAt.keys()
     for (let left = Math.max(SWEEP_KEYS, this.#usedAt.size / 10); left > 0; left--) {
@@ -71,7 +74,7 @@ export class Expiry {
       if (now - usedAt >= this.#shortestMs && this.#isDue(name, now)) yield name
   }
 
-  /** Yields the uses that still keep these keys from expiring. */
+  /** Yields the last-use times that keep these keys from expiring, as facts to send or store. */
   *facts(now: number, names: Iterable<string> = this.#usedAt.keys()): Generator<Fact> {
     if (this.#allUsedAt > -Infinity) yield { kind: 'AllUsed', at: this.#allUsedAt }
     for (const name of names) {

@@ -3,7 +3,10 @@ import type { UniqueAddress } from '@troupe/cluster'
 /** The names of the bounded counters whose rights a node grants. `true` stands for more than `NAMES_MAX`. */
 export type Granted = readonly string[] | true
 
-/** Tracks which members grant the rights of which counters, so that a leaving node can choose one as its heir. */
+/**
+ * Tracks which members grant the rights of which bounded counters, so that a leaving node can pass its rights to one of
+ * them.
+ */
 export class Granters {
   /** The counters that each other member grants, by replica id. */
   readonly announced: Map<string, Granted> = new Map()
@@ -24,8 +27,8 @@ export class Granters {
   }
 
   /**
-   * Marks the key as granted indefinitely after a `grant()` outside `grantOnDemand`, unless `NAMES_MAX` is exceeded.
-   * Returns whether `own` changed.
+   * Records that this node grants the counter's rights indefinitely, after a `grant()` outside `grantOnDemand`, unless
+   * `NAMES_MAX` is exceeded. Returns whether `own` changed.
    */
   calledGrant(name: string): boolean {
     return !this.#policies.has(name) && this.#policies.size <= NAMES_MAX && this.granting(name, 1)

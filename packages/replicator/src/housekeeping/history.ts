@@ -13,7 +13,7 @@ type Returned = Copy & { readonly fact: Fact; isOverdue?: true }
 export class History {
   /** The latest fact of each kind and name. */
   readonly #latest = new Map<string, Fact>()
-  /** The unconfirmed copies, by writer. */
+  /** The metadata of restored stores that may be outdated, by the uid of the process that wrote each. */
   readonly #copies = new Map<string, Returned>()
 
   learn(fact: Fact): void {
@@ -28,12 +28,15 @@ export class History {
     return this.#latest.get(`${kind} ${name}`)?.at
   }
 
-  /** Clears a new member's `Outlived` fact, which a peer may have sent before this node saw the join. */
+  /** Clears the record that `replica` has left, which a peer may have sent before this node saw it join. */
   joined(replica: string): void {
     this.#latest.delete(`Outlived ${replica}`)
   }
 
-  /** Removes and returns the confirmed copies. A copy is also confirmed if one of its `survivors` is still a member. */
+  /**
+   * Removes and returns the restored stores that are now confirmed as current: by the class comment's rules, or because
+   * one of their `survivors` is still a member.
+   */
   confirm(isMember: (replica: string) => boolean): readonly Copy[] {
     return this.#remove(({ writer, survivors }) => {
       const returned = survivors.flatMap((id) => this.#copies.get(id) ?? [])
@@ -45,7 +48,7 @@ export class History {
     })
   }
 
-  /** Returns the copies unconfirmed since `at`, each only once. */
+  /** Returns the stores that were restored by time `at` and may still be outdated, each only once. */
   overdue(at: number): readonly Copy[] {
     const copies = [...this.#copies.values()].filter(
       (copy) => !copy.isOverdue && copy.fact.at <= at,
@@ -55,7 +58,8 @@ export class History {
   }
 
   /**
-   * Drops facts older than `before`. Also drops and returns such unconfirmed copies, once `overdue` has listed them.
+   * Drops facts older than `before`. Also drops and returns equally old entries of `#copies`, once `overdue` has listed
+   * them.
    */
   forgetBefore(before: number): readonly Copy[] {
     for (const [id, { at }] of this.#latest) if (at < before) this.#latest.delete(id)

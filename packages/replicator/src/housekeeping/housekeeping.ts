@@ -69,7 +69,10 @@ export class Housekeeping {
   readonly #forgetting: Agreement<HousekeepingStep>
   readonly #dropping: Agreement<HousekeepingStep>
   readonly #spent: SpentIds
-  /** A hash of `expireAfterMs`. A node with different settings tracks different keys, so its handover is incomplete. */
+  /**
+   * A hash of `expireAfterMs`. A leaving node with another hash tracks different keys, so the access times that it
+   * hands over are incomplete.
+   */
   readonly #expiryId: string
   readonly #handedOver = new Set<string>()
   readonly #withoutAges = new Set<string>()
@@ -119,8 +122,8 @@ export class Housekeeping {
   // ---- uses of keys ----
 
   /**
-   * Starts tracking a new key's expiry. Later merges do not count as uses: pruning causes some, and writers can veto
-   * expiry themselves.
+   * Starts tracking a new key's expiry. Later merges do not count as uses: pruning causes some, and a node that wrote
+   * the key can veto its expiry itself.
    */
   added(entry: Entry): void {
     entry.canExpire = this.#expiry.afterMs(entry.name) < Infinity
@@ -131,7 +134,7 @@ export class Housekeeping {
     if (!entry.canExpire) return
     this.#expiry.usedNow(entry.name, this.#env.now())
     if (!this.#isLeaving) return
-    // Bypass the handover queue, because the process may exit before that is acknowledged.
+    // Send the access time directly, because this leaving process may exit before its queued messages are acknowledged.
     const ages = [ageOf({ kind: 'Used', name: entry.name, at: 0 }, 0)]
     for (const to of this.#members.others)
       if (this.#env.sharesAges(to)) this.#env.post(to, { type: 'Ages', number: 0, ages })
@@ -150,8 +153,8 @@ export class Housekeeping {
   }
 
   /**
-   * Announces which counters this node grants. Skips members with unacknowledged facts, so that announcements do not
-   * pile up.
+   * Tells peers which bounded counters' rights this node grants. Skips peers with unacknowledged housekeeping messages,
+   * so that announcements do not pile up.
    */
   announceGrants(): void {
     if (this.#uninformed.size === 0 || this.#isLeaving) return
@@ -206,14 +209,15 @@ export class Housekeeping {
     this.#store()
   }
 
-  /** Sends the housekeeping facts to `node`, once it has all this node's data. */
+  /** Sends deletion times, pruning state and other housekeeping facts to `node`, once it has all this node's data. */
   caughtUp(node: UniqueAddress): void {
     const now = this.#env.now()
-    // A peer on an earlier release does not know when departed members last used each key.
+    // A peer on an earlier release cannot report when departed members last used each key, so treat all keys as just
+    // used.
     if (!this.#env.sharesAges(node)) {
       this.#expiry.restartAll(now)
       this.#withoutAges.add(node.uid)
-      // The peer's store may have restored replica ids that were already pruned.
+      // The peer's store may have restored replica ids that were already pruned, so prune them again.
       for (const fact of this.#history.facts())
         if (fact.kind === 'Forgotten') this.#pruning.inherit(fact.name, Infinity)
     }
@@ -251,14 +255,14 @@ export class Housekeeping {
     this.#env.post(from, { type: 'AgesTaken', number })
   }
 
-  /** Loads the facts that the previous process stored. `Copy` facts wait until `recovered`. */
+  /** Loads the housekeeping facts from the store's header. Those of kind `Copy` are applied later, in `recovered`. */
   loaded(header: Header | undefined): void {
     if (header === undefined) return this.#store()
     const now = this.#env.now()
     const awayMs = Math.max(0, this.#env.wallMs() - (header.notedAt ?? Infinity))
     this.#copy.loaded(header)
-    // Count downtime only towards the age of `Inactive` facts. That is safe because `RemovalMemory` must also allow
-    // their pruning.
+    // Count the downtime only towards how long departed replicas have been inactive. That is safe because
+    // `RemovalMemory` must also allow dropping their ids.
     for (const age of header.ages ?? [])
       if (age.kind !== 'Copy')
         this.#learn(factOf(age, age.kind === 'Inactive' ? now - awayMs : now))
@@ -266,8 +270,8 @@ export class Housekeeping {
   }
 
   /**
-   * Returns how many milliseconds the cluster has run without the store's writer, if at all. Call after the initial
-   * sync.
+   * Returns how many milliseconds the cluster has run without the store's previous process. If it has not, and no
+   * access times were stored, treats all keys as just used. Call after the initial sync.
    */
   rejoined({ replica, writer = replica, ages = [] }: Header): number | undefined {
     const outlivedAt = this.#history.timeOf('Outlived', writer)
@@ -277,7 +281,10 @@ export class Housekeeping {
     return outlivedMs
   }
 
-  /** Shares the stored facts after recovery. `isRestored` is false if the store was discarded as too old. */
+  /**
+   * Applies the store's `Copy` facts after recovery, and sends `#history` to the peers. `isRestored` is false if the
+   * store was discarded as too old.
+   */
   recovered({ replica, writer = replica }: Header, isRestored: boolean): void {
     const now = this.#env.now()
     const copies = this.#copy.recovered(now)
@@ -299,8 +306,8 @@ export class Housekeeping {
   }
 
   /**
-   * Whether `node` has acknowledged which store this process restored. False for earlier releases, which neither
-   * receive that nor report their uptime.
+   * Whether `node` has acknowledged the message that names the store this process restored. False for earlier releases,
+   * which neither receive that message nor report their uptime.
    */
   readonly #hasAnnouncement = (node: UniqueAddress): boolean =>
     this.#env.sharesAges(node) &&
@@ -355,7 +362,10 @@ export class Housekeeping {
     })
   }
 
-  /** Applies a fact. `from` is undefined if it comes from this node or its store. */
+  /**
+   * Passes a housekeeping fact to the component that tracks it. `from` is undefined if it comes from this node or its
+   * store.
+   */
   #learn(fact: Fact, from?: UniqueAddress): void {
     const ageMs = this.#env.now() - fact.at
     switch (fact.kind) {
@@ -397,8 +407,8 @@ export class Housekeeping {
   }
 
   /**
-   * Yields the cluster's start time. Also lists current members as `Outlived`, in case they depart before the receiver
-   * sees them.
+   * Yields the cluster's start time. Also reports current peers as gone (`Outlived`), in case they depart before the
+   * receiver sees them. The receiver ignores that for members that it knows.
    */
   *#running(now: number): Generator<Fact> {
     if (this.#takeover.runningSince === Infinity) return
@@ -443,8 +453,8 @@ export class Housekeeping {
   }
 
   /**
-   * Warns of counter rights stranded in unconfirmed stored copies. Prunes their counts once any newer copy would be too
-   * old to restore.
+   * Warns of counter rights that are withheld because a restored store may be outdated. After `tombstoneMs`, when no
+   * newer store can return, schedules its departed replicas for pruning, except from bounded counters.
    */
   #reviewCopies(now: number): void {
     const { pruneAfterMs, tombstoneMs } = this.#env.settings
@@ -527,7 +537,7 @@ export class Housekeeping {
     }
   }
 
-  /** Applies a step from the leader, and replies with the result. */
+  /** Applies a garbage collection step, normally from the leader, and replies with the items that this node refuses. */
   stepReceived(from: UniqueAddress, step: Step): void {
     const taken = this.#take(step)
     const { refused } = taken
@@ -578,7 +588,7 @@ export class Housekeeping {
     return { round, refused, leftOver }
   }
 
-  /** Applies the step to one name. Returns false if this node refuses. */
+  /** Applies a garbage collection step to the key or departed replica `name`. Returns false if this node refuses. */
   #goesAlong(step: JudgedStep, name: string, now: number): boolean {
     const entry = this.#table.find(name)
     const isIdle =
@@ -586,8 +596,8 @@ export class Housekeeping {
         ? this.#pruning.isInactiveSince(name, now - this.#inactiveMinMs)
         : entry !== undefined && this.#expiry.isIdle(entry, now)
     const verdict = verdictOn(step, entry, isIdle, this.#members.isComplete)
-    // Do this already at `Idle`: a write between `Idle` and `Expire` is replicated before this node can refuse the
-    // expiry.
+    // Protect a counter's restored totals already at `Idle`: a write before `Expire` is replicated before this node can
+    // refuse the expiry.
     if (step === 'Idle' && isIdle) entry?.life?.keptAlive()
     if (verdict === 'Expire') {
       this.#table.expire(entry as Entry)
@@ -611,7 +621,9 @@ export class Housekeeping {
     return Math.max(this.#env.settings.tombstoneMs, wallMs - this.#removals.forgottenBefore(wallMs))
   }
 
-  /** Yields the names awaiting `Release`, and the deletions old enough to drop. */
+  /**
+   * Yields the deleted keys whose names are not reusable yet, if their tombstones are dropped or old enough to drop.
+   */
   *#retirable(now: number): Generator<string> {
     yield* this.#table.retired
     for (const { name, changedAt } of this.#table.deleted) {

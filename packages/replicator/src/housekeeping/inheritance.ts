@@ -6,11 +6,11 @@ import { ageOf, type Fact, nameOf, pagesOf } from './ages.ts'
 interface Outbox {
   readonly to: UniqueAddress
   readonly pages: Fact[][]
-  /** The number of the first page, which is the only one in flight. */
+  /** The message number of `pages[0]`, the only batch in flight. */
   number: number
 }
 
-/** Delivers facts to other members in order, and repeats each page until it is acknowledged. */
+/** Delivers housekeeping facts to other members in ordered batches, and resends each until it is acknowledged. */
 export class Inheritance {
   readonly #env: Environment
   readonly #outboxes = new Map<string, Outbox>()

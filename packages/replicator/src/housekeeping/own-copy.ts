@@ -2,7 +2,7 @@ import type { Header, HeaderNotes } from '../durable/durable-record.ts'
 import { ageOf, type Fact, factOf } from './ages.ts'
 import type { Unpruned } from './copy.ts'
 
-/** Builds the notes in this node's store header, from which the next process decides whether the data is current. */
+/** Builds the metadata in this node's store header, from which the next process decides whether the data is current. */
 export class OwnCopy {
   /** The members that may outlive this process. */
   readonly survivors: Set<string> = new Set()
@@ -15,7 +15,7 @@ export class OwnCopy {
    * then.
    */
   unsent: Set<string> | undefined
-  /** The previous process's notes, which stay in the header until recovery ends. */
+  /** The previous process's metadata, which stays in the store's header until recovery ends. */
   #loaded: HeaderNotes | undefined
 
   loaded({ replica, writer = replica, unsent, ages = [] }: Header): void {
@@ -25,7 +25,7 @@ export class OwnCopy {
     this.#loaded = { writer, unsent, ages: all.filter(({ kind }) => kind !== 'HandedOver') }
   }
 
-  /** Ends recovery, and returns the loaded header's `Copy` facts. */
+  /** Stops preserving the previous process's header, and returns its `Copy` facts. */
   recovered(now: number): readonly Fact[] {
     const ages = this.#loaded?.ages ?? []
     this.#loaded = undefined
@@ -41,7 +41,8 @@ export class OwnCopy {
   }
 
   /**
-   * Builds the header's notes, truncated so that the `Copy` fits in one message. `unpruned` includes current members.
+   * Builds the store header's metadata. Truncates the replica lists so that they fit in one message. `unpruned`
+   * includes current members.
    */
   notes(writer: string, unpruned: Unpruned, facts: Fact[], now: number, wall: number): HeaderNotes {
     const departed = [writer, ...unpruned.departed].slice(0, 2_000)

@@ -39,8 +39,8 @@ export class PrunedValues {
   }
 
   /**
-   * Moves departed replicas' counts and rights to this node, then transfers the rights to any `heirs`. `isCompact`
-   * selects the CRDTs' `takeOver` instead of `prune`.
+   * Moves departed replicas' counts and rights to this node. If `heirs` maps a replica to a member, passes its rights
+   * on to that member. `isCompact` selects the CRDTs' `takeOver` instead of `prune`.
    */
   takeOver(departed: ActiveReplicas, heirs: ReadonlyMap<string, string>, isCompact: boolean): void {
     const { uid } = this.#env.self
@@ -73,8 +73,8 @@ export class PrunedValues {
   giveRightsTo(heirs: readonly UniqueAddress[], granters: Granters): void {
     for (const entry of this.#table.entries) {
       if (rightsIn(entry) === 0) continue
-      // Skip heirs on earlier releases for durable keys: without `returnSurplus`, a transfer restored late could
-      // duplicate rights.
+      // Do not give a durable counter's rights to nodes on earlier releases: they lack `returnSurplus`, so a transfer
+      // restored late could duplicate rights.
       const isDurable = this.#durable?.isDurable(entry.name) === true
       const safe = heirs.filter((node) => !isDurable || this.#env.sharesAges(node))
       const heir = granters.heirOf(entry.name, safe)
@@ -83,9 +83,9 @@ export class PrunedValues {
   }
 
   /**
-   * Gives back duplicated rights before they can be spent, after a merge has raised this node's rights from `before`.
-   * An overdrawn former member indicates that its transfer was restored from a store after the same rights were taken
-   * over.
+   * Gives back duplicated rights before they can be spent, after a merge has raised this node's rights from `before`. A
+   * former member with negative rights indicates duplicates: its transfer was restored from a store after another node
+   * had taken over the same rights.
    */
   returnSurplus(entry: Entry, before: number, isMember: (replica: string) => boolean): void {
     for (const [giver, amount] of (entry.value as BoundedCounter).overdrafts())

@@ -2,7 +2,7 @@ import { BoundedCounter } from '@troupe/crdt'
 import type { Fact } from './ages.ts'
 import type { Unpruned } from './copy.ts'
 
-/** The active replicas (see `Crdt.activeReplicas`) of each type of value that can be pruned. */
+/** The replicas that still have counts, rights or live elements, by CRDT type name. */
 export type ActiveReplicas = ReadonlyMap<string, ReadonlySet<string>>
 
 /**
@@ -22,7 +22,7 @@ export class Pruning {
   /** The member that called `retire` for each replica, kept until the replica's rights are transferred. */
   readonly heirs: Map<string, string> = new Map()
 
-  /** `dropped` is called for each record evicted beyond `RECORDS_MAX`. */
+  /** `dropped` is called whenever a departed replica's record is evicted to stay within `RECORDS_MAX`. */
   constructor(pruneAfterMs: number, dropped: () => void) {
     this.#pruneAfterMs = pruneAfterMs
     this.#dropped = dropped
@@ -32,7 +32,10 @@ export class Pruning {
     this.#set(this.#waitedMs, replica, Math.max(this.#waitedMs.get(replica) ?? 0, waitedMs))
   }
 
-  /** Marks `replica` as departed. Its rights go to the first `heir` that is still a member. */
+  /**
+   * Marks `replica` as departed, unless it is a member. Its counter rights will go to `heir`, unless an earlier call
+   * named a current member.
+   */
   retired(replica: string, heir: string, isMember: (replica: string) => boolean): void {
     if (isMember(replica)) return
     this.departed(replica)
@@ -58,7 +61,10 @@ export class Pruning {
     return this.#inactiveAt.size > 0 || Math.max(...this.#waitedMs.values()) >= this.#pruneAfterMs
   }
 
-  /** Applies the result of scanning all values. Returns whether the pruning state changed. */
+  /**
+   * Updates which departed replicas each CRDT type still depends on, from a scan of all values. Returns whether
+   * anything changed.
+   */
   scanned(active: ActiveReplicas, now: number): boolean {
     let hasChanged = false
     for (const [replica, ms] of this.#waitedMs) {
@@ -122,7 +128,7 @@ export class Pruning {
   }
 }
 
-/** Groups the remnants' replica ids by CRDT type. */
+/** Decodes pairs of CRDT type and departed replica, and groups the replica ids by type. */
 export function replicasByType(remnants: readonly string[]): ActiveReplicas {
   const byType = new Map<string, Set<string>>()
   for (const [type, replica] of remnants.map(partsOf))
@@ -150,6 +156,6 @@ function partsOf(remnant: string): readonly [type: string, replica: string] {
   return JSON.parse(remnant) as [string, string]
 }
 
-/** The only CRDT type in which a takeover based on stale data is unsafe. */
+/** The only CRDT type in which taking over a departed replica's share from stale data is unsafe. */
 export const RIGHTS: string = BoundedCounter.typeName
 const RECORDS_MAX = 10_000

@@ -39,11 +39,14 @@ export class RemovalMemory {
     this.#inherited = Math.max(this.#inherited, forgottenBefore)
   }
 
-  /** Calls `inherit` for a store whose writer was last alive at `aliveAt`. */
+  /** Records that a loaded store may lack tombstones from more than `tombstoneMs` before `aliveAt`. */
   inheritFromStore(aliveAt: number): void {
     this.inherit(Math.max(0, aliveAt - this.tombstoneMs))
   }
 }
 
-/** The number of steps in `tombstoneMs`. Digests exclude a tombstone at least one step before it is dropped. */
+/**
+ * How often `comparedSince` advances per `tombstoneMs`. Digests exclude a tombstone at least one such interval before
+ * it is dropped.
+ */
 const STEPS = 24

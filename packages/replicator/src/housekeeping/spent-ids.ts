@@ -36,7 +36,7 @@ export class SpentIds {
     this.#stores = `stores ${formatDigest(hashName(settings.durable?.keys.toSorted().join('\n') ?? ''))}`
   }
 
-  /** Yields the facts that peers need to decide whether dropping ids is safe. */
+  /** Yields the facts that peers need to decide whether dropping departed replicas' ids is safe. */
   *facts(now: number): Generator<Fact> {
     yield { kind: 'Ids', name: this.#stores, at: now }
     if (this.#hasCopied) yield { kind: 'Ids', name: 'merged', at: now }
@@ -49,7 +49,10 @@ export class SpentIds {
     if (name === 'other left') this.#otherLeftAt = Math.max(this.#otherLeftAt, at)
   }
 
-  /** Records that the application encoded or merged a state. Returns true the first time. */
+  /**
+   * Records that the application encoded or merged a CRDT state itself, which makes dropping ids unsafe. Returns true
+   * the first time.
+   */
   programCopied(): boolean {
     return !this.#hasCopied && (this.#hasCopied = true)
   }
@@ -78,7 +81,10 @@ export class SpentIds {
     }
   }
 
-  /** Whether this node holds nothing that could restore an addition for the replica and key encoded in `name`. */
+  /**
+   * Whether this node can drop a replica's id from a key, because nothing here could restore that replica's additions.
+   * `name` encodes both.
+   */
   isSpent(name: string, now: number): boolean {
     if (this.#hasCopied || this.#mayHaveCopy(now)) return false
     const [id, key] = partsOf(name)

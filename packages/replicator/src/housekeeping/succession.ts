@@ -21,7 +21,7 @@ export class Succession {
   /** Set by a launcher that has terminated the store's previous process. */
   isPredecessorGone = false
   isHeaderReplaced = false
-  /** The copies that members have announced, by writer. */
+  /** The metadata of the stores that other members have restored, by the uid of the process that wrote each. */
   readonly #announced = new Map<string, Copy>()
 
   announced(copy: Copy): void {
@@ -32,7 +32,7 @@ export class Succession {
     return this.own?.peers !== undefined && (this.own.isClosed ?? this.isPredecessorGone)
   }
 
-  /** The replica whose rights this process may take. */
+  /** The uid of the store's previous process, if its counter rights are safe to take over. */
   get predecessor(): string | undefined {
     if (this.own === undefined || !this.hasPredecessorEnded || !this.isHeaderReplaced) return
     const { writer, departed: known, hasOutlived } = this.own

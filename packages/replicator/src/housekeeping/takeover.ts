@@ -26,20 +26,20 @@ export class Takeover {
     return now - this.#settledSince >= SETTLE_MS && now - this.runningSince >= pruneAfterMs
   }
 
-  /** Whether the cluster started so recently that no leader can be near a takeover. */
+  /** Whether the cluster started so recently that no leader can be about to take over departed replicas' rights. */
   isEarly(now: number, pruneAfterMs: number): boolean {
     return now - this.runningSince < Math.max(pruneAfterMs, SETTLE_MS) / 2
   }
 
   /**
-   * Starts a roll call: all `members` must reply before the takeover. Without it, a partitioned leader could store a
-   * takeover that the next leader repeats.
+   * Starts a roll call: all `members` must reply before the leader takes over counts and rights. Otherwise a
+   * partitioned leader could store a takeover that the next leader repeats.
    */
   callRoll(round: number, members: Iterable<string>): void {
     this.#rollCall = { round, awaited: new Set(members) }
   }
 
-  /** Records a reply. Returns true if it completes the roll call. */
+  /** Records a member's reply to the request with id `round`. Returns true if it was the last one awaited. */
   replied(member: string, round: number): boolean {
     if (round !== this.#rollCall?.round) return false
     this.#rollCall.awaited.delete(member)

@@ -1,11 +1,12 @@
 import type { HousekeepingStep } from '../protocol.ts'
 
-/** The steps that `verdictOn` decides. */
+/** The garbage collection steps that a member accepts or refuses through `verdictOn`. */
 export type JudgedStep = Exclude<HousekeepingStep, 'Forget' | 'Forgotten' | 'Spent' | 'Drop'>
 
 /**
- * Decides this member's response to a step for one name. `isIdle` means the key or departed replica has been unused
- * long enough.
+ * Decides whether this member refuses, accepts or executes the leader's proposal to expire a key, clean up a deleted
+ * key, or forget a departed replica. `isIdle` means that the key or replica has been unused long enough. `isComplete`
+ * means that the initial sync has finished.
  */
 export function verdictOn(
   step: JudgedStep,

@@ -117,7 +117,10 @@ export interface QuorumPlan {
   /** How many peers are contacted initially. */
   readonly atOnce: number
   readonly timeoutMs: number
-  /** Delays success while true. Set for majorities, because a partitioned majority may have been evicted. */
+  /**
+   * Delays success while true. Set for majorities, because this node may be cut off and evicted, or a read may need
+   * extra replies after an eviction.
+   */
   readonly mustWait?: ((replies: number) => boolean) | undefined
   /** Sends the request to one node. `attempt` starts at 1. */
   readonly ask: (node: string, attempt: number) => void

@@ -23,8 +23,8 @@ export type NameIn<View> = unknown extends View
       : string
 
 /**
- * Lists the entries changed after change number `since`; none for a deleted value. Entries only in `before`, a
- * previously shown preview, count as removed.
+ * Lists the entries changed after change number `since`; none for a deleted value. Entries only in `before`, a stored
+ * value that listeners saw during recovery, count as removed.
  */
 export function changedNames(value: Crdt | undefined, since: number, before?: Crdt): ChangedNames {
   return new ChangesOf(value, since, before)

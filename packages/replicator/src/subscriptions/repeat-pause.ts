@@ -19,5 +19,8 @@ export class RepeatPause {
 }
 
 const PAUSE_MAX_MS = 60_000
-/** A restart this long after resending the value has another cause, or is slow enough to need no delay. */
+/**
+ * If a subscriber survives this long after the value is resent, its failure count resets: it failed for another reason,
+ * or slowly enough to need no delay.
+ */
 const SURVIVED_MS = 1_000

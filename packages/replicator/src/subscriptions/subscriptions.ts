@@ -18,7 +18,7 @@ export type Hear = (heard: Heard) => unknown
  * Finding prefix listeners takes one lookup per distinct prefix length, regardless of the number of keys or listeners.
  */
 export class Subscriptions {
-  /** True while a listener is called with one of `#previews`. */
+  /** True while a listener is called with the stored value of a key that is not restored yet. */
   isPreviewing = false
   readonly #byName = new Map<string, Set<Hear>>()
   readonly #byPrefix = new Map<string, Set<Hear>>()
@@ -72,7 +72,10 @@ export class Subscriptions {
     for (const hear of listeners) this.tell(hear, heardOf(entry, 0))
   }
 
-  /** Ends all previews, and reports the keys that were not restored as expired. */
+  /**
+   * Forgets the stored values shown to listeners during recovery, and reports the keys that were not restored as
+   * expired.
+   */
   endPreviews(isInTable: (name: string) => boolean): void {
     if (this.#previews.size > 0) this.flush()
     for (const [name, entry] of this.#previews) {
