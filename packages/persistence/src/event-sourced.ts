@@ -94,7 +94,7 @@ function recipe<Command, Event, State>(
         ahead?.page.catch(() => {})
         const page = await reading
         for (const event of page) {
-          // After a deletion, the first event need not have revision 1. It still precedes the snapshot.
+          // After a deletion, the first event's revision can be above 1, but not above the snapshot's.
           if (isDiscarded && event.revision > (readUpTo === 0 ? snapshot.revision : readUpTo + 1))
             throw missingEvents()
           state = onEvent(state, eventCodec.decode(event))

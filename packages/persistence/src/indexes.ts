@@ -75,8 +75,9 @@ export interface IndexStore {
   /** Returns the current backfill round of each index. */
   rounds(): Promise<readonly IndexRound[]>
   /**
-   * Starts a backfill round unless one exists. Every write either precedes the round or can cancel it. A lock timeout
-   * can leave the round unstarted, so check `rounds`.
+   * Starts a round of indexing the existing entities, unless the index has one. A write that makes an entity unindexed
+   * either commits before the round starts, or cancels it. A lock timeout can leave the round unstarted, so check
+   * `rounds`.
    */
   begin(index: string): Promise<void>
   /** Scans up to `limit` entities of the index's type after the id `after` (initially `''`) for unindexed ones. */

@@ -79,7 +79,10 @@ export interface PersistentOptions<in out Command, in out State> {
    * unchanged, and the refusal is always counted and logged. Default: an ask fails with NOT_ENCODABLE.
    */
   readonly onRefused?: (state: State, command: Command, reason: string) => void
-  /** The maximum number of queued commands. Excess commands become dead letters (MailboxFull). Default 4,096. */
+  /**
+   * The maximum number of queued commands, unless the actor already has a `mailboxCapacity`. Excess commands become
+   * dead letters (MailboxFull). Default 4,096.
+   */
   readonly commandsMax?: number
   /**
    * Handles further commands while a write is in flight, and stores their changes in one write. Default false.

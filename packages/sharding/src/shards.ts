@@ -116,8 +116,8 @@ export class StartedShards<M> implements Shards<M> {
     phaseTimeouts.set(cluster, phaseMs)
     coordinatedShutdown.phaseTimeout(PHASE, phaseMs)
     coordinatedShutdown.addTask(PHASE, `hand over ${type.name}`, async () => {
-      // The phase waits beyond its timeout for entities' resources to close, and must then also wait for their messages
-      // to move.
+      // While entities' resources are closing, the shutdown phase `PHASE` runs past its timeout. `onDelay` extends it
+      // until their messages have moved too.
       let endDelay: (() => void) | undefined
       const onDelay = (): void => void (endDelay = delayShutdown(coordinatedShutdown))
       try {

@@ -23,7 +23,9 @@ export interface StillTime {
 export class AwaitedAsks {
   readonly #time: StillTime
   #isLooking = false
-  /** The timers of the test's replicator calls, until reported as stuck. */
+  /**
+   * The timeout timers of replicator calls that the test made. A timer is removed when its call is reported as stuck.
+   */
   readonly #waits = new WeakSet<TimerTask>()
 
   constructor(time: StillTime) {

@@ -9,7 +9,8 @@ import { readReplicaId } from './stamp-wire.ts'
 import { type Transfer, Transfers } from './transfers.ts'
 
 /**
- * Decides whether a total predates its key's re-creation. `taker` is the other replica in a transfer or request, or ''.
+ * Decides whether the counts of replica `writer` date from before the counter's key was deleted or expired. For a
+ * transfer or a request for rights, `taker` is the other replica involved; otherwise it is ''.
  */
 export type IsOld = (writer: string, taker: string) => boolean
 

@@ -274,7 +274,8 @@ export class Coordinator {
     // Delay allocating all shards while a new cluster forms, or its first node would get every one.
     const isEarly = this.#isNewCluster && this.#regions.isForming && now < this.#start.opensAt
     if (this.#start.hostsAll && !isEarly) effects.push(...this.#allocateAll())
-    // Store that these shards have no owner, or a successor that missed the removal would wait again.
+    // Store that the stopped nodes' shards have no owner. Otherwise a later coordinator that missed those nodes'
+    // removal would wait again for their entities to stop.
     for (const shard of ended) {
       if (this.#homes.isTaken(shard)) continue
       effects.push(...this.#homes.store(shard, { home: undefined, isRunning: false }))

@@ -18,7 +18,9 @@ export class Slot {
 
 /** A linked list of entities, ordered by last use. All operations take constant time. */
 export class RecencyList {
-  /** The message count of this list's entities, for `LeastFrequentlyUsed`. */
+  /**
+   * The number of messages that each entity in this list has received. `LeastFrequentlyUsed` keeps one list per count.
+   */
   readonly rank: number
   #newest: Slot | undefined
   #oldest: Slot | undefined

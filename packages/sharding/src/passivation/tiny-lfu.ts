@@ -5,10 +5,11 @@ import { type HasWork, preferIdle, RecencyList, type Slot } from './recency-list
 /**
  * Passivates entities with few recent messages, with some room reserved for new entities.
  *
- * New entities enter an LRU window. When it overflows, its oldest entity competes with the main area's least recently
- * used one. If just one has pending work, it stays; otherwise the more frequently used one does, so a scan cannot
- * displace popular entities. In the main area, another use promotes an entity from probation to the protected segment,
- * which is evicted last. Hill climbing continuously adapts the window's size to the workload.
+ * New entities enter an LRU window, which overflows into the probation segment. Another use promotes an entity from
+ * there to the protected segment. At capacity, the entity leaving the window competes with one of the least recently
+ * used on probation (or, if there is none, in the protected segment), preferably an idle one. If just one has pending
+ * work, it stays; otherwise the more frequently used one does, so a scan cannot displace popular entities. Hill
+ * climbing continuously adapts the window's size to the workload.
  *
  * Source: W-TinyLFU (Einziger, Friedman, Manes, 2017) with hill climbing (Einziger, Eytan, Friedman, Manes, 2018).
  */

@@ -52,7 +52,7 @@ export class MessageLog {
   now: () => number
   /** Called for unsupervised exceptions and unserializable messages. */
   onMistake: ((actor: string, error: unknown, isRetry?: boolean) => void) | undefined
-  /** Called for log lines that report an app's mistake. */
+  /** Called for each mistake of the app that is logged, or found by `MessageChecks`. */
   onWarning: ((mistake: Mistake) => void) | undefined
   /** Called with the warnings of `warnOfEmptyCheck`. */
   onEmptyCheck: ((text: string) => void) | undefined

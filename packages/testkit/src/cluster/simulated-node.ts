@@ -31,7 +31,7 @@ export interface SimulatedNodeOptions {
    * running. Default: the first ten nodes, in order.
    */
   readonly seedNodes?: (node: SimulatedNode) => Promise<readonly string[]>
-  /** Sets up a node at every start and restart, before it becomes a member. */
+  /** Sets up a node at every start and restart. The node joins concurrently, without waiting for this function. */
   readonly start?: (node: SimulatedNode) => unknown
   /** Creates a node's logger. By default, logs go into the trace. */
   readonly logger?: (node: SimulatedNode) => Logger

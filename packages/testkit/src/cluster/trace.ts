@@ -34,12 +34,12 @@ export class Trace {
     return this.#count
   }
 
-  /** Returns the last `count` lines, oldest first. Empty unless `isKept`. */
+  /** Returns the last `count` lines (all for 0), oldest first. Empty unless `isKept`. */
   lines(count: number = Infinity): readonly string[] {
     return this.#lines.slice(-count)
   }
 
-  /** Returns the last `count` lines, excluding network frames. */
+  /** Returns the last `count` lines (all for 0), excluding network frames. */
   events(count: number = Infinity): readonly string[] {
     return this.#events.slice(-count)
   }
