@@ -2,24 +2,18 @@
 // Members that say enough by themselves need no sentence: the tag of a message or strategy
 // (`type: 'Restart'`), the name of an error class, the fields of a message whose meaning is documented,
 // and those of an object type written inside a documented type. And types that a public declaration
-// mentions must be exported, so that they have a page of their own; none is `any`. Entries are shown by
-// the name by which they are imported.
+// mentions must be exported, so that they have a page of their own; none is `any`.
 import { Converter, ReferenceType, ReflectionKind } from 'typedoc'
 
 /** Parts of unions and base types, shown where they are used; and what only the runtime hands over. `typeof` needs no page. */
 const NOT_EXPORTED = new Set(
-  `ByteReader ByteWriter Checked ClassOf Codec FindCommand Lasting Machine Matching NetworkHost Numbered PlatformHost
+  `Checked ClassOf FindCommand Lasting Machine Matching NetworkHost Numbered Order PlatformHost
   PostgresPool RegistrationCommand Remoting ReplyTo SimulatedPlatform SubscriptionCommand Timeout Trace TypedState Widened`.split(
     /\s+/,
   ),
 )
 
 export function load(app) {
-  app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
-    for (const entry of project.getChildrenByKind(ReflectionKind.Module)) {
-      entry.name = `@troupe/${entry.name.replace('/src', '')}`
-    }
-  })
   app.converter.on(Converter.EVENT_END, ({ project }) => {
     const members = project.getReflectionsByKind(ReflectionKind.Property)
     const clear = members.filter(
@@ -33,8 +27,6 @@ export function load(app) {
       if (
         (name === 'any' &&
           /\.(MethodTable|QueryTable|TypedBySchemas|messages|intercept|diagram)\./.test(owner)) ||
-        // `troupe/edge` exports these, and is described in the manual only.
-        (name.startsWith('Edge') && owner.includes('.TestEdge')) ||
         NOT_EXPORTED.has(name)
       )
         continue
@@ -54,6 +46,7 @@ function isPartOfDocumented(member) {
     return false
   }
   while (owner.kindOf(ReflectionKind.TypeLiteral)) owner = owner.parent
+  if (owner.kindOf(ReflectionKind.TypeParameter)) owner = owner.parent
   return owner.hasComment()
 }
 

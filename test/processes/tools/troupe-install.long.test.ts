@@ -42,6 +42,31 @@ afterAll(() => rmSync(scratch, { recursive: true, force: true }))
 
 it('works on other versions of Node.js', () => expectToWork(shop, otherNodes))
 
+it('has an API reference with each entry point and its exports, under the name that imports it', async () => {
+  const folder = project(join(scratch, 'reference'))
+  const read = (file: string) => JSON.parse(readFileSync(join(folder, file), 'utf8'))
+  await succeed(folder, [...INSTALL, tarball, 'vitest@4', '@opentelemetry/api@1'])
+  const outputs = ['--json', join(folder, 'api.json'), '--out', join(folder, 'html')]
+  await succeed(root, ['npm', 'run', 'docs', '--', ...outputs])
+  const modules: { name: string; children: { name: string }[] }[] = read('api.json').children
+  const entries = Object.keys(read('node_modules/troupe/package.json').exports)
+    .filter((entry) => entry !== './package.json')
+    .map((entry) => `troupe${entry.slice(1)}`)
+
+  expect(modules.map(({ name }) => name).sort()).toEqual(entries.sort())
+  expect(JSON.stringify(modules).match(/`@troupe\/[^`]*/g)).toBeNull()
+
+  const script = `for (const entry of process.argv.slice(1))
+    for (const name of Object.keys(await import(entry))) console.log(entry, name)`
+  const exported = await succeed(folder, ['node', '--input-type=module', '-e', script, ...entries])
+  const documented = new Set(
+    modules.flatMap((entry) => entry.children.map(({ name }) => `${entry.name} ${name}`)),
+  )
+
+  expect(exported).toContain('troupe/edge openEdge')
+  expect(exported.split('\n').filter((line) => !documented.has(line))).toEqual([])
+})
+
 it('creates each example with its packages, and its type check and SQL test pass', async () => {
   const programs = postgresPrograms()
   const server = programs === undefined ? undefined : await startPostgres(programs)

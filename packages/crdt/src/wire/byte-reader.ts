@@ -15,10 +15,12 @@ export class ByteReader {
     this.#bytes = bytes
   }
 
+  /** The number of unread bytes. */
   get remaining(): number {
     return this.#bytes.length - this.#position
   }
 
+  /** The offset of the next byte in the input. */
   get position(): number {
     return this.#position
   }
@@ -29,6 +31,7 @@ export class ByteReader {
     return (this.#dataView ??= new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength))
   }
 
+  /** Reads a variable-length integer from 0 to `max`. */
   uint(max: number = Number.MAX_SAFE_INTEGER): number {
     const bytes = this.#bytes
     let at = this.#position
@@ -49,11 +52,13 @@ export class ByteReader {
     return value
   }
 
+  /** Reads a signed, zigzag-encoded integer. */
   int(): number {
     const value = this.uint()
     return value % 2 === 0 ? value / 2 : -(value + 1) / 2
   }
 
+  /** Reads one byte, from 0 to 255. */
   byte(): number {
     const byte = this.#bytes[this.#position]
     if (byte === undefined) throw cutOff()
@@ -61,6 +66,7 @@ export class ByteReader {
     return byte
   }
 
+  /** Reads a 64-bit float, which may be NaN or infinite. */
   float(): number {
     if (this.remaining < 8) throw cutOff()
     const value = this.dataView.getFloat64(this.#position)

@@ -65,6 +65,7 @@ export class ByteWriter {
     this.#buffer[this.#length++] = value
   }
 
+  /** Writes a 64-bit float, in big-endian order. */
   float(value: number): void {
     if (this.#length + 8 > this.#buffer.length) this.#grow(8)
     this.dataView.setFloat64(this.#length, value)

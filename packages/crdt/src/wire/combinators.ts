@@ -35,6 +35,7 @@ export function float(): Codec<number> {
   }
 }
 
+/** Encodes a string of up to `maxBytes` bytes of UTF-8. */
 export function string(bounds: { readonly maxBytes: number }): Codec<string> {
   const { maxBytes } = bounds
   return {
@@ -52,6 +53,7 @@ export function string(bounds: { readonly maxBytes: number }): Codec<string> {
   }
 }
 
+/** Encodes up to `maxBytes` bytes. Decoding returns a copy. */
 export function bytes(bounds: { readonly maxBytes: number }): Codec<Uint8Array> {
   const { maxBytes } = bounds
   return {

@@ -12,6 +12,7 @@ import {
 } from './object-names.ts'
 import { malformed, notEncodable } from './wire-error.ts'
 
+/** The limits of the codec that {@link value} creates. */
 export interface ValueBounds {
   /** The maximum encoded size of one value, including nested data. */
   readonly bytesMax: number

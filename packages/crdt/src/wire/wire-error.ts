@@ -7,6 +7,7 @@ export type WireErrorCode = 'MALFORMED' | 'NOT_ENCODABLE'
 /** The only error that encoding and decoding throw. */
 export class WireError extends Error {
   override readonly name = 'WireError'
+  /** Whether the received bytes or the local value were invalid. */
   readonly code: WireErrorCode
 
   constructor(code: WireErrorCode, message: string) {
