@@ -78,19 +78,21 @@ describe('entity-api.md', () => {
 })
 
 it('metrics.md has every metric with its help text', () => {
-  const metrics = sources.flatMap(({ text }) => [
-    ...text.matchAll(/\[\s*'([a-z_]+)',\s*'([^'\n]+\.)',/g),
-  ])
-  const ofApps = sourcesIn(['apps']).flatMap(({ text }) => [
-    ...text.matchAll(/'(ad_\w+)',\s*['"](.+?\.)['"],/g),
-  ])
+  const metrics = sources.flatMap(({ text }) => metricsIn(text))
+  const ofApps = sourcesIn(['apps']).flatMap(({ text }) => metricsIn(text, /'(ad_\w+)'/))
 
   expect(new Map(rowsOf(page('metrics')).map(([name, , help]) => [name, help]))).toEqual(
-    new Map([
-      ...metrics.map(([, name, help]) => [`troupe_${name}`, help] as const),
-      ...ofApps.map(([, name, help]) => [name, help] as const),
-    ]),
+    new Map([...metrics.map(([name, help]) => [`troupe_${name}`, help] as const), ...ofApps]),
   )
+})
+
+it.each([
+  [`'Open links.'`, 'Open links.'],
+  [`"This node's links."`, "This node's links."],
+  [String.raw`'This node\'s "open" links.'`, `This node's "open" links.`],
+  ["`This node's links.`", "This node's links."],
+])('finds a metric whose help text is %s', (literal, help) => {
+  expect(metricsIn(`['links', ${literal}, read]`)).toEqual([['links', help]])
 })
 
 it('commands.md has every command, and every flag with its variable and default', () => {
@@ -121,6 +123,14 @@ it('commands.md has every command, and every flag with its variable and default'
     main.match(/(?<=(?:command|remote)\(')\w+/g),
   )
 })
+
+/** Finds each name that is followed by a sentence, in any kind of quotes. */
+function metricsIn(text: string, start = /\[\s*'([a-z\d_]+)'/): [name: string, help: string][] {
+  const sentence = /,\s*(?<quote>['"`])((?:\\.|(?!\k<quote>)[^\\\n])+\.)\k<quote>,/
+  return [...text.matchAll(new RegExp(start.source + sentence.source, 'g'))].map(
+    ([, name = '', , help = '']) => [name, help.replaceAll(/\\(.)/g, '$1')],
+  )
+}
 
 function page(name: string): string {
   return readFileSync(join(root, `docs/reference/${name}.md`), 'utf8')
