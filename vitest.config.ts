@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
+import { relative, sep } from 'node:path'
 import { defineConfig } from 'vitest/config'
 import { LongFirstSequencer } from './scripts/lib/long-first-sequencer.ts'
 import { useBuilds } from './scripts/lib/use-builds.ts'
@@ -21,6 +22,7 @@ const postgres = [
   'test/processes/support/postgres-template.ts',
   'test/processes/support/example-database.ts',
 ]
+const killLeftovers = 'test/processes/support/kill-leftovers.ts'
 const releases = 'test/compat/releases/releases.ts'
 // These tests use all cores, and fail if a heartbeat is late, so no other test may run beside them.
 const fullLoad = 'test/processes/tools/full-load.long.test.ts'
@@ -42,6 +44,13 @@ const textOf = (file: string): string => readFileSync(new URL(file, import.meta.
 const needsSources = (file: string): boolean =>
   suite !== undefined && /\bvi\.(mock|doMock|resetModules)\(/.test(textOf(file))
 
+// In the folder of a package or app, only its own tests run.
+const [area, workspace] = relative(import.meta.dirname, process.cwd()).split(sep)
+const scope =
+  workspace !== undefined && (area === 'packages' || area === 'apps')
+    ? [`${area}/${workspace}/`, `test/${area === 'apps' ? area : workspace}/`]
+    : ['']
+
 /** The test files in `folders` that belong to the chosen suite. */
 function testsIn(folders: readonly string[]): string[] {
   return folders
@@ -50,7 +59,7 @@ function testsIn(folders: readonly string[]): string[] {
         (file) => `${folder}/${file.replaceAll('\\', '/')}`,
       ),
     )
-    .filter((file) => file.endsWith('.test.ts'))
+    .filter((file) => file.endsWith('.test.ts') && scope.some((start) => file.startsWith(start)))
     .filter((file) => suite === undefined || !(IS_SHORT_RUN && FOR_RELEASES.includes(file)))
     .filter((file) => suite === undefined || suitesOf(file, textOf(file)).includes(suite))
 }
@@ -60,6 +69,8 @@ const sources = ['packages', 'apps'].flatMap((parent) =>
 )
 
 export default defineConfig({
+  // The default is the working directory, which may be a package's folder.
+  root: import.meta.dirname,
   ...loading,
   test: {
     reporters: [
@@ -131,6 +142,7 @@ export default defineConfig({
           tags,
           include: testsIn(processes).filter((file) => file !== fullLoad),
           globalSetup: suite === undefined ? [build] : suite === 'long' ? postgres : [],
+          setupFiles: [killLeftovers],
           pool: 'forks',
           maxWorkers: isLong ? maxWorkers : 2,
           testTimeout: 120_000,
@@ -145,6 +157,7 @@ export default defineConfig({
           tags,
           include: testsIn(['test/processes/tools']).filter((file) => file === fullLoad),
           globalSetup: suite === undefined ? [build] : [],
+          setupFiles: [killLeftovers],
           pool: 'forks',
           testTimeout: 240_000,
           sequence: { groupOrder: 3 },

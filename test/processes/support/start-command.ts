@@ -2,6 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
+import { track } from './children.ts'
 
 export const root = fileURLToPath(new URL('../../../', import.meta.url))
 
@@ -34,6 +35,7 @@ export class Command {
       env: { ...process.env, NO_COLOR: '1', ...env },
       stdio: ['ignore', 'pipe', 'pipe'],
     })
+    track(this.process)
     this.process.stdout?.setEncoding('utf8').on('data', (text: string) => {
       this.#stdout += text
       for (const check of this.#waiting) check()

@@ -6,6 +6,7 @@ import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'troupe/client'
 import { root } from '../../repo/repository.ts'
+import { track } from './children.ts'
 import type sample from './troupe-sample.ts'
 
 const TROUPE = 'packages/troupe/bin/troupe.js'
@@ -20,12 +21,16 @@ export function sampleFolder(file = 'troupe-sample.ts') {
 /** Runs a program without the variables that npm and the test runner have set. */
 export function program(cwd: string, [command = '', ...args]: string[], variables = {}) {
   const own = Object.entries(process.env).filter(
-    ([name]) => !/^(npm_(?!config_(registry|cache)$)|VITEST|NODE_(ENV|OPTIONS)$)/.test(name),
+    ([name]) =>
+      !/^(npm_(?!config_(registry|cache)$)|VITEST|TROUPE_TALLY_FILE$|NODE_(ENV|OPTIONS)$)/.test(
+        name,
+      ),
   )
   const env = Object.fromEntries(own)
   // Only package managers need the host's certificates, and parsing them triples the start-up time of Node.js.
   if (command === process.execPath) delete env['NODE_EXTRA_CA_CERTS']
   const child = spawn(command, args, { cwd, env: { ...env, ...variables } })
+  track(child)
   const lines: string[] = []
   let read = 0
   for (const output of [child.stdout, child.stderr])
@@ -70,10 +75,21 @@ export function troupe(cwd: string, args: string[], variables = {}, checkout = r
   return program(cwd, [process.execPath, join(checkout, TROUPE), ...args], variables)
 }
 
+/** Kills a command that does not become ready, because the caller gets no handle to stop it. */
+async function readyLine(command: ReturnType<typeof program>, text: string): Promise<string> {
+  try {
+    return await command.line(text)
+  } catch (error) {
+    // Its children may keep its output open for longer.
+    await Promise.race([command.stop('SIGKILL'), sleep(5_000, undefined, { ref: false })])
+    throw error
+  }
+}
+
 export async function troupeDev(folder: string, ...flags: string[]) {
   const command = troupe(folder, ['dev', '--json', '--port', '0', ...flags])
   const ready = async () =>
-    JSON.parse(await command.line('"event":"ready"')) as {
+    JSON.parse(await readyLine(command, '"event":"ready"')) as {
       url: string
       nodes: { name: string; pid: number; url: string }[]
     }
@@ -93,7 +109,7 @@ export async function troupeStart(
     variables,
     checkout,
   )
-  const url = `http://127.0.0.1:${JSON.parse(await command.line('node is ready')).port}`
+  const url = `http://127.0.0.1:${JSON.parse(await readyLine(command, 'node is ready')).port}`
   return {
     ...command,
     url,

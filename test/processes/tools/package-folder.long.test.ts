@@ -1,0 +1,29 @@
+import { join, relative } from 'node:path'
+import { expect, it } from 'vitest'
+import { root } from '../../repo/repository.ts'
+import { succeed } from '../support/troupe-command.ts'
+
+const vitest = (folder: string, ...args: string[]) =>
+  succeed(
+    join(root, folder),
+    [process.execPath, join(root, 'node_modules/vitest/vitest.mjs'), ...args],
+    { NO_COLOR: '1' },
+  )
+
+it("runs test files by their path from a package's folder", async () => {
+  const files = ['src/max-register.test.ts', '../../test/crdt/printing.test.ts']
+
+  expect(await vitest('packages/crdt', 'run', ...files)).toMatch(/Test Files +2 passed/)
+})
+
+it.each([
+  ['packages/crdt', ['packages/crdt', 'test/crdt']],
+  ['apps/ad-server/src', ['apps/ad-server', 'test/apps']],
+])('selects in %s only the tests of %j', async (folder, expected) => {
+  const listed: { file: string }[] = JSON.parse(
+    await vitest(folder, 'list', '--filesOnly', '--json'),
+  )
+  const folders = listed.map(({ file }) => relative(root, file).split(/[\\/]/, 2).join('/'))
+
+  expect(new Set(folders)).toEqual(new Set(expected))
+})
