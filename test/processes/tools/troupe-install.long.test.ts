@@ -56,15 +56,33 @@ it('has an API reference with each entry point and its exports, under the name t
   expect(modules.map(({ name }) => name).sort()).toEqual(entries.sort())
   expect(JSON.stringify(modules).match(/`@troupe\/[^`]*/g)).toBeNull()
 
-  const script = `for (const entry of process.argv.slice(1))
-    for (const name of Object.keys(await import(entry))) console.log(entry, name)`
-  const exported = await succeed(folder, ['node', '--input-type=module', '-e', script, ...entries])
+  // `troupe/testkit/vitest` loads only under Vitest.
+  writeFileSync(
+    join(folder, 'exports.test.js'),
+    `import { writeFileSync } from 'node:fs'
+    const names = []
+    for (const entry of ${JSON.stringify(entries)})
+      for (const name of Object.keys(await import(entry))) names.push(entry + ' ' + name)
+    writeFileSync('exports.json', JSON.stringify(names))`,
+  )
+  await succeed(folder, ['node_modules/.bin/vitest', 'run', '--passWithNoTests'])
+  const exported: string[] = read('exports.json')
   const documented = new Set(
     modules.flatMap((entry) => entry.children.map(({ name }) => `${entry.name} ${name}`)),
   )
 
   expect(exported).toContain('troupe/edge openEdge')
-  expect(exported.split('\n').filter((line) => !documented.has(line))).toEqual([])
+  // These are marked `@internal`.
+  expect(exported.filter((name) => !documented.has(name)).sort()).toEqual([
+    'troupe/persistence indexRules',
+    'troupe/persistence isKeyBefore',
+    'troupe/persistence/lmdb lmdbLayout',
+    'troupe/persistence/postgres postgresLayout',
+    'troupe/persistence/postgres postgresRowsLayout',
+    'troupe/persistence/postgres postgresTags',
+    'troupe/replicator/postgres postgresLayout',
+    'troupe/testkit/cluster MessageLog',
+  ])
 })
 
 it('creates each example with its packages, and its type check and SQL test pass', async () => {
