@@ -1,6 +1,6 @@
 /**
- * Limits how many written values this node checks for lossy encoding, since `ValueAudit` only limits each key. Over
- * budget, it admits a sample, plus one whole update per key per second.
+ * Limits the CPU time spent checking whether written values lose data when encoded. `ValueAudit` limits that for each
+ * key, and this class for the whole node. Over budget, it admits a sample, plus one whole update per key per second.
  */
 export class AuditBudget {
   #credit = BURST
@@ -10,7 +10,7 @@ export class AuditBudget {
   admits(entry: { auditedAt: number | undefined }, now: number): boolean {
     this.#credit = Math.min(BURST, this.#credit + (now - this.#refilledAt) * VALUES_PER_MS)
     this.#refilledAt = now
-    // Rounded, because V8 stores integers inline.
+    // Round the value, because V8 stores small integers without allocating.
     const nowMs = Math.floor(now)
     if (nowMs - (entry.auditedAt ?? -Infinity) >= QUIET_MS) entry.auditedAt = nowMs
     if (this.#credit < 1) return entry.auditedAt === nowMs || ++this.#skipped % SAMPLE_EVERY === 0

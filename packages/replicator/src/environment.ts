@@ -18,7 +18,7 @@ export interface Environment {
   readonly callbackLog?: MistakeLog
   /** Logs suspected mistakes, only in tests with `strict: 'warnings'`. */
   readonly suspicionLog?: MistakeLog
-  /** Logs advice in tests with `strict: 'warnings'`, without failing the test. */
+  /** Logs recommendations that should not fail a test. Active only with `strict: 'warnings'`. */
   readonly adviceLog?: MistakeLog
   readonly audit?: ValueAudit
   /** Traces messages and writes. Set in tests and under `troupe dev`. */

@@ -140,7 +140,10 @@ export type ReplicatorMessage =
       readonly state: Uint8Array
       readonly layout?: Uint8Array | undefined
     }
-  /** A reply to `Read` without state. `Same` means equal digests, which ignore the oldest removals. */
+  /**
+   * A reply to `Read` that carries no state. `Same` means that the digests are equal, although the values may differ in
+   * old tombstones, which digests omit.
+   */
   | {
       readonly type: 'ReadAnswer'
       readonly id: number
@@ -211,8 +214,8 @@ const delta: Codec<MessageOf<'Delta'>> = {
             ? NO_BYTES
             : new Uint8Array(reader.view()),
     }
-    // Copy the state, since the message may outlive its frame's buffer. If the sender included no `layout`, keep the
-    // buffer's class, such as Buffer, for decoded byte arrays.
+    // Copy the state, since the message may outlive its frame's buffer. Without `layout`, decoded byte arrays take the
+    // class of this copy, so it then keeps the frame's class, such as Buffer.
     const view = message.state
     message.state = message.layout ? new Uint8Array(view) : Uint8Array.prototype.slice.call(view)
     return message

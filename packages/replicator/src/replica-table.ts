@@ -451,8 +451,8 @@ export class ReplicaTable {
   }
 
   #drop(entry: Entry): void {
-    // A recreated key must not reuse this replica's CRDT event numbers. The dropped key used at most `changes` of them,
-    // and a single total avoids remembering each key.
+    // Observed-remove CRDTs number each replica's additions, and a recreated key must not reuse those numbers. The
+    // dropped key used at most `changes` of them, so one running total suffices, with no record for each key.
     this.#replica.eventsUsed += entry.changes
     this.#entries.delete(entry.name)
     this.#deleted.delete(entry)

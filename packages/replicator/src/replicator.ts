@@ -137,8 +137,8 @@ export class Replicator {
   // ---- local reads and subscriptions ----
 
   /**
-   * Returns the current entry of a key or derived value. A listener that is being shown an unrestored key reads stored
-   * values without restoring them.
+   * Returns the current entry of a key or derived value. Inside a listener called by `showStoredKeys`, it returns the
+   * value from disk without adding the key to the table.
    */
   look(source: AnySource): Entry | undefined {
     if (isDerived(source)) {
@@ -155,8 +155,8 @@ export class Replicator {
   }
 
   /**
-   * Returns the key's entry, if any, and records the access. First restores a stored key that was held back as possibly
-   * expired. Counts and throws KEY_HAS_OTHER_TYPE.
+   * Returns the key's entry, if any, and records the access for expiry. During startup, it first restores the key from
+   * disk if recovery has postponed that. Counts and throws KEY_HAS_OTHER_TYPE.
    */
   find(key: AnyKey): Entry | undefined {
     if (!this.members.hasRecovered) this.#recovery?.use(key.name)
@@ -170,7 +170,7 @@ export class Replicator {
     }
   }
 
-  /** Lists the undeleted keys, including stored ones held back as possibly expired. */
+  /** Lists the undeleted keys, including those on disk that are not restored yet because they may have expired. */
   names(): IterableIterator<string> {
     const stored = [...(this.#recovery?.unusedNames ?? [])].filter((name) => !this.table.find(name))
     return stored.length === 0 ? this.table.names() : [...this.table.names(), ...stored].values()
@@ -208,9 +208,9 @@ export class Replicator {
   }
 
   /**
-   * Shows listeners a preview of stored keys that may have expired, when the initial sync is slow. Restoring them would
-   * resurrect them on all nodes. Bounded counters are skipped: their listeners grant rights, and that update would
-   * restore rights spent since.
+   * Passes the values on disk to their listeners while the initial sync is slow. These keys may have expired, so they
+   * stay out of the table, from which they would spread to all nodes again. Bounded counters are skipped: their
+   * listeners update them to grant rights, which would restore rights that have since been spent.
    */
   showStoredKeys(): void {
     for (const name of this.#recovery?.unusedNames ?? [])
@@ -546,7 +546,8 @@ export class Replicator {
     const entry = hasRights && this.table.find(name)
     if (entry && rightsIn(entry) > before)
       this.#housekeeping.values.returnSurplus(entry, before, this.#housekeeping.isMember)
-    // Rights transferred to this node's previous process may arrive late, from another node's store.
+    // This node inherits the bounded counter rights of its previous process. More of those can arrive late, from
+    // another node's store, so check after each change.
     if (entry && outcome === 'Changed') this.#housekeeping.inheritRights([entry])
     return outcome
   }
@@ -557,7 +558,8 @@ export class Replicator {
     const isNews =
       this.members.isComplete || (source !== undefined && this.members.hasAllOf(source))
     if (!this.#dissemination.passesOn || !isNews) return take()
-    // Flush first: deltas extend to the latest change, and would echo this one to its source.
+    // Send the pending deltas before merging. A delta built afterwards would include the received change, and send it
+    // back to its source.
     this.#dissemination.flush(this.#env.now())
     const from = this.table.find(name)?.changes ?? 0
     const result = take()
@@ -727,7 +729,8 @@ export class Replicator {
   /** Drops old tombstones, and refreshes the store's liveness timestamp. */
   sweepTick(): void {
     this.table.collect(this.#forgottenBefore)
-    // Until the initial sync delivers the missed removals, the store must keep its old timestamp.
+    // The timestamp tells the next start how current the store is. So refresh it only once the initial sync has
+    // delivered the removals that this node missed.
     if (this.isComplete) this.durable?.alive()
   }
 

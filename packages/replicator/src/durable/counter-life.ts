@@ -19,27 +19,34 @@ type Counter = GCounter | PNCounter | BoundedCounter
 interface Life {
   /** Each process's mark: the time of its first write. A process gets a new mark only after dropping the key. */
   readonly marks: ReadonlyMap<string, number>
-  /** The latest time in `marks` that this node or a peer loaded from a store. */
+  /** The latest first-write time in any copy of this counter that this node or a peer loaded from disk. */
   readonly storedUpTo: number
-  /** A wall-clock cutoff. If a process first wrote before it, its totals predate the key's expiry or deletion. */
+  /**
+   * A wall-clock time. The counts of processes that first wrote before it date from before the key expired or was
+   * deleted, and are discarded.
+   */
   readonly floor: number
 }
 
 /**
- * Keeps a recreated durable counter from regaining the totals of an earlier *life*, before it expired or was deleted.
+ * Keeps a durable counter that expired or was deleted, and was then created again, from regaining its old counts when a
+ * node restarts with an old copy on disk. Each period in which the key exists is a *life*.
  *
- * Each process records the time of its first write as its *mark*. If a stored copy has an earlier mark for a process
- * than another replica has, that process dropped the key in between, so the copy's totals are discarded. Totals whose
- * mark is later than the copy, or no earlier than the other replica's first mark, always stay. No clock decides whether
- * a life has ended.
+ * Each process records when it first wrote to the counter, as its *mark*. It gets a new mark only after it has dropped
+ * the key. So if a stored copy has an earlier mark for a process than another replica has, the copy is from an earlier
+ * life, and its counts are discarded. A process's counts always stay if its mark is later than the copy, or no earlier
+ * than the other replica's first mark. No clock decides whether a life has ended.
  */
 export class CounterLife {
   /**
-   * Set when the first-write times in `#life` change. `Replicator` resets it and stores a snapshot, so that the key's
-   * first record has them all.
+   * Set when `#life` changes. `Replicator` then clears it and rewrites the key on disk, because recovery expects the
+   * complete metadata in the key's first record.
    */
   isRemarked = false
-  /** Set when received totals were discarded as obsolete. `Replicator` resets it, and sends the key to all members. */
+  /**
+   * Set when a peer sent counts from before the key was recreated, and they were discarded. `Replicator` then clears
+   * it, and sends the current value to all members.
+   */
   hasRefused = false
   readonly #counter: Counter
   readonly #replica: Replica
@@ -47,8 +54,9 @@ export class CounterLife {
   #markedAt = 0
   #hasWritten = false
   /**
-   * This process's first-write time in a value that `Recovery` set aside, or 0. It is reused, because a later time
-   * would make that value look obsolete.
+   * During a slow start, `Recovery` can take this counter out of the table and merge it back later. This holds the time
+   * of this process's first write to that copy, or 0. New writes reuse it, because a later time would signal that the
+   * key was recreated, and the merge would discard the copy's counts.
    */
   readonly #markAside: number
 
@@ -67,8 +75,9 @@ export class CounterLife {
   /** Records the time of this process's first write to the counter. Called after every local change. */
   written(): void {
     const { marks, floor } = this.#life
-    // Replace any restored first-write time of this process, so that a new increment is not discarded with an obsolete
-    // total. Bounded counters keep the old time, or stale rights would survive too.
+    // A peer's old copy can carry this process's first-write time from before the key was recreated. Replace that time,
+    // or a merge that discards the old count would discard this increment too. A bounded counter keeps it, so that its
+    // outdated rights are still discarded.
     const keepsMark = this.#hasWritten || this.#counter instanceof BoundedCounter
     this.#hasWritten = true
     if (keepsMark && marks.has(this.#replica.id)) return
@@ -83,8 +92,8 @@ export class CounterLife {
   }
 
   /**
-   * Stops treating totals loaded from a store as possibly obsolete. Called when this node may refuse, or has refused,
-   * the key's expiry.
+   * Declares the current counts valid, so that a merge no longer suspects them of coming from an outdated copy on disk.
+   * Called when this node has vetoed the key's expiry, or still may.
    */
   keptAlive(): void {
     this.#life.storedUpTo = 0
@@ -95,8 +104,8 @@ export class CounterLife {
   }
 
   /**
-   * Encodes the processes' first-write times for a delta of the changes after `from`. If no time has changed since,
-   * includes only the earliest one and those of the delta's writers.
+   * Encodes the metadata that accompanies a delta of the changes after `from`: when each process first wrote. If that
+   * is unchanged since `from`, it includes only the earliest time and those of the delta's writers.
    */
   layout(from: number): Uint8Array {
     if (from <= this.#markedAt) return encode(lifeCodec, this.#life)
@@ -112,8 +121,8 @@ export class CounterLife {
   merge(reader: ByteReader, layout: Uint8Array, isStored: boolean): void {
     const [ours, self] = [this.#life, this.#replica.id]
     const theirs = { ...decode(lifeCodec, layout) }
-    // Do not count this process's first-write time as stored: `Recovery` also replays its current writes as stored
-    // records.
+    // Skip this process: `Recovery` replays its recent writes as if they came from disk, and they must not be mistaken
+    // for counts from before the key was recreated.
     for (const [id, mark] of isStored ? theirs.marks : [])
       if (id !== self) theirs.storedUpTo = Math.max(theirs.storedUpTo, mark)
     const isAgreed = [...theirs.marks].every(([id, mark]) => ours.marks.get(id) === mark)
@@ -129,8 +138,8 @@ export class CounterLife {
     incoming.merge(reader)
     const floor = Math.max(endOf(ours, theirs), endOf(theirs, ours, this.#replica.id))
     const [oldHere, oldThere] = [endedIn(ours, theirs, floor), endedIn(theirs, ours, floor)]
-    // Select the totals of the processes in `old`. A process that never wrote has no entry in `marks`, so judge it by
-    // `taker`, the process that took over its rights.
+    // Build the predicate that selects the counts to discard: those of the processes in `old`. A process that never
+    // wrote has no entry in `marks`, so it is judged by `taker`, the process that took over its rights.
     const among =
       (old: Set<string>, { marks }: Life) =>
       (writer: string, taker: string) =>
@@ -147,8 +156,8 @@ export class CounterLife {
 }
 
 /**
- * Returns the first-write time below which the totals of `older` are obsolete. It rises if `newer` shows that the key
- * was recreated. `self` is the process that holds `newer`.
+ * Returns a cutoff time: in `older`, the counts of processes that first wrote before it are discarded. The cutoff rises
+ * if `newer` shows that the key was recreated. `self` is the process that holds `newer`.
  */
 function endOf(older: Life, newer: Life, self?: string): number {
   const first = firstMark(newer)
@@ -167,8 +176,9 @@ function endedIn(life: Life, other: Life, floor: number): Set<string> {
 }
 
 /**
- * Whether a process's first-write time `mark` is superseded by its time on another replica. Only times loaded from a
- * store qualify: others may belong to a member that refused the key's expiry, whose totals still count.
+ * Whether another replica has a later first-write time than `mark` for the same process, which shows that the key was
+ * recreated. That counts only if `mark` came from disk. Otherwise it may come from a member that vetoed the key's
+ * expiry, whose counts are still valid.
  */
 function isReplaced({ storedUpTo }: Life, mark: number, otherMark: number): boolean {
   return mark <= storedUpTo && mark < otherMark

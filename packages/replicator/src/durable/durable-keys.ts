@@ -454,7 +454,7 @@ interface Waiting {
 
 const BATCH_BYTES = 4 * 1_024 * 1_024
 const SLACK_BYTES = 16 * 1_024
-/** Records that a small key may accumulate before compaction. Kept low, because startup loads every record. */
+/** How many records a small key may accumulate before compaction. Kept low, because startup loads every record. */
 const SLACK_RECORDS = 16
 /**
  * For every this many bytes in a key's snapshot, one more delta record is allowed before compaction, so that large keys

@@ -12,8 +12,9 @@ export type DurableRecord =
       readonly valueType: string
       readonly state: Uint8Array
       /**
-       * Details that `state` omits, such as property order (see `LayoutWriter`). Release 0.1.0 ignores this trailer, so
-       * it needs no new format version. Without it, byte arrays decode to the record's class: Buffer for LMDB.
+       * Details that `state` omits, such as property order (see `LayoutWriter`). Release 0.1.0 ignores this trailing
+       * field, so it needs no new format version. If it is absent, byte arrays are decoded as the class that the store
+       * returns, which is Buffer for LMDB.
        */
       readonly layout?: Uint8Array | undefined
     }
@@ -36,8 +37,8 @@ export interface HeaderNotes {
   /** The wall-clock time at which `ages` was computed. */
   readonly notedAt?: number
   /**
-   * The uid of the earlier process that wrote the keys. Set until the process `replica` finishes recovery or changes a
-   * key.
+   * The uid of the process that wrote the keys, if a newer process has only rewritten the header. Cleared once the
+   * newer one finishes recovery or changes a key.
    */
   readonly writer?: string
   /** The keys that the remaining members may lack. Set only if the node left gracefully. */

@@ -16,7 +16,7 @@ import {
 } from './durable-record.ts'
 import type { StaleDeletions } from './stale-deletions.ts'
 
-/** The result of recovering a store whose age is near or above `tombstoneMs`. */
+/** The outcome of loading durable keys after the node was down for about `tombstoneMs` or longer. */
 export interface Return {
   readonly awayMs: number
   /** Whether the store was restored. That is safe only if peers still remember every removal that it missed. */
@@ -24,7 +24,8 @@ export interface Return {
   /** The number of stored keys. */
   readonly keys: number
   /**
-   * The keys whose discarded records held changes that the cluster lacks: either removed since, or never replicated.
+   * The keys whose stored changes were discarded although the cluster lacks them. Those changes were either removed
+   * since, or never replicated.
    */
   readonly lost: readonly string[]
 }
@@ -45,14 +46,20 @@ export class Recovery {
   readonly #keys: DurableKeys
   readonly #dissemination: Pick<Dissemination, 'forget' | 'written'>
   readonly #staleDeletions: StaleDeletions | undefined
-  /** The wall-clock time when the store's previous process was last known alive; Infinity for a new store. */
+  /**
+   * When the process that last wrote this store was last known to be alive, on the wall clock. Infinity for a new
+   * store.
+   */
   #aliveAt = Infinity
   #isOld = false
   #unsent: ReadonlySet<string> | undefined
   #expiryMsOf: (name: string) => number = () => Infinity
-  /** Returns a key's `expireAfterMs` in this process or in the store's previous process, whichever is shorter. */
+  /** Returns a key's `expireAfterMs`: the current setting or the one before the restart, whichever is shorter. */
   #laterExpiryMsOf: (name: string) => number = () => Infinity
-  /** The stored records of possibly expired keys, by key, until `use` or `decide` handles them. */
+  /**
+   * The stored records of keys that may have expired while the node was down. They wait here until the application uses
+   * the key or the initial sync ends.
+   */
   #unused = new Map<string, SetAside[]>()
   #aside: Iterable<SetAside> = []
   #scratch: ReplicaTable | undefined
@@ -223,9 +230,11 @@ export class Recovery {
   }
 
   /**
-   * Restores or discards the records that were held back, once this node has its peers' data. Returns a report only for
-   * an old store. Peers may have dropped tombstones older than `forgottenBefore`. `outlivedMs` is how long the cluster
-   * has run without the store's previous process.
+   * Restores or discards the stored records that `load` did not apply, after the initial sync. Returns a report only if
+   * the node was down for about `tombstoneMs` or longer.
+   *
+   * Peers may have dropped tombstones older than `forgottenBefore`. `outlivedMs` is how long the cluster has run since
+   * this node's previous process left it, or undefined if the cluster has no record of that.
    */
   async decide(forgottenBefore: number, outlivedMs?: number): Promise<Return | undefined> {
     const awayMs = this.#awayMs
@@ -233,8 +242,8 @@ export class Recovery {
     const names = new Set<string>()
     const restored = new Set<string>()
     const lost = new Set<string>()
-    // Apply a safety margin to stored deletions only if the cluster kept running without the store's previous process.
-    // Otherwise the cluster cannot have dropped them.
+    // If the cluster kept running while this node was down, it may be about to forget an old deletion, so restoring one
+    // needs a safety margin. After a full restart, no margin is needed.
     const reserveMs = outlivedMs === undefined ? 0 : this.#reserveMs
     await this.#inTurns(this.#undecided(), ({ ids, record }) => {
       names.add(record.name)
@@ -264,8 +273,9 @@ export class Recovery {
   #isObsolete(name: string, outlivedMs: number | undefined): boolean {
     if (outlivedMs === undefined || this.#expiryMsOf(name) === Infinity) return false
     const expiryMs = this.#laterExpiryMsOf(name)
-    // The stored value is obsolete if peers acknowledged it before shutdown, or may have expired it. They expire
-    // nothing for `expiryMs` after a crash, so until then, a key that they lack was never replicated.
+    // Discard the stored value in two cases: the peers had received it before this node shut down, or they lack the key
+    // and have had time to expire it. Peers expire nothing for `expiryMs` after a crash, so a key that they lack before
+    // then was never replicated, and is kept.
     return this.#unsent?.has(name) === false || (outlivedMs >= expiryMs && !this.#table.find(name))
   }
 

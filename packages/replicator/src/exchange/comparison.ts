@@ -3,8 +3,8 @@ import type { MessageOf } from '../protocol.ts'
 import type { ReplicaTable } from '../replica-table.ts'
 
 /**
- * The ids at which two replicas differ: entries of the key `of`, or whole keys if `of` is ''. Empty `ids` means that
- * only removals without an entry differ.
+ * The ids at which two replicas differ: entries of the key named by `of`, or whole keys if `of` is ''. If `ids` is
+ * empty, all entries match, and the replicas differ only in the removals that they remember.
  */
 export interface Difference {
   readonly of: string
@@ -134,8 +134,8 @@ export class Comparison {
 }
 
 /**
- * Handles a reply without mismatches. If it covers all entries of a key whose digest differs, reports that the key's
- * removals differ.
+ * Handles a reply in which all entries match. If those are all entries of a key whose digest differs, the difference
+ * must be in its remembered removals, so it reports that.
  */
 function hiddenIn({ of, bits }: Question): readonly Difference[] {
   return of !== '' && bits === 0 ? [{ of, ids: [] }] : []

@@ -130,8 +130,8 @@ export class Dissemination {
   }
 
   /**
-   * Calls `renew`, which gives some entries new change numbers, and queues those for `node`. Peers already waiting for
-   * them still get them.
+   * Queues specific entries for `node`. A delta selects entries by change number, so `renew` first gives them new
+   * numbers. Other peers that were waiting for these entries still get them.
    */
   #renew(node: string, entry: Entry, renew: () => void): void {
     const from = entry.changes

@@ -34,7 +34,7 @@ export class MemberView {
   #isClockBehind = false
   /** When each peer last refused a timestamp from this node. */
   readonly #refusedBy = new Map<string, number>()
-  /** Whether this node has ever had all peers' initial data while its clock was not judged to be behind. */
+  /** Whether the initial sync has ever finished at a time when this node's clock did not seem to be behind. */
   #hasCaughtUp = false
   /** Whether this node's stored keys have been restored or discarded. */
   hasRecovered = true

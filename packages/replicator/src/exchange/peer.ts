@@ -139,7 +139,7 @@ export class Peer {
     const lag = this.#lags.get(name)
     if (lag === undefined) return
     lag.until = until
-    // Earlier changes are still unsent, and their delta will include these too.
+    // The peer gets these changes back anyway, because the delta for earlier, unsent changes will include them.
     if (lag.next < from) {
       this.#due.add(name)
       return
@@ -184,8 +184,8 @@ export class Peer {
   }
 
   /**
-   * Whether the peer has acknowledged the key's changes up to `upTo`. Without a backlog, true only for a neighbour that
-   * has finished its initial sync.
+   * Whether the peer has acknowledged the key's changes up to `upTo`. If nothing is queued for the key, that is assumed
+   * only for a neighbour that has finished its initial sync.
    */
   has(name: string, upTo: number): boolean {
     const lag = this.#lags.get(name)

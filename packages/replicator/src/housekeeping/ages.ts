@@ -85,8 +85,8 @@ export function* pagesOf<T>(items: Iterable<T>, textOf: (item: T) => string): Ge
 }
 
 /**
- * `Grants` facts are encoded as `Used` facts with this prefix. It denotes a runtime key, which never expires, so
- * release 0.5 ignores them.
+ * The prefix with which a `Grants` fact is disguised as a `Used` fact on the wire. Release 0.5 takes it for an access
+ * to an internal key, which never expires, and so ignores it.
  */
 const GRANTS = 'sharding||grants|'
 /** `Ids` facts are encoded as `Used` facts with this prefix, which releases up to 0.6 ignore. */

@@ -44,7 +44,10 @@ export class Agreement<Step extends string> {
   #hasProgressed = false
   readonly #leftOver = new Set<string>()
   readonly #inProgress = new Set<string>()
-  /** Whether an interrupted attempt may have left deleted keys' names blocked on some member. */
+  /**
+   * Whether the cleanup of deleted keys may have been interrupted, so that some member still refuses to reuse their
+   * names.
+   */
   #mayHaveLeftOver = true
 
   /**
@@ -58,8 +61,8 @@ export class Agreement<Step extends string> {
   }
 
   /**
-   * Resumes the batches that waited for a tick, and proposes the items in `names`, up to `IN_PROGRESS_MAX`. Starts over
-   * if a request has stalled. Call `stop` first if `others` changed.
+   * Resumes the paused batches, and proposes `names` to the members, up to `IN_PROGRESS_MAX` at a time. Starts over if
+   * a request has stalled. If the members in `others` have changed, call `stop` first.
    */
   tick(others: readonly string[], names: Iterable<string>): void {
     if (this.#sent !== undefined && !this.#hasProgressed) this.stop()
@@ -68,8 +71,8 @@ export class Agreement<Step extends string> {
     this.#ready.push(...this.#paused.splice(0))
     const proposed = [...pagesOf(this.#admit([this.#leftOver, names]), String)]
     this.#leftOver.clear()
-    // Send `Ask` even with nothing to propose, because only its replies list the deleted keys that still await
-    // `Release`.
+    // An interrupted cleanup can leave members that still refuse to reuse a deleted key's name. They report such names
+    // only in their reply to `Ask`, so send it even with nothing to propose.
     if (this.#mayHaveLeftOver && proposed.length === 0 && this.#steps[0] === 'Ask')
       proposed.push([])
     this.#mayHaveLeftOver = false

@@ -1,4 +1,7 @@
-/** The departed replicas still to be pruned: from all values (`departed`), or per CRDT type (`active`). */
+/**
+ * The departed replicas that are not pruned yet. `departed` lists ids that may be in any value, and `active` lists
+ * pairs of CRDT type and id.
+ */
 export interface Unpruned {
   readonly departed: readonly string[]
   readonly active: readonly string[]
@@ -8,8 +11,8 @@ export interface Unpruned {
 export interface Copy extends Unpruned {
   readonly writer: string
   /**
-   * The members that may have outlived the process `writer`, and spent or taken over counter rights that its store
-   * still shows.
+   * The members that may have kept running after this store's process stopped. They may since have spent or taken over
+   * bounded counter rights that the store still shows.
    */
   readonly survivors: readonly string[]
   /**
@@ -20,13 +23,13 @@ export interface Copy extends Unpruned {
   /** Set if the process that wrote the store stopped gracefully, with all changes stored. */
   readonly isClosed?: true | undefined
   /**
-   * Set if the process that wrote the store saw another member leave, and had not begun to prune its id. That member
-   * may have restarted since, so `Succession` makes an extra check.
+   * Set if another member left shortly before this store's process stopped, and its pruning had not begun. That member
+   * may have restarted since, so `Succession` needs more evidence that this store is current.
    */
   readonly hasOutlived?: true | undefined
   /**
-   * The uid of the process that restored this store. Set only when that process announces this to its peers; see
-   * `Succession`.
+   * The uid of the new process that has loaded this store. Set only in the message with which that process tells its
+   * peers; see `Succession`.
    */
   readonly successor?: string
 }

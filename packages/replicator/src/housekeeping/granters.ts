@@ -27,8 +27,8 @@ export class Granters {
   }
 
   /**
-   * Records that this node grants the counter's rights indefinitely, after a `grant()` outside `grantOnDemand`, unless
-   * `NAMES_MAX` is exceeded. Returns whether `own` changed.
+   * Records that the application called `grant()` on this counter directly. From then on this node counts as one of its
+   * granters, unless it has over `NAMES_MAX` counters. Returns whether `own` changed.
    */
   calledGrant(name: string): boolean {
     return !this.#policies.has(name) && this.#policies.size <= NAMES_MAX && this.granting(name, 1)

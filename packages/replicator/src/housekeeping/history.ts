@@ -4,11 +4,13 @@ import type { Copy } from './copy.ts'
 type Returned = Copy & { readonly fact: Fact; isOverdue?: true }
 
 /**
- * Keeps the facts needed to validate a restarted node's stored copy, for as long as that copy is restorable.
+ * Remembers the cluster events that show whether a restarted node's durable store is still current, for as long as such
+ * a store can be restored.
  *
- * After a full cluster restart, a copy is *confirmed* once the copies of its `survivors`, and transitively of theirs,
- * are restored. No newer copy can then exist, so its counts and rights are safe to take over. The copies of a majority
- * that stopped together with it also confirm it.
+ * Each store lists its `survivors`: the members that may have run longer than its own process. After a full cluster
+ * restart, a store is *confirmed* once their stores, and transitively those of their survivors, are restored. No newer
+ * data can then exist, so its counts and rights are safe to take over. The stores of a majority that stopped together
+ * with it also confirm it.
  */
 export class History {
   /** The latest fact of each kind and name. */
@@ -34,8 +36,8 @@ export class History {
   }
 
   /**
-   * Removes and returns the restored stores that are now confirmed as current: by the class comment's rules, or because
-   * one of their `survivors` is still a member.
+   * Removes and returns the restored stores that are now known to be current. The members that may have outlived each
+   * have restored their stores too, or a majority that stopped with it has, or one of them is still running.
    */
   confirm(isMember: (replica: string) => boolean): readonly Copy[] {
     return this.#remove(({ writer, survivors }) => {
@@ -58,8 +60,8 @@ export class History {
   }
 
   /**
-   * Drops facts older than `before`. Also drops and returns equally old entries of `#copies`, once `overdue` has listed
-   * them.
+   * Drops the facts older than `before`. Also drops and returns the unconfirmed stores that were restored before then,
+   * if `overdue` has already reported them.
    */
   forgetBefore(before: number): readonly Copy[] {
     for (const [id, { at }] of this.#latest) if (at < before) this.#latest.delete(id)

@@ -70,8 +70,8 @@ export class Housekeeping {
   readonly #dropping: Agreement<HousekeepingStep>
   readonly #spent: SpentIds
   /**
-   * A hash of `expireAfterMs`. A leaving node with another hash tracks different keys, so the access times that it
-   * hands over are incomplete.
+   * A hash of the setting `expireAfterMs`. A leaving node sends its keys' access times with this hash. If the hashes
+   * differ, it tracked other keys, so its times are incomplete.
    */
   readonly #expiryId: string
   readonly #handedOver = new Set<string>()
@@ -80,7 +80,7 @@ export class Housekeeping {
   #isClosing = false
   /** The members that have received all data of this node. */
   readonly #caughtUp = new Map<string, UniqueAddress>()
-  /** The `#caughtUp` members that lack the current list of counters this node grants. */
+  /** The synced members that have yet to be told for which bounded counters this node now grants rights. */
   readonly #uninformed = new Set<string>()
   #rounds = 0
   #scannedAt = -Infinity
@@ -122,8 +122,8 @@ export class Housekeeping {
   // ---- uses of keys ----
 
   /**
-   * Starts tracking a new key's expiry. Later merges do not count as uses: pruning causes some, and a node that wrote
-   * the key can veto its expiry itself.
+   * Starts tracking a new key's expiry. Changes received later do not postpone the expiry here: some are only pruning,
+   * and the node that made a real write vetoes the expiry itself.
    */
   added(entry: Entry): void {
     entry.canExpire = this.#expiry.afterMs(entry.name) < Infinity
@@ -255,14 +255,17 @@ export class Housekeeping {
     this.#env.post(from, { type: 'AgesTaken', number })
   }
 
-  /** Loads the housekeeping facts from the store's header. Those of kind `Copy` are applied later, in `recovered`. */
+  /**
+   * Loads the pruning and expiry state from the durable store's header. The descriptions of stores (`Copy`) wait until
+   * `recovered`.
+   */
   loaded(header: Header | undefined): void {
     if (header === undefined) return this.#store()
     const now = this.#env.now()
     const awayMs = Math.max(0, this.#env.wallMs() - (header.notedAt ?? Infinity))
     this.#copy.loaded(header)
-    // Count the downtime only towards how long departed replicas have been inactive. That is safe because
-    // `RemovalMemory` must also allow dropping their ids.
+    // Most stored ages do not advance while the node is down. The exception is how long no value has needed a departed
+    // replica's id. That is safe, because `RemovalMemory` must also allow dropping the id.
     for (const age of header.ages ?? [])
       if (age.kind !== 'Copy')
         this.#learn(factOf(age, age.kind === 'Inactive' ? now - awayMs : now))
@@ -270,8 +273,9 @@ export class Housekeeping {
   }
 
   /**
-   * Returns how many milliseconds the cluster has run without the store's previous process. If it has not, and no
-   * access times were stored, treats all keys as just used. Call after the initial sync.
+   * Returns the milliseconds since this node's previous process left the running cluster, or undefined if the cluster
+   * has no record of that. In that case it also restarts every key's expiry time, unless the store has their access
+   * times. Call it after the initial sync.
    */
   rejoined({ replica, writer = replica, ages = [] }: Header): number | undefined {
     const outlivedAt = this.#history.timeOf('Outlived', writer)
@@ -282,8 +286,8 @@ export class Housekeeping {
   }
 
   /**
-   * Applies the store's `Copy` facts after recovery, and sends `#history` to the peers. `isRestored` is false if the
-   * store was discarded as too old.
+   * Called when the durable keys are recovered. Records which store this node has loaded, and tells the peers.
+   * `isRestored` is false if the store was discarded as too old.
    */
   recovered({ replica, writer = replica }: Header, isRestored: boolean): void {
     const now = this.#env.now()
@@ -306,8 +310,8 @@ export class Housekeeping {
   }
 
   /**
-   * Whether `node` has acknowledged the message that names the store this process restored. False for earlier releases,
-   * which neither receive that message nor report their uptime.
+   * Whether `node` has acknowledged this node's announcement of which durable store it has loaded. False for a node of
+   * an earlier release, which neither receives that nor reports its uptime.
    */
   readonly #hasAnnouncement = (node: UniqueAddress): boolean =>
     this.#env.sharesAges(node) &&
@@ -407,8 +411,8 @@ export class Housekeeping {
   }
 
   /**
-   * Yields the cluster's start time. Also reports current peers as gone (`Outlived`), in case they depart before the
-   * receiver sees them. The receiver ignores that for members that it knows.
+   * Yields the cluster's start time for a newly synced peer. A current member may leave before that peer has seen it,
+   * so each is also reported as departed (`Outlived`). The peer ignores that for the members that it knows.
    */
   *#running(now: number): Generator<Fact> {
     if (this.#takeover.runningSince === Infinity) return
@@ -453,8 +457,9 @@ export class Housekeeping {
   }
 
   /**
-   * Warns of counter rights that are withheld because a restored store may be outdated. After `tombstoneMs`, when no
-   * newer store can return, schedules its departed replicas for pruning, except from bounded counters.
+   * Handles restored stores that may be outdated, because a node with newer data has not returned. Warns that their
+   * bounded counter rights are withheld. After `tombstoneMs` no newer store can return, so their departed replicas are
+   * then pruned from all other types.
    */
   #reviewCopies(now: number): void {
     const { pruneAfterMs, tombstoneMs } = this.#env.settings
@@ -504,8 +509,8 @@ export class Housekeeping {
   }
 
   /**
-   * Whether all members have the feature `SpentIds`. Earlier releases understand neither the `Spent` step nor the
-   * counter state that the CRDTs' `takeOver` writes.
+   * Whether all members have the protocol feature `SpentIds`. Only then may the leader drop replica ids from single
+   * keys, and prune counters in the compact format.
    */
   get #areAllCurrent(): boolean {
     return this.#members.others.every((node) => this.#env.dropsSpentIds(node))
@@ -549,7 +554,8 @@ export class Housekeeping {
       const ages = Array.from(this.#expiry.facts(now, refused), (fact) => ageOf(fact, now))
       this.#env.post(from, { type: 'Ages', number: 0, ages })
     } else if (step.step === 'Expire') {
-      // Resend these keys: they were used after `Idle`, but the other members have dropped them.
+      // This node vetoed the expiry in its last phase, when the other members have already dropped the keys. So send
+      // the keys to them again.
       const entries = refused.flatMap((name) => this.#table.find(name) ?? [])
       for (const { life } of entries) life?.keptAlive()
       for (const node of this.#dissemination.nodeKeys) this.#dissemination.push(node, entries)
@@ -596,8 +602,9 @@ export class Housekeeping {
         ? this.#pruning.isInactiveSince(name, now - this.#inactiveMinMs)
         : entry !== undefined && this.#expiry.isIdle(entry, now)
     const verdict = verdictOn(step, entry, isIdle, this.#members.isComplete)
-    // Protect a counter's restored totals already at `Idle`: a write before `Expire` is replicated before this node can
-    // refuse the expiry.
+    // Expiry has two phases, `Idle` and `Expire`. A local write between them keeps the key, and reaches the peers
+    // before this node's veto does. So declare a counter's counts valid now, or the peers could discard them as
+    // outdated.
     if (step === 'Idle' && isIdle) entry?.life?.keptAlive()
     if (verdict === 'Expire') {
       this.#table.expire(entry as Entry)
@@ -612,8 +619,8 @@ export class Housekeeping {
   }
 
   /**
-   * How long a departed replica must be inactive before being forgotten: `SETTLE_MS`, or with a durable store, until
-   * stored copies from before then are too old to restore.
+   * How long no value must have needed a departed replica's id before the id is dropped. With a durable store, the wait
+   * lasts until older stores, which could still need the id, can no longer be restored.
    */
   get #inactiveMinMs(): number {
     if (this.#durable === undefined) return SETTLE_MS
@@ -622,7 +629,8 @@ export class Housekeeping {
   }
 
   /**
-   * Yields the deleted keys whose names are not reusable yet, if their tombstones are dropped or old enough to drop.
+   * Yields the deleted keys that are ready for cleanup: their tombstone is old enough to drop, or is dropped already
+   * while the name is still blocked.
    */
   *#retirable(now: number): Generator<string> {
     yield* this.#table.retired

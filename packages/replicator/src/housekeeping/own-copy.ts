@@ -19,13 +19,16 @@ export class OwnCopy {
   #loaded: HeaderNotes | undefined
 
   loaded({ replica, writer = replica, unsent, ages = [] }: Header): void {
-    // Earlier releases store no `Copy` fact, so supply a default.
+    // A header from an earlier release has no description of its store (`Copy`), so supply a default.
     const copy = { writer, survivors: [], departed: [writer], active: [] }
     const all = ages.length > 0 ? ages : [ageOf({ kind: 'Copy', copy, at: 0 }, 0)]
     this.#loaded = { writer, unsent, ages: all.filter(({ kind }) => kind !== 'HandedOver') }
   }
 
-  /** Stops preserving the previous process's header, and returns its `Copy` facts. */
+  /**
+   * Ends recovery, so that the next header describes this process. Returns the descriptions of stores (`Copy`) from the
+   * old header.
+   */
   recovered(now: number): readonly Fact[] {
     const ages = this.#loaded?.ages ?? []
     this.#loaded = undefined

@@ -40,7 +40,7 @@ export class PrunedValues {
 
   /**
    * Moves departed replicas' counts and rights to this node. If `heirs` maps a replica to a member, passes its rights
-   * on to that member. `isCompact` selects the CRDTs' `takeOver` instead of `prune`.
+   * on to that member. `isCompact` selects the format that keeps a counter's later deltas small.
    */
   takeOver(departed: ActiveReplicas, heirs: ReadonlyMap<string, string>, isCompact: boolean): void {
     const { uid } = this.#env.self
@@ -73,8 +73,8 @@ export class PrunedValues {
   giveRightsTo(heirs: readonly UniqueAddress[], granters: Granters): void {
     for (const entry of this.#table.entries) {
       if (rightsIn(entry) === 0) continue
-      // Do not give a durable counter's rights to nodes on earlier releases: they lack `returnSurplus`, so a transfer
-      // restored late could duplicate rights.
+      // A transfer of rights that is restored late from a store can duplicate them. Nodes of earlier releases cannot
+      // undo that (see `returnSurplus`), so they get no rights of a durable counter.
       const isDurable = this.#durable?.isDurable(entry.name) === true
       const safe = heirs.filter((node) => !isDurable || this.#env.sharesAges(node))
       const heir = granters.heirOf(entry.name, safe)
@@ -83,9 +83,9 @@ export class PrunedValues {
   }
 
   /**
-   * Gives back duplicated rights before they can be spent, after a merge has raised this node's rights from `before`. A
-   * former member with negative rights indicates duplicates: its transfer was restored from a store after another node
-   * had taken over the same rights.
+   * Undoes a duplication of bounded counter rights, after a merge has raised this node's rights from `before`. It
+   * happens if a departed member's transfer is restored from a store after another node has taken over the same rights.
+   * That member's balance is then negative, so this node gives the excess back before it can be spent.
    */
   returnSurplus(entry: Entry, before: number, isMember: (replica: string) => boolean): void {
     for (const [giver, amount] of (entry.value as BoundedCounter).overdrafts())

@@ -17,7 +17,10 @@ export class Pruning {
   readonly #dropped: () => void
   /** Milliseconds since each replica departed, counting only time with all members reachable. */
   readonly #waitedMs = new Map<string, number>()
-  /** When each remnant (a CRDT type and departed replica) became inactive; Infinity while active. */
+  /**
+   * For each pair of CRDT type and departed replica: since when no value of that type has depended on the replica.
+   * Infinity while one does.
+   */
   readonly #inactiveAt = new Map<string, number>()
   /** The member that called `retire` for each replica, kept until the replica's rights are transferred. */
   readonly heirs: Map<string, string> = new Map()
@@ -101,8 +104,8 @@ export class Pruning {
   }
 
   /**
-   * Whether `remnant` (a CRDT type and departed replica) has been inactive since `at`. An unknown one qualifies, unless
-   * its replica is still waiting for `pruneAfterMs`.
+   * Whether no value of a CRDT type has depended on a departed replica since `at`. `remnant` encodes the pair. An
+   * untracked pair qualifies, unless its replica is still waiting for `pruneAfterMs`.
    */
   isInactiveSince(remnant: string, at: number): boolean {
     const inactiveAt = this.#inactiveAt.get(remnant)

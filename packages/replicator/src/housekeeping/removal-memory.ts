@@ -21,8 +21,9 @@ export class RemovalMemory {
   }
 
   /**
-   * Returns the time from which tombstones count in digests. It advances in steps, simultaneously on all nodes, and
-   * well before tombstones are dropped. Otherwise anti-entropy would restore them from slower nodes.
+   * Returns the cutoff before which tombstones are left out of digests. Nodes drop tombstones at different moments, and
+   * anti-entropy would copy them back if the digests differed. So the cutoff advances in steps, at the same time on all
+   * nodes, and well before the tombstones are dropped.
    */
   comparedSince(now: number): number {
     const stepMs = this.tombstoneMs / STEPS

@@ -1,6 +1,6 @@
 /**
- * Decides when the leader may take over departed replicas' counts and rights. Rights must be taken over only once, and
- * an earlier leader's takeover may be in flight, or on a starting node's disk.
+ * Decides when the leader may take over departed replicas' counts and rights. A second takeover would duplicate the
+ * rights, so it waits in case an earlier leader's takeover is still in flight, or on a starting node's disk.
  */
 export class Takeover {
   /** The time since which the cluster has run continuously; Infinity until this node has synced with it. */
