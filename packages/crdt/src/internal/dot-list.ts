@@ -1,12 +1,15 @@
+import type { Replica } from '../crdt.ts'
 import { Dotted } from '../dotted.ts'
 import type { Dot } from './author.ts'
 
 /** The base class of CRDTs that hold few live additions (dots): flags, registers and counters. */
 export abstract class DotList extends Dotted {
-  #dots: readonly Dot[] = []
+  declare protected dots: readonly Dot[]
 
-  protected get dots(): readonly Dot[] {
-    return this.#dots
+  protected constructor(replica: Replica) {
+    super(replica)
+    // Test runners would compare an enumerable field, and a Proxy, such as Vue's, cannot read a private one.
+    Object.defineProperty(this, 'dots', { value: [], writable: true })
   }
 
   protected get isBlank(): boolean {
@@ -33,22 +36,22 @@ export abstract class DotList extends Dotted {
       return
     }
     const dot = this.store.add(this.path, value)
-    this.#dots = [...this.dots.filter((each) => !superseded.includes(each)), dot]
+    this.dots = [...this.dots.filter((each) => !superseded.includes(each)), dot]
     for (const each of superseded) this.#remove(each)
   }
 
   protected wipe(): void {
     const dots = this.dots
-    this.#dots = []
+    this.dots = []
     for (const dot of dots) this.#remove(dot)
   }
 
   protected added(dot: Dot): void {
-    this.#dots = [...this.dots, dot]
+    this.dots = [...this.dots, dot]
   }
 
   protected removed(dot: Dot): void {
-    this.#dots = this.dots.filter((each) => each !== dot)
+    this.dots = this.dots.filter((each) => each !== dot)
     dot.value = null
   }
 
