@@ -527,7 +527,7 @@ class PersistentActor<Command, Persisted, State> {
     if (system.switches.ordersLongStashes) return true
     const waits = (this.#stashWaits ??= new Map<string, number>())
     const count = (waits.get(typeOf(command)) ?? 0) + 1
-    if (waits.size < STASH_WAITS_MAX) waits.set(typeOf(command), count)
+    if (waits.size < STASH_TYPES_MAX) waits.set(typeOf(command), count)
     return count <= STASH_WAITS_MAX
   }
 
@@ -751,6 +751,7 @@ const LOAD_STATE: LoadState = { type: 'LoadState' }
 const ADVANCE = { type: 'AdvanceWrites' } as const
 const DRAIN = { type: 'DrainWrites' } as const
 const COMMANDS_MAX = 4_096
-const STASH_WAITS_MAX = 100
+const STASH_WAITS_MAX = 10
+const STASH_TYPES_MAX = 100
 const STASH_MAX = 4_096
 const ID_LENGTH_MAX = 500
