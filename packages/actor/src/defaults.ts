@@ -9,6 +9,8 @@ export interface Switches {
   readonly firesOverdueTimers: boolean
   /** A stored actor awaits an async `onRecovered`. */
   readonly awaitsOnRecovered: boolean
+  /** A test prints a handled `MessageAdaptionFailure` even without `strict: 'warnings'`. */
+  readonly printsAdaptionFailures: boolean
   /** A graceful stop waits for each child's pipes, and for its exchange with its parent. Either may be an endless poll. */
   readonly awaitsChildResults: boolean
   /** With `pipelining`, commands wait for each write that may release the stash, however long that stays filled. */
@@ -28,6 +30,7 @@ const SWITCHES = new Map<unknown, Switches>([
       ordersReplies: false,
       firesOverdueTimers: false,
       awaitsOnRecovered: false,
+      printsAdaptionFailures: false,
       awaitsChildResults: false,
       ordersLongStashes: false,
       enablesTestOptions: false,
@@ -41,6 +44,7 @@ const SWITCHES = new Map<unknown, Switches>([
       ordersReplies: true,
       firesOverdueTimers: true,
       awaitsOnRecovered: true,
+      printsAdaptionFailures: true,
       awaitsChildResults: true,
       ordersLongStashes: true,
       enablesTestOptions: true,

@@ -281,7 +281,8 @@ export function adaptionFailed(cell: ActorCell, adapted: Special, error: unknown
   adapted.opened = signal
   const next = cell.extras?.onSignal?.(signal, cell)
   if (next === undefined || next === Behaviors.unhandled) throw error
-  mistakeLog(cell.system, { log: cell.system.sparingLog, isAdvice: true }).warn(
+  const isSuspicion = !cell.system.switches.printsAdaptionFailures
+  mistakeLog(cell.system, { log: cell.system.sparingLog, isAdvice: true, isSuspicion }).warn(
     { actor: cell.path, err: error },
     'message conversion failed in an adapter, pipeToSelf or context.ask, and the signal handler ignored or handled that. Return Behaviors.unhandled for signals that you do not expect',
   )
