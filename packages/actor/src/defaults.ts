@@ -11,6 +11,8 @@ export interface Switches {
   readonly awaitsOnRecovered: boolean
   /** A test prints a handled `MessageAdaptionFailure` even without `strict: 'warnings'`. */
   readonly printsAdaptionFailures: boolean
+  /** A throw in an unsupervised sharded actor's `onRecovered` refuses all waiting asks, not only the first. */
+  readonly refusesAsksAfterOnRecovered: boolean
   /** A graceful stop waits for each child's pipes, and for its exchange with its parent. Either may be an endless poll. */
   readonly awaitsChildResults: boolean
   /** With `pipelining`, commands wait for each write that may release the stash, however long that stays filled. */
@@ -31,6 +33,7 @@ const SWITCHES = new Map<unknown, Switches>([
       firesOverdueTimers: false,
       awaitsOnRecovered: false,
       printsAdaptionFailures: false,
+      refusesAsksAfterOnRecovered: false,
       awaitsChildResults: false,
       ordersLongStashes: false,
       enablesTestOptions: false,
@@ -45,6 +48,7 @@ const SWITCHES = new Map<unknown, Switches>([
       firesOverdueTimers: true,
       awaitsOnRecovered: true,
       printsAdaptionFailures: true,
+      refusesAsksAfterOnRecovered: true,
       awaitsChildResults: true,
       ordersLongStashes: true,
       enablesTestOptions: true,

@@ -1,6 +1,7 @@
 import {
   addressIn,
   descendantBacklog,
+  failAsk,
   type Failure,
   type Gate,
   hasWorkingDescendant,
@@ -154,6 +155,7 @@ export class GracefulStop implements Gate {
     this.#takeBacklog(this.#cell.takeMailbox(), this.#cell.extras?.stash?.drainUnvisited())
     const backlog = this.unhandled
     const hasConsumed = backlog.length !== this.#cell.routed
+    if (!hasConsumed && this.#retryOnRecovered(restarts)) return 0
     // Do not retry the ask that failed, even if the handler stashed it, because its caller gets the failure.
     const isRefused = (entry: unknown, index: number): boolean =>
       hasConsumed
@@ -166,6 +168,26 @@ export class GracefulStop implements Gate {
     this.unhandled = kept
     if (kept.length > 0) this.restarts = restarts
     return tells.length
+  }
+
+  /**
+   * Without `defaults`, a throw in `onRecovered` fails only the ask that is next, and the entity restarts at once. A
+   * tell is not consumed, so it gets one such restart. Returns false if the failure counts as a failed start instead.
+   */
+  #retryOnRecovered(restarts: Restarts): boolean {
+    const { extras, system, path } = this.#cell
+    const hasThrown = extras?.persistent?.confirmed !== undefined && !extras.persistent.hasStarted
+    if (!hasThrown || system.switches.refusesAsksAfterOnRecovered) return false
+    const kept = this.unhandled.filter((_, index) => !this.#cell.isFromSetup(index))
+    if (isAsk(untold(kept[0]))) {
+      const message = `${path} failed in onRecovered, and has stopped; see its node's log`
+      failAsk(untold(kept.shift()), { code: 'TARGET_TERMINATED', message })
+    } else if (restarts.inherited < Infinity) return false
+    this.#cell.putBack(this.unhandled.filter((_, index) => this.#cell.isFromSetup(index)))
+    restarts.failed(kept.length)
+    this.unhandled = kept
+    if (kept.length > 0) this.restarts = restarts
+    return true
   }
 
   /** Moves the messages sent to the entity's id from `stash` and `mailbox` to `unhandled`. */
