@@ -106,7 +106,7 @@ const PLACES: Record<string, Place> = {
   'its pipes': piping(3_000, 100),
   "a child's mailbox": below(awaiting(400)),
   "a child's stash": below(piping(400, 1)),
-  "a grandchild's pipes": below(below(piping(3_000, 100))),
+  "a grandchild's stash": below(below(piping(400, 1))),
   "routees' pipes": (done) => Routers.pool(2, onlyPiping(done)),
   "a child's pipelined writes": below((done) => stored(true, ({ id }) => done(id))),
   'the child of a stored actor': belowStored(false),
@@ -122,19 +122,19 @@ const PLACES: Record<string, Place> = {
         return Behaviors.same
       }),
     ),
-  'a new child for each job': (done) =>
-    Behaviors.receive((job, parent) => {
-      if (job.type === 'Done') done(job.id)
-      else
-        parent.spawn(
-          Behaviors.setup<Job>(({ self }) => {
-            self.tell(job)
-            return awaiting(3_000)((id) => parent.self.tell({ type: 'Done', id }))
-          }),
-        )
-      return Behaviors.same
-    }),
 }
+const childPerJob: Place = (done) =>
+  Behaviors.receive((job, parent) => {
+    if (job.type === 'Done') done(job.id)
+    else
+      parent.spawn(
+        Behaviors.setup<Job>(({ self }) => {
+          self.tell(job)
+          return awaiting(3_000)((id) => parent.self.tell({ type: 'Done', id }))
+        }),
+      )
+    return Behaviors.same
+  })
 
 const STOPS = [
   ['local', 'leave'],
@@ -224,6 +224,8 @@ describe.each(STOPS)('a %s actor in a %s', (kind, stop) => {
 
   it.each([
     ["any child's pipes", below(onlyPiping)],
+    ["a grandchild's pipes", below(below(piping(3_000, 100)))],
+    ['a new child for each job', childPerJob],
     ['an exchange with a child', exchanging],
   ])('finishes %s with defaults', async (_, place) => {
     expect(await run(kind, stop, place, '0.9')).toMatchObject({ done: IDS, warnings: [] })

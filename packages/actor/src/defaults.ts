@@ -13,7 +13,7 @@ export interface Switches {
   readonly printsAdaptionFailures: boolean
   /** A throw in an unsupervised sharded actor's `onRecovered` refuses all waiting asks, not only the first. */
   readonly refusesAsksAfterOnRecovered: boolean
-  /** A graceful stop waits for each child's pipes, and for its exchange with its parent. Either may be an endless poll. */
+  /** A graceful stop waits for each child's handler, pipes and exchange with its parent. Each may be an endless poll. */
   readonly awaitsChildResults: boolean
   /** With `pipelining`, commands wait for each write that may release the stash, however long that stays filled. */
   readonly ordersLongStashes: boolean

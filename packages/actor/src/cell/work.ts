@@ -1,6 +1,7 @@
 /** Finds the unfinished work of an actor and its descendants, for graceful stops. */
 import { mailboxSize, nextEntry } from '../mailbox/mailbox.ts'
 import { isTold } from '../mailbox/special.ts'
+import { surplusTicks } from '../timers/actor-timers.ts'
 import type { ActorCell } from './actor-cell.ts'
 
 /**
@@ -17,34 +18,57 @@ export function isBusy(cell: ActorCell): boolean {
 export function hasWorkingDescendant(cell: ActorCell): boolean {
   if (cell.extras?.children === undefined) return false
   if (cell.system.switches.awaitsChildResults && queuedMessages(cell) > 0) return true
-  return descendantsOf(cell).some(isWorking)
+  // Visit all of them, so that each backlog is noted.
+  return descendantsOf(cell).filter(isWorking).length > 0
 }
 
 /** Counts the messages that wait behind the current work of the actor's descendants. A child that only polls has none. */
 export function descendantBacklog(cell: ActorCell): number {
   if (cell.extras?.children === undefined) return 0
   let count = 0
-  for (const each of descendantsOf(cell))
-    count += queuedMessages(each) + (isBusy(each) ? (each.extras?.stash?.size ?? 0) : 0)
+  for (const each of descendantsOf(cell)) if (hasJobs(each)) count += backlogOf(each)
   return count
 }
 
+/** The pools that have routed a message. The routees of another pool fetch their own work, so they may only poll. */
+export const usedPools: WeakSet<object> = new WeakSet()
+/** The actors that were seen with a backlog, and not idle since. Their last job is still awaited. */
+const backlogged = new WeakSet<ActorCell>()
+
 function isWorking(cell: ActorCell): boolean {
-  const { extras, parent, system, dispatcher } = cell
-  // A pending system message may be the actor's `Start`.
-  if (mailboxSize(cell) > 0 || cell.signals !== null) return true
-  if (extras === null) return false
-  if (extras.held === 'Awaiting' || extras.persistent?.isWriting === true) return true
-  // A pending `pipeToSelf` counts as work in a routee or an actor with a stash. Elsewhere it may be a long poll.
-  const isJob = extras.stash !== undefined || dispatcher.attempts.relays.has(parent as ActorCell)
-  return extras.pendingPipes > 0 && (isJob || system.switches.awaitsChildResults)
+  const { extras } = cell
+  if (hasJobs(cell) || extras?.persistent?.isWriting === true) return true
+  // An actor that is about to run may pass on work. A pending system message may be its `Start`.
+  return extras?.held !== 'Awaiting' && (mailboxSize(cell) > 0 || cell.signals !== null)
+}
+
+/** Whether the actor is busy. Without `defaults`, work that may be an endless poll does not count. */
+function hasJobs(cell: ActorCell): boolean {
+  if (!isBusy(cell)) {
+    backlogged.delete(cell)
+    return false
+  }
+  if (cell.system.switches.awaitsChildResults || usedPools.has(cell.parent as ActorCell))
+    return true
+  // A single waiting message may be the next poll.
+  if (backlogOf(cell) > 1) backlogged.add(cell)
+  // A pipe can outlive the backlog as a long poll, unless the actor stashes its messages meanwhile.
+  const { extras } = cell
+  return (
+    backlogged.has(cell) &&
+    (mailboxSize(cell) > 0 || extras?.held === 'Awaiting' || extras?.stash !== undefined)
+  )
+}
+
+function backlogOf(cell: ActorCell): number {
+  return queuedMessages(cell) + (cell.extras?.stash?.size ?? 0)
 }
 
 /** Estimates the size of the mailbox without the ticks of timers. */
 function queuedMessages(cell: ActorCell): number {
   const timers = cell.extras?.timers
   const ticks = isTold(nextEntry(cell)) ? 0 : timers instanceof Map ? timers.size : 1
-  return Math.max(0, mailboxSize(cell) - ticks)
+  return Math.max(0, mailboxSize(cell) - ticks - surplusTicks(cell))
 }
 
 function descendantsOf(cell: ActorCell): ActorCell[] {

@@ -1,5 +1,6 @@
 import type { Behavior, SpawnOptions } from '../behavior.ts'
 import { Behaviors } from '../behaviors.ts'
+import { usedPools } from '../cell/work.ts'
 import { ActorError } from '../errors.ts'
 import { tracerOf } from '../system/tap.ts'
 import { checkNames } from '../system/unknown-name.ts'
@@ -38,9 +39,12 @@ export function poolRouter<M>(
     )
     for (const child of children) context.watch(child)
     routees.replace(children, '')
+    let isUsed = false
 
     return Behaviors.receive(
       (message) => {
+        if (!isUsed) usedPools.add(context.self)
+        isUsed = true
         routees.tell(message)
         return Behaviors.same
       },

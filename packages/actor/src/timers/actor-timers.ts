@@ -145,6 +145,8 @@ class FixedRateTimer extends ActorTimer {
   initialDelayMs: number
   readonly #everyMs: number
   #dueAt: number
+  /** The number of its ticks in the mailbox. */
+  queued = 0
 
   constructor(
     cell: ActorCell,
@@ -165,13 +167,24 @@ class FixedRateTimer extends ActorTimer {
     this.initialDelayMs = 0
     // The timer has fired, so at least one tick is due.
     do {
+      this.queued++
       this.deliver()
       this.#dueAt += this.#everyMs
     } while (this.#dueAt <= now)
     timers.start(this, this.#dueAt - now)
   }
 
-  override taken(): void {}
+  override taken(): void {
+    this.queued--
+  }
+}
+
+/** Counts the queued ticks of the actor's fixed-rate timers, beyond the first of each. */
+export function surplusTicks(cell: ActorCell): number {
+  let count = 0
+  for (const timer of timersOf(cell))
+    if (timer instanceof FixedRateTimer && timer.queued > 1) count += timer.queued - 1
+  return count
 }
 
 /** Returns a dequeued timer's message, or undefined if the timer was canceled or replaced. */
