@@ -1,8 +1,17 @@
 import { ActorTestKit, BehaviorTestKit } from '@troupe/testkit'
 import { TestCluster } from '@troupe/testkit/cluster'
 import { checkSimulation } from '@troupe/testkit/simulator'
-import { actor, defineApp } from 'troupe'
-import { type ActorContext, ActorSystem, type Behavior, Behaviors } from 'troupe/actor'
+import { actor, defineApp, refOf } from 'troupe'
+import {
+  type ActorContext,
+  type ActorRef,
+  ActorSystem,
+  type Behavior,
+  Behaviors,
+  request,
+} from 'troupe/actor'
+import { DurableState, Effect } from 'troupe/persistence'
+import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
 
@@ -74,4 +83,24 @@ it('each node of a test takes the defaults of its own release', async () => {
   expect(fired).toEqual({ a: false, b: true, c: true })
   await t.deploy(old, { nodes: ['c'] })
   expect(fired).toEqual({ a: false, b: true, c: false })
+})
+
+it('refuses all waiting asks after a throw in an unsupervised onRecovered', async () => {
+  let starts = 0
+  const desk = EntityType.create('desk', () =>
+    DurableState.behavior<{ type: 'Get'; replyTo: ActorRef<number> }, number>({
+      id: 'desk|1',
+      empty: 0,
+      onRecovered() {
+        if (++starts === 1) throw new Error('not ready')
+      },
+      onCommand: (count, { replyTo }) => Effect.reply(replyTo, count),
+    }),
+  )
+  const app = defineApp({ name: 'shop', defaults: '0.9', entities: { desk } })
+  await using t = await testApp(app, { nodes: 1, strict: false })
+  const get = () =>
+    request(refOf(t.nodes[0], desk, '1'), { type: 'Get' }).catch((error: unknown) => error)
+  const refused = { code: 'NOT_DELIVERED' }
+  expect(await t.run(Promise.all([get(), get()]))).toMatchObject([refused, refused])
 })
