@@ -39,9 +39,12 @@ export interface Environment {
   sharesAges(node: UniqueAddress): boolean
   /** Whether both this node and `node` support the protocol feature `SpentIds`. False before their first handshake. */
   dropsSpentIds(node: UniqueAddress): boolean
-  /** Whether this node has lost contact with a member and the store, and so may have been evicted. */
+  /**
+   * Whether this node has lost contact with both a member and the arbiter's store, and so may have been evicted. See
+   * `Cluster.isCutOff`.
+   */
   readonly isCutOff: () => boolean
-  /** Requests one `Replicator.flush` at the end of the turn, however often it is called until then. */
+  /** Queues one `Replicator.flush` in the actor's mailbox. Further calls do nothing until it runs. */
   soon(): void
   /** Calls `act` right after the running code, before the event loop polls sockets and timers. */
   next(act: () => void): void

@@ -69,7 +69,7 @@ type Message =
 
 /**
  * Hosts a `Replicator` in an actor, which feeds it commands, flushes, ticks and cluster events. A failed handler loses
- * no state. Commands wait until durable keys are loaded.
+ * no state. Up to `WAITING_MAX` messages wait until durable keys are loaded.
  */
 export class ReplicatorActor {
   readonly replicator: Replicator

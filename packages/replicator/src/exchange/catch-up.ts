@@ -68,5 +68,5 @@ export class CatchUp {
   }
 }
 
-/** How long the sync source may stay silent before the next member is tried. */
+/** How long the initial sync may receive no data before the next member is tried. */
 const PATIENCE_MS = 2_000

@@ -256,8 +256,8 @@ export class Housekeeping {
   }
 
   /**
-   * Loads the pruning and expiry state from the durable store's header. The descriptions of stores (`Copy`) wait until
-   * `recovered`.
+   * Loads the pruning and expiry state from the durable store's header. Skips the `Copy` facts, which describe this
+   * store and other restored ones: `recovered` applies them, unless this store is discarded as too old.
    */
   loaded(header: Header | undefined): void {
     if (header === undefined) return this.#store()
@@ -311,7 +311,7 @@ export class Housekeeping {
 
   /**
    * Whether `node` has acknowledged this node's announcement of which durable store it has loaded. False for a node of
-   * an earlier release, which neither receives that nor reports its uptime.
+   * an earlier release: it receives no announcement, and does not report the cluster's uptime, which `#isEarly` needs.
    */
   readonly #hasAnnouncement = (node: UniqueAddress): boolean =>
     this.#env.sharesAges(node) &&
@@ -588,7 +588,8 @@ export class Housekeeping {
       return { round, refused: names.filter((name) => !isSpent(name)), leftOver: [] }
     }
     const refused = names.filter((name) => !this.#goesAlong(step, name, now))
-    // Update the header too, so that recovery can tell why the expired keys are missing.
+    // Store how long each departed member has been gone, so that one that returns after a full restart discards these
+    // expired keys.
     if (step === 'Expire') this.#store()
     const [leftOver = []] = step === 'Ask' ? pagesOf(this.#table.retired, String) : []
     return { round, refused, leftOver }
