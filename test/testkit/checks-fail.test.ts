@@ -55,7 +55,7 @@ const onApp = (check: (t: Harness, holds: boolean) => unknown) => async (holds: 
 const onCluster =
   (condition: (holds: boolean) => boolean | Promise<boolean>) => async (holds: boolean) => {
     await using cluster = await TestCluster.start({ nodes: 1 })
-    await cluster.clock.until(() => condition(holds), '1s')
+    await cluster.clock.until(() => condition(holds) as boolean, '1s')
   }
 const ONE_SEED = { nodes: 1, seeds: 1, shrinkRunsMax: 0 }
 

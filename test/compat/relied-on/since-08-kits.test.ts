@@ -1,8 +1,9 @@
 // Tests written for release 0.8.0. Each passes and compiles there too.
 import { BehaviorTestKit } from '@troupe/testkit'
+import type { VirtualClock } from '@troupe/testkit/cluster'
 import { defineApp } from 'troupe'
 import { Behaviors } from 'troupe/actor'
-import { GCounter, HybridClock } from 'troupe/crdt'
+import { crdtTypes, GCounter, HybridClock } from 'troupe/crdt'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 
@@ -39,4 +40,19 @@ it('a counter keeps its snapshot, and matches by its getters', () => {
   counter.increment(2)
   expect(counter).toMatchObject({ value: 2 })
   expect(counter).toMatchInlineSnapshot(`2`)
+})
+
+it('a stand-in for the clock passes on its synchronous condition', async () => {
+  const results: boolean[] = []
+  const clock: Pick<VirtualClock, 'until'> = {
+    until: async (condition) => void results.push(condition()),
+  }
+  await clock.until(() => true)
+  expect(results).toEqual([true])
+})
+
+it('a deep watcher reads the properties of a CRDT through a Proxy', () => {
+  const clock = new HybridClock('page', { wallMs: () => 1 })
+  for (const type of crdtTypes)
+    expect(() => Object.values(new Proxy(type.create(clock), {}))).not.toThrow()
 })

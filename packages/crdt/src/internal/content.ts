@@ -10,7 +10,7 @@ interface Comparable {
 }
 
 /**
- * Gives `value` the property `content`, which is computed on each read. Its state must be in `#` fields, or else
+ * Gives `value` the property `content`, which is computed on each read. Its state must not be enumerable, or else
  * runners would also compare replica ids and change numbers.
  */
 export function compareByContent(value: object): void {
@@ -18,7 +18,16 @@ export function compareByContent(value: object): void {
 }
 
 /** All values share one getter, so that it takes no memory in each. */
-const CONTENT: PropertyDescriptor = { enumerable: true, configurable: true, get: contentOf }
+const CONTENT: PropertyDescriptor = { enumerable: true, configurable: true, get: readContent }
+
+function readContent(this: Comparable): unknown {
+  try {
+    return contentOf.call(this)
+  } catch {
+    // A Proxy, such as Vue's, cannot read private fields. A new symbol keeps it from being equal to another value.
+    return Symbol('unreadable')
+  }
+}
 
 function contentOf(this: Comparable): unknown {
   if (this.entries !== undefined) return Object.fromEntries(this.entries())

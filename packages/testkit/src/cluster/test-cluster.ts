@@ -48,11 +48,7 @@ export interface VirtualClock {
   /** Advances time by milliseconds, or a duration such as `'10s'`. */
   advance(duration: Duration): Promise<void>
   /** Runs time until `condition()` is true. After `timeout` (default 60 s) it fails, and names failed actors and the last messages. */
-  until(
-    condition: () => boolean | Promise<boolean>,
-    timeout?: Duration,
-    what?: string,
-  ): Promise<void>
+  until(condition: () => boolean, timeout?: Duration, what?: string): Promise<void>
   /** Runs all pending work without advancing time. */
   settle(): Promise<void>
 }
