@@ -41,7 +41,7 @@ export interface DurableStateOptions<in out Command, in out State> extends Persi
 export const DurableState: {
   /**
    * Creates a behavior that loads its state at start, and writes it when a command persists a new one. Requires
-   * {@link Persistence.start}.
+   * {@link Persistence.start} outside an app.
    *
    * The actor fails with RECOVERY_FAILED if loading fails, WRITE_FAILED if a write is unconfirmed, and
    * REVISION_CONFLICT if another actor has written. To retry instead of stopping, supervise only `PersistenceError`

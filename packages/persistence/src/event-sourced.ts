@@ -44,8 +44,8 @@ export interface EventSourcedOptions<
 /** Creates actors that store events, and rebuild their state by replaying them. */
 export const EventSourced: {
   /**
-   * Creates a behavior that replays its events at start, and stores new ones. Requires `Persistence.start`; fails and
-   * stops like `DurableState.behavior`.
+   * Creates a behavior that replays its events at start, and stores new ones. Requires `Persistence.start` outside an
+   * app. Fails and stops like `DurableState.behavior`.
    */
   behavior<Command, Event, State>(
     options: EventSourcedOptions<Command, Event, State>,

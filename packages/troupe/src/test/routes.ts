@@ -85,7 +85,7 @@ export class Routes {
     const step = async <T>(what: string, work: Promise<T>): Promise<T> => {
       let cancel = (): void => {}
       const late = new Promise<never>((_, reject) => {
-        const message = `${method} ${url.pathname} sent no ${what} for 5 minutes; does the route end its response?`
+        const message = `${method} ${url.pathname} sent no ${what} for 5 minutes; does the route end its response? It gets the request and response of node:http, and a returned Response is ignored`
         cancel = node.timers.after(SILENCE_MS, () => reject(new TypeError(message)))
       })
       try {

@@ -300,7 +300,7 @@ export interface ClusterHarness<E = unknown, Deps = unknown> extends AppHarness<
   }
   /** Store faults. */
   readonly store: TestApp['store'] & {
-    /** These nodes get no reply from the store, until `heal`. With `arbiter: true`, the others evict them. */
+    /** These nodes get no reply from the store, until `heal`. With the arbiter, the others evict them. */
     cutOff(nodes: readonly (string | TestNode)[]): void
   }
   /**

@@ -55,7 +55,7 @@ async function failureSince(since: number, target: string, backend: Backend): Pr
         ({ at, type, id }) =>
           at >= since && [`${type}/${id}`, type.replace(/^singleton-/, '')].includes(target),
       ) ?? {}
-  return error ? `\n${name} failed with ${shortened(`${error.name}: ${error.message}`)}` : ''
+  return error ? `\n${name} failed with ${shortened(`${error.name}: ${error.message}`, 1_000)}` : ''
 }
 
 function messageOf(json: string): unknown {
