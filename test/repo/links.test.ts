@@ -32,6 +32,8 @@ const RELEASED_LINKS = [
   'docs/seeds-and-downing.md', // since 0.6.0
   'docs/leaks.md', // since 0.7.0
   'docs/exploring.md#what-is-delayed', // since 0.8.0
+  'docs/upgrading.md#defaults', // since 0.9.0
+  'docs/testing-apps.md#a-real-database', // since 0.9.0
 ]
 
 describe('the pages', () => {
