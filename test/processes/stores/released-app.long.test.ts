@@ -1,4 +1,12 @@
-import { appendFileSync, readdirSync, statSync, truncateSync, utimesSync } from 'node:fs'
+import {
+  appendFileSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  utimesSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { Client } from 'pg'
 import { storeLeases } from 'troupe'
@@ -29,6 +37,7 @@ import { postgresPrograms } from '../support/postgres-server.ts'
 import { succeed } from '../support/troupe-command.ts'
 
 const programs = postgresPrograms()
+const troupe = [process.execPath, join(root, 'packages/troupe/bin/troupe.js')]
 const POLL = { timeout: 50_000 }
 
 describe.each(setsOf('app'))('release %s', (release) => {
@@ -45,7 +54,6 @@ describe.each(setsOf('app'))('release %s', (release) => {
     'left an app that continues after export and import',
     async () => {
       const { url, ...fixture } = await restore(release, 'app', programs as string)
-      const troupe = [process.execPath, join(root, 'packages/troupe/bin/troupe.js')]
       await succeed(fixture.folder, [...troupe, 'export', '--store', url, '--out', 'shop.jsonl'])
       await succeed(fixture.folder, [...troupe, 'import', '--store', 'store', 'shop.jsonl'])
       await expectAppContinues(fixture, { hasLease: false })
@@ -67,6 +75,23 @@ describe.each(setsOf('ad-admin'))('release %s', (release) => {
     )
     expect((await server.sell()).creativeId).toBe('compat-tea-box')
   })
+
+  if (!isAtLeast(release, '0.9.0')) return
+  // A retired entry expires in scenario time, which resumes where the fixture stopped.
+  it('left an ad catalog that keeps its retired campaigns through the next change', async () => {
+    const { folder } = unpack(release, 'ad-admin')
+    const recorded = await retiredIn(folder)
+    expect(recorded).toEqual([['house|compat-removed', expect.any(Number)]])
+
+    const server = await startAdServer(root, folder)
+    onTestFinished(() => server.stop())
+    await server.admin('campaigns/compat-tea', 'DELETE')
+    // A removal may reply before it is stored. A resume stores the pending removals first.
+    await server.admin('campaigns/compat-paused/resume', 'POST')
+    await server.stop()
+
+    expect(await retiredIn(folder)).toEqual([...recorded, ['house|compat-tea', expect.any(Number)]])
+  })
 })
 
 describe.each(setsOf('ad-takedowns'))('release %s', (release) => {
@@ -81,6 +106,17 @@ describe.each(setsOf('ad-takedowns'))('release %s', (release) => {
     expect(await server.statuses()).toEqual({ ...expected, ...undone })
   })
 })
+
+/** Reads `retired` from the stored head of a stopped ad server's catalog. */
+async function retiredIn(folder: string) {
+  const file = join(folder, 'export.jsonl')
+  await succeed(folder, [...troupe, 'export', '--store', folder, '--out', file])
+  const lines = readFileSync(file, 'utf8').trim().split('\n')
+  rmSync(file)
+  return lines
+    .map((line) => JSON.parse(line))
+    .find(({ kind, id }) => kind === 'entity' && id === 'catalog|main').json.state.current.retired
+}
 
 async function expectAppContinues(
   { expected, ...where }: ReturnType<typeof unpack> & { url?: string },
