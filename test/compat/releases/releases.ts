@@ -14,6 +14,7 @@ export const COMMITS: Record<string, string> = {
   '0.6.1': '8ab378f8b64e',
   '0.7.0': 'db6696541f3f',
   '0.8.0': '5f9e0498097f',
+  '0.9.0': 'f0f0d8826c09',
 }
 
 export const RUNS_ALL_RELEASES = Boolean(process.env['TROUPE_ALL_RELEASES'])
