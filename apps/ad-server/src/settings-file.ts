@@ -31,7 +31,7 @@ export function readyWhenCutOff(): boolean {
 
 /** From `AD_ADMIN_TOKEN`, `AD_CATALOG`, `AD_CANDIDATES_MAX` and `AD_SERVE_PORT`. Only the traffic simulator sets `AD_CLOCK`. */
 export async function readSettings(): Promise<Settings> {
-  const { AD_ADMIN_TOKEN: token, AD_CATALOG: file, AD_CLOCK: clock } = process.env
+  const { AD_ADMIN_TOKEN: token, AD_CLOCK: clock } = process.env
   const candidates = process.env['AD_CANDIDATES_MAX'] || String(CANDIDATES_MAX)
   const candidatesMax = Number(candidates)
   if (!Number.isInteger(candidatesMax) || candidatesMax < 1 || candidatesMax > CANDIDATES_MAX)
@@ -44,10 +44,16 @@ export async function readSettings(): Promise<Settings> {
     serve: serveAddress(),
     readyWhenCutOff: readyWhenCutOff(),
     adminToken: token?.trim() || undefined,
-    catalog: file ? await (await import('./catalog/catalog-file.ts')).readCatalog(file) : undefined,
+    catalog: await readCatalogFile(),
     isSimulated: Boolean(clock),
     origin: clock ? (JSON.parse(clock) as ScenarioOrigin) : realTime,
   }
+}
+
+/** Reads the file that `AD_CATALOG` names, if any. `current` is the catalog that the node holds meanwhile. */
+export async function readCatalogFile(current?: CatalogData): Promise<CatalogData | undefined> {
+  const file = process.env['AD_CATALOG']
+  return file ? (await import('./catalog/catalog-file.ts')).readCatalog(file, current) : undefined
 }
 
 /** The host and the keep-alive time are those of the node's own port, which `troupe-ad-server node` passes on. */

@@ -46,6 +46,21 @@ const page = (i: number): object => ({ url: `/${i}`, weight: 2 })
 const yaml = (count: number, comment = ''): string =>
   `sites:\n- siteId: news\n  pages: &pages\n${times(count, (i) => `  - { url: /${i}, weight: 2 }${comment}\n`).join('')}`
 
+const creatives = (count: number): string =>
+  JSON.stringify({
+    campaigns: times(count / 200, (i) => ({
+      campaignId: `c${i}`,
+      maxCpmMicros: 1_000_000,
+      dailyBudgetMicros: 1_000_000,
+      creatives: times(200, (j) => ({
+        creativeId: `ad-${200 * i + j}`,
+        width: 300,
+        height: 250,
+        landingUrl: `https://shop.example/${200 * i + j}`,
+      })),
+    })),
+  })
+
 const RAISE = 'raise the limit, as with NODE_OPTIONS=--max-old-space-size=128'
 const STRICT = `ads: unless it is strict JSON, the file is too large for a heap of 64 MB; correct it, or ${RAISE}`
 const AS_YAML = `ads: as YAML, the catalog is too large for a heap of 64 MB; convert it to plain JSON, remove items, or ${RAISE}`
@@ -95,10 +110,28 @@ describe('a catalog file in a heap of 64 MB', { timeout: 116_000 }, () => {
     ])
   })
 
+  it('is refused with the cure if it could be read but not imported, and loads with fewer items', async () => {
+    expect(await refusalOf(creatives(37_400))).toEqual([
+      `ads: the catalog is too large for a heap of 64 MB; remove items, or ${RAISE}`,
+    ])
+    const admin = await adminOf(start(creatives(26_000)))
+    expect(await (await admin('/campaigns/c129/creatives')).text()).toContain('ad-25999')
+  })
+
+  it('can be reloaded unchanged, but not changed, if two such catalogs do not fit', async () => {
+    const admin = await adminOf(start(json(24_000, page)))
+    expect((await admin('/catalog/reload', 'POST')).status).toBe(200)
+    writeFileSync(file, json(24_001, page))
+    expect(await (await admin('/catalog/reload', 'POST')).text()).toContain(
+      'beside the current one, the catalog is too large for a heap of 64 MB',
+    )
+    expect(await (await admin('/catalog')).json()).toHaveProperty('sites.0.pages.length', 24_000)
+  })
+
   it('is refused with the cure if its aliases fill the heap', async () => {
     const sites = times(1_000, (i) => `- { siteId: s${i}, pages: *pages }\n`).join('')
     expect(await refusalOf(yaml(1_000) + sites)).toEqual([
-      `ads:1: with its aliases, the catalog is too large for a heap of 64 MB; remove items, or ${RAISE}`,
+      `ads:1: the catalog is too large for a heap of 64 MB; remove items, or ${RAISE}`,
     ])
   })
 

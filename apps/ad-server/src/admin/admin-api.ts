@@ -22,7 +22,7 @@ import {
 } from '../report/report.ts'
 import { meanRate } from '../serving/sampling/thompson-sampling.ts'
 import type { CampaignData, PageData } from '../catalog/catalog-data.ts'
-import { readSettings } from '../settings-file.ts'
+import { readCatalogFile } from '../settings-file.ts'
 import { AdminRouter } from './admin-router.ts'
 import { campaignProblems } from './campaign-problems.ts'
 
@@ -233,7 +233,7 @@ export function adminApi(node: AdNode, reports: ReportClient, token: string): Ho
       returns: storedCatalog,
     },
     async () => {
-      const { catalog } = await readSettings().catch(({ message }: Error) => {
+      const catalog = await readCatalogFile(node.catalog.data).catch(({ message }: Error) => {
         throw new UserError('INVALID', message)
       })
       if (catalog === undefined)

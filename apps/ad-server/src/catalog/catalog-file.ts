@@ -1,23 +1,32 @@
+import { hash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { Worker } from 'node:worker_threads'
 import { isNode, isPair, LineCounter, parseDocument, visit } from 'yaml'
 import { AdServerError } from '../errors.ts'
 import type { CatalogData } from './catalog-data.ts'
 import { decodeText } from '../text-file.ts'
-import { heapRefusal, mayFitExpanded } from './heap-estimate.ts'
+import { importBytes, importRefusal, mayFitImported } from './heap-estimate.ts'
 import { pasteHint, withoutFence, withoutPasteMarks } from './pasted-text.ts'
 import { checkImport, describeIssue } from './schema.ts'
 
-/** Reads JSON or YAML. Throws INVALID_SCENARIO with the file, line and expected form of each problem. */
-export async function readCatalog(file: string): Promise<CatalogData> {
+/**
+ * Reads JSON or YAML. Throws INVALID_SCENARIO with the file, line and expected form of each problem. `current` is the
+ * catalog that the node holds meanwhile.
+ */
+export async function readCatalog(file: string, current?: CatalogData): Promise<CatalogData> {
   const bytes = await readFile(file).catch((cause: Error) => {
     throw unreadable(file, cause)
   })
   // A small file fills the heap only through aliases.
-  return bytes.length > 100_000 || bytes.includes('*')
-    ? parseInWorker(file, bytes)
-    : parseCatalog(file, decodeText(bytes))
+  if (bytes.length <= 100_000 && !bytes.includes('*')) return parseCatalog(file, decodeText(bytes))
+  const sum = hash('sha256', bytes)
+  const catalog = await parseInWorker(file, bytes, importBytes(current) / (sum === lastSum ? 2 : 1))
+  lastSum = sum
+  return catalog
 }
+
+/** The hash of the last large file that was accepted. Its reload usually changes nothing, and so needs less room. */
+let lastSum: string | undefined
 
 function unreadable(file: string, cause: Error): AdServerError {
   const message = `cannot read the catalog ${file}: ${cause.message}`
@@ -25,10 +34,14 @@ function unreadable(file: string, cause: Error): AdServerError {
 }
 
 /** Parses in a thread with the same heap limit, so that a full heap ends only that thread. */
-function parseInWorker(file: string, bytes: Buffer): Promise<CatalogData> {
+function parseInWorker(file: string, bytes: Buffer, heldBytes: number): Promise<CatalogData> {
   const script = new URL('../../dist/catalog/catalog-worker.js', import.meta.url)
   // The program's preloads stay out of the thread. V8's flags apply to the whole process.
-  const worker = new Worker(script, { workerData: { file, bytes }, execArgv: [], env: {} })
+  const worker = new Worker(script, {
+    workerData: { file, bytes, heldBytes },
+    execArgv: [],
+    env: {},
+  })
   return new Promise((resolve, reject) => {
     let outcome: CatalogData | string
     worker.on('message', (latest: typeof outcome) => (outcome = latest))
@@ -42,19 +55,19 @@ function parseInWorker(file: string, bytes: Buffer): Promise<CatalogData> {
   })
 }
 
-export function parseCatalog(file: string, pasted: string): CatalogData {
+export function parseCatalog(file: string, pasted: string, heldBytes = 0): CatalogData {
   const text = withoutFence(pasted)
   try {
-    return parseExactly(file, text)
+    return parseExactly(file, text, heldBytes)
   } catch (error) {
     // Only now, so that a valid file keeps its meaning.
     const cleaned = withoutPasteMarks(text)
     if (cleaned === text) throw error
-    return parseExactly(file, cleaned)
+    return parseExactly(file, cleaned, heldBytes)
   }
 }
 
-function parseExactly(file: string, text: string): CatalogData {
+function parseExactly(file: string, text: string, heldBytes: number): CatalogData {
   const lineCounter = new LineCounter()
   const document = parseDocument(text, { lineCounter, merge: true, prettyErrors: false })
   const refuse = (problems: (readonly [offset: number, message: string])[]): never => {
@@ -106,8 +119,7 @@ function parseExactly(file: string, text: string): CatalogData {
   const input: unknown = document.toJS({ maxAliasCount: 10_000 })
   if (typeof input !== 'object' || input === null || Array.isArray(input))
     refuse([[0, 'expected a JSON or YAML object with the lists "campaigns" and "sites"']])
-  if (!mayFitExpanded(input))
-    refuse([[0, heapRefusal('with its aliases, the catalog is too large', 'remove items')]])
+  if (!mayFitImported(input, heldBytes)) refuse([[0, importRefusal(heldBytes)]])
   const offsetOf = (path: readonly PropertyKey[]): number => {
     const node = document.getIn(path, true)
     return isNode(node) ? (node.range?.[0] ?? 0) : offsetOf(path.slice(0, -1))

@@ -4,7 +4,7 @@ import type { CatalogData } from './catalog-data.ts'
 import { type catalogEntity, type Head, type Imported, keysOf } from './catalog-entity.ts'
 import { removedItems, validated } from './changes.ts'
 import { isOldOwner, refuseUntilUpgraded } from './mixed-cluster.ts'
-import { fromParts, type Part, toParts } from './parts.ts'
+import { fromParts, pack, type PackedPart, toParts, unpack } from './parts.ts'
 
 export type CatalogClient = Client<{ catalog: typeof catalogEntity }>['catalog']
 type CatalogRef = (options: CallOptions) => ReturnType<CatalogClient>
@@ -36,7 +36,7 @@ export class CatalogStore {
   readonly #ref: CatalogRef
   readonly #clock: { monotonicMs(): number }
   readonly #onNewer: (version: Version) => void
-  #parts = new Map<string, Part>()
+  #parts = new Map<string, PackedPart>()
   #turn: Promise<unknown> = Promise.resolve()
   #writes = 0
 
@@ -106,16 +106,14 @@ export class CatalogStore {
   }
 
   async #commit(from: Version, edit: Edit, deadline: number): Promise<Version | undefined> {
-    const catalog = validated(edit.catalog)
     const { head: before } = from
-    const [parts, fileParts] = [toParts(catalog), edit.imported && toParts(edit.imported.file)]
+    const { parts, removed } = compared(from.catalog, validated(edit.catalog))
+    const fileParts = edit.imported && toParts(edit.imported.file)
     const head: Head = {
       revision: before.revision + 1,
       parts: parts.map(([key]) => key),
       takedowns: [...before.takedowns, ...(edit.takedowns ?? [])].slice(-REMEMBERED),
-      removed: [...(before.removed ?? []), ...removedItems(from.catalog, catalog)].slice(
-        -REMEMBERED,
-      ),
+      removed: [...(before.removed ?? []), ...removed].slice(-REMEMBERED),
       fileTakedowns: (edit.fileTakedowns ?? []).slice(-REMEMBERED),
       retired: edit.retired ?? [],
       ...(before.imported && { imported: before.imported }),
@@ -131,7 +129,7 @@ export class CatalogStore {
     const added = new Map([...parts, ...(fileParts ?? [])])
     for (const key of keysOf(before)) added.delete(key)
     await inGroups([...added], ([key, part]) =>
-      this.#entity(deadline).add(head.revision, key, part),
+      this.#entity(deadline).add(head.revision, key, unpack(part)),
     )
     if (!(await this.#entity(deadline).commit(head))) return undefined
     for (const [key, part] of added) this.#parts.set(key, part)
@@ -151,7 +149,7 @@ export class CatalogStore {
   /** Undefined if a part has been replaced meanwhile. */
   async #fetch(keys: readonly string[], deadline: number): Promise<CatalogData | undefined> {
     const parts = await inGroups(keys, async (key) => {
-      const part = this.#parts.get(key) ?? (await this.#entity(deadline).part(key))
+      const part = this.#parts.get(key) ?? pack(await this.#entity(deadline).part(key))
       if (part !== undefined) this.#parts.set(key, part)
       return part
     })
@@ -175,6 +173,14 @@ export class CatalogStore {
       'the catalog was busy or its store was slow, so nothing was changed; retry later',
     )
   }
+}
+
+/** A function of its own, so that the validated copy is freed before the parts are sent. */
+function compared(
+  before: CatalogData,
+  after: CatalogData,
+): { parts: [string, PackedPart][]; removed: string[] } {
+  return { parts: toParts(after), removed: removedItems(before, after) }
 }
 
 async function inGroups<T, R>(items: readonly T[], call: (item: T) => Promise<R>): Promise<R[]> {

@@ -7,11 +7,21 @@ import { AdServerError } from '../errors.ts'
 import { decodeText } from '../text-file.ts'
 import type { CatalogData } from './catalog-data.ts'
 import { parseCatalog } from './catalog-file.ts'
-import { heapRefusal, mayFitAsJson, mayFitAsYaml } from './heap-estimate.ts'
+import {
+  heapRefusal,
+  importRefusal,
+  mayFitAsJson,
+  mayFitAsYaml,
+  mayFitImported,
+} from './heap-estimate.ts'
 import { withoutFence } from './pasted-text.ts'
 import { checkImport, describeIssue } from './schema.ts'
 
-const { file, bytes } = workerData as { file: string; bytes: Uint8Array }
+const { file, bytes, heldBytes } = workerData as {
+  file: string
+  bytes: Uint8Array
+  heldBytes: number
+}
 // Node.js keeps a large decoded text outside the heap, unlike a text that is sent to a thread.
 const text = decodeText(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))
 // A small file goes to the YAML parser, which also refuses duplicate keys and ambiguous amounts.
@@ -20,22 +30,25 @@ const isLargeJson = text.length > 100_000 && /^\s*[{[]/.test(text)
 const send = (outcome: CatalogData | string): void => parentPort?.postMessage(outcome)
 
 function parse(): void {
-  send(`${file}: ${heapRefusal('the catalog is too large', 'remove items')}`)
+  send(`${file}: ${importRefusal(heldBytes)}`)
   if (isLargeJson && !mayFitAsJson(text)) return
   // The YAML parser needs far more time and memory, but it is lenient and finds the line.
   const json = isLargeJson ? parseJson() : []
+  if (json === 'TooLarge') return
   if (!Array.isArray(json)) return send(json)
   const refusal = isLargeJson
     ? heapRefusal('unless it is strict JSON, the file is too large', 'correct it')
     : heapRefusal('as YAML, the catalog is too large', 'convert it to plain JSON, remove items')
   send([...json, `${file}: ${refusal}`].join('\n'))
-  if (mayFitAsYaml(withoutFence(text))) send(parseCatalog(file, text))
+  if (mayFitAsYaml(withoutFence(text))) send(parseCatalog(file, text, heldBytes))
 }
 
 /** Returns the catalog, or the problems of the text as strict JSON. */
-function parseJson(): CatalogData | string[] {
+function parseJson(): CatalogData | string[] | 'TooLarge' {
   try {
-    const { data, issues } = checkImport(JSON.parse(text))
+    const input: unknown = JSON.parse(text)
+    if (!mayFitImported(input, heldBytes)) return 'TooLarge'
+    const { data, issues } = checkImport(input)
     return data ?? issues.map((issue) => `${file}: ${describeIssue(issue)}`)
   } catch (error) {
     const { message } = error as Error

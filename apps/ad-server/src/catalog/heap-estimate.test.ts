@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { mayFitAsJson, mayFitAsYaml, mayFitExpanded } from './heap-estimate.ts'
+import { importBytes, mayFitAsJson, mayFitAsYaml, mayFitImported } from './heap-estimate.ts'
 
 const HEAP_BYTES = 21_000_000
 const WORDS = 'a: [b, c] '.repeat(10_000)
@@ -36,17 +36,28 @@ describe('mayFitAsJson', () => {
   })
 })
 
-describe('mayFitExpanded', () => {
+describe('mayFitImported', () => {
   it('counts a shared list each time that it is used', () => {
     const pages = Array.from({ length: 100 }, () => ({ url: '/' }))
     const sites = (length: number): object[] => Array.from({ length }, () => ({ pages }))
-    expect(mayFitExpanded(sites(10), HEAP_BYTES)).toBe(true)
-    expect(mayFitExpanded(sites(100), HEAP_BYTES)).toBe(false)
+    expect(mayFitImported(sites(5), 0, HEAP_BYTES)).toBe(true)
+    expect(mayFitImported(sites(100), 0, HEAP_BYTES)).toBe(false)
+  })
+
+  it('counts the length of texts', () => {
+    expect(mayFitImported({ url: 'x'.repeat(100_000) }, 0, HEAP_BYTES)).toBe(true)
+    expect(mayFitImported({ url: 'x'.repeat(300_000) }, 0, HEAP_BYTES)).toBe(false)
+  })
+
+  it('counts a slot once if both its page and its site list it', () => {
+    const slots = Array.from({ length: 100 }, (_, i) => ({ slotId: `s${i}` }))
+    expect(importBytes({ pages: [{ slots }], slots })).toBe(importBytes({ pages: [{ slots }] }))
+    expect(importBytes({ pages: [null], slots })).toBeGreaterThan(importBytes({ slots }))
   })
 
   it('refuses a list that contains itself', () => {
     const list: unknown[] = []
     list.push(list)
-    expect(mayFitExpanded(list, HEAP_BYTES)).toBe(false)
+    expect(mayFitImported(list, 0, HEAP_BYTES)).toBe(false)
   })
 })

@@ -1,9 +1,9 @@
-/** Finds files that cannot fit in the heap, without parsing them. The costs are lower bounds, measured on Node.js 20 and 26. */
+/** Finds files that cannot fit in the heap, before the work that would fill it. The costs were measured on Node.js 20 and 26. */
 import { getHeapStatistics } from 'node:v8'
 import { resourceLimits } from 'node:worker_threads'
 import { CST, Lexer } from 'yaml'
 
-/** Counts the objects, of which a node holds several copies while it imports them. */
+/** Counts the objects of a JSON text, before it is parsed. */
 export function mayFitAsJson(text: string, heapBytes: number = HEAP_BYTES): boolean {
   const object = /\{\s*"/g
   let bytes = CODE_BYTES + text.length
@@ -25,16 +25,43 @@ export function mayFitAsYaml(text: string, heapBytes: number = HEAP_BYTES): bool
   return true
 }
 
-/** Counts an object once for each YAML alias that leads to it. */
-export function mayFitExpanded(input: unknown, heapBytes: number = HEAP_BYTES): boolean {
-  let bytes = CODE_BYTES
-  for (const open = [input]; open.length > 0 && bytes < heapBytes;)
-    for (const child of Object.values(open.pop() ?? {})) {
-      if (typeof child !== 'object') continue
-      bytes += Array.isArray(child) ? LIST_BYTES : OBJECT_BYTES
+/** Whether a node that holds `heldBytes` of an earlier catalog may be able to import a parsed file. */
+export function mayFitImported(
+  input: unknown,
+  heldBytes = 0,
+  heapBytes: number = HEAP_BYTES,
+): boolean {
+  return CODE_BYTES + heldBytes + importBytes(input, heapBytes) < heapBytes
+}
+
+/**
+ * Estimates the heap that the copies of a catalog take during an import. Items and texts count once for each YAML alias
+ * that leads to them, so counting ends at `bytesMax`.
+ */
+export function importBytes(input: unknown, bytesMax: number = HEAP_BYTES): number {
+  let bytes = 0
+  for (const open = [input]; open.length > 0 && bytes < bytesMax;) {
+    const parent = (open.pop() ?? {}) as Record<string, unknown>
+    for (const [name, child] of Object.entries(parent)) {
+      if (typeof child === 'string') bytes += CHARACTER_BYTES * child.length
+      if (typeof child !== 'object' || (name === 'slots' && hasSlotsOnPages(parent))) continue
+      bytes += LIST_BYTES + (Array.isArray(child) ? child.length * (ITEM_BYTES.get(name) ?? 0) : 0)
       open.push(child)
     }
-  return bytes < heapBytes
+  }
+  return bytes
+}
+
+/** Such a site's own `slots` may only repeat those of its pages, as in the reply of `GET /sites`. */
+function hasSlotsOnPages({ pages }: Record<string, unknown>): boolean {
+  return Array.isArray(pages) && pages.some((page) => page?.slots?.length > 0)
+}
+
+/** The refusal of a catalog for which `mayFitImported` is false. */
+export function importRefusal(heldBytes: number): string {
+  return heldBytes > HEAP_BYTES / 100
+    ? heapRefusal('beside the current one, the catalog is too large', 'remove items')
+    : heapRefusal('the catalog is too large', 'remove items')
 }
 
 /** Completes an error message with the heap limit, and how to raise it. */
@@ -50,6 +77,11 @@ const HEAP_BYTES =
 const CODE_BYTES = 20_000_000
 const OBJECT_BYTES = 400
 const LIST_BYTES = 32
+/** Below what release 0.9.0 needs for an item, so that every catalog that it can import passes. */
+const ITEM_BYTES = new Map(
+  Object.entries({ creatives: 1_080, sites: 1_400, pages: 950, slots: 600 }),
+)
+const CHARACTER_BYTES = 5
 const TOKEN_BYTES = 72
 const SCALAR_BYTES = 450
 const PIECE_BYTES = 32

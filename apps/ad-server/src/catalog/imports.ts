@@ -5,6 +5,7 @@ import type { FileTakedown, Head } from './catalog-entity.ts'
 import type { Edit, Version } from './catalog-store.ts'
 import {
   applyTakedown,
+  type Change,
   type Item,
   nameOf,
   removedItems,
@@ -85,7 +86,7 @@ function keepingTakedowns(
   { head, catalog }: Version,
   mustStay: (item: string) => boolean,
 ): CatalogData {
-  const next = structuredClone(file)
+  const kept: Change[] = []
   const removed = new Set(head.removed)
   const known = new Set([...targetsOf(previous).keys(), ...targetsOf(catalog).keys()])
   const [wasPaused, isPaused] = [new Set(pausedIn(previous)), new Set(pausedIn(catalog))]
@@ -97,10 +98,12 @@ function keepingTakedowns(
     if (known.has(name) && target.kind !== 'campaign') continue
     const item = digest(name)
     if (!mustStay(item)) continue
-    if (!known.has(name) && removed.has(item)) applyTakedown(next, { op: 'remove', ...target })
+    if (!known.has(name) && removed.has(item)) kept.push({ op: 'remove', ...target })
     if (wasPaused.has(item) && isPaused.has(item))
-      applyTakedown(next, { op: 'update', ...target, value: { status: 'Paused' } })
+      kept.push({ op: 'update', ...target, value: { status: 'Paused' } })
   }
+  const next = kept.length > 0 ? structuredClone(file) : file
+  for (const takedown of kept) applyTakedown(next, takedown)
   return next
 }
 

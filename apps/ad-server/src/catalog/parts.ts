@@ -11,14 +11,25 @@ export type Part = readonly Entry[]
 
 type Entry = readonly [list: 'catalog' | 'campaigns' | 'creatives' | 'sites' | 'pages', item: Item]
 
-/** In order. Throws TOO_LARGE. */
-export function toParts(catalog: CatalogData): [key: string, part: Part][] {
-  const parts: [string, Part][] = []
+/** A part as JSON in UTF-8, which stays outside the heap. */
+export type PackedPart = Buffer
+
+export function pack(part: Part | undefined): PackedPart | undefined {
+  return part && Buffer.from(JSON.stringify(part))
+}
+
+export function unpack(part: PackedPart): Part {
+  return JSON.parse(part.toString()) as Part
+}
+
+/** Returns the parts in order. Throws TOO_LARGE. */
+export function toParts(catalog: CatalogData): [key: string, part: PackedPart][] {
+  const parts: [string, PackedPart][] = []
   let texts: string[] = []
   let [bytes, totalBytes] = [0, 0]
   const close = (): void => {
     const text = `[${texts.join(',')}]`
-    if (texts.length > 0) parts.push([digest(text), JSON.parse(text) as Part])
+    if (texts.length > 0) parts.push([digest(text), Buffer.from(text)])
     ;[texts, bytes] = [[], 0]
   }
   for (const [entry, id] of entriesOf(catalog)) {
@@ -37,10 +48,10 @@ export function toParts(catalog: CatalogData): [key: string, part: Part][] {
   return parts
 }
 
-export function fromParts(parts: Iterable<Part>): CatalogData {
+export function fromParts(parts: Iterable<PackedPart>): CatalogData {
   const latest: Partial<Record<Entry[0], Item>> = {}
   for (const part of parts) {
-    for (const [list, item] of structuredClone(part)) {
+    for (const [list, item] of unpack(part)) {
       latest[list] = item
       if (list !== 'catalog') ((latest[PARENTS[list]] as Item)[list] as Item[]).push(item)
     }
