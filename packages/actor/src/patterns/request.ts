@@ -68,13 +68,23 @@ export function request(
   const { timeoutMs = 10_000, signal, attempts = 1, startWithinMs } = options
   const each =
     startWithinMs === undefined ? { timeoutMs, signal } : { timeoutMs, signal, startWithinMs }
-  if (attempts === 1) return ref.ask((replyTo) => ({ ...message, replyTo }), each)
+  if (attempts === 1) return ref.ask((replyTo) => withReplyTo(message, replyTo), each)
   // The caller may change its object between attempts.
   const fields = { ...message }
   return askInAttempts(
     ref,
-    (replyTo) => ({ ...fields, replyTo }),
+    (replyTo) => withReplyTo(fields, replyTo),
     { ...each, attempts, retryTimeouts: options.retryTimeouts },
     () => true,
   )
 }
+
+/**
+ * On Node.js 20, a literal that starts by spreading `message` gives each copy its own hidden class, which costs several
+ * local asks and slows the handler. The empty spread avoids that.
+ */
+function withReplyTo(message: object, replyTo: ActorRef<unknown>): object {
+  return { ...NO_FIELDS, ...message, replyTo }
+}
+
+const NO_FIELDS = {}
