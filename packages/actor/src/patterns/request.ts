@@ -80,11 +80,12 @@ export function request(
 }
 
 /**
- * On Node.js 20, a literal that starts by spreading `message` gives each copy its own hidden class, which costs several
- * local asks and slows the handler. The empty spread avoids that.
+ * Before Node.js 22, a literal that starts by spreading `message` gives each copy its own hidden class, which costs
+ * several local asks and slows the handler. The empty spread avoids that, but is three times slower on later versions.
  */
 function withReplyTo(message: object, replyTo: ActorRef<unknown>): object {
-  return { ...NO_FIELDS, ...message, replyTo }
+  return HAS_FAST_SPREAD ? { ...message, replyTo } : { ...NO_FIELDS, ...message, replyTo }
 }
 
+const HAS_FAST_SPREAD = Number.parseInt(process.versions.node) >= 22
 const NO_FIELDS = {}
