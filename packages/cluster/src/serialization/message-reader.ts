@@ -186,7 +186,11 @@ export class MessageReader {
   }
 
   #array(count: number): unknown[] {
-    const items: unknown[] = []
+    // An array that grows has room for 17 items, so short ones are created whole.
+    if (count === 1) return arrayOf(this.next())
+    if (count === 2) return arrayOf(this.next(), this.next())
+    if (count === 3) return arrayOf(this.next(), this.next(), this.next())
+    const items = arrayOf()
     for (let i = 0; i < count; i++) items.push(this.next())
     return items
   }
@@ -262,19 +266,27 @@ export class MessageReader {
 }
 
 /**
- * Generates a reader with an object literal, which is three times as fast as assigning fields. Returns undefined where
- * code generation is disabled.
+ * Generates a reader for one shape, whose assignments V8 can specialize. Returns undefined where code generation is
+ * disabled.
+ *
+ * The reader has no object literal with fields. If a link's first burst waits in a mailbox during a garbage collection,
+ * V8 takes all objects of such a literal for long-lived (pretenuring), which halves the link's speed permanently.
  */
 function compile(names: FieldNames): ReadRecord | undefined {
-  // In a literal this name would set the prototype.
+  // An assignment to this name would set the prototype.
   if (names.includes('__proto__')) return undefined
-  const fields = names.map((name) => `${JSON.stringify(name)}: reader.next()`).join()
+  const fields = names.map((name) => `record[${JSON.stringify(name)}] = reader.next();`).join('')
   try {
     // oxlint-disable-next-line no-new-func, no-implied-eval
-    return new Function('reader', `return { ${fields} }`) as ReadRecord
+    return new Function('reader', `'use strict'; const record = {}; ${fields} return record`) as ReadRecord
   } catch {
     return undefined
   }
+}
+
+/** Creates an array without a literal, which V8 could pretenure; see `compile`. */
+function arrayOf(...items: unknown[]): unknown[] {
+  return items
 }
 
 function typedArray(kind: number, bytes: Uint8Array<ArrayBuffer>): object {

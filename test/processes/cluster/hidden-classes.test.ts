@@ -1,0 +1,53 @@
+// Asks V8 how it has allocated messages. Both faults halve a path's speed, and no other test would notice them.
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+import { expect, it } from 'vitest'
+import { root } from '../../repo/repository.ts'
+
+async function run(program: string): Promise<unknown> {
+  // V8 pretenures only while the young generation has its full size.
+  const flags = '--allow-natives-syntax --expose-gc --min-semi-space-size=1 --max-semi-space-size=1'
+  const args = [...flags.split(' '), '--input-type=module', '--eval', program]
+  const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: root })
+  return JSON.parse(stdout)
+}
+
+it('decodes messages into the young generation after a burst has waited in a mailbox', async () => {
+  const program = `
+    import { PayloadCodec } from './packages/cluster/dist/serialization/payload-codec.js'
+    const [sender, receiver] = [new PayloadCodec({}), new PayloadCodec({})]
+    const bytes = sender.pack({ type: 'Order', short: [1], long: [1, 2, 3, 4, 5] }).slice()
+    receiver.learn(sender.takeNewRecords())
+    const mailbox = []
+    for (let i = 0; i < 2_000; i++) {
+      mailbox.push(receiver.unpack(bytes))
+      if (i % 200 === 0) gc({ type: 'minor' })
+    }
+    const young = [0, 0, 0]
+    for (let i = 0; i < 300_000; i++) {
+      const message = receiver.unpack(bytes)
+      young[0] += %InYoungGeneration(message)
+      young[1] += %InYoungGeneration(message.short)
+      young[2] += %InYoungGeneration(message.long)
+    }
+    console.log(JSON.stringify(young.map((count) => Math.round(count / 3_000))))`
+  expect(await run(program)).toEqual([100, 100, 100])
+})
+
+it('gives all messages of one shape that request sends the same hidden class', async () => {
+  const program = `
+    import { ActorSystem, Behaviors, request } from '@troupe/actor'
+    const system = ActorSystem.create(Behaviors.empty, 'shop')
+    let [last, changes] = [undefined, 0]
+    const prices = system.systemActorOf(Behaviors.handle({
+      Price(message) {
+        if (last !== undefined && !%HaveSameMap(last, message)) changes++
+        last = message
+      },
+    }), 'prices')
+    for (let count = 0; count < 1_000; count++) await request(prices, { type: 'Price', count })
+    for (let count = 0; count < 1_000; count++) await request(prices, { type: 'Price', count }, { attempts: 2 })
+    console.log(changes)
+    await system.terminate()`
+  expect(await run(program)).toBe(0)
+})
