@@ -1,5 +1,5 @@
 import { typeOf, Undelivered } from '@troupe/actor/spi'
-import { type Codec, decode, encode } from '@troupe/crdt/wire'
+import { ByteWriter, type Codec, decode } from '@troupe/crdt/wire'
 import { BatchWriter, type MessageContext } from './batch.ts'
 import { MessageTooLarge } from '../serialization/message-writer.ts'
 import { PayloadCodec, type RefTranslator } from '../serialization/payload-codec.ts'
@@ -44,17 +44,23 @@ export class MessageEncoder {
     }
   }
 
-  /** Encodes a service message, or drops it and returns undefined. */
+  /** Encodes a service message, or drops it and returns undefined. The bytes are valid until any encoder's next call. */
   post(post: Post): Uint8Array | undefined {
     const { protocol, message } = post
     const bytesMax = this.#postBytesMax
+    // A getter or toJSON() may send a message while this one is being encoded.
+    const writer = idle ?? new ByteWriter()
+    idle = undefined
     try {
-      const bytes = encode(this.#codecOf(protocol), message)
-      if (bytes.length > bytesMax) throw new MessageTooLarge(bytes.length, bytesMax)
-      return bytes
+      this.#codecOf(protocol).write(writer, message)
+      if (writer.length > bytesMax) throw new MessageTooLarge(writer.length, bytesMax)
+      return writer.view()
     } catch (error) {
       dropPost(this.#env, post, message, this.#failed({ protocol: protocol.name }, error, bytesMax))
       return undefined
+    } finally {
+      writer.reset()
+      if (writer.capacity <= IDLE_BYTES_MAX) idle = writer
     }
   }
 
@@ -85,6 +91,10 @@ export class MessageEncoder {
     return 'NotSerializable'
   }
 }
+
+/** The writer that `post` reuses, since a new buffer costs a fifth of a request; undefined while in use. */
+let idle: ByteWriter | undefined
+const IDLE_BYTES_MAX = 65_536
 
 /** Turns messages into the next frame of one open link. */
 export class LinkEncoder {

@@ -97,7 +97,7 @@ export class OutboundQueue {
     if (bytes === undefined) return
     if (this.#refusalOf(post, bytes.length) !== undefined) {
       this.dropPost(post, post.message, 'LinkQueueFull')
-    } else this.#push({ kind: 'Post', post: { ...post, message: undefined }, bytes })
+    } else this.#push({ kind: 'Post', post: { ...post, message: undefined }, bytes: bytes.slice() })
   }
 
   #push(waiting: Waiting): void {
