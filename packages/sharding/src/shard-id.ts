@@ -54,9 +54,10 @@ export function checkEntityId(entityId: unknown): void {
  * different entity.
  */
 function isPlainText(text: string): boolean {
-  for (const char of text) {
-    const code = char.codePointAt(0) ?? 0
+  for (let i = 0; i < text.length; i++) {
+    const code = text.codePointAt(i) ?? 0
     if (code < 0x20 || (code >= 0xd800 && code <= 0xdfff)) return false
+    if (code > 0xffff) i++
   }
   return true
 }

@@ -29,8 +29,6 @@ export interface Entity {
  */
 export class Entities {
   readonly #byId = new Map<string, Entity>()
-  /** Keyed by actor identity, because a million entities' paths would take 100 MB. */
-  readonly #byActor = new Map<unknown, Entity>()
   readonly #byShard = new Map<ShardId, Set<Entity>>()
   readonly #ending = new Set<Entity>()
   /** The messages buffered for each entity's next incarnation. */
@@ -64,7 +62,8 @@ export class Entities {
   }
 
   ofActor(ref: ActorRef<never>): Entity | undefined {
-    return this.#byActor.get(internal(ref).identity)
+    const { entity } = internal(ref) as Partial<EntityCell>
+    return entity !== undefined && this.#byId.get(entity.id) === entity ? entity : undefined
   }
 
   all(): Iterable<Entity> {
@@ -95,7 +94,7 @@ export class Entities {
       id,
     }
     this.#byId.set(id, entity)
-    this.#byActor.set(ref, entity)
+    ref.entity = entity
     let ofShard = this.#byShard.get(shard)
     if (ofShard === undefined) this.#byShard.set(shard, (ofShard = new Set()))
     ofShard.add(entity)
@@ -156,10 +155,8 @@ export class Entities {
 
   /** Removes and returns the entity of a terminated actor. */
   ended(ref: ActorRef<never>): Entity | undefined {
-    const { identity } = internal(ref)
-    const entity = this.#byActor.get(identity)
+    const entity = this.ofActor(ref)
     if (entity === undefined) return undefined
-    this.#byActor.delete(identity)
     this.#byId.delete(entity.id)
     this.#ending.delete(entity)
     this.#leaveSlot(entity)

@@ -271,7 +271,7 @@ export class EntityHost<M> {
       passivate: () => region.tell({ type: 'Passivate', entityId, ref: self }),
     })
     const behavior = Behaviors.setup<M>(({ self }) =>
-      type.behavior(Object.defineProperty(contextOf(self), 'data', this.#dataField)),
+      type.behavior(this.#withData(contextOf(self))),
     )
     const patient = gated(behavior, this.#gatekeeper)
     const name = nameFor(entityId)
@@ -290,6 +290,13 @@ export class EntityHost<M> {
     const { retried } = restarts
     ref.dispatcher.tap?.tracer?.retries.set(ref, () => ref.holdsOnly(retried))
     return entity
+  }
+
+  #withData(context: EntityContext): EntityContext {
+    // `defineProperty` is far slower than an assignment.
+    if (!this.#dataField.enumerable) return Object.defineProperty(context, 'data', this.#dataField)
+    ;(context as { data?: unknown }).data = this.#dataField.value
+    return context
   }
 
   #resume(entity: Entity, work: readonly Envelope[]): void {
