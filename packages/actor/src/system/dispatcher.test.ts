@@ -106,6 +106,34 @@ describe('the dispatcher', () => {
     expect(turns.ioPasses).toBeGreaterThan(500)
   })
 
+  it.each([
+    ['runs in the same event loop iteration', {}, 0, 0],
+    ['waits for I/O again after slow runs', { messageMs: 3 }, 6, 1],
+    ['waits for I/O again on virtual time', { isVirtual: true }, 0, 1],
+  ])('woken after noteIo, %s', (_, settings, earlier, ioPasses) => {
+    const { dispatcher, turns, log, world: at } = world(settings)
+    for (let i = 0; i < earlier; i++) new Busy(dispatcher, log, 'earlier', 1)
+    turns.runAll()
+    const before = turns.ioPasses
+    at.now += 1_000
+
+    dispatcher.noteIo()
+    new Busy(dispatcher, log, 'woken', 1)
+    turns.runAll()
+
+    expect([log.at(-1), turns.ioPasses - before]).toEqual(['woken 1', ioPasses])
+  })
+
+  it('gets only one budget from noteIo, however often it is woken', () => {
+    const { dispatcher, turns, log } = world({ messageMs: 0.15 })
+    dispatcher.noteIo()
+    for (let i = 0; i < 3; i++) {
+      new Busy(dispatcher, log, 'a', 1)
+      turns.runAll()
+    }
+    expect(turns.ioPasses).toBe(1)
+  })
+
   it('runs a message in the next turn of the event loop after a few slow runs', () => {
     const { dispatcher, turns, log } = world({ messageMs: 3 })
     for (let i = 0; i < 10; i++) new Busy(dispatcher, log, `a${i}`, 1)

@@ -77,8 +77,10 @@ export class Dispatcher {
   #startsLeft = 1
   #startStride = 1
   #startsReadAt = -Infinity
-  /** When the dispatcher last resumed after I/O. */
+  /** When the dispatcher last resumed, or was woken, after I/O. */
   #ioAt = -Infinity
+  /** Whether `noteIo` was called since the last clock reading for a wake-up. */
+  #hasSeenIo = false
   /** The duration of the run at `#ioAt` if it was slow. `#polls` counts the event loop iterations since. */
   #slowRunMs = 0
   #polls = 0
@@ -213,6 +215,14 @@ export class Dispatcher {
     return undefined
   }
 
+  /**
+   * Reports that the event loop has just delivered I/O. Unless runs have been slow, the next wake-up starts a new
+   * budget, and so need not wait for the end of the loop's iteration. A virtual clock ignores this.
+   */
+  noteIo(): void {
+    this.#hasSeenIo = !this.#isVirtual && this.#strain === 0
+  }
+
   #isUrgent(actor: Runnable): boolean {
     return (
       this.#queue.size > (this.#turn < this.#throughput ? 0 : QUEUE_LONG) &&
@@ -260,6 +270,8 @@ export class Dispatcher {
       this.#startStride = Math.min(this.#startStride * 2, this.#isVirtual ? STRIDE_MAX : TURNS_MAX)
     }
     this.#startsLeft = this.#startStride
+    if (this.#hasSeenIo) this.#ioAt = now
+    this.#hasSeenIo = false
     return now - this.#ioAt < this.#budgetMs
   }
 

@@ -46,6 +46,8 @@ export class InboundLink {
   #opener: FrameOpener | undefined
   /** The message count in the last receipt; undefined if the link has no receipts. */
   #confirmed: number | undefined
+  /** Whether the last frame held a single message. */
+  #wasLone = false
   #isClosed = false
 
   /** `onGreeted` runs when the peer has proven its identity. */
@@ -190,8 +192,13 @@ export class InboundLink {
     try {
       if (frame.length > FRAME_BYTES_MAX) throw new RangeError(`a frame of ${frame.length} bytes`)
       const opened = this.#opener === undefined ? frame : this.#opener.open(frame)
-      if (opened === undefined) this.refuse(NOT_AUTHENTIC, 'frame authentication (HMAC) failed')
-      else reader.read(opened, sendersBeside.get(frame))
+      if (opened === undefined)
+        return this.refuse(NOT_AUTHENTIC, 'frame authentication (HMAC) failed')
+      // On a loaded link, waiting for the other frames of this event loop iteration gives larger batches.
+      if (this.#wasLone) this.#delivery.noteIo()
+      const before = reader.count
+      reader.read(opened, sendersBeside.get(frame))
+      this.#wasLone = reader.count === before + 1
     } catch (error) {
       this.#malformed(error)
     }

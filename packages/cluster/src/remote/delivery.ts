@@ -54,6 +54,11 @@ export class Delivery {
     this.#services.set(protocol.name, { protocol, handle } as never)
   }
 
+  /** Lets the recipient of the arriving frame run without delay. */
+  noteIo(): void {
+    ;(this.#system as SystemCore).dispatcher.noteIo()
+  }
+
   /** Returns the handler for a target named by `peer`. Called once per target and link. */
   resolve(
     peer: UniqueAddress,
