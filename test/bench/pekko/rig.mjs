@@ -1,5 +1,6 @@
 // Processes and rounds. Everything listens on loopback and lives in one temporary folder.
 import { execFileSync, spawn } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import fs from 'node:fs'
 
@@ -18,6 +19,7 @@ export const { values: flags, positionals: asked } = parseArgs({
     json: flag,
     list: flag,
     ours: flag,
+    erlang: flag,
     against: { type: 'string' },
     profile: { type: 'string' },
     warm: { type: 'string' },
@@ -145,6 +147,23 @@ export function buildPekko() {
   classPath = path
 }
 export const pekko = (...args) => worker('java', ['-cp', classPath, 'Node', ...args], 1)
+
+const cookie = randomUUID()
+/** Starts a node of distributed Erlang. Its name holds its port, so that no epmd runs. */
+export async function erlang(port, seed) {
+  need('erlc')
+  const folder = join(temp, 'erlang')
+  if (!fs.existsSync(join(folder, 'race.beam')))
+    execFileSync('erlc', ['-Werror', 'race.erl'], { cwd: folder })
+  const args = [
+    `-name n${port || (await freePort())}@127.0.0.1 -setcookie ${cookie} -start_epmd false -epmd_module race`,
+    '-kernel inet_dist_use_interface {127,0,0,1} +P 2000000 +zdbbl 32768',
+    // Idle schedulers would otherwise spin, and take the cores from the other node.
+    '+sbwt none +sbwtdcpu none +sbwtdio none',
+    `-noshell -pa erlang -s race main -extra ${seed}`,
+  ]
+  return worker('erl', args.join(' ').split(' '), 1)
+}
 
 /** Nodes that are Up and host entities and replicated data. The first is the oldest. */
 export async function cluster(start, count) {

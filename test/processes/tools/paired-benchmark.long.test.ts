@@ -15,7 +15,7 @@ it.runIf(process.platform === 'linux')(
       .trim()
       .split('\n')
       .map((line) => JSON.parse(line))
-    expect(rows.map((row) => row.case)).toEqual(['local-tell', 'ping-pong'])
+    expect(rows.map((row) => row.case)).toEqual(['local-tell', 'ping-pong', 'local-request'])
     for (const { ratio, oursRounds, peerRounds } of rows) {
       const ratios = [0, 1, 2].map((i) => oursRounds[i] / peerRounds[i]).toSorted((a, b) => a - b)
       // The output has three significant digits.

@@ -1,48 +1,64 @@
-// A Troupe node with default settings: the same commands and the same work as jvm/Node.java.
+// A Troupe node as the README teaches it, with default settings. The peers take the same commands, and do the same work.
 import { setImmediate as turn, setTimeout as sleep } from 'node:timers/promises'
-import { ActorSystem, Behaviors, Receptionist, ServiceKey } from '@troupe/actor'
-import { Cluster } from '@troupe/cluster'
-import { DistributedData, LWWMapKey, writeLocal, writeMajority } from '@troupe/replicator'
-import { ClusterSharding, EntityType } from '@troupe/sharding'
+import {
+  Behaviors,
+  defineApp,
+  EntityType,
+  LWWMapKey,
+  refOf,
+  request,
+  start,
+  writeLocal,
+  writeMajority,
+} from 'troupe'
+import { Receptionist, ServiceKey } from 'troupe/actor'
+import { memoryStore } from 'troupe/persistence'
 import { check, load, order, serve } from './common.mjs'
 
 const [port, seed] = process.argv.slice(2)
 const { pid } = process
-const system = ActorSystem.create(Behaviors.empty, 'race')
-const cluster =
-  port && (await Cluster.start(system, { port: Number(port), seeds: [`127.0.0.1:${seed}`] }))
-await cluster?.whenUp({ timeoutMs: 120_000 })
+
+const Cart = EntityType.create('cart', () => {
+  let count = 0
+  return Behaviors.handle({
+    Place: (message) => ({ type: 'Placed', seq: message.order.seq, count: ++count, pid }),
+  })
+})
+
+const host = '127.0.0.1'
+const node = await start(defineApp({ name: 'race', defaults: '0.10', entities: { cart: Cart } }), {
+  store: memoryStore(),
+  cluster: { host, advertisedHost: host, port: Number(port), seeds: [`${host}:${seed}`] },
+})
+const { system, cluster, data } = node
 
 const Sink = ServiceKey.create('sink')
 const written = new Map()
-let carts, data, picked
+let picked
 let next = 0
 const spawn = (behavior) => system.systemActorOf(behavior, `a${++next}`)
 
 const sink = (sum = 0) =>
-  Behaviors.receive((message) => {
-    if (message.type === 'Add') sum += message.amount
-    else if (message.type === 'Note') sum += message.order.seq * message.order.items[1].count
-    else {
-      message.replyTo.tell({ type: 'Flushed', batch: message.batch, sum })
+  Behaviors.handle({
+    Add(message) {
+      sum += message.amount
+    },
+    Note(message) {
+      sum += message.order.seq * message.order.items[1].count
+    },
+    Get: ({ plus }) => ({ sum: sum + plus }),
+    Flush({ batch }) {
+      const flushed = { type: 'Flushed', batch, sum }
       sum = 0
-    }
-    return Behaviors.same
+      return flushed
+    },
   })
-
-const Cart = EntityType.create('cart', () => {
-  let count = 0
-  return Behaviors.receive((message) => {
-    message.replyTo.tell({ type: 'Placed', seq: message.order.seq, count: ++count, pid })
-    return Behaviors.same
-  })
-})
 
 /** Four confirmed batches of 500 under way: below the default queue limits of both sides. */
 const stream = (to, make, ms) =>
   new Promise((resolve, reject) => {
     const source = Behaviors.setup((context) => {
-      const start = performance.now()
+      const began = performance.now()
       let sent = 0
       const batch = () => {
         for (let i = 1; i <= 500; i++) to.tell(make(i))
@@ -51,9 +67,9 @@ const stream = (to, make, ms) =>
       for (let i = 0; i < 4; i++) batch()
       return Behaviors.receive((message) => {
         if (message.sum !== 125_250) reject(new Error('messages lost'))
-        if (performance.now() - start < ms) batch()
+        if (performance.now() - began < ms) batch()
         if (message.batch < sent) return Behaviors.same
-        resolve({ ops: sent * 500, ms: performance.now() - start })
+        resolve({ ops: sent * 500, ms: performance.now() - began })
         return Behaviors.stopped
       })
     })
@@ -62,22 +78,21 @@ const stream = (to, make, ms) =>
 
 const pingPong = (ms) =>
   new Promise((resolve, reject) => {
-    const start = performance.now()
+    const began = performance.now()
     const player = (seen = 0) =>
-      Behaviors.receive(({ hits, from }, context) => {
-        if (hits >> 1 !== seen++) reject(new Error('ball lost'))
-        if (hits % 1024 === 1023 && performance.now() - start >= ms)
-          resolve({ ops: hits, ms: performance.now() - start })
-        else from.tell({ hits: hits + 1, from: context.self })
-        return Behaviors.same
+      Behaviors.handle({
+        Ball({ hits, from }, context) {
+          if (hits >> 1 !== seen++) reject(new Error('ball lost'))
+          if (hits % 1024 === 1023 && performance.now() - began >= ms)
+            resolve({ ops: hits, ms: performance.now() - began })
+          else from.tell({ type: 'Ball', hits: hits + 1, from: context.self })
+        },
       })
-    spawn(player()).tell({ hits: 0, from: spawn(player()) })
+    spawn(player()).tell({ type: 'Ball', hits: 0, from: spawn(player()) })
   })
 
-async function place(id, seq, timeoutMs = 60_000) {
-  const placed = await carts
-    .entityRef(id)
-    .ask((replyTo) => ({ type: 'Place', order: order(seq), replyTo }), { timeoutMs })
+async function place(id, seq, options) {
+  const placed = await request(refOf(node, Cart, id), { type: 'Place', order: order(seq) }, options)
   check(placed.seq === seq, 'wrong answer')
   return placed
 }
@@ -85,7 +100,7 @@ async function place(id, seq, timeoutMs = 60_000) {
 async function insist(id) {
   for (;;) {
     const pause = sleep(500)
-    const placed = await place(id, 1, 500).catch(() => pause)
+    const placed = await place(id, 1, { timeoutMs: 500 }).catch(() => pause)
     if (placed) return placed
   }
 }
@@ -102,11 +117,18 @@ async function put(key, entry, seq, consistency) {
 await serve({
   tell: (ms) => stream(spawn(sink()), (amount) => ({ type: 'Add', amount }), ms),
   pingPong,
-  members: () => cluster.state.members.filter(({ status }) => status === 'Up').length,
-  host() {
-    data = DistributedData.get(system)
-    carts = ClusterSharding.get(system).start(Cart)
+  /** Reads the clock only after 100 requests, since a reading costs about as much as one. */
+  async localAsk(ms) {
+    const to = spawn(sink())
+    const result = await load(1, ms, Infinity, async () => {
+      for (let plus = 0; plus < 100; plus++)
+        check((await request(to, { type: 'Get', plus })).sum === plus, 'wrong sum')
+    })
+    return { ops: result.ops * 100, ms: result.ms }
   },
+  members: () => cluster.state.members.filter(({ status }) => status === 'Up').length,
+  // An app hosts its entities from the start.
+  host() {},
   offer: () => Receptionist.get(system).register(Sink, spawn(sink())),
   async remoteTell(ms) {
     for (; ; await sleep(50))
