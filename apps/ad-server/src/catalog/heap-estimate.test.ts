@@ -37,16 +37,18 @@ describe('mayFitAsJson', () => {
 })
 
 describe('mayFitImported', () => {
+  const heapBytes = 28_000_000
+
   it('counts a shared list each time that it is used', () => {
     const pages = Array.from({ length: 100 }, () => ({ url: '/' }))
     const sites = (length: number): object[] => Array.from({ length }, () => ({ pages }))
-    expect(mayFitImported(sites(5), 0, HEAP_BYTES)).toBe(true)
-    expect(mayFitImported(sites(100), 0, HEAP_BYTES)).toBe(false)
+    expect(mayFitImported(sites(5), 0, heapBytes)).toBe(true)
+    expect(mayFitImported(sites(100), 0, heapBytes)).toBe(false)
   })
 
   it('counts the length of texts', () => {
-    expect(mayFitImported({ url: 'x'.repeat(100_000) }, 0, HEAP_BYTES)).toBe(true)
-    expect(mayFitImported({ url: 'x'.repeat(300_000) }, 0, HEAP_BYTES)).toBe(false)
+    expect(mayFitImported({ url: 'x'.repeat(100_000) }, 0, heapBytes)).toBe(true)
+    expect(mayFitImported({ url: 'x'.repeat(300_000) }, 0, heapBytes)).toBe(false)
   })
 
   it('counts a slot once if both its page and its site list it', () => {
@@ -58,6 +60,6 @@ describe('mayFitImported', () => {
   it('refuses a list that contains itself', () => {
     const list: unknown[] = []
     list.push(list)
-    expect(mayFitImported(list, 0, HEAP_BYTES)).toBe(false)
+    expect(mayFitImported(list, 0, heapBytes)).toBe(false)
   })
 })

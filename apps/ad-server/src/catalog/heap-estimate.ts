@@ -31,7 +31,7 @@ export function mayFitImported(
   heldBytes = 0,
   heapBytes: number = HEAP_BYTES,
 ): boolean {
-  return CODE_BYTES + heldBytes + importBytes(input, heapBytes) < heapBytes
+  return NODE_BYTES + heldBytes + importBytes(input, heapBytes) < heapBytes
 }
 
 /**
@@ -60,7 +60,10 @@ function hasSlotsOnPages({ pages }: Record<string, unknown>): boolean {
 /** The refusal of a catalog for which `mayFitImported` is false. */
 export function importRefusal(heldBytes: number): string {
   return heldBytes > HEAP_BYTES / 100
-    ? heapRefusal('beside the current one, the catalog is too large', 'remove items')
+    ? heapRefusal(
+        'beside the current one, the catalog is too large',
+        'restart the node with this file',
+      )
     : heapRefusal('the catalog is too large', 'remove items')
 }
 
@@ -75,13 +78,13 @@ const HEAP_BYTES =
   getHeapStatistics().heap_size_limit - (resourceLimits.maxYoungGenerationSizeMb ?? 0) * 2 ** 20
 /** What a node holds before it reads its catalog. */
 const CODE_BYTES = 20_000_000
+/** What a running node holds without a catalog. */
+const NODE_BYTES = 27_000_000
 const OBJECT_BYTES = 400
 const LIST_BYTES = 32
 /** Below what release 0.9.0 needs for an item, so that every catalog that it can import passes. */
-const ITEM_BYTES = new Map(
-  Object.entries({ creatives: 1_080, sites: 1_400, pages: 950, slots: 600 }),
-)
-const CHARACTER_BYTES = 5
+const ITEM_BYTES = new Map(Object.entries({ creatives: 985, sites: 1_280, pages: 865, slots: 545 }))
+const CHARACTER_BYTES = 4.5
 const TOKEN_BYTES = 72
 const SCALAR_BYTES = 450
 const PIECE_BYTES = 32
