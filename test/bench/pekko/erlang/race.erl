@@ -39,7 +39,7 @@ run("host", []) ->
     register(region, spawn_opt(fun() -> region(ets:new(carts, [])) end, [link | ?BUSY]));
 run("offer", []) -> register(sink, sink());
 run("heap", []) ->
-    garbage_collect(),
+    lists:foreach(fun erlang:garbage_collect/1, processes()),
     erlang:memory(total);
 run("tell", [Ms]) -> stream(sink(), fun(I) -> {add, I} end, Ms);
 run("remoteTell", [Ms]) ->
