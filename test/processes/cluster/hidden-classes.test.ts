@@ -1,4 +1,4 @@
-// Asks V8 how it has allocated messages. Both faults halve a path's speed, and no other test would notice them.
+// Checks how messages are built, in processes of their own. A wrong generation or hidden class halves a path's speed.
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { expect, it } from 'vitest'
@@ -32,6 +32,17 @@ it('decodes messages into the young generation after a burst has waited in a mai
     }
     console.log(JSON.stringify(young.map((count) => Math.round(count / 3_000))))`
   expect(await run(program)).toEqual([100, 100, 100])
+})
+
+it('decodes a field named constructor while Object.prototype is frozen', async () => {
+  const program = `
+    import { PayloadCodec } from './packages/cluster/dist/serialization/payload-codec.js'
+    const [sender, receiver] = [new PayloadCodec({}), new PayloadCodec({})]
+    const bytes = sender.pack({ constructor: 'Ferrari' }).slice()
+    receiver.learn(sender.takeNewRecords())
+    Object.freeze(Object.prototype)
+    console.log(JSON.stringify(Array.from({ length: 20 }, () => receiver.unpack(bytes).constructor)))`
+  expect(await run(program)).toEqual(Array.from({ length: 20 }, () => 'Ferrari'))
 })
 
 it('gives all messages of one shape that request sends the same hidden class', async () => {

@@ -92,7 +92,7 @@ export class MessageEncoder {
   }
 }
 
-/** The writer that `post` reuses, since a new buffer costs a fifth of a request; undefined while in use. */
+/** The writer whose bytes `post` returns without a copy; undefined while in use. */
 let idle: ByteWriter | undefined
 const IDLE_BYTES_MAX = 65_536
 

@@ -15,6 +15,17 @@ describe('a stream', () => {
     expect(links).toHaveLength(1)
   })
 
+  it('keeps the content of each service message that waits for the link', () => {
+    const { stream: out, links, open, turn, post } = stream()
+    out.post(post(1))
+    out.post(post(2))
+    open()
+
+    turn()
+
+    expect(links[0]?.messages).toEqual([1, 2])
+  })
+
   it('keeps what was said until the link is open, then sends it in order and in one frame a turn', () => {
     const { stream: out, links, open, turn } = stream()
     out.tell(target(), 'one')

@@ -218,7 +218,7 @@ export class MessageReader {
     const record: Record<string, unknown> = {}
     for (let i = 0; i < names.length; i++) {
       const name = names[i] as string
-      if (name === '__proto__') define(record, name, this.next(), true)
+      if (name in Object.prototype) define(record, name, this.next(), true)
       else record[name] = this.next()
     }
     return record
@@ -273,12 +273,15 @@ export class MessageReader {
  * V8 takes all objects of such a literal for long-lived (pretenuring), which halves the link's speed permanently.
  */
 function compile(names: FieldNames): ReadRecord | undefined {
-  // An assignment to this name would set the prototype.
-  if (names.includes('__proto__')) return undefined
+  // An assignment to `__proto__` would set the prototype, and one to `constructor` fails if the prototype is frozen.
+  if (names.some((name) => name in Object.prototype)) return undefined
   const fields = names.map((name) => `record[${JSON.stringify(name)}] = reader.next();`).join('')
   try {
     // oxlint-disable-next-line no-new-func, no-implied-eval
-    return new Function('reader', `'use strict'; const record = {}; ${fields} return record`) as ReadRecord
+    return new Function(
+      'reader',
+      `'use strict'; const record = {}; ${fields} return record`,
+    ) as ReadRecord
   } catch {
     return undefined
   }
