@@ -62,8 +62,9 @@ export class Entities {
   }
 
   ofActor(ref: ActorRef<never>): Entity | undefined {
-    const { entity } = internal(ref) as Partial<EntityCell>
-    return entity !== undefined && this.#byId.get(entity.id) === entity ? entity : undefined
+    const cell = internal(ref) as Partial<EntityCell>
+    const entity = this.#byId.get(cell.entityId ?? '')
+    return entity?.ref === cell ? entity : undefined
   }
 
   all(): Iterable<Entity> {
@@ -94,7 +95,7 @@ export class Entities {
       id,
     }
     this.#byId.set(id, entity)
-    ref.entity = entity
+    ref.entityId = id
     let ofShard = this.#byShard.get(shard)
     if (ofShard === undefined) this.#byShard.set(shard, (ofShard = new Set()))
     ofShard.add(entity)

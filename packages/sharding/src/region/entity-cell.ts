@@ -1,5 +1,4 @@
 import { ActorCell, type Gate, mailboxSize, Special, stopAfterMailbox } from '@troupe/actor/spi'
-import type { Entity } from './entities.ts'
 
 /**
  * An entity's actor cell. It distinguishes *routed* messages, sent to the entity's id, from *direct* ones, sent to this
@@ -14,8 +13,8 @@ export class EntityCell extends ActorCell {
     | undefined = undefined
   /** How many routed messages the mailbox has accepted. It wraps around, to stay a small integer. */
   routed = 0
-  /** The region's record of this incarnation. */
-  entity: Entity | undefined = undefined
+  /** The entity's id, by which the region finds its record. */
+  entityId = ''
 
   route(message: unknown): void {
     const { tap } = this.dispatcher
