@@ -1,4 +1,7 @@
-/** Finds files that cannot fit in the heap, before the work that would fill it. The costs were measured on Node.js 20 and 26. */
+/**
+ * Finds files that cannot fit in the heap, before the work that would fill it. The costs of parsing were measured on
+ * Node.js 20 and 26, and those of an import on Node.js 20.
+ */
 import { getHeapStatistics } from 'node:v8'
 import { resourceLimits } from 'node:worker_threads'
 import { CST, Lexer } from 'yaml'
@@ -60,10 +63,7 @@ function hasSlotsOnPages({ pages }: Record<string, unknown>): boolean {
 /** The refusal of a catalog for which `mayFitImported` is false. */
 export function importRefusal(heldBytes: number): string {
   return heldBytes > HEAP_BYTES / 100
-    ? heapRefusal(
-        'beside the current one, the catalog is too large',
-        'restart the node with this file',
-      )
+    ? heapRefusal('beside the current one, the catalog is too large', 'remove items')
     : heapRefusal('the catalog is too large', 'remove items')
 }
 

@@ -293,7 +293,7 @@ export class EntityHost<M> {
   }
 
   #withData(context: EntityContext): EntityContext {
-    // `defineProperty` is far slower than an assignment.
+    // Only a hidden field needs `defineProperty`, which is far slower than an assignment.
     if (!this.#dataField.enumerable) return Object.defineProperty(context, 'data', this.#dataField)
     ;(context as { data?: unknown }).data = this.#dataField.value
     return context
