@@ -11,8 +11,8 @@ import { dataOf, replicatedCluster } from './fixture.ts'
 
 const Seats = BoundedCounterKey.create('seats')
 
-describe('a counter that never goes below 0, on several nodes', () => {
-  it('moves rights to the node that needs them, and sells each seat once', async () => {
+describe('a replicated BoundedCounter', () => {
+  it('transfers rights on demand, so that only one of two nodes can take 6 of 10 seats', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     for (const node of cluster.nodes) grantOnDemand(dataOf(node), Seats)
@@ -28,7 +28,7 @@ describe('a counter that never goes below 0, on several nodes', () => {
     expect(cluster.nodes.map((node) => dataOf(node).read(Seats)?.value)).toEqual([4, 4, 4])
   })
 
-  it('says no at once when there is not as much, and in time when nobody answers', async () => {
+  it('decrementOnDemand returns false at once if the value is too low, and after its timeout if no node grants rights', async () => {
     const logs = new CapturedLogs()
     await using cluster = await replicatedCluster({ logger: () => logs.logger })
     const [a, b] = cluster.nodes
@@ -51,21 +51,24 @@ describe('a counter that never goes below 0, on several nodes', () => {
   it.each([
     [100, 30],
     [20, 20],
-  ])('serves concurrent callers: of %i seats, %i of 30 get one', async (stock, sold) => {
-    await using cluster = await replicatedCluster()
-    const [a, b] = cluster.nodes
-    for (const node of cluster.nodes) grantOnDemand(dataOf(node), Seats)
-    await cluster.run(dataOf(a).update(Seats, (counter) => counter.increment(stock)))
-    await cluster.clock.advance('1s')
+  ])(
+    'serves 30 concurrent decrements as far as the stock allows: %i seats, %i sold',
+    async (stock, sold) => {
+      await using cluster = await replicatedCluster()
+      const [a, b] = cluster.nodes
+      for (const node of cluster.nodes) grantOnDemand(dataOf(node), Seats)
+      await cluster.run(dataOf(a).update(Seats, (counter) => counter.increment(stock)))
+      await cluster.clock.advance('1s')
 
-    const sales = Array.from({ length: 30 }, () =>
-      decrementOnDemand(dataOf(b), Seats, 1, { timeoutMs: 20 }),
-    )
-    expect((await cluster.run(Promise.all(sales))).filter(Boolean)).toHaveLength(sold)
-    expect(dataOf(b).read(Seats)).toMatchObject({ value: stock - sold, rights: 0 })
-  })
+      const sales = Array.from({ length: 30 }, () =>
+        decrementOnDemand(dataOf(b), Seats, 1, { timeoutMs: 20 }),
+      )
+      expect((await cluster.run(Promise.all(sales))).filter(Boolean)).toHaveLength(sold)
+      expect(dataOf(b).read(Seats)).toMatchObject({ value: stock - sold, rights: 0 })
+    },
+  )
 
-  it('requests rights again if their holder passes them on instead', async () => {
+  it('decrementOnDemand requests rights again if their holder has transferred them to a third node', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     grantOnDemand(dataOf(a), Seats)
@@ -78,7 +81,7 @@ describe('a counter that never goes below 0, on several nodes', () => {
   })
 
   it(
-    'sells out before any timeout when all nodes compete for the last seats',
+    'sells all seats before any timeout when three nodes compete for them',
     { tags: 'long' },
     async () => {
       for (let seed = 1; seed <= 20; seed++) {
@@ -101,7 +104,7 @@ describe('a counter that never goes below 0, on several nodes', () => {
     },
   )
 
-  it('sells no seat twice when a seller is gone for good that waited for majorities', async () => {
+  it('restores only the unsold rights of a crashed node whose sales used writeMajority', async () => {
     await using cluster = await replicatedCluster({ replicator: { pruneAfterMs: 30_000 } })
     const [a, , c] = cluster.nodes
     await cluster.run(

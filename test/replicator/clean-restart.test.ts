@@ -57,7 +57,7 @@ it.each([
   [1, 'by a launcher', false],
   [3, 'by a launcher', false],
 ] as const)(
-  '%i nodes that were stopped %s sell all stock within 5 s (arbiter: %s)',
+  '%i nodes that were stopped %s regain all bounded counter rights within 5 s of their restart (arbiter: %s)',
   { tags: 'long' },
   async (nodes, how, arbiter) => {
     await using cluster = await shop({ nodes, arbiter, isLaunched: how === 'by a launcher' })
@@ -77,7 +77,7 @@ it.each([
   },
 )
 
-it('a node that has crashed leaves its rights to pruning', async () => {
+it('a node that restarts after a crash does not take over its previous bounded counter rights within 10 s', async () => {
   await using cluster = await shop({ nodes: 1 })
   cluster.nodes[0].crash()
   await cluster.form()
@@ -86,7 +86,7 @@ it('a node that has crashed leaves its rights to pruning', async () => {
   expect(rightsOf(cluster.nodes)).toBe(0)
 })
 
-it('a copy takes no rights that the copy of a peer may have sold in the meantime', async () => {
+it('a restarted node takes no bounded counter rights from its store if a peer may have spent them in the meantime', async () => {
   let seed = 'b:2551'
   await using cluster = await shop({
     nodes: 2,
@@ -106,7 +106,7 @@ it('a copy takes no rights that the copy of a peer may have sold in the meantime
   expect([dataOf(a).read(Stock)?.value, rightsOf([a])]).toEqual([20, 0])
 })
 
-it('two clones of one copy do not both take its rights', async () => {
+it('two nodes that start from clones of one store do not both take over its bounded counter rights', async () => {
   const disks = new Map<string, MemoryStore>()
   await using cluster = await TestCluster.start({
     start({ name, system }) {
@@ -136,7 +136,7 @@ it('two clones of one copy do not both take its rights', async () => {
   expect(most).toBeLessThanOrEqual(10)
 })
 
-it('a backup takes no rights while a newer copy restores a counter that can expire', async () => {
+it("a node started from an old backup takes no rights while a peer's newer store restores a counter that can expire", async () => {
   let most = 0
   await using cluster = await TestCluster.start({
     // With this seed, the announcement of the newer copy arrives before its counter.

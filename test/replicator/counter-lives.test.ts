@@ -70,48 +70,55 @@ function shown(nodes: readonly SimulatedNode[]): unknown {
 
 const onAll = (value: number) => KEYS.map(() => KEYS.map(() => value))
 
-describe('counters that were created again', { tags: 'long' }, () => {
-  it.each([
-    { use: 'does not use', added: 0 },
-    { use: 'reads', added: 0 },
-    { use: 'writes', added: 10 },
-  ])('keep their counts if a returning node $use them early', async ({ use, added }) => {
-    await using cluster = await createdAgain('expired')
-    const [, , c] = cluster.nodes
-    await c.start()
-    await cluster.run(dataOf(c).loading ?? Promise.resolve())
-    expect(dataOf(c).isComplete).toBe(false)
-    if (use === 'reads') expect(shown([c])).toEqual([[13, 8, 12]])
-    if (use === 'writes') await cluster.run(add(c, added))
-    await cluster.clock.until(() => dataOf(c).isComplete, '2m')
-    await cluster.clock.advance('2s')
+describe(
+  'durable counters that were created again after expiry or deletion',
+  { tags: 'long' },
+  () => {
+    it.each([
+      { use: 'does not use', added: 0 },
+      { use: 'reads', added: 0 },
+      { use: 'writes', added: 10 },
+    ])(
+      'keep only their new counts when a node with the old counters returns and $use them before its initial sync',
+      async ({ use, added }) => {
+        await using cluster = await createdAgain('expired')
+        const [, , c] = cluster.nodes
+        await c.start()
+        await cluster.run(dataOf(c).loading ?? Promise.resolve())
+        expect(dataOf(c).isComplete).toBe(false)
+        if (use === 'reads') expect(shown([c])).toEqual([[13, 8, 12]])
+        if (use === 'writes') await cluster.run(add(c, added))
+        await cluster.clock.until(() => dataOf(c).isComplete, '2m')
+        await cluster.clock.advance('2s')
 
-    expect(shown(cluster.nodes)).toEqual(onAll(3 + added))
-    expect(cluster.nodes.map((node) => dataOf(node).read(Stock)?.rights)).toEqual([0, 3, added])
-  })
+        expect(shown(cluster.nodes)).toEqual(onAll(3 + added))
+        expect(cluster.nodes.map((node) => dataOf(node).read(Stock)?.rights)).toEqual([0, 3, added])
+      },
+    )
 
-  it.each(['expired', 'deleted'] as const)(
-    'keep their counts if a copy from before they were %s starts first',
-    async (end) => {
-      await using cluster = await createdAgain(end)
-      const [a, b, c] = cluster.nodes
-      for (const node of [a, b]) node.crash()
-      await start(cluster, c)
-      await cluster.run(add(c, 10, MAJORITY))
-      await start(cluster, a, b)
-      expect(shown(cluster.nodes)).toEqual(onAll(13))
+    it.each(['expired', 'deleted'] as const)(
+      'keep only their new counts when a full restart begins with a store from before they were %s',
+      async (end) => {
+        await using cluster = await createdAgain(end)
+        const [a, b, c] = cluster.nodes
+        for (const node of [a, b]) node.crash()
+        await start(cluster, c)
+        await cluster.run(add(c, 10, MAJORITY))
+        await start(cluster, a, b)
+        expect(shown(cluster.nodes)).toEqual(onAll(13))
 
-      for (const node of cluster.nodes) node.crash()
-      await start(cluster, c)
-      expect(shown([c])).toEqual([[13, 13, 13]])
-      await start(cluster, a, b)
-      // Until the rights of the crashed processes have passed on.
-      for (let i = 0; i < 40; i++) {
-        dataOf(a).read(Stock)
-        await cluster.clock.advance('10s')
-      }
-      const rights = cluster.nodes.map((node) => dataOf(node).read(Stock)?.rights ?? 0)
-      expect(rights.reduce((sum, each) => sum + each)).toBe(13)
-    },
-  )
-})
+        for (const node of cluster.nodes) node.crash()
+        await start(cluster, c)
+        expect(shown([c])).toEqual([[13, 13, 13]])
+        await start(cluster, a, b)
+        // Until the rights of the crashed processes have passed on.
+        for (let i = 0; i < 40; i++) {
+          dataOf(a).read(Stock)
+          await cluster.clock.advance('10s')
+        }
+        const rights = cluster.nodes.map((node) => dataOf(node).read(Stock)?.rights ?? 0)
+        expect(rights.reduce((sum, each) => sum + each)).toBe(13)
+      },
+    )
+  },
+)

@@ -22,7 +22,7 @@ function datasOf({
 }
 
 describe('a derived value', () => {
-  it('follows on every node from what is there, and goes with what it came from', async () => {
+  it('reflects additions to and removals from its sources on every node, without being stored as a key', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = datasOf(cluster)
     void a.update(Ads, (ads) => ['apple', 'pear'].map((id, i) => ads.add({ id, price: i + 1 })))
@@ -44,7 +44,7 @@ describe('a derived value', () => {
     expect([...a.keys()]).toEqual(['ads', 'contracts'])
   })
 
-  it('can be listened to and waited for like a key', async () => {
+  it('works with subscribe and whenReached like a key', async () => {
     await using cluster = await replicatedCluster()
     const [a, b] = datasOf(cluster)
     const heard: number[] = []
@@ -58,7 +58,7 @@ describe('a derived value', () => {
     end()
   })
 
-  it('whose function fails is logged and counted, and hurts nobody', async () => {
+  it('skips an element for which its function throws, and logs and counts the error', async () => {
     const [error, ignore] = [vi.fn<() => void>(), () => {}]
     const log = {
       trace: ignore,
@@ -87,11 +87,11 @@ describe('a derived value', () => {
   })
 })
 
-describe('of several threshold reads', () => {
+describe('whenAnyReached', () => {
   const [Red, Blue] = [GCounterKey.create('red'), GCounterKey.create('blue')] as const
   const three = ({ value }: { readonly value: number }): boolean => value >= 3
 
-  it('the first wins, and the others end with it', async () => {
+  it('resolves with the first source that reaches its threshold, and ends its subscription', async () => {
     await using cluster = await replicatedCluster()
     const [a, b] = datasOf(cluster)
     const waits = [Red, Blue].map((source) => ({ source, threshold: three }))
@@ -105,7 +105,7 @@ describe('of several threshold reads', () => {
     expect(await cluster.run(needed)).toMatchObject({ code: 'NOT_NEEDED' })
   })
 
-  it('none goes on when one cannot begin', async () => {
+  it('rejects if one source has the wrong type, and stops waiting for the other sources', async () => {
     await using cluster = await replicatedCluster()
     const data = dataOf(cluster.nodes[0])
     void data.update(Blue, (counter) => counter.increment())
@@ -121,8 +121,8 @@ describe('of several threshold reads', () => {
   })
 })
 
-describe('who makes something only when it is needed', () => {
-  it('waits until somebody listens, waits for it, or for what is derived from it', async () => {
+describe('whenNeeded', () => {
+  it('resolves when a caller waits for a value derived from the key, but not on a plain read', async () => {
     await using cluster = await replicatedCluster()
     const data = dataOf(cluster.nodes[0])
     const made: string[] = []
@@ -142,7 +142,7 @@ describe('who makes something only when it is needed', () => {
     expect((await cluster.run(reading)).size).toBe(1)
   })
 
-  it('can give up', async () => {
+  it('rejects with the abort reason when its signal is aborted', async () => {
     await using cluster = await replicatedCluster({ nodes: 1 })
     const controller = new AbortController()
     const waiting = dataOf(cluster.nodes[0]).whenNeeded(Ads, {
@@ -155,8 +155,8 @@ describe('who makes something only when it is needed', () => {
   })
 })
 
-describe('an invariant', () => {
-  it('is enforced once on every node that has it, and a failure is counted', async () => {
+describe('invariant and enforceOnce', () => {
+  it('invariant runs its action once on each node where it is registered, and counts an action that throws', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = datasOf(cluster)
     const enforced: string[] = []
@@ -180,7 +180,7 @@ describe('an invariant', () => {
     expect(b.metrics.refused.get('FunctionFailed')).toBe(1)
   })
 
-  it('for all is enforced by the first node only, or by the next when that one has gone before', async () => {
+  it('enforceOnce runs its action only on the first node, and on the next node after the first has crashed', async () => {
     await using cluster = await replicatedCluster()
     const enforced: string[] = []
     const datas = datasOf(cluster)

@@ -8,8 +8,8 @@ const Prices = LWWMapKey.create<string, number>('prices')
 const timeoutMs = 800
 const all = { consistency: writeAll({ timeoutMs }) }
 
-describe('the name of a deleted key', () => {
-  it('can be used again once all members know, and what was deleted does not come back', async () => {
+describe('a deleted key', () => {
+  it('can be created again once all members know of the deletion, without its old entries', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     await cluster.run(dataOf(a).update(Prices, (map) => map.put('apple', 1), all))
@@ -25,7 +25,7 @@ describe('the name of a deleted key', () => {
   })
 
   it(
-    'waits for a member that is cut off, whose old value does not come back',
+    "cannot be created again until a partitioned member is reachable, and does not regain that member's old entries",
     { tags: 'long' },
     async () => {
       await using cluster = await replicatedCluster({ settings: { stableAfterMs: 3_600_000 } })
@@ -46,7 +46,7 @@ describe('the name of a deleted key', () => {
     },
   )
 
-  it('leaves nothing in the store of a durable key', async () => {
+  it('is eventually removed from the durable store, and can then be created again', async () => {
     await using cluster = await replicatedCluster({
       nodes: 1,
       replicator: (node) => ({
@@ -69,7 +69,7 @@ describe('the name of a deleted key', () => {
     expect(dataOf(a).read(Prices)?.toJSON()).toEqual({ pear: 2 })
   })
 
-  it('keeps its new value when a node comes back that was down while the name became free', async () => {
+  it('keeps its new value when a node returns that was down while the key was created again', async () => {
     await using cluster = await replicatedCluster({
       replicator: (node) => ({
         tombstoneMs: 60_000,
@@ -92,7 +92,7 @@ describe('the name of a deleted key', () => {
   })
 
   it(
-    'stays deleted when a node comes back whose disk still has the value',
+    'stays deleted when a node returns whose store still has the value',
     { tags: 'long' },
     async () => {
       await using cluster = await replicatedCluster({
@@ -114,7 +114,7 @@ describe('the name of a deleted key', () => {
     },
   )
 
-  it('stays deleted though only the disk of one node knew, which was down for a while', async () => {
+  it('is deleted on all nodes when the only node that stored the deletion restarts', async () => {
     await using cluster = await replicatedCluster({
       replicator: (node) => ({
         durable: { keys: ['prices'], store: new MemoryStore(node.disk) },
@@ -136,7 +136,7 @@ describe('the name of a deleted key', () => {
   })
 })
 
-it('who writes to a deleted key hears of the deletion from any member, not only from who deleted it', () => {
+it('a node that writes to a deleted key learns of the deletion from a member other than the one that deleted it', () => {
   const { nodes, a, b, c } = three()
   a.put('apple', 1)
   nodes.deliver()

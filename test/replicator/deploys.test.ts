@@ -46,12 +46,12 @@ async function deploy(cluster: TestCluster, losesDisk = false): Promise<void> {
   }
 }
 
-describe('expiry', () => {
+describe('key expiry', () => {
   it.each([
     ['two nodes', 2, expiring],
     ['one node with a store', 1, durable(expiring)],
   ])(
-    'is on time on %s, deployed more often than keys expire',
+    'removes an idle key on time although the nodes restart more often than the expiry period: %s',
     { tags: 'long' },
     async (_, nodes, replicator) => {
       await using cluster = await replicatedCluster({ nodes, replicator })
@@ -69,7 +69,7 @@ describe('expiry', () => {
     },
   )
 
-  it('counts a read that a leaving node makes after its handover', async () => {
+  it('is postponed by a read that a leaving node makes after its handover', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: expiring })
     const [a, b] = cluster.nodes
     await cluster.run(dataOf(a).update(Session, (hits) => hits.increment()))
@@ -89,7 +89,7 @@ describe('expiry', () => {
   })
 
   it(
-    'removes thousands of keys at once, behind thousands that another node uses',
+    'removes 3,000 idle keys on time, and keeps 3,000 keys that only another node has read',
     { tags: 'long' },
     async () => {
       await using cluster = await replicatedCluster({ nodes: 2, replicator: expiring })
@@ -105,7 +105,7 @@ describe('expiry', () => {
     },
   )
 
-  it('and keysMax spare the keys of sharding', async () => {
+  it("does not apply to sharding's internal keys, which are also exempt from keysMax", async () => {
     await using cluster = await replicatedCluster({
       nodes: 1,
       replicator: { ...expiring, keysMax: 1 },
@@ -124,20 +124,24 @@ describe('expiry', () => {
     expect(keysOf(a)).toEqual(names)
   })
 
-  it('is not undone by the store of a node that had left', { tags: 'long' }, async () => {
-    await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
-    const [a, b] = cluster.nodes
-    await cluster.run(dataOf(a).update(Session, (hits) => hits.increment()))
-    await cluster.clock.advance('50s')
-    await b.stop()
-    await cluster.clock.until(() => keysOf(a).length === 0)
-    await start(cluster, b)
+  it(
+    'is not undone when a node that had left returns with the key in its store',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
+      const [a, b] = cluster.nodes
+      await cluster.run(dataOf(a).update(Session, (hits) => hits.increment()))
+      await cluster.clock.advance('50s')
+      await b.stop()
+      await cluster.clock.until(() => keysOf(a).length === 0)
+      await start(cluster, b)
 
-    expect(keysOf(b)).toEqual([])
-  })
+      expect(keysOf(b)).toEqual([])
+    },
+  )
 
   it.each(['a restart of all nodes', 'a rollback of the setting', 'a failed start', 'a late join'])(
-    'is not undone by the store of a crashed node after %s',
+    'is not undone when a crashed node returns with the key in its store, after %s',
     { tags: 'long' },
     async (event) => {
       let settings: Partial<ReplicatorSettings> = expiring
@@ -166,7 +170,7 @@ describe('expiry', () => {
   )
 
   it(
-    'spares a key that only a crashed node has, written after the setting was removed',
+    'keeps a key that only a crashed node has stored, if the key was written after expireAfterMs was removed',
     { tags: 'long' },
     async () => {
       let settings: Partial<ReplicatorSettings> = expiring
@@ -189,7 +193,7 @@ describe('expiry', () => {
     },
   )
 
-  it('spares a fresh key that only the store of a crashed node has', async () => {
+  it('keeps a recently written key that exists only in the store of a crashed node', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
     const [a, b] = cluster.nodes
     cluster.network.partition([a], [b])
@@ -202,7 +206,7 @@ describe('expiry', () => {
     expect(keysOf(a)).toEqual([Session.name])
   })
 
-  it('hides no stored key from a program that uses it right at start', async () => {
+  it('does not hide stored keys from an application that reads and updates them right after a restart', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
     const [a, b] = cluster.nodes
     const Roles = ORSetKey.create<string>('session-roles')
@@ -220,7 +224,7 @@ describe('expiry', () => {
     expect(atStart).toEqual([[Roles.name, Session.name], 1])
   })
 
-  it('lists a stored key for GetKeyIds before it is restored', async () => {
+  it('does not hide a stored key from GetKeyIds before the initial sync has finished', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
     const [a, b] = cluster.nodes
     await cluster.run(dataOf(b).update(Session, (hits) => hits.increment()))
@@ -238,7 +242,7 @@ describe('expiry', () => {
   })
 
   it.each(['before', 'after'])(
-    'shows stored keys to a prefix listener from %s the load, and restores none that expired',
+    'does not restore an expired key that an isolated node showed to a prefix subscriber registered %s the store was loaded',
     { tags: 'long' },
     async (when) => {
       await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
@@ -279,7 +283,7 @@ describe('expiry', () => {
     },
   )
 
-  it('hides no stored key from a listener that subscribes to it before the load', async () => {
+  it('does not hide a stored key from a subscriber that registers before the store is loaded', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
     const [a, b] = cluster.nodes
     await cluster.run(dataOf(b).update(Session, (hits) => hits.increment()))
@@ -294,7 +298,7 @@ describe('expiry', () => {
   })
 
   it.each(['key', 'prefix'])(
-    'shows no expired key to a %s listener in a normal start',
+    'hides an expired stored key from a %s subscriber when the node rejoins without delay',
     { tags: 'long' },
     async (kind) => {
       await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
@@ -316,7 +320,7 @@ describe('expiry', () => {
     },
   )
 
-  it('lets a listener read a stored key in a slow start, without restoring it', async () => {
+  it('is not undone when a subscriber reads the expired key from the store of a node that cannot join yet', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
     const [a, b] = cluster.nodes
     await cluster.run(dataOf(b).update(Session, (hits) => hits.increment()))
@@ -340,7 +344,7 @@ describe('expiry', () => {
     expect(copies.size, 'the stored value is decoded once').toBe(1)
   })
 
-  it('keeps a stored key that a new cluster lacks', async () => {
+  it('keeps a key that one node has stored when the cluster forms again and the other node has lost its disk', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
     const [a, b] = cluster.nodes
     await cluster.run(dataOf(a).update(Session, (hits) => hits.increment()))
@@ -354,7 +358,7 @@ describe('expiry', () => {
 })
 
 describe('the rights of a bounded counter', () => {
-  it('are available right after a deploy', async () => {
+  it('are available again right after a rolling restart', async () => {
     await using cluster = await replicatedCluster({ nodes: 2 })
     await cluster.run(dataOf(cluster.nodes[0]).update(Stock, (stock) => stock.increment(100)))
     await deploy(cluster)
@@ -383,7 +387,7 @@ describe('the rights of a bounded counter', () => {
     ['a member that grants this counter', grants, grantsSeats, [100, 0]],
     ['a member that still grants', endsOneOfTwo, hasGranted, [100, 0]],
     ['a member with its own policy, before one that reads', hasPolicy, reads, [100, 0]],
-  ])('of a leaving node go to %s', async (_, oldest, youngest, expected) => {
+  ])('pass from a leaving node to %s', async (_, oldest, youngest, expected) => {
     await using cluster = await replicatedCluster({})
     const [a, b, c] = cluster.nodes
     await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
@@ -396,7 +400,7 @@ describe('the rights of a bounded counter', () => {
     expect(rightsOf(a, c)).toEqual(expected)
   })
 
-  it('of a leaving node go to a member that began to grant before that node joined', async () => {
+  it('pass from a leaving node to a member that called grantOnDemand before the leaving node joined', async () => {
     await using cluster = await replicatedCluster({})
     const [a, b, c] = cluster.nodes
     await b.stop()
@@ -409,7 +413,7 @@ describe('the rights of a bounded counter', () => {
     expect(rightsOf(a, c)).toEqual([100, 0])
   })
 
-  it('cost a silent member one announcement at a time, and the last one is current', () => {
+  it('are announced as grantable to an unresponsive member one message at a time, ending with the current state', () => {
     const { nodes, a, b } = three()
     const announced: string[] = []
     let isSilent = true
@@ -430,28 +434,34 @@ describe('the rights of a bounded counter', () => {
     expect(announced.map((name) => /k\d+/.exec(name)?.[0])).toEqual(['k0', 'k49'])
   })
 
-  it('are not doubled by a node that was stopped while cut off', { tags: 'long' }, async () => {
-    await using cluster = await replicatedCluster({ replicator: durable({ pruneAfterMs: 10_000 }) })
-    const [a, b, c] = cluster.nodes
-    await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
-    await cluster.clock.advance('1s')
-    b.system.coordinatedShutdown.addTask(
-      'cluster-exiting',
-      'cut',
-      () => void cluster.network.partition([a, c], [b]),
-    )
-    await b.stop()
-    await cluster.clock.advance('90s')
-    await cluster.run(dataOf(a).update(Stock, (stock) => stock.decrement(100)))
-    cluster.network.heal()
-    await start(cluster, b)
-    await cluster.clock.advance('5s')
+  it(
+    'are not duplicated when a node that was stopped during a partition returns',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await replicatedCluster({
+        replicator: durable({ pruneAfterMs: 10_000 }),
+      })
+      const [a, b, c] = cluster.nodes
+      await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
+      await cluster.clock.advance('1s')
+      b.system.coordinatedShutdown.addTask(
+        'cluster-exiting',
+        'cut',
+        () => void cluster.network.partition([a, c], [b]),
+      )
+      await b.stop()
+      await cluster.clock.advance('90s')
+      await cluster.run(dataOf(a).update(Stock, (stock) => stock.decrement(100)))
+      cluster.network.heal()
+      await start(cluster, b)
+      await cluster.clock.advance('5s')
 
-    expect(dataOf(a).read(Stock)?.value).toBe(0)
-    expect(cluster.nodes.map((node) => dataOf(node).read(Stock)?.rights)).toEqual([0, 0, 0])
-  })
+      expect(dataOf(a).read(Stock)?.value).toBe(0)
+      expect(cluster.nodes.map((node) => dataOf(node).read(Stock)?.rights)).toEqual([0, 0, 0])
+    },
+  )
 
-  it('are not taken from the copy of a node that left before they were spent', async () => {
+  it('are not taken over from the store of a node that left before they were spent', async () => {
     await using cluster = await replicatedCluster({
       nodes: 2,
       replicator: durable({ pruneAfterMs: 10_000 }),
@@ -473,7 +483,7 @@ describe('the rights of a bounded counter', () => {
     ['its own', 0],
     ["another member's", 1],
   ] as const)(
-    'are not taken from a stale copy that shows them as %s',
+    'are not taken over from a stale store that records them as %s',
     { tags: 'long' },
     async (_, holder) => {
       await using cluster = await replicatedCluster({
@@ -504,7 +514,7 @@ describe('the rights of a bounded counter', () => {
   )
 
   it(
-    'do not wait for the copy of a member that was removed while a node was joining',
+    'are taken over after a full restart without waiting for a member that was removed while another node was joining',
     { tags: 'long' },
     async () => {
       await using cluster = await replicatedCluster({
@@ -525,7 +535,7 @@ describe('the rights of a bounded counter', () => {
     },
   )
 
-  it('pass on if all nodes crash and a majority returns', async () => {
+  it('are taken over if all nodes crash and a majority returns', async () => {
     await using cluster = await replicatedCluster({
       seedNodes,
       replicator: durable({ pruneAfterMs: 10_000 }),
@@ -540,7 +550,7 @@ describe('the rights of a bounded counter', () => {
     expect(rightsOf(a, b)).toEqual([100, 0])
   })
 
-  it('are requested from a member before a richer replica that is away', async () => {
+  it('are requested from a current member rather than from an absent replica that holds more', async () => {
     await using cluster = await replicatedCluster({ nodes: 2 })
     const [a, b] = cluster.nodes
     grantOnDemand(dataOf(a), Stock)
@@ -554,7 +564,7 @@ describe('the rights of a bounded counter', () => {
     )
   })
 
-  it('pass on if all nodes stop together and only one returns', async () => {
+  it('are taken over if all nodes stop together and only one node returns', async () => {
     await using cluster = await replicatedCluster({
       seedNodes,
       replicator: durable({ pruneAfterMs: 10_000 }),
@@ -569,7 +579,7 @@ describe('the rights of a bounded counter', () => {
   })
 
   it.each(['a handover', 'a handover to an earlier release', 'a grant'])(
-    'are not doubled by %s that reached only the store',
+    'are not duplicated by %s that was stored but never replicated',
     { tags: 'long' },
     async (transfer) => {
       await using cluster = await replicatedCluster({
@@ -602,7 +612,7 @@ describe('the rights of a bounded counter', () => {
     },
   )
 
-  it('in a durable key are not handed to an earlier release, which would keep a surplus', async () => {
+  it('are not handed over to a node of an earlier release if the key is durable', async () => {
     await using cluster = await replicatedCluster({
       nodes: 2,
       replicator: durable({}),
@@ -615,7 +625,7 @@ describe('the rights of a bounded counter', () => {
     expect(rightsOf(a)).toEqual([0])
   })
 
-  it('of a retired replica go to the node that retired it', async () => {
+  it('pass from a retired replica to the node that called retire', async () => {
     await using cluster = await replicatedCluster({
       nodes: 2,
       replicator: { pruneAfterMs: 20_000 },
@@ -630,7 +640,7 @@ describe('the rights of a bounded counter', () => {
     expect(rightsOf(a, b)).toEqual([30, 70])
   })
 
-  it('are not taken over by a leader that has just been cut off', () => {
+  it('are not taken over from a departed member while the leader is cut off from the remaining member', () => {
     const { nodes, a, b, c } = three({ pruneAfterMs: 1_000 })
     c.update(Stock, (stock) => stock.increment(100))
     nodes.deliver()
@@ -648,7 +658,7 @@ describe('the rights of a bounded counter', () => {
     expect(rights).toEqual([0, 0, 0, 100])
   })
 
-  it('do not go to a member without a replicator', async () => {
+  it('pass from a leaving node to a member that runs a replicator, not to a member without one', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b, c] = cluster.nodes
     await a.stop()
@@ -661,7 +671,7 @@ describe('the rights of a bounded counter', () => {
     expect(dataOf(c).read(Stock)?.rights).toBe(100)
   })
 
-  it('that were stranded are freed once, on however many nodes their holders are retired', async () => {
+  it('are taken over from an unknown replica only once, even if two nodes call retire for it', async () => {
     await using cluster = await replicatedCluster({
       nodes: 2,
       replicator: { pruneAfterMs: 20_000 },
@@ -682,8 +692,8 @@ describe('the rights of a bounded counter', () => {
   })
 })
 
-describe('removals', { tags: 'long' }, () => {
-  it('age although no process or store lasts for tombstoneMs', async () => {
+describe('garbage collection across restarts', { tags: 'long' }, () => {
+  it('drops tombstones and deleted keys although no process or store lasts as long as tombstoneMs', async () => {
     await using cluster = await replicatedCluster({
       nodes: 2,
       replicator: durable({ tombstoneMs: 100_000 }),
@@ -704,7 +714,7 @@ describe('removals', { tags: 'long' }, () => {
   })
 
   it.each(['wrote', 'loads'])(
-    'of a departed id hold against a copy that an earlier release %s',
+    'forgets a departed replica without counting it twice, despite a store that an earlier release %s',
     async (verb) => {
       let isEarlier = verb === 'wrote'
       await using cluster = await replicatedCluster({
@@ -738,7 +748,7 @@ describe('removals', { tags: 'long' }, () => {
     },
   )
 
-  it('from a set hold against a stored copy, long after the author of the element has left', async () => {
+  it('does not let an old store restore a removed set element, long after the node that added the element has left', async () => {
     await using cluster = await replicatedCluster({
       replicator: durable({ pruneAfterMs: 10_000, tombstoneMs: 150_000 }),
     })

@@ -12,7 +12,7 @@ const EXPIRY_DIFFERS =
 const NEIGHBOURS_DIFFER =
   'areNeighbours differs between two nodes; replication may take seconds. Use the same symmetric function on all nodes'
 
-it('a node that remembers removals for another time than the others is named in the logs of all', async () => {
+it('both nodes of a pair log the mismatch when their tombstoneMs settings differ', async () => {
   const logs = new CapturedLogs()
   await using cluster = await replicatedCluster({
     logger: () => logs.logger,
@@ -32,7 +32,7 @@ it('a node that remembers removals for another time than the others is named in 
   )
 })
 
-it('a node that has keys go after another time than the others is named, too', async () => {
+it('both nodes of a pair log the mismatch when their expireAfterMs settings differ', async () => {
   const logs = new CapturedLogs()
   const expireAfterMs = { 'session-*': 60_000, token: 1_000 }
   await using cluster = await replicatedCluster({
@@ -55,7 +55,7 @@ it('a node that has keys go after another time than the others is named, too', a
   )
 })
 
-describe('neighbours', () => {
+describe('the areNeighbours setting', () => {
   /** The pairs that were named, with what each side says of itself. */
   const named = async (
     areNeighboursOf: (name: string) => ReplicatorSettings['areNeighbours'],
@@ -78,11 +78,11 @@ describe('neighbours', () => {
   }
   const nameOf = ({ node }: Member): string => node.address.charAt(0)
 
-  it('are not spoken of when all nodes agree', async () => {
+  it('causes no mismatch log when all nodes use the same symmetric function', async () => {
     expect(await named(() => (a, b) => [a, b].map(nameOf).includes('b'))).toEqual([])
   })
 
-  it('are named, both of them, when only one of them thinks that they are', async () => {
+  it('is logged as a mismatch by both nodes of a pair when the function is not symmetric', async () => {
     expect(await named(() => (a) => nameOf(a) !== 'a')).toEqual([
       'a:2551 NotYou b:2551 You',
       'a:2551 NotYou c:2551 You',
@@ -91,7 +91,7 @@ describe('neighbours', () => {
     ])
   })
 
-  it('are named when one node has everybody for its neighbour', async () => {
+  it('is logged as a mismatch when one node leaves it unset and the others set it', async () => {
     expect(await named((name) => (name === 'a' ? undefined : () => true))).toEqual([
       'a:2551 Everybody b:2551 You',
       'a:2551 Everybody c:2551 You',

@@ -27,7 +27,7 @@ async function restartAll(cluster: TestCluster): Promise<void> {
 }
 
 describe('a durable key', () => {
-  it('is there after all nodes have crashed, and other keys are not', async () => {
+  it('survives a crash of all nodes, unlike a key that is not durable', async () => {
     await using cluster = await replicatedCluster({ replicator: (node) => durable(node) })
     const [a, b] = cluster.nodes
     const write = (key: string, value: number) =>
@@ -44,7 +44,7 @@ describe('a durable key', () => {
     }
   })
 
-  it('keeps few records of a small value, also across restarts', async () => {
+  it('keeps at most 20 stored records for a small value after 100 updates and 10 restarts', async () => {
     await using cluster = await replicatedCluster({ nodes: 1, replicator: (node) => durable(node) })
     const [a] = cluster.nodes
     for (let price = 1; price <= 100; price++) {
@@ -56,7 +56,7 @@ describe('a durable key', () => {
     expect((await cluster.run(new MemoryStore(a.disk).load())).size).toBeLessThanOrEqual(20)
   })
 
-  it('is stored again in full when an update has forgotten most of its tombstones', async () => {
+  it('is rewritten in the store after forgetTombstones, so that a restart does not restore the tombstones', async () => {
     await using cluster = await replicatedCluster({ nodes: 1, replicator: (node) => durable(node) })
     const update = (modify: (map: LWWMap<string, number>) => unknown) =>
       cluster.run(dataOf(cluster.nodes[0]).update(Prices, modify))
@@ -79,7 +79,7 @@ describe('a durable key', () => {
     expect(dataOf(cluster.nodes[0]).read(Prices)?.toJSON()).toEqual({ apple: 1, pear: 2 })
   })
 
-  it('leaves no record behind of a write that was stored but reported as failed', async () => {
+  it('leaves no data records after its deletion, even from a write that was stored but reported as failed', async () => {
     const records = new Map<number, Uint8Array>()
     let isFailing = true
     const store = {
@@ -111,7 +111,7 @@ describe('a durable key', () => {
     expect([...records.keys()]).toEqual([0, 1])
   })
 
-  it('that was deleted stays deleted', async () => {
+  it('stays deleted after a crash of all nodes', async () => {
     await using cluster = await replicatedCluster({ replicator: (node) => durable(node) })
     const [a] = cluster.nodes
     await cluster.run(dataOf(a).update(Prices, (map) => map.put('apple', 1)))
@@ -121,7 +121,7 @@ describe('a durable key', () => {
     expect(await cluster.run(dataOf(a).get(Prices))).toMatchObject({ type: 'DataDeleted' })
   })
 
-  it('named too late, after something has started replicated data, leaves the store alone', async () => {
+  it('cannot be configured once the replicator is running: start throws REPLICATOR_STARTED and does not load the store', async () => {
     await using cluster = await replicatedCluster()
     const [a] = cluster.nodes
     let loads = 0
@@ -142,7 +142,7 @@ describe('a durable key', () => {
     expect(loads).toBe(0)
   })
 
-  it('makes updates wait that come before it is loaded, and loses none', async () => {
+  it('defers an update until the store is loaded, and then applies it to the stored value', async () => {
     await using cluster = await replicatedCluster({
       nodes: 1,
       replicator: (node) => durable(node),
@@ -161,7 +161,7 @@ describe('a durable key', () => {
   })
 
   it(
-    'costs the disk the change and not the value, and does not make the file grow without end',
+    "is stored as small deltas, and compacted so that the store stays within four times the value's size",
     { tags: 'long' },
     async () => {
       const written: number[] = []
@@ -202,8 +202,8 @@ describe('a durable key', () => {
   )
 })
 
-describe('a disk that refuses', () => {
-  it('here fails the update, which stays, spreads, and is written once that works', async () => {
+describe('a failing durable store', () => {
+  it('gives the writer StoreFailure, but the update is still replicated, and is stored once the disk recovers', async () => {
     await using cluster = await replicatedCluster({ replicator: (node) => durable(node) })
     const [a, b] = cluster.nodes
     const full = a.troubleDisk({ type: 'Full' })
@@ -220,20 +220,24 @@ describe('a disk that refuses', () => {
     expect(dataOf(a).read(Prices)?.get('apple')).toBe(1)
   })
 
-  it('is not asked at each change whether it still does', { tags: 'long' }, async () => {
-    await using cluster = await replicatedCluster({ replicator: (node) => durable(node) })
-    const [a, b] = cluster.nodes
-    b.troubleDisk({ type: 'Full' })
-    for (let i = 0; i < 100; i++) {
-      void dataOf(a).update(Prices, (map) => map.put('apple', i))
-      await cluster.clock.advance('10ms')
-    }
+  it(
+    'is not retried for every incoming change: 100 changes cause at most 5 store failures',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await replicatedCluster({ replicator: (node) => durable(node) })
+      const [a, b] = cluster.nodes
+      b.troubleDisk({ type: 'Full' })
+      for (let i = 0; i < 100; i++) {
+        void dataOf(a).update(Prices, (map) => map.put('apple', i))
+        await cluster.clock.advance('10ms')
+      }
 
-    expect(dataOf(b).metrics.storeFailures).toBeGreaterThan(0)
-    expect(dataOf(b).metrics.storeFailures).toBeLessThanOrEqual(5)
-  })
+      expect(dataOf(b).metrics.storeFailures).toBeGreaterThan(0)
+      expect(dataOf(b).metrics.storeFailures).toBeLessThanOrEqual(5)
+    },
+  )
 
-  it('elsewhere counts as a member that has not got the write', async () => {
+  it('on one of three nodes lets writeMajority succeed, but makes writeAll return StoreFailure', async () => {
     await using cluster = await replicatedCluster({ replicator: (node) => durable(node) })
     const [a, , c] = cluster.nodes
     c.troubleDisk({ type: 'Full' })
@@ -244,7 +248,7 @@ describe('a disk that refuses', () => {
     expect(await write(writeAll({ timeoutMs }))).toMatchObject({ type: 'StoreFailure' })
   })
 
-  it('to be read for a moment only delays the start', async () => {
+  it('only delays a read at startup if the load fails for a few seconds', async () => {
     await using cluster = await replicatedCluster({
       nodes: 1,
       replicator: (node) => durable(node),
@@ -262,7 +266,7 @@ describe('a disk that refuses', () => {
   })
 
   it(
-    'to be read leaves the node without replicated data until it answers, and its file alone',
+    'makes requests fail and the node unhealthy while it cannot be loaded, and loses no data once it can',
     { tags: 'long' },
     async () => {
       await using cluster = await replicatedCluster({
@@ -302,7 +306,7 @@ describe('a disk that refuses', () => {
   )
 })
 
-it('write-behind answers at once, and a crash loses no more than its interval', async () => {
+it('with writeBehindMs, an update succeeds without waiting for the disk, and a crash loses only the unflushed update', async () => {
   await using cluster = await replicatedCluster({
     nodes: 1,
     replicator: (node) => durable(node, 200),
@@ -321,11 +325,11 @@ it('write-behind answers at once, and a crash loses no more than its interval', 
   expect(dataOf(a).read(Prices)?.toJSON()).toEqual({ apple: 1 })
 })
 
-describe('a store that was away for longer than removals are remembered', () => {
+describe('a store whose node was down for longer than tombstoneMs', () => {
   const forgetful = (node: SimulatedNode) => ({ ...durable(node), tombstoneMs: 10_000 })
   const Stock = LWWMapKey.create<string, number>('shop-stock')
 
-  it('brings nothing back that was removed meanwhile, and what only it had is named', async () => {
+  it('does not restore an entry that was removed meanwhile, and is counted as AwayTooLong', async () => {
     await using cluster = await replicatedCluster({ replicator: forgetful })
     const [a, b, c] = cluster.nodes
     const all = { consistency: writeAll({ timeoutMs }) }
@@ -350,7 +354,7 @@ describe('a store that was away for longer than removals are remembered', () => 
     expect(dataOf(c).read(Prices)?.toJSON() ?? {}).toEqual({})
   })
 
-  it('is not younger because its node ran meanwhile without the others', async () => {
+  it('does not restore a removed entry, even if its node ran in isolation in between', async () => {
     await using cluster = await replicatedCluster({ replicator: forgetful })
     const [a, , c] = cluster.nodes
     const all = { consistency: writeAll({ timeoutMs }) }
@@ -371,7 +375,7 @@ describe('a store that was away for longer than removals are remembered', () => 
     expect(dataOf(a).read(Prices)?.toJSON()).toEqual({})
   })
 
-  it('is not younger because its node became a member and heard nothing then', async () => {
+  it('does not restore a removed entry, even if its node joined in between without finishing its initial sync', async () => {
     await using cluster = await replicatedCluster({ replicator: forgetful })
     const [a, , c] = cluster.nodes
     const all = { consistency: writeAll({ timeoutMs }) }
@@ -394,7 +398,7 @@ describe('a store that was away for longer than removals are remembered', () => 
     expect(dataOf(a).read(Prices)?.toJSON()).toEqual({})
   })
 
-  it('counts as old also when its node starts in time and meets the others too late', async () => {
+  it('does not restore a removed entry if its node restarts within tombstoneMs but reaches the cluster only later', async () => {
     await using cluster = await replicatedCluster({ replicator: forgetful })
     const [a, b, c] = cluster.nodes
     const all = { consistency: writeAll({ timeoutMs }) }
@@ -414,7 +418,7 @@ describe('a store that was away for longer than removals are remembered', () => 
     expect(dataOf(c).metrics.refused.get('AwayTooLong')).toBe(1)
   })
 
-  it('is as good as ever when all nodes were away: nobody has forgotten anything', async () => {
+  it('is merged normally if all other nodes were down for as long', async () => {
     await using cluster = await replicatedCluster({ replicator: forgetful })
     const [a, b, c] = cluster.nodes
     await cluster.clock.advance('12s')

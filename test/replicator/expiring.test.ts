@@ -6,7 +6,7 @@ const Visit = GCounterKey.create('visit-1')
 const Total = GCounterKey.create('total')
 const replicator: Partial<ReplicatorSettings> = { expireAfterMs: { 'visit-*': 120_000 } }
 
-it('a key that nobody uses goes everywhere, and may come into being again at once', async () => {
+it('an unused key expires on all nodes, and can be created again immediately', async () => {
   await using cluster = await replicatedCluster({ replicator })
   const [a, b, c] = cluster.nodes
   const count = (key: typeof Visit) =>
@@ -27,7 +27,7 @@ it('a key that nobody uses goes everywhere, and may come into being again at onc
 })
 
 it(
-  'a key stays while one node reads it, also when others come and go',
+  'a key does not expire while one node reads it, and the restart of another node does not delay its later expiry',
   { tags: 'long' },
   async () => {
     await using cluster = await replicatedCluster({ replicator })

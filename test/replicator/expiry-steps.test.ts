@@ -6,19 +6,22 @@ it.each([
   { step: 'Idle', sharesAges: false, sent: ['StepTaken to a'] },
   { step: 'Expire', sharesAges: true, sent: ['StepTaken to a', 'Delta to a', 'Delta to c'] },
   { step: 'Ask', sharesAges: true, sent: ['StepTaken to a'] },
-] as const)('a member that refuses a step for a key in use: %j', ({ step, sharesAges, sent }) => {
-  const { nodes, a, b } = three({ expireAfterMs: { views: 60_000 } })
-  b.update(Views, (views) => views.increment())
-  nodes.deliver()
-  nodes.advance(1_000)
-  b.sharesAges = sharesAges
-  b.replicator.receive(a.address, { type: 'Step', round: 1, step, names: [Views.name] })
-  b.flush()
+] as const)(
+  'a member that refuses a cleanup step for a key in use sends the follow-up messages for that step: %j',
+  ({ step, sharesAges, sent }) => {
+    const { nodes, a, b } = three({ expireAfterMs: { views: 60_000 } })
+    b.update(Views, (views) => views.increment())
+    nodes.deliver()
+    nodes.advance(1_000)
+    b.sharesAges = sharesAges
+    b.replicator.receive(a.address, { type: 'Step', round: 1, step, names: [Views.name] })
+    b.flush()
 
-  expect(b.types()).toEqual(sent)
-})
+    expect(b.types()).toEqual(sent)
+  },
+)
 
-it('the leader proposes a key that another member uses only when that use is old enough', () => {
+it("the leader proposes a key for expiry again only when another member's last read is expireAfterMs old", () => {
   const { nodes, a, b } = three({ expireAfterMs: { views: 60_000 } })
   const proposedAt: number[] = []
   nodes.loses = (_from, to, message) => {
@@ -38,7 +41,7 @@ it('the leader proposes a key that another member uses only when that use is old
   expect([...b.replicator.names()]).toEqual([])
 })
 
-it('a write between the two steps keeps a restored counter while another member creates it again', () => {
+it('a write between the Idle and Expire steps preserves a restored counter, even if another member creates it again', () => {
   const { nodes, a, b, c } = three({ expireAfterMs: { views: 60_000 } })
   for (const { replicator } of nodes.all) replicator.table.isDurable = () => true
   for (const node of [b, c, a]) {

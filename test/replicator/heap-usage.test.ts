@@ -10,7 +10,7 @@ import { Node } from './machines.ts'
 const recorded: number[] = []
 const TEXT = 'x'.repeat(10_000)
 
-it('finds one large map among many small keys', () => {
+it('heapUsageOf groups many small keys by prefix, and estimates the size of one large map among them', () => {
   const node = new Node('a')
   for (let i = 0; i < 2_000; i++) {
     node.update(LWWRegisterKey.create<number>(`session-${i}`), (user) => user.set(i))
@@ -23,7 +23,7 @@ it('finds one large map among many small keys', () => {
   expect((groups.get('pages') ?? 0) / 10_000_000).toBeCloseTo(1, 1)
 })
 
-it('warns from a quarter of the heap, without a tick, and names the largest group', () => {
+it('HeapWatch warns once when replicated data reaches about a quarter of the heap, and names the largest key group', () => {
   const node = new Node('a')
   const logs = new CapturedLogs()
   const watch = new HeapWatch(
@@ -55,17 +55,20 @@ it.each<[string, unknown]>([
   ['throws', () => JSON.parse('{') as unknown],
   ['records a value', (ms: number) => recorded.push(ms)],
   ['is a field', 7],
-])("estimates an application's type whose own `sample` %s", (_, sample) => {
-  const node = new Node('a')
-  const create = (replica: Replica) =>
-    Object.defineProperty(GSet.create<number>(replica), 'sample', { value: sample })
-  node.update(keyOf('latencies', { typeName: 'Latencies', create }), (set) => set.add(12))
+])(
+  "heapUsageOf estimates a custom CRDT without using the CRDT's own sample property, which %s",
+  (_, sample) => {
+    const node = new Node('a')
+    const create = (replica: Replica) =>
+      Object.defineProperty(GSet.create<number>(replica), 'sample', { value: sample })
+    node.update(keyOf('latencies', { typeName: 'Latencies', create }), (set) => set.add(12))
 
-  expect(heapUsageOf(node.replicator.table).bytes).toBeGreaterThan(500)
-  expect(recorded).toEqual([])
-})
+    expect(heapUsageOf(node.replicator.table).bytes).toBeGreaterThan(500)
+    expect(recorded).toEqual([])
+  },
+)
 
-it('names tombstones as the cause, with their remedies', () => {
+it('the HeapWatch warning names tombstones as the cause and suggests remedies when a map holds mostly tombstones', () => {
   const node = new Node('a')
   const logs = new CapturedLogs()
   const watch = new HeapWatch({ log: logs.logger } as Environment, node.replicator.table, 4_000_000)

@@ -31,20 +31,23 @@ function two(settings?: Partial<ReplicatorSettings>): {
 // A machine that has other things to do takes its time for 100,000 entries.
 vi.setConfig({ testTimeout: 30_000 })
 
-it.each([5_000, 100_000])('a map of %i entries replicates, in frames of usual size', (count) => {
-  const { nodes, a, b, largest } = two()
-  a.update(Prices, (map) => {
-    for (let i = 0; i < count; i++) map.put(`product-${i}`, i)
-  })
-  a.update(Views, (counter) => counter.increment())
-  nodes.deliver()
+it.each([5_000, 100_000])(
+  'a map of %i entries replicates in messages smaller than 64 KiB',
+  (count) => {
+    const { nodes, a, b, largest } = two()
+    a.update(Prices, (map) => {
+      for (let i = 0; i < count; i++) map.put(`product-${i}`, i)
+    })
+    a.update(Views, (counter) => counter.increment())
+    nodes.deliver()
 
-  expect(nodes.areEqual()).toBe(true)
-  expect(b.replicator.table.find('prices')?.value).toMatchObject({ size: count })
-  expect(largest()).toBeLessThan(FRAME_BYTES)
-})
+    expect(nodes.areEqual()).toBe(true)
+    expect(b.replicator.table.find('prices')?.value).toMatchObject({ size: count })
+    expect(largest()).toBeLessThan(FRAME_BYTES)
+  },
+)
 
-it('an entry that is larger than a frame travels in pieces, again should one get lost', () => {
+it('a map entry larger than a frame is sent in pieces, and is resent if a piece is lost', () => {
   const { nodes, a, b, largest } = two()
   const text = 'x'.repeat(300_000)
   const count = nodes.loses
@@ -64,7 +67,7 @@ it('an entry that is larger than a frame travels in pieces, again should one get
   expect(largest()).toBeLessThan(FRAME_BYTES)
 })
 
-it('an entry beyond the maximum is refused at once, and harms no other', () => {
+it('an update with an entry larger than valueBytesMax fails with INVALID_VALUE, and other keys still replicate', () => {
   const { nodes, a, b } = two()
   const results = a.update(Pages, (map) => map.put('front', 'x'.repeat(600_000)))
   a.put('apple', 1)
@@ -76,7 +79,7 @@ it('an entry beyond the maximum is refused at once, and harms no other', () => {
   expect(b.prices()).toEqual({ apple: 1 })
 })
 
-it('the maximum is a setting, for values of all kinds, and larger ones of others are taken', () => {
+it('valueBytesMax limits local updates of maps and sets, but not the values merged from other nodes', () => {
   const { nodes, a, b } = two({ valueBytesMax: 900_000 })
   const [strict] = new Nodes('c', { valueBytesMax: 2_000 }).all as [Node]
   const refused = [
@@ -99,7 +102,7 @@ it('the maximum is a setting, for values of all kinds, and larger ones of others
   )
 })
 
-it('of two writes of one replica in the same millisecond the second wins, everywhere', () => {
+it('the second of two writes from one replica in the same millisecond wins on both nodes', () => {
   const { nodes, a, b } = two()
   a.put('apple', 1)
   nodes.deliver()

@@ -27,7 +27,7 @@ function written() {
   return { map, state: writer.finish(), layout: writer.layout() }
 }
 
-it('sends release 0.1.0 the bytes that it writes itself, and has its digest', () => {
+it('a delta rewritten for release 0.1.0 has the same bytes, and its map the same digest, as in that release', () => {
   const { map, state, layout } = written()
   const codec = replicatorProtocol.codec(undefined as never)
   const delta = {
@@ -50,23 +50,26 @@ it('sends release 0.1.0 the bytes that it writes itself, and has its digest', ()
 it.each([
   ['Buffers, as release 0.1.0 did, from its records', undefined, Buffer.from('hi')],
   ['Uint8Arrays from a record whose layout names no Buffer', new Uint8Array(), canonical.z],
-])('reads %s', (_, layout, expected) => {
-  const record = {
-    type: 'State',
-    isWhole: true,
-    name: 'm',
-    valueType: 'LWWMap',
-    state: written().state,
-    layout,
-  } as const
-  const stored = decodeRecord(Buffer.from(encodeRecord(record))) as typeof record
-  const copy = mapOf('b')
-  copy.merge(new LayoutReader(stored.state, stored.layout))
+])(
+  'a binary value in a stored record is decoded with the right class: %s',
+  (_, layout, expected) => {
+    const record = {
+      type: 'State',
+      isWhole: true,
+      name: 'm',
+      valueType: 'LWWMap',
+      state: written().state,
+      layout,
+    } as const
+    const stored = decodeRecord(Buffer.from(encodeRecord(record))) as typeof record
+    const copy = mapOf('b')
+    copy.merge(new LayoutReader(stored.state, stored.layout))
 
-  expect(inspect(copy.get('k'))).toBe(inspect({ ...canonical, z: expected }))
-})
+    expect(inspect(copy.get('k'))).toBe(inspect({ ...canonical, z: expected }))
+  },
+)
 
-it('never lets a damaged layout change the content', () => {
+it("a corrupted value layout is either rejected as MALFORMED or leaves the value's content unchanged", () => {
   const { state, layout } = written()
   for (let i = 0; i < layout.length * 128; i += 3) {
     const [copy, writer] = [mapOf('b'), new LayoutWriter()]
@@ -81,7 +84,7 @@ it('never lets a damaged layout change the content', () => {
   }
 })
 
-it('converges without repairs beside a node that takes no layouts', async () => {
+it('a cluster converges without repairs when one node has the ValueLayouts feature disabled', async () => {
   await using cluster = await replicatedCluster({
     settings: ({ name }) =>
       name === 'c' ? { disabledFeatures: ['FrameMac', 'ValueLayouts'] } : {},
@@ -106,7 +109,7 @@ it('converges without repairs beside a node that takes no layouts', async () => 
   expect(cluster.nodes.map((node) => dataOf(node).metrics.repairs)).toEqual([0, 0, 0])
 })
 
-it('keeps the layout of a value that a quorum read fetches', async () => {
+it('a value fetched by a quorum read keeps its property order, Buffers and undefined properties', async () => {
   await using cluster = await replicatedCluster({ replicator: { areNeighbours: () => false } })
   const [a, b] = cluster.nodes
   await cluster.run(dataOf(a).update(Values, (map) => map.put('k', sample())))
@@ -120,7 +123,7 @@ const sparse = (id: number, bytes: number) => ({ id, [String(id).padEnd(bytes, '
 const toAll = { consistency: writeAll({ timeoutMs: 5_000 }) }
 
 it(
-  'keeps the layouts of small entries that are too large for one delta together',
+  'small map entries keep their undefined properties when their layout metadata is too large for one delta',
   { tags: 'long' },
   async () => {
     await using cluster = await replicatedCluster()
@@ -135,7 +138,7 @@ it(
   },
 )
 
-it('completes a quorum read of a value that exceeds the queue of a link with its layouts', async () => {
+it("a quorum read succeeds when the value and its layout metadata together exceed the connection's send queue", async () => {
   await using cluster = await replicatedCluster({
     replicator: { areNeighbours: () => false, gossipIntervalMs: 600_000 },
   })
@@ -153,7 +156,7 @@ it('completes a quorum read of a value that exceeds the queue of a link with its
   expect(dataOf(b).read(Values)?.get('149')).toStrictEqual(entry(149))
 })
 
-it('counts layouts when it decides to compact a durable key', async () => {
+it('the size of layout metadata counts toward the compaction of a durable key', async () => {
   const records = new Map<number, Uint8Array | undefined>()
   const store = {
     load: async () => new Map(),
@@ -174,7 +177,7 @@ it('counts layouts when it decides to compact a durable key', async () => {
   expect(stored).toBeLessThan(50_000)
 })
 
-it('shows the current result of a fold that changes its accumulator in place', () => {
+it('Derive.fold returns the current result when add mutates its accumulator in place', () => {
   const node = new Node('a')
   const Words = ORSetKey.create<string>('words')
   const Lengths = Derive.fold(Words, {

@@ -28,8 +28,8 @@ const Prices = LWWMapKey.create<string, number>('prices')
 const Views = GCounterKey.create('views')
 const Names = ORSetKey.create<string>('names')
 
-describe('a listener', () => {
-  it('hears what is there at once, and then of each turn with changes once', async () => {
+describe('a subscriber to a key', () => {
+  it('receives the current value at once, then one notification per turn with changes, until it unsubscribes', async () => {
     await using cluster = await replicatedCluster()
     const [a, b] = cluster.nodes
     const heard: unknown[] = []
@@ -52,7 +52,7 @@ describe('a listener', () => {
     expect(heard).toHaveLength(1)
   })
 
-  it('hears of everything that was removed, however much at once, on whichever node', async () => {
+  it('is notified of all 3,000 removals from a set or a derived set, on the writing node and on another node', async () => {
     await using cluster = await replicatedCluster()
     const [a, b] = cluster.nodes
     const names = Array.from({ length: 3_000 }, (_, i) => `name-${i}`)
@@ -77,7 +77,7 @@ describe('a listener', () => {
     expect(removed).toEqual([3_000, 3_000, 3_000, 3_000])
   })
 
-  it('that fails keeps nobody else from hearing, nor from replicating, and is counted', async () => {
+  it('that throws or rejects is counted as FunctionFailed, and blocks neither other subscribers nor replication', async () => {
     await using cluster = await replicatedCluster()
     const [a, b] = cluster.nodes
     let heard = 0
@@ -99,7 +99,7 @@ describe('a listener', () => {
     expect(dataOf(b).metrics.refused.get('FunctionFailed')).toBe(4)
   })
 
-  it('may write: others hear of it in the next turn', async () => {
+  it('can update another key, whose subscribers are then notified', async () => {
     await using cluster = await replicatedCluster()
     const [a, b] = cluster.nodes
     dataOf(b).subscribe(Prices, () => {
@@ -113,7 +113,7 @@ describe('a listener', () => {
     expect(heard).toEqual([1])
   })
 
-  it('is told of a deletion when it asks for that', async () => {
+  it('has its onDeleted callback called when the key is deleted', async () => {
     await using cluster = await replicatedCluster()
     const [a, b] = cluster.nodes
     const deleted: string[] = []
@@ -126,8 +126,8 @@ describe('a listener', () => {
   })
 })
 
-describe('a listener to a prefix', () => {
-  it('hears of all keys that begin with it, those included that are there already', async () => {
+describe('a subscriber to a prefix', () => {
+  it('is notified of existing and new keys with that prefix, and of no other keys', async () => {
     await using cluster = await replicatedCluster()
     const [a, b] = cluster.nodes
     const put = (name: string) =>
@@ -148,8 +148,8 @@ describe('a listener to a prefix', () => {
   })
 })
 
-describe('a threshold read', () => {
-  it('resolves when the value has passed, at once if it has already', async () => {
+describe('whenReached', () => {
+  it('resolves once the value satisfies the condition, or at once if it already does', async () => {
     await using cluster = await replicatedCluster()
     const [a, b] = cluster.nodes
     const passed = dataOf(b).whenReached(Views, ({ value }) => value >= 3, { timeoutMs: 60_000 })
@@ -167,7 +167,7 @@ describe('a threshold read', () => {
     expect((await cluster.run(again)).value).toBe(3)
   })
 
-  it('may wait for a value instead of a condition', async () => {
+  it("accepts a CRDT value as the threshold, and resolves when the key's value includes it", async () => {
     await using cluster = await replicatedCluster()
     const [a, b] = cluster.nodes
     const threshold = GCounter.create(new HybridClock(dataOf(a).self, { wallMs: () => 1 }))
@@ -180,7 +180,7 @@ describe('a threshold read', () => {
     expect((await cluster.run(passed)).value).toBe(7)
   })
 
-  it('gives up after its time, when it is cancelled, and when the key is deleted', async () => {
+  it('rejects on a timeout, on an abort signal, and when the key is deleted', async () => {
     await using cluster = await replicatedCluster()
     const data = dataOf(cluster.nodes[0])
     const wait = (options: { timeoutMs: number; signal?: AbortSignal }) =>
@@ -204,10 +204,10 @@ describe('a threshold read', () => {
   })
 })
 
-describe('an actor', () => {
+describe('the replicator actor', () => {
   type Reply = SubscribeReply<LWWMap<string, number>, Prices>
 
-  it('subscribes, unsubscribes, and is forgotten when it stops', async () => {
+  it('stops notifying a subscriber that unsubscribes or stops', async () => {
     await using cluster = await replicatedCluster()
     const [a] = cluster.nodes
     const data = dataOf(a)
@@ -241,7 +241,7 @@ describe('an actor', () => {
     expect(a.system.deadLetters.total).toBe(before)
   })
 
-  it('subscribes to a prefix, and hears of each key that changed', async () => {
+  it('sends Changed and Deleted for the keys under a prefix until the subscriber unsubscribes', async () => {
     await using cluster = await replicatedCluster()
     const [a, b] = cluster.nodes
     const heard: unknown[] = []
@@ -272,7 +272,7 @@ describe('an actor', () => {
     ])
   })
 
-  it('asks for the names of all keys and the number of replicas', async () => {
+  it('replies to GetKeyIds with the keys that are not deleted, and to GetReplicaCount with the number of replicas', async () => {
     await using cluster = await replicatedCluster()
     const data = dataOf(cluster.nodes[0])
     void data.update(Views, (counter) => counter.increment())
@@ -293,7 +293,7 @@ describe('an actor', () => {
     expect(await cluster.run(count)).toEqual({ type: 'ReplicaCount', count: 3 })
   })
 
-  it('can have what changed told at once', async () => {
+  it('notifies subscribers of pending changes synchronously when flushChanges is called', async () => {
     await using cluster = await replicatedCluster()
     const data = dataOf(cluster.nodes[0])
     const heard: number[] = []
@@ -305,7 +305,7 @@ describe('an actor', () => {
     expect(heard).toEqual([1])
   })
 
-  it('that subscribes to a key of another type hears nothing, and keeps nobody from hearing', async () => {
+  it('sends nothing for a subscription with the wrong key type, and still serves a subscription with the right type', async () => {
     await using cluster = await replicatedCluster()
     const [a] = cluster.nodes
     const data = dataOf(a)
@@ -327,7 +327,7 @@ describe('an actor', () => {
     expect(heard).toEqual(['Changed'])
   })
 
-  it('updates, gets and deletes by messages, and gets the replies of the promises', async () => {
+  it('replies to update, get and delete messages with the matching success or failure type', async () => {
     await using cluster = await replicatedCluster()
     const { replicator } = dataOf(cluster.nodes[0])
     const asked = [

@@ -7,7 +7,7 @@ aDurableStore('the store of the test kit', () => {
   return () => new MemoryStore(disk)
 })
 
-it('a write that was torn by a crash is dropped, and the next one follows the last whole one', async () => {
+it('MemoryStore drops a torn write on load, and appends the next write after the last complete one', async () => {
   const disk = new MemoryDisk()
   const store = new MemoryStore(disk)
   await store.load()

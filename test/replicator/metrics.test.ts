@@ -5,7 +5,7 @@ import { dataOf, replicatedCluster } from './fixture.ts'
 
 const Prices = LWWMapKey.create<string, number>('prices')
 
-it('metrics say how much there is, and which node does not keep up since when', async () => {
+it('metrics report the number of keys, entries and bytes, and how long a partitioned peer has been behind', async () => {
   await using cluster = await replicatedCluster()
   const [a, b, c] = cluster.nodes
   const data = dataOf(a)
@@ -35,7 +35,7 @@ it('metrics say how much there is, and which node does not keep up since when', 
   expect(behind[0]?.oldestMs).toBeLessThan(3_100)
 })
 
-it('metrics report no lag in an idle cluster, also after a node has restarted and one has left', async () => {
+it('metrics report no lag in an idle cluster, even after a node has restarted and another has left', async () => {
   await using cluster = await replicatedCluster()
   const [a, b, c] = cluster.nodes
   const lags = async () => {
@@ -57,7 +57,7 @@ it('metrics report no lag in an idle cluster, also after a node has restarted an
   expect(await lags()).toEqual([0, 0])
 })
 
-it('metrics say how long a write takes until it is everywhere, and since when one is not', async () => {
+it('the convergenceMs metric is low in a healthy cluster, grows during a partition, and drops after it heals', async () => {
   await using cluster = await replicatedCluster({ replicator: { probeIntervalMs: 1_000 } })
   const [a, b, c] = cluster.nodes
   await cluster.clock.advance('5s')
@@ -72,7 +72,7 @@ it('metrics say how long a write takes until it is everywhere, and since when on
   await cluster.clock.until(() => (dataOf(a).metrics.convergenceMs ?? Infinity) < 50, '30s')
 })
 
-it('metrics say that a write is everywhere soon after it is, however seldom they look', async () => {
+it('the convergenceMs metric stops growing soon after a partition heals, even with a probe interval of 60 s', async () => {
   await using cluster = await replicatedCluster({ replicator: { probeIntervalMs: 60_000 } })
   const [a, b, c] = cluster.nodes
   await cluster.clock.advance('50s')
@@ -85,7 +85,7 @@ it('metrics say that a write is everywhere soon after it is, however seldom they
   expect(dataOf(a).metrics.convergenceMs).toBeLessThan(20_000)
 })
 
-it('metrics say it also when there is no room for another key', async () => {
+it('the convergenceMs metric is measured even when keysMax has been reached', async () => {
   await using cluster = await replicatedCluster({
     replicator: { keysMax: 1, probeIntervalMs: 30_000 },
   })
@@ -97,7 +97,7 @@ it('metrics say it also when there is no room for another key', async () => {
   expect(dataOf(a).metrics.convergenceMs).toBeLessThan(50)
 })
 
-it('no more keys are made than the settings allow, and those of others are taken', async () => {
+it('keysMax rejects the creation of more keys with TOO_MANY_KEYS, but keys from other nodes are still accepted', async () => {
   await using cluster = await replicatedCluster({
     replicator: ({ name }) => ({ keysMax: name.startsWith('a') ? 2 : 100 }),
   })

@@ -37,13 +37,13 @@ async function start(cluster: TestCluster, ...nodes: SimulatedNode[]): Promise<v
 const wishesOn = (nodes: readonly SimulatedNode[]) =>
   nodes.map((node) => dataOf(node).read(Wishes)?.toJSON())
 
-describe('after all nodes were down', { tags: 'long' }, () => {
+describe('a restart after all nodes were down', { tags: 'long' }, () => {
   it.each([
     { newer: 'is restored at once', downMs: 0, settings: {} },
     { newer: 'is set aside as old', downMs: TOMBSTONE_MS, settings: {} },
     { newer: 'can expire', downMs: 0, settings: { expireAfterMs: { wishes: 3_600_000 } } },
   ])(
-    'an old deletion that starts first spares a later value that $newer',
+    'does not let an old stored deletion remove a later value, if the newer store $newer',
     async ({ downMs, settings }) => {
       await using cluster = await durableCluster(settings)
       const [a, b, c] = cluster.nodes
@@ -68,7 +68,7 @@ describe('after all nodes were down', { tags: 'long' }, () => {
     },
   )
 
-  it('a read that meets an old deletion during the catch-up keeps the later value', async () => {
+  it('keeps a recreated key when reads during the initial sync reach a node with an old deletion of that key', async () => {
     await using cluster = await durableCluster()
     const [a, b, c] = cluster.nodes
     await cluster.run(dataOf(b).delete(Wishes, ALL))
@@ -90,7 +90,7 @@ describe('after all nodes were down', { tags: 'long' }, () => {
   })
 
   it.each(['first', 'last'])(
-    'a copy that is almost tombstoneMs older and starts %s brings back no deleted key',
+    "does not restore a deleted key from a store that is almost tombstoneMs older than its peer's and starts %s",
     async (order) => {
       const tombstoneMs = 200_000
       await using cluster = await durableCluster({ tombstoneMs })
@@ -111,11 +111,11 @@ describe('after all nodes were down', { tags: 'long' }, () => {
   )
 })
 
-describe('the counters in the copy of a crashed node', { tags: 'long' }, () => {
+describe('the counters in the store of a crashed node', { tags: 'long' }, () => {
   const Hits = GCounterKey.create('hits')
 
   it.each(['has left', 'went down with all others'])(
-    'hide no new counts of a process that %s since',
+    'do not hide the counts that were added after the keys expired, by a process that %s',
     async (end) => {
       await using cluster = await durableCluster({
         tombstoneMs: 3_600_000,
@@ -146,7 +146,7 @@ describe('the counters in the copy of a crashed node', { tags: 'long' }, () => {
     },
   )
 
-  it('keep the counts of a process that was cut off together with it', async () => {
+  it('keep the increments of another node that was on the same side of a partition', async () => {
     await using cluster = await replicatedCluster({
       nodes: 5,
       replicator: ({ disk }) => ({

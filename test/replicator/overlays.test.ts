@@ -5,9 +5,9 @@ import { areEqual, dataOf, replicatedCluster } from './fixture.ts'
 import { COMPLETE, memberOf, Node, Nodes } from './machines.ts'
 import { OVERLAYS, play, WORKLOADS } from './overlays.ts'
 
-describe.each(OVERLAYS)('on $name', (overlay) => {
+describe.each(OVERLAYS)('replication over the topology $name', (overlay) => {
   it.each(WORKLOADS)(
-    '$name reaches everybody with no element sent in vain',
+    'converges without sending any element redundantly, for the workload $name',
     { tags: 'long' },
     (workload) => {
       const { written, sent, remembered, areEqual: isSame } = play(overlay, workload, 4)
@@ -19,12 +19,12 @@ describe.each(OVERLAYS)('on $name', (overlay) => {
   )
 })
 
-describe('on a line of four nodes', () => {
+describe('replication over a line of four nodes', () => {
   const place = ({ node }: Member): number => node.address.charCodeAt(0)
   const line = { areNeighbours: (a: Member, b: Member) => Math.abs(place(a) - place(b)) === 1 }
   const Views = GCounterKey.create('views')
 
-  it('changes travel from neighbour to neighbour, and deletions too', async () => {
+  it('forwards updates and deletions from neighbor to neighbor', async () => {
     await using cluster = await replicatedCluster({ nodes: 4, replicator: line })
     const [a, , , d] = cluster.nodes
     void dataOf(a).update(Views, (views) => views.increment())
@@ -37,7 +37,7 @@ describe('on a line of four nodes', () => {
     expect(dataOf(a).read(Views)).toBeUndefined()
   })
 
-  it('news goes on over a node that still waits for what somebody else has', () => {
+  it('forwards a new change through a node that has not finished its initial sync', () => {
     const nodes = new Nodes('abcd', line)
     const [a, b, c] = nodes.all as [Node, Node, Node]
     const fresh = new Node('b', line)
@@ -56,7 +56,7 @@ describe('on a line of four nodes', () => {
     expect(fresh.types()).toContain('Delta to c')
   })
 
-  it('a majority is told at once, whoever the neighbours are', async () => {
+  it('completes a majority write within 100 ms although the writer has only one neighbor', async () => {
     await using cluster = await replicatedCluster({ nodes: 4, replicator: line })
     const [a] = cluster.nodes
     const before = cluster.clock.now
@@ -68,7 +68,7 @@ describe('on a line of four nodes', () => {
     expect(cluster.clock.now - before).toBeLessThan(100)
   })
 
-  it('a write that takes several messages is done when all of them have arrived', async () => {
+  it('completes a writeAll update that takes several messages', async () => {
     await using cluster = await replicatedCluster({ nodes: 4, replicator: line })
     const Names = GSetKey.create<string>('names')
     const written = dataOf(cluster.nodes[0]).update(
@@ -82,7 +82,7 @@ describe('on a line of four nodes', () => {
     expect(await cluster.run(written)).toMatchObject({ type: 'UpdateSuccess' })
   })
 
-  it('repair reaches those who have lost the neighbour between them', async () => {
+  it('reaches the far end through repair when a node in the middle has crashed', async () => {
     await using cluster = await replicatedCluster({
       nodes: 4,
       replicator: line,

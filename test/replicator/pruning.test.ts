@@ -9,7 +9,7 @@ const Views = GCounterKey.create('views')
 const Likes = PNCounterMapKey.create<string>('likes')
 
 it(
-  'counters keep what removed members counted, never show another value, and forget their names',
+  "pruning removes departed members from a counter's state without ever changing the counter's value",
   { tags: 'long' },
   async () => {
     await using cluster = await replicatedCluster({ replicator: { pruneAfterMs: 60_000 } })
@@ -43,31 +43,35 @@ it(
   },
 )
 
-it('so do counters in maps', { tags: 'long' }, async () => {
-  await using cluster = await replicatedCluster({ replicator: { pruneAfterMs: 60_000 } })
-  const [a, , c] = cluster.nodes
-  const seen = new Set<number | undefined>()
-  dataOf(a).subscribe(Likes, ({ value }) => seen.add(value.get('ada')))
-  const sizes: number[] = []
-  for (let i = 0; i < 3; i++) {
-    for (const node of [a, c]) {
-      await cluster.run(dataOf(node).update(Likes, (likes) => likes.increment('ada', 100)))
-      await cluster.clock.advance('50ms')
+it(
+  'pruning removes departed members from a PNCounterMap without ever changing its counts',
+  { tags: 'long' },
+  async () => {
+    await using cluster = await replicatedCluster({ replicator: { pruneAfterMs: 60_000 } })
+    const [a, , c] = cluster.nodes
+    const seen = new Set<number | undefined>()
+    dataOf(a).subscribe(Likes, ({ value }) => seen.add(value.get('ada')))
+    const sizes: number[] = []
+    for (let i = 0; i < 3; i++) {
+      for (const node of [a, c]) {
+        await cluster.run(dataOf(node).update(Likes, (likes) => likes.increment('ada', 100)))
+        await cluster.clock.advance('50ms')
+      }
+      await c.restart()
+      await cluster.clock.until(() => dataOf(c).isComplete)
+      await cluster.clock.advance('5m')
+      sizes.push(encodeState(dataOf(a).read(Likes) as PNCounterMap<string>).length)
     }
-    await c.restart()
-    await cluster.clock.until(() => dataOf(c).isComplete)
-    await cluster.clock.advance('5m')
-    sizes.push(encodeState(dataOf(a).read(Likes) as PNCounterMap<string>).length)
-  }
 
-  expect([...seen]).toEqual([100, 200, 300, 400, 500, 600])
-  expect(dataOf(c).read(Likes)?.toJSON()).toEqual({ ada: 600 })
-  expect(sizes[2]).toBeLessThan((sizes[0] ?? 0) + 10)
-  expect(areEqual(cluster)).toBe(true)
-})
+    expect([...seen]).toEqual([100, 200, 300, 400, 500, 600])
+    expect(dataOf(c).read(Likes)?.toJSON()).toEqual({ ada: 600 })
+    expect(sizes[2]).toBeLessThan((sizes[0] ?? 0) + 10)
+    expect(areEqual(cluster)).toBe(true)
+  },
+)
 
 it(
-  'counters keep what a client counted that is retired, and forget its name, which no time does',
+  "a client's replica id stays in a counter until retire is called, and is then pruned without changing the value",
   { tags: 'long' },
   async () => {
     await using cluster = await replicatedCluster({ replicator: { pruneAfterMs: 60_000 } })
@@ -118,7 +122,7 @@ it('a durable counter does not grow with every restart of the whole cluster', as
 })
 
 it(
-  'what a removed member counted counts once, also when a disk comes back that still names it',
+  'the counts of a pruned member are not counted twice when a node returns with a store from before the pruning',
   { tags: 'long' },
   async () => {
     await using cluster = await replicatedCluster({

@@ -11,8 +11,8 @@ import type { ReplicatorMessage } from '../../packages/replicator/src/protocol.t
 import type { ReadResult } from '../../packages/replicator/src/replies.ts'
 import { COMPLETE, memberOf, Node, Nodes, Prices, three, timeoutMs } from './machines.ts'
 
-describe('a write', () => {
-  it('goes to everybody at the end of the turn, all changes of the turn in one message each', () => {
+describe('a replicated write', () => {
+  it("is sent at the end of the turn, together with the turn's other changes, in one message per peer", () => {
     const { a } = three()
     a.put('apple', 1)
     a.put('pear', 2)
@@ -25,7 +25,7 @@ describe('a write', () => {
     expect(toB).toBe(toC)
   })
 
-  it('leaves before the end of the turn when somebody waits for others to have it, and so does the answer', () => {
+  it('is sent and acknowledged before the end of the turn if it waits for a majority', () => {
     const { a, b } = three()
     a.put('apple', 1, writeMajority({ timeoutMs }))
     a.hurry()
@@ -36,7 +36,7 @@ describe('a write', () => {
     expect(b.types()).toEqual(['Ack to a'])
   })
 
-  it('right after another goes at once only to as few as are needed, and to the others a moment later', () => {
+  it('that closely follows another is sent only to as many peers as its quorum needs, and to the rest 5 ms later', () => {
     const { nodes, a, b } = three()
     const majority = writeMajority({ timeoutMs })
     const put = (value: number) => a.put('apple', value, majority)
@@ -59,7 +59,7 @@ describe('a write', () => {
     expect(nodes.areEqual()).toBe(true)
   })
 
-  it('is not passed on by those who get it', () => {
+  it('is not forwarded by the nodes that receive it', () => {
     const { nodes, a, b } = three()
     a.put('apple', 1)
     a.flush()
@@ -74,7 +74,7 @@ describe('a write', () => {
     expect(nodes.areEqual()).toBe(true)
   })
 
-  it('is asked for again after a fifth of its time', () => {
+  it('is resent after a fifth of its timeout if it was lost', () => {
     const { nodes, a } = three()
     let isLossy = true
     nodes.loses = () => isLossy
@@ -88,7 +88,7 @@ describe('a write', () => {
     expect(results).toEqual([{ type: 'Success' }])
   })
 
-  it('does not count an acknowledgement of something else of the same key', () => {
+  it('does not count the acknowledgment of an earlier change to the same key', () => {
     const { nodes, a, b, c } = three()
     nodes.loses = (_from, to) => to === c
     a.put('apple', 1)
@@ -102,7 +102,7 @@ describe('a write', () => {
     expect(results).toEqual([])
   })
 
-  it('does not count what a removed member acknowledged', () => {
+  it('fails with NotEnoughReplicas under writeAll when a member that has acknowledged it is downed', () => {
     const { nodes, a, b, c } = three()
     nodes.loses = (_from, to) => to === c
     const results = a.put('apple', 1, writeAll({ timeoutMs }))
@@ -116,13 +116,13 @@ describe('a write', () => {
     expect(results).toEqual([{ type: 'Shortfall', reason: 'NotEnoughReplicas' }])
   })
 
-  it('of a node alone is on a majority at once', () => {
+  it('reaches a majority at once in a single-node cluster', () => {
     const [a] = new Nodes('a').all as [Node]
 
     expect(a.put('apple', 1, writeMajority({ timeoutMs }))).toEqual([{ type: 'Success' }])
   })
 
-  it('of a node that is no member yet is on no majority', () => {
+  it('fails with NotEnoughReplicas under writeMajority on a node that has not joined', () => {
     const a = new Node('a')
 
     expect(a.put('apple', 1, writeMajority({ timeoutMs }))).toEqual([
@@ -130,7 +130,7 @@ describe('a write', () => {
     ])
   })
 
-  it('that changes nothing sends nothing, and is done when the last one is', () => {
+  it('that changes nothing waits until the previous write has reached a majority, and sends nothing after that', () => {
     const { nodes, a } = three()
     const first = a.put('apple', 1, writeLocal)
     const nothing = a.update(Prices, () => undefined, writeMajority({ timeoutMs }))
@@ -143,7 +143,7 @@ describe('a write', () => {
     expect([a.sent, a.wantsFlush]).toEqual([[], false])
   })
 
-  it('that changes nothing waits until a majority has what another one wrote', () => {
+  it('that changes nothing waits until a majority has the value that another node wrote', () => {
     const nodes = new Nodes('abcde')
     const [a, b, c] = nodes.all as [Node, Node, Node]
     nodes.loses = (_from, to) => to !== b
@@ -167,7 +167,7 @@ describe('a write', () => {
     expect([putUnlessThere(), b.sent, b.wantsFlush]).toEqual([[{ type: 'Success' }], [], false])
   })
 
-  it('that changes nothing does not succeed with what all others have refused', () => {
+  it("that changes nothing fails with NotEnoughReplicas while all peers reject the existing value's timestamp", () => {
     const { nodes, a, b, c } = three()
     a.now += 120_000
     const put = () =>
@@ -191,7 +191,7 @@ describe('a write', () => {
     expect(b.prices()).toEqual({ apple: 1 })
   })
 
-  it('goes past what a node is behind with', () => {
+  it('with writeMajority overtakes the backlog of a lagging peer', () => {
     const { nodes, a, b } = three({ messageBytesMax: 2_000, windowBytes: 2_000 })
     nodes.loses = () => true
     for (let i = 0; i < 500; i++) a.put(`key-${i}`, i)
@@ -204,7 +204,7 @@ describe('a write', () => {
     expect(b.prices()).not.toEqual(expect.objectContaining({ 'key-400': 400 }))
   })
 
-  it('of a value in several messages arrives whole', () => {
+  it('that spans several messages arrives completely', () => {
     const { nodes, a, b } = three({ messageBytesMax: 1_000, windowBytes: 3_000 })
     const results = a.update(
       Prices,
@@ -220,14 +220,14 @@ describe('a write', () => {
   })
 })
 
-describe('a read from a majority', () => {
+describe('a majority read', () => {
   const read = (node: Node): ReadResult[] => {
     const results: ReadResult[] = []
     node.replicator.read(Prices, readMajority({ timeoutMs }), (result) => results.push(result))
     return results
   }
 
-  it('brings here what others have, from the next one when the first is silent for a fifth of the time', () => {
+  it('fetches the value from a second peer when the first has not replied within a fifth of the timeout', () => {
     const { nodes, a, b, c } = three({ messageBytesMax: 500 })
     const asked: string[] = []
     nodes.loses = (from, to, { type }) => {
@@ -245,7 +245,7 @@ describe('a read from a majority', () => {
     expect(Object.keys(b.prices() as object)).toHaveLength(100)
   })
 
-  it('does not take an answer for whole that has a hole', () => {
+  it('does not accept a multipart reply with a missing part, and succeeds on the retry', () => {
     const nodes = new Nodes('ab', { messageBytesMax: 500 })
     const [a, b] = nodes.all as [Node, Node]
     nodes.loses = (_from, _to, message) =>
@@ -262,7 +262,7 @@ describe('a read from a majority', () => {
     expect(Object.keys(b.prices() as object)).toHaveLength(100)
   })
 
-  it('asks a node again that had the same, when another one brings what was removed there', () => {
+  it('does not resurrect a removed entry when one peer reports no difference and a stale peer then sends the entry', () => {
     const nodes = new Nodes('abcde')
     const [a, b, c, d, e] = nodes.all as [Node, Node, Node, Node, Node]
     nodes.loses = () => true
@@ -288,7 +288,7 @@ describe('a read from a majority', () => {
     expect(a.prices()).toEqual({})
   })
 
-  it('gets no answer from a node that has not caught up', () => {
+  it('gets no reply from a node until that node has finished its initial sync', () => {
     const nodes = new Nodes('abc')
     const [a, b, c] = nodes.all as [Node, Node, Node]
     a.put('apple', 1)
@@ -313,7 +313,7 @@ describe('a read from a majority', () => {
     expect(c.replicator.members.isComplete).toBe(true)
   })
 
-  it('does not count what is here while this node has not caught up', () => {
+  it('does not count the local replica before this node has finished its initial sync', () => {
     const { nodes, a, b } = three()
     const fresh = new Node('c')
     fresh.replicator.membersChanged([a, b, fresh].map((node) => memberOf(node)))
@@ -329,7 +329,7 @@ describe('a read from a majority', () => {
     nodes.deliver()
   })
 
-  it('may miss a write from before two others were let in, unless one node more had it', () => {
+  it('can miss a writeMajority update from a node unaware of two new members, but not a writeMajorityPlus update', () => {
     const nodes = new Nodes('abcde')
     const [a, , c, , e] = nodes.all as [Node, Node, Node, Node, Node]
     const members = nodes.all.map((node) => memberOf(node))
@@ -354,7 +354,7 @@ describe('a read from a majority', () => {
     expect(e.prices()).toMatchObject({ pear: 1 })
   })
 
-  it('misses no write, though two of the three members that had it were restarted', () => {
+  it('returns a majority write even after two of the three members that had it were restarted', () => {
     const nodes = new Nodes('abcde')
     const [a, b, c, d, e] = nodes.all as [Node, Node, Node, Node, Node]
     nodes.loses = (_from, to) => to === d || to === e

@@ -13,14 +13,14 @@ import { dataOf, replicatedCluster } from './fixture.ts'
 const Prices = LWWMapKey.create<string, number>('prices')
 const timeoutMs = 800
 
-describe('a read', () => {
+describe('DistributedData.get', () => {
   it.each([
     ['readLocal', readLocal],
     ['readFrom 2', readFrom(2, { timeoutMs })],
     ['readMajority', readMajority({ timeoutMs })],
     ['readAll', readAll({ timeoutMs })],
   ])(
-    'with %s finds a value that is everywhere, and says so when there is none',
+    'returns NotFound before a key is written, and the value after it has replicated: %s',
     async (_, consistency) => {
       await using cluster = await replicatedCluster()
       const [a, b] = cluster.nodes
@@ -35,7 +35,7 @@ describe('a read', () => {
     },
   )
 
-  it('from all brings what was not here yet, and keeps it', async () => {
+  it('with readMajority fetches a value that the local replica lacks, and stores it locally', async () => {
     await using cluster = await replicatedCluster()
     const [a, b] = cluster.nodes
     // The change itself is still on a slow way.
@@ -50,7 +50,7 @@ describe('a read', () => {
     expect(dataOf(b).read(Prices)?.get('apple')).toBe(3)
   })
 
-  it('from a majority fails on the smaller side of a partition', async () => {
+  it('with readMajority times out on the minority side of a partition, but not on the majority side', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     cluster.network.partition([a], [b, c])
@@ -61,7 +61,7 @@ describe('a read', () => {
     expect(await read(b)).toMatchObject({ type: 'NotFound' })
   })
 
-  it('from more nodes than there are fails at once', async () => {
+  it('fails with NotEnoughReplicas when readFrom asks for more nodes than exist', async () => {
     await using cluster = await replicatedCluster()
     const reading = dataOf(cluster.nodes[0]).get(Prices, {
       consistency: readFrom(4, { timeoutMs }),
@@ -74,7 +74,7 @@ describe('a read', () => {
     })
   })
 
-  it('that finds another type than it was asked for fails', async () => {
+  it('fails with KeyHasOtherType when another node has the key with a different type', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     cluster.network.partition([a, c], [b])
@@ -91,8 +91,8 @@ describe('a read', () => {
   })
 })
 
-describe('a deleted key', () => {
-  it('is deleted on all nodes, and stays it', async () => {
+describe('DistributedData.delete', () => {
+  it('deletes the key on all nodes despite a concurrent update, after which requests return DataDeleted', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     await cluster.run(dataOf(a).update(Prices, (map) => map.put('apple', 3)))
@@ -122,7 +122,7 @@ describe('a deleted key', () => {
     }
   })
 
-  it('is learned of by a read from a majority', async () => {
+  it('is seen by a majority read on a node that missed the deletion', async () => {
     await using cluster = await replicatedCluster()
     const [a, b] = cluster.nodes
     cluster.network.cutOneWay(a, b)
@@ -133,7 +133,7 @@ describe('a deleted key', () => {
     expect(await cluster.run(reading)).toEqual({ type: 'DataDeleted', key: Prices })
   })
 
-  it('is not known to have been deleted by enough when they do not answer', async () => {
+  it('with writeMajority returns ReplicationDeleteFailure on the minority side of a partition', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     cluster.network.partition([a], [b, c])

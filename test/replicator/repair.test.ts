@@ -17,7 +17,7 @@ import {
 import type { WriteResult } from '../../packages/replicator/src/replies.ts'
 import { Node, Nodes, Prices, three, timeoutMs, Views } from './machines.ts'
 
-describe('what gets lost', () => {
+describe('a lost update', () => {
   it('is sent again until it is acknowledged', () => {
     const { nodes, a, b } = three()
     let left = 3
@@ -29,7 +29,7 @@ describe('what gets lost', () => {
     expect(b.prices()).toEqual({ apple: 1 })
   })
 
-  it('by a writer that is gone is found by comparing digests', () => {
+  it('is repaired by a digest comparison after its writer has left the cluster', () => {
     const { nodes, a, b, c } = three()
     nodes.loses = (from, to) => from === a && to === c
     a.put('apple', 1)
@@ -47,7 +47,7 @@ describe('what gets lost', () => {
     expect(b.replicator.counters.repairs).toBe(2)
   })
 
-  it('is repaired both ways in one round, deletions included', () => {
+  it('is repaired in both directions in one gossip round, as is a lost deletion', () => {
     const nodes = new Nodes('ab')
     const [a, b] = nodes.all as [Node, Node]
     nodes.loses = () => true
@@ -74,7 +74,7 @@ describe('what gets lost', () => {
   })
 })
 
-describe('a removal of what a node never had', () => {
+describe('the removal of an element that a node never had', () => {
   const Tags = ORSetKey.create<string>('tags')
 
   /** What `a` writes reaches `b` alone; then `a` is gone for good, and the others compare once. */
@@ -99,7 +99,7 @@ describe('a removal of what a node never had', () => {
     return { b, c }
   }
 
-  it('reaches it when the remover is gone, and undoes an older put that comes later still', () => {
+  it('reaches that node by repair after the remover has left, and wins over an older put that arrives later', () => {
     const late = new Node('d')
     late.put('apple', 1)
     const { b, c } = heardOfByOne((a) => {
@@ -111,7 +111,7 @@ describe('a removal of what a node never had', () => {
     expect(c.prices()).toEqual(b.prices())
   })
 
-  it('reaches it also in a set, which keeps no tombstones', () => {
+  it('reaches that node by repair in an ORSet, so that a delayed add does not restore the element', () => {
     let added: ReplicatorMessage | undefined
     const { b, c } = heardOfByOne((a) => {
       a.update(Tags, (tags) => tags.add('new'))
@@ -124,7 +124,7 @@ describe('a removal of what a node never had', () => {
     expect(c.replicator.table.find('tags')?.value?.toJSON()).toHaveLength(20)
   })
 
-  it('is not told again and again while nodes forget it one after the other', () => {
+  it('causes no repair traffic while the nodes drop their tombstones at different times', () => {
     const { nodes, a, b, c } = three({ tombstoneMs: 24_000 })
     const said = new Set<string>()
     for (let second = 1; second <= 100; second++) {
@@ -143,7 +143,7 @@ describe('a removal of what a node never had', () => {
     expect(map.tombstones).toBeLessThan(30)
   })
 
-  it('is no difference any more once its replica is forgotten', () => {
+  it('causes no digest mismatch once the replica that added the element is forgotten', () => {
     const { nodes, a, b, c } = three()
     c.update(Tags, (tags) => tags.add('new'))
     a.update(Tags, (tags) => tags.add('old'))
@@ -172,7 +172,7 @@ function deltaOf({ replicator: { table } }: Node, name: string): ReplicatorMessa
   return { type: 'Delta', number: 1, name, valueType, pieces: 0, state }
 }
 
-it('what arrives while two replicas compare is not sent once more', () => {
+it('an update that arrives during a digest comparison is not requested again as a repair', () => {
   const nodes = new Nodes('ab')
   const [a, b] = nodes.all as [Node, Node]
   const late: ReplicatorMessage[] = []
@@ -196,7 +196,7 @@ it('what arrives while two replicas compare is not sent once more', () => {
   expect(nodes.areEqual()).toBe(true)
 })
 
-it('replicas that agree exchange one number', () => {
+it('a gossip round between equal replicas sends only one Root message of less than 16 bytes', () => {
   const { nodes, a } = three()
   for (let i = 0; i < 100; i++) a.put(`key-${i}`, i)
   nodes.deliver()
@@ -214,7 +214,7 @@ it('replicas that agree exchange one number', () => {
 })
 
 it.each([1, 1_024])(
-  'a hundred of 100,000 entries in %i maps are found and repaired with less than 64 KB',
+  'repair finds and fixes 100 differing entries among 100,000 in %i maps with less than 64 KB of traffic',
   { tags: 'long' },
   (maps) => {
     const nodes = new Nodes('ab')
@@ -249,7 +249,7 @@ it.each([1, 1_024])(
   },
 )
 
-it('nobody compares with a node that is still being sent everything, and that node with nobody', () => {
+it('a node in its initial sync neither starts nor receives a digest comparison', () => {
   const nodes = new Nodes('ab', { messageBytesMax: 200, windowBytes: 200 })
   const [a, b] = nodes.all as [Node, Node]
   nodes.members([[a, 'Up']])
@@ -280,7 +280,7 @@ it('nobody compares with a node that is still being sent everything, and that no
 })
 
 describe('a new node', () => {
-  it('is sent everything, and told when it has it', () => {
+  it('receives all existing data, and then reports isComplete', () => {
     const nodes = new Nodes('ab', { messageBytesMax: 500, windowBytes: 1_000 })
     const [a, b] = nodes.all as [Node, Node]
     nodes.members([[a, 'Up']])
@@ -302,7 +302,7 @@ describe('a new node', () => {
   })
 })
 
-it('a new node gets everything from one member, and from the others what that one did not have', () => {
+it('a new node receives the full state from one member, and only the remaining differences from the other', () => {
   const { nodes, a, b, c } = three()
   for (let i = 0; i < 500; i++) a.put(`key-${i}`, i)
   nodes.deliver()
@@ -333,8 +333,8 @@ it('a new node gets everything from one member, and from the others what that on
   expect(c.prices()).toBeDefined()
 })
 
-describe('what cannot be taken', () => {
-  it('is refused and counted, fails the write that waits for it, and harms no other key', () => {
+describe('data that the replicator cannot accept or send', () => {
+  it('a delta of the wrong type is refused and counted, and fails its majority write without affecting other keys', () => {
     const nodes = new Nodes('ab')
     const [a, b] = nodes.all as [Node, Node]
     nodes.loses = () => true
@@ -351,7 +351,7 @@ describe('what cannot be taken', () => {
     expect(b.replicator.counters.refused.get('OtherType')).toBe(1)
   })
 
-  it('is a value that cannot write itself, and all other keys go on', () => {
+  it('a value that throws while being encoded is counted as NotEncodable, and other keys still replicate', () => {
     const { nodes, a, b } = three()
     const broken: CrdtType<GCounter> = {
       typeName: 'Broken',
@@ -372,7 +372,7 @@ describe('what cannot be taken', () => {
     expect(a.replicator.isDrained).toBe(true)
   })
 
-  it('is a message of somebody who is no member', () => {
+  it('a message from a node that is not a member is ignored and counted as UnknownNode', () => {
     const { a } = three()
     const stranger = { address: 'x:1', uid: 'X' }
     a.replicator.receive(stranger, { type: 'Deletion', deletedAt: 0, number: 1, name: 'prices' })
@@ -382,7 +382,7 @@ describe('what cannot be taken', () => {
   })
 })
 
-it('a node that writes to a deleted key is told, and so deletes it too', () => {
+it('a node that writes to a key deleted during a partition deletes the key too once the partition heals', () => {
   const nodes = new Nodes('ab')
   const [a, b] = nodes.all as [Node, Node]
   let isCut = true
@@ -402,7 +402,7 @@ it('a node that writes to a deleted key is told, and so deletes it too', () => {
 })
 
 it(
-  'a joiner asks one member for everything, and is complete only with the last of many keys',
+  'a joining node receives each of 5,000 keys only once, and gets Complete only after the last key',
   { tags: 'long' },
   () => {
     const nodes = new Nodes('ab')

@@ -80,7 +80,7 @@ it.each([
   ['listing', true],
   ['cluster', true],
 ] as const)(
-  '%s: a restarted setup replaces its own subscriptions, and no others',
+  'an actor restart replaces only the subscriptions that the restarted setup made: %s',
   async (name, hasValue) => {
     const { system, publishers, seen, after } = await fixture()
     const [subscribe, publish] = publishers[name]
@@ -118,7 +118,7 @@ it.each([
   },
 )
 
-it('an actor that subscribes itself to a key again gets the value only after a restart', async () => {
+it('an actor that subscribes to a key twice receives the current value once, and again after a restart', async () => {
   const { system, publishers, seen, after } = await fixture()
   const [subscribe, publish] = publishers.key
   const filter = Behaviors.setup<unknown>(({ self }) => {
@@ -143,7 +143,7 @@ it.each([
   ['is corrected', true, ['second']],
   ['fails only for a while', false, ['first']],
 ])(
-  'a subscriber outlasts a value that %s, and then gets the current one',
+  'a supervised subscriber survives repeated failures on a value that %s, and then receives the current value',
   async (_, isCorrected, expected) => {
     const { system, publishers, seen, after } = await fixture()
     const [subscribe, publish] = publishers.key

@@ -85,7 +85,7 @@ const valueOf = (node: Node) => node.replicator.table.find('k')!.value!
 
 describe.each(['expired', 'deleted'] as const)('a key that was %s and is written again', (end) => {
   it.each(TYPES)(
-    'keeps that write when old states of its $type return',
+    'keeps the new value when states from before are merged into it: $type',
     ({ key, first, second }) => {
       const node = new Node('a')
       const states = [1, 2].map(() => {
@@ -101,7 +101,7 @@ describe.each(['expired', 'deleted'] as const)('a key that was %s and is written
     },
   )
 
-  it('has another digest for another value', () => {
+  it('has a different digest than before if its MVRegister holds a different value', () => {
     const node = new Node('a')
     const digests = ['tea', 'lamp'].map((item) => {
       node.update(MVRegisterKey.create<string>('k'), (register) => register.set(item))
@@ -114,7 +114,7 @@ describe.each(['expired', 'deleted'] as const)('a key that was %s and is written
   })
 })
 
-it('a write after an expiry removes nothing from a member that has kept the key', () => {
+it('a write to an ORSet after its expiry removes no elements from a replica on which the key did not expire', () => {
   const node = new Node('a')
   const Cart = ORSetKey.create<string>('k')
   node.update(Cart, (cart) => cart.add('tea'))
@@ -126,7 +126,7 @@ it('a write after an expiry removes nothing from a member that has kept the key'
   expect(kept.toJSON()).toEqual(expect.arrayContaining(['tea', 'lamp']))
 })
 
-it('the copy of a crashed node hides no new count behind an old one, and loses no unsent count', async () => {
+it('the store of a crashed node neither hides counts made after an expiry nor loses its own unsent increments', async () => {
   await using cluster = await replicatedCluster({
     nodes: 2,
     replicator: ({ disk }) => ({
@@ -164,7 +164,7 @@ it('the copy of a crashed node hides no new count behind an old one, and loses n
   expect(JSON.stringify(shown)).toBe('[[3,3,3,6],[3,3,3,6]]')
 })
 
-describe('the marks of a durable counter', () => {
+describe('a durable counter that expired and was created again while one member kept a stored copy', () => {
   const Hits = GCounterKey.create('k')
   const store = { load: async () => new Map(), write: async () => {}, close: async () => {} }
 
@@ -188,18 +188,18 @@ describe('the marks of a durable counter', () => {
     return { a, c, shown }
   }
 
-  it('reach all members at once when one of them refuses old totals', () => {
+  it('converges to only the new count on all members', () => {
     expect(afterExpiry().shown()).toEqual([3, 3, 3])
   })
 
-  it('discard nothing of a member that refuses the expiry', () => {
+  it('keeps the old count too if that member refuses the expiry', () => {
     const { a, c, shown } = afterExpiry()
     c.replicator.receive(a.address, { type: 'Step', round: 1, step: 'Expire', names: ['k'] })
 
     expect(shown()).toEqual([8, 8, 8])
   })
 
-  it('are forgotten with their process', () => {
+  it('drops its metadata about a departed replica once that replica is forgotten, without changing its value', () => {
     const { a, c } = afterExpiry()
     const { table } = c.replicator
     const markBytes = () => table.changesOf(table.find('k')!, 0).layout!.length

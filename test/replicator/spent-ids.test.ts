@@ -30,7 +30,7 @@ async function writeAndLeave(cluster: TestCluster): Promise<string> {
 const removeGuest = (cluster: TestCluster) =>
   cluster.run(dataOf(cluster.nodes[1]).update(Room, (room) => room.remove('ann')))
 
-it('drops a departed id from the set without its elements, and keeps the other set', async () => {
+it("an ORSet drops a departed replica's id pruneAfterMs after its last element is removed, without affecting another set", async () => {
   await using cluster = await replicatedCluster({ replicator: PRUNING })
   const id = await writeAndLeave(cluster)
   await cluster.clock.advance('2m')
@@ -46,21 +46,25 @@ it('drops a departed id from the set without its elements, and keeps the other s
   expect(areEqual(cluster)).toBe(true)
 })
 
-it('keeps the id while a member is of an earlier release', { tags: 'long' }, async () => {
-  await using cluster = await replicatedCluster({
-    replicator: PRUNING,
-    settings: ({ name }) => ({ disabledFeatures: name === 'b' ? ['SpentIds'] : [] }),
-  })
-  const id = await writeAndLeave(cluster)
-  await removeGuest(cluster)
+it(
+  "an ORSet keeps a departed replica's id while a member runs an earlier release",
+  { tags: 'long' },
+  async () => {
+    await using cluster = await replicatedCluster({
+      replicator: PRUNING,
+      settings: ({ name }) => ({ disabledFeatures: name === 'b' ? ['SpentIds'] : [] }),
+    })
+    const id = await writeAndLeave(cluster)
+    await removeGuest(cluster)
 
-  await cluster.clock.advance('3m')
+    await cluster.clock.advance('3m')
 
-  expect(cluster.nodes.map((node) => hasId(node, id))).toEqual([true, true, true])
-})
+    expect(cluster.nodes.map((node) => hasId(node, id))).toEqual([true, true, true])
+  },
+)
 
 it.each(['is durable', 'was durable'])(
-  'does not let a stored copy bring back a removed element of a key that %s',
+  'an old store does not restore a removed element of a departed replica to an ORSet that %s',
   { tags: 'long' },
   async (kind) => {
     let keys = ['room']
@@ -84,7 +88,7 @@ it.each(['is durable', 'was durable'])(
 )
 
 it(
-  'keeps the id while the copy of a former member with other durable keys is valid',
+  "an ORSet keeps a departed replica's id for tombstoneMs after the only node that stored the key has left",
   { tags: 'long' },
   async () => {
     await using cluster = await replicatedCluster({
@@ -109,7 +113,7 @@ it(
 )
 
 it.each(['source', 'target'])(
-  'keeps a removal in the %s of a merge between keys, after a deploy',
+  'an element removed from the %s set stays removed when one ORSet key is merged into another after a rolling restart',
   { tags: 'long' },
   async (where) => {
     await using cluster = await replicatedCluster({ replicator: PRUNING })

@@ -21,8 +21,8 @@ function fill(data: DistributedData): void {
   })
 }
 
-describe('a node that becomes a member', () => {
-  it('has the full state within one gossip interval, however large, and knows that it has it', async () => {
+describe('a node that joins the cluster', () => {
+  it('has the full state of 300 counters and a large map within one gossip interval, and reports isComplete', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     fill(dataOf(a))
@@ -40,7 +40,7 @@ describe('a node that becomes a member', () => {
     await cluster.run(dataOf(c).whenComplete({ timeoutMs: 1 }))
   })
 
-  it('gets removals too that nobody else would tell it of', async () => {
+  it('receives the tombstones of entries that were removed before it joined', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     void dataOf(a).update(Prices, (map) => map.put('apple', 3))
@@ -57,7 +57,7 @@ describe('a node that becomes a member', () => {
     expect(dataOf(b).read(Prices)?.size).toBe(0)
   })
 
-  it('says whose state it waits for when it is not complete in time', async () => {
+  it('rejects whenComplete with NOT_COMPLETE on a timeout, naming a member whose data is missing', async () => {
     await using cluster = await replicatedCluster()
     const [a, , c] = cluster.nodes
     await c.restart()
@@ -72,8 +72,8 @@ describe('a node that becomes a member', () => {
   })
 })
 
-describe('a node that was cut off', () => {
-  it('gets what it missed, and nothing else', async () => {
+describe('a node that is cut off by a partition', () => {
+  it('catches up after the partition heals, receiving less than 2,000 bytes rather than the full state', async () => {
     await using cluster = await replicatedCluster({ settings: { stableAfterMs: 3_600_000 } })
     const [a, b, c] = cluster.nodes
     fill(dataOf(a))
@@ -91,29 +91,35 @@ describe('a node that was cut off', () => {
     expect(dataOf(c).metrics.bytesReceived - before.bytesReceived).toBeLessThan(2_000)
   })
 
-  it('does not make a queue grow without bound', { tags: 'long' }, async () => {
-    await using cluster = await replicatedCluster({ settings: { stableAfterMs: 3_600_000 } })
-    const [a, b, c] = cluster.nodes
-    cluster.network.partition([a, b], [c])
-    for (let second = 0; second < 20; second++) {
-      for (let i = 0; i < 100; i++) {
-        void dataOf(a).update(Prices, (map) => map.put(`product-${i}`, second))
-        void dataOf(a).update(GCounterKey.create(`k-${second}-${i}`), (count) => count.increment())
+  it(
+    'is sent far fewer deltas than a reachable node, and catches up after the partition heals',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await replicatedCluster({ settings: { stableAfterMs: 3_600_000 } })
+      const [a, b, c] = cluster.nodes
+      cluster.network.partition([a, b], [c])
+      for (let second = 0; second < 20; second++) {
+        for (let i = 0; i < 100; i++) {
+          void dataOf(a).update(Prices, (map) => map.put(`product-${i}`, second))
+          void dataOf(a).update(GCounterKey.create(`k-${second}-${i}`), (count) =>
+            count.increment(),
+          )
+        }
+        await cluster.clock.advance('1s')
       }
-      await cluster.clock.advance('1s')
-    }
-    const toB = dataOf(b).metrics.deltasReceived
-    const toC = dataOf(a).metrics.deltasSent - toB
+      const toB = dataOf(b).metrics.deltasReceived
+      const toC = dataOf(a).metrics.deltasSent - toB
 
-    // A window at first, then a few at a time: far fewer than a node that answers got.
-    expect(toB).toBeGreaterThan(2_000)
-    expect(toC).toBeLessThan(1_000)
-    cluster.network.heal()
-    await cluster.clock.until(() => areEqual(cluster), '20s')
-  })
+      // A window at first, then a few at a time: far fewer than a node that answers got.
+      expect(toB).toBeGreaterThan(2_000)
+      expect(toC).toBeLessThan(1_000)
+      cluster.network.heal()
+      await cluster.clock.until(() => areEqual(cluster), '20s')
+    },
+  )
 })
 
-it('removals are forgotten after their time, on all nodes', async () => {
+it('all nodes drop a tombstone after tombstoneMs', async () => {
   await using cluster = await replicatedCluster({ replicator: { tombstoneMs: 10_000 } })
   const [a, , c] = cluster.nodes
   const tombstones = () =>
@@ -128,7 +134,7 @@ it('removals are forgotten after their time, on all nodes', async () => {
   expect(areEqual(cluster)).toBe(true)
 })
 
-it('a node that stops in good order leaves its last changes behind', async () => {
+it('a node that stops gracefully replicates its last changes first', async () => {
   await using cluster = await replicatedCluster()
   const [a, b, c] = cluster.nodes
   fill(dataOf(c))
@@ -139,7 +145,7 @@ it('a node that stops in good order leaves its last changes behind', async () =>
   expect([...dataOf(b).keys()]).toHaveLength(301)
 })
 
-it('replicas that agree stay quiet', async () => {
+it('equal replicas exchange digests but send no deltas or repairs', async () => {
   await using cluster = await replicatedCluster()
   const [a] = cluster.nodes
   fill(dataOf(a))
@@ -152,7 +158,7 @@ it('replicas that agree stay quiet', async () => {
   expect(after).toMatchObject({ repairs: 0, deltasSent: before.deltasSent })
 })
 
-describe('messages that make no sense', () => {
+describe('malformed replicator messages', () => {
   const raw: Codec<Uint8Array> = {
     write: (writer, bytes) => writer.raw(bytes),
     read: (reader) => reader.raw(reader.remaining).slice(),
@@ -164,7 +170,7 @@ describe('messages that make no sense', () => {
     codec: () => raw,
   }
 
-  it('cost themselves alone, whatever they are', async () => {
+  it('are dropped as Undecodable without corrupting data or stopping replication', async () => {
     await using cluster = await replicatedCluster()
     const [a, b] = cluster.nodes
     const random = cluster.random('noise')
@@ -188,8 +194,8 @@ describe('messages that make no sense', () => {
   })
 })
 
-describe('the start', () => {
-  it('needs a cluster, happens once, and refuses settings that cannot work', async () => {
+describe('DistributedData startup', () => {
+  it('throws without a cluster, on a second start, and for invalid settings', async () => {
     const platform = manualPlatform()
     const system = ActorSystem.create(Behaviors.empty, 'alone', { platform })
     expect(() => DistributedData.get(system)).toThrow(

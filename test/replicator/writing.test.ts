@@ -15,8 +15,8 @@ import { areEqual, dataOf, replicatedCluster } from './fixture.ts'
 const Prices = LWWMapKey.create<string, number>('prices')
 const timeoutMs = 800
 
-describe('a write on one of three nodes', () => {
-  it('is readable there at once, before anything has happened', async () => {
+describe('an update in a cluster', () => {
+  it('is readable on the writing node synchronously', async () => {
     await using cluster = await replicatedCluster()
     const [a] = cluster.nodes
     void dataOf(a).update(Prices, (map) => map.put('apple', 3))
@@ -24,7 +24,7 @@ describe('a write on one of three nodes', () => {
     expect(dataOf(a).read(Prices)?.get('apple')).toBe(3)
   })
 
-  it('of each type spreads to all', async () => {
+  it('replicates to all nodes for a map, a counter, a register and a set', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     const views = GCounterKey.create('views')
@@ -65,7 +65,7 @@ describe('a write on one of three nodes', () => {
     expect(await cluster.run(update)).toEqual({ type: 'UpdateSuccess', key: Prices })
   })
 
-  it('to two is on two nodes when it succeeds, to all on three', async () => {
+  it('is on at least two nodes when writeTo(2) succeeds, and on all three when writeAll succeeds', async () => {
     await using cluster = await replicatedCluster()
     const holders = (): number =>
       cluster.nodes.filter((node) => dataOf(node).read(Prices)?.has('apple')).length
@@ -81,7 +81,7 @@ describe('a write on one of three nodes', () => {
     expect(promised[1]).toBe(3)
   })
 
-  it('succeeds with a majority while the third is cut off, and not with all', async () => {
+  it('succeeds with writeMajority but times out with writeAll while one of three nodes is partitioned', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     cluster.network.partition([a, b], [c])
@@ -98,7 +98,7 @@ describe('a write on one of three nodes', () => {
     expect(cluster.clock.now - before).toBeCloseTo(timeoutMs, 0)
   })
 
-  it('that reads first beats what this node has missed of one whose clock is ahead', async () => {
+  it('wins over a missed write from a node whose clock is ahead only if it uses readFirst', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     const consistency = writeMajority({ timeoutMs })
@@ -125,7 +125,7 @@ describe('a write on one of three nodes', () => {
     )
   })
 
-  it('that should read first, and cannot, is made here all the same and has timed out', async () => {
+  it('is applied locally but returns UpdateTimeout when its readFirst read times out', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     cluster.network.partition([a], [b, c])
@@ -137,7 +137,7 @@ describe('a write on one of three nodes', () => {
     expect(dataOf(a).read(Prices)?.get('apple')).toBe(3)
   })
 
-  it('that has timed out is not taken back, and spreads when the others are back', async () => {
+  it('is not rolled back after a timeout, and replicates once the partition heals', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     cluster.network.partition([a], [b, c])
@@ -152,7 +152,7 @@ describe('a write on one of three nodes', () => {
     expect(dataOf(b).read(Prices)?.get('apple')).toBe(3)
   })
 
-  it('to more nodes than there are fails at once, and spreads nevertheless', async () => {
+  it('fails at once with NotEnoughReplicas when writeTo asks for more nodes than exist, but still replicates', async () => {
     await using cluster = await replicatedCluster()
     const [a, , c] = cluster.nodes
     const before = cluster.clock.now
@@ -169,7 +169,7 @@ describe('a write on one of three nodes', () => {
     expect(dataOf(c).read(Prices)?.get('apple')).toBe(3)
   })
 
-  it('counts members that cannot be reached', async () => {
+  it('counts unreachable members in the size of a majority, so writeMajority times out on the minority side', async () => {
     await using cluster = await replicatedCluster({
       nodes: 5,
       settings: { stableAfterMs: 3_600_000 },
@@ -189,8 +189,8 @@ describe('a write on one of three nodes', () => {
   })
 })
 
-describe('the function of an update', () => {
-  it('may decline, and then nothing is sent', async () => {
+describe('the modify function of an update', () => {
+  it('may change nothing, in which case the update succeeds, creates no key and sends nothing', async () => {
     await using cluster = await replicatedCluster()
     const [a] = cluster.nodes
     const update = dataOf(a).update(Prices, () => undefined, {
@@ -201,7 +201,7 @@ describe('the function of an update', () => {
     expect(dataOf(a).metrics).toMatchObject({ keys: 0, deltasSent: 0 })
   })
 
-  it('that throws fails the update; what it had done by then stays and spreads', async () => {
+  it('causes ModifyFailure if it throws, and the changes it made before are still replicated', async () => {
     await using cluster = await replicatedCluster()
     const [a, b] = cluster.nodes
     const cause = new Error('no price')
@@ -216,7 +216,7 @@ describe('the function of an update', () => {
     expect(dataOf(b).read(Prices)?.get('apple')).toBe(3)
   })
 
-  it('cannot be async: what it changes later would stay here, unnoticed', async () => {
+  it('makes the update reject with ASYNC_UPDATE if it is async, and its synchronous changes are still replicated', async () => {
     await using cluster = await replicatedCluster()
     const [a, b] = cluster.nodes
     const update = dataOf(a).update(Prices, async (map) => {
@@ -230,8 +230,8 @@ describe('the function of an update', () => {
   })
 })
 
-describe('a key', () => {
-  it('has one type: every other use is refused with a code, and counted', async () => {
+describe('a replicated key', () => {
+  it('fails and counts each read, subscribe, update, get or delete that uses the wrong type, with KEY_HAS_OTHER_TYPE', async () => {
     await using cluster = await replicatedCluster()
     const data = dataOf(cluster.nodes[0])
     const wrong = GCounterKey.create('prices')
@@ -249,7 +249,7 @@ describe('a key', () => {
     expect(data.read(Prices)?.toJSON()).toEqual({ apple: 3 })
   })
 
-  it('that two nodes use for different types stays apart, and every other key goes on', async () => {
+  it('keeps separate values on two nodes that use different types for it, while other keys still replicate', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     cluster.network.partition([a, c], [b])
@@ -277,7 +277,7 @@ describe('a key', () => {
     })
   })
 
-  it('has a name of 1 to 1000 characters', () => {
+  it('throws INVALID_KEY for an empty name or a name longer than 1,000 characters', () => {
     const invalid = expect.objectContaining({ code: 'INVALID_KEY' })
 
     expect(() => GCounterKey.create('')).toThrow(invalid)
@@ -285,7 +285,7 @@ describe('a key', () => {
   })
 })
 
-it('a level that is misspelled is refused, and nothing is written', async () => {
+it('update rejects a misspelled consistency option with a suggestion, and writes nothing', async () => {
   await using cluster = await replicatedCluster()
   const data = dataOf(cluster.nodes[0])
   const options = { consistancy: writeAll({ timeoutMs }) } as object

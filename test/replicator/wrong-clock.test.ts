@@ -9,8 +9,8 @@ const TWO_MINUTES_MS = 120_000
 const CLOCK_BEHIND =
   'clock skew: this node is more than a minute behind most others and rejects their writes. Correct its clock'
 
-describe('a node that starts again with its clock ten minutes behind', () => {
-  it('is not complete and says why, until the clock is set right', async () => {
+describe('a node that restarts with its clock ten minutes behind', () => {
+  it('reports clock skew and does not finish its initial sync until the clock is corrected', async () => {
     await using cluster = await replicatedCluster()
     const [a, , c] = cluster.nodes
     await cluster.run(dataOf(a).update(Prices, (map) => map.put('apple', 3)))
@@ -34,7 +34,7 @@ describe('a node that starts again with its clock ten minutes behind', () => {
   })
 })
 
-it('a node whose clock falls behind later says so until it is right, and stays complete', async () => {
+it('a running node whose clock falls behind is unhealthy until the clock is corrected, but isComplete stays true', async () => {
   const logs = new CapturedLogs()
   await using cluster = await replicatedCluster({ logger: () => logs.logger })
   const [a, , c] = cluster.nodes
@@ -58,7 +58,7 @@ it('a node whose clock falls behind later says so until it is right, and stays c
   expect(logs.withPhrase(CLOCK_BEHIND)).toHaveLength(length)
 })
 
-it('a node whose clock is ahead hears that the others refuse what it writes, and says so until they do not', async () => {
+it('a node whose clock is ahead is unhealthy while the other nodes reject its write, and recovers once they accept it', async () => {
   const logs = new CapturedLogs()
   await using cluster = await replicatedCluster({ logger: () => logs.logger })
   const [a, b, c] = cluster.nodes
@@ -77,7 +77,7 @@ it('a node whose clock is ahead hears that the others refuse what it writes, and
   expect(isHealthy()).toEqual([true, true, true])
 })
 
-it('a node whose clock is ahead keeps no other from becoming complete', async () => {
+it('a node whose clock is ahead does not prevent a restarted node from finishing its initial sync', async () => {
   await using cluster = await replicatedCluster()
   const [a, b, c] = cluster.nodes
   a.jumpWall(TEN_MINUTES_MS)

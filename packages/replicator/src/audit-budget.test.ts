@@ -7,11 +7,11 @@ function audited(budget: AuditBudget, perSecond: number): number {
   return times.filter((now) => budget.admits(entry, now)).length
 }
 
-it('audits every value at an ordinary rate', () => {
+it('AuditBudget admits every audit at a rate of 200 per second', () => {
   expect(audited(new AuditBudget(), 200)).toBe(50_000)
 })
 
-it('samples a busy key, and still audits the whole update of a quiet one', () => {
+it('AuditBudget samples the audits of a busy key, and still admits consecutive audits of a quiet key', () => {
   const budget = new AuditBudget()
   const quiet = { auditedAt: 0 }
 

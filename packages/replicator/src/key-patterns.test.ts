@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { KeyPatterns } from './settings.ts'
 
-it('the name counts first, then the longest pattern', () => {
+it('KeyPatterns.find prefers an exact name, and then the longest matching pattern', () => {
   const patterns = new KeyPatterns([
     ['*', 'all'],
     ['shop-*', 'shop'],

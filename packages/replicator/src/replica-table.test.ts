@@ -35,8 +35,8 @@ function copy(from: ReplicaTable, to: ReplicaTable, key: AnyKey): number {
   return messages
 }
 
-describe('an update', () => {
-  it('is there at once, and says from where on there is something new', () => {
+describe('ReplicaTable.update', () => {
+  it('applies the change at once, and reports the change number at which the new changes start', () => {
     const { table, changed } = tableOf('A')
     put(table, 'apple', 3)
     put(table, 'pear', 4)
@@ -45,14 +45,14 @@ describe('an update', () => {
     expect(changed).toEqual(['prices from 0', 'prices from 1'])
   })
 
-  it('that changes nothing leaves no key behind', () => {
+  it('creates no key when the modify function changes nothing', () => {
     const { table, changed } = tableOf('A')
 
     expect(table.update(Prices, () => undefined, 0)).toBe(true)
     expect([table.size, changed]).toEqual([0, []])
   })
 
-  it('that throws keeps what it had done before', () => {
+  it('keeps the changes that the modify function made before it threw', () => {
     const { table, changed } = tableOf('A')
     const fail = (map: LWWMap<string, number>): never => {
       map.put('apple', 3)
@@ -64,7 +64,7 @@ describe('an update', () => {
     expect(changed).toEqual(['prices from 0'])
   })
 
-  it('of a key that has another type is refused, and harms nothing', () => {
+  it('throws KEY_HAS_OTHER_TYPE for a key of another type, and leaves the value unchanged', () => {
     const { table } = tableOf('A')
     put(table, 'apple', 3)
 
@@ -78,8 +78,8 @@ describe('an update', () => {
   })
 })
 
-describe('changes from elsewhere', () => {
-  it('make the same of a replica as the updates did', () => {
+describe('ReplicaTable, merging remote changes', () => {
+  it('gives two replicas the same digest after they exchange their changes', () => {
     const [a, b] = [tableOf('A').table, tableOf('B').table]
     put(a, 'apple', 3)
     put(b, 'pear', 4)
@@ -92,7 +92,7 @@ describe('changes from elsewhere', () => {
     )
   })
 
-  it('come in several messages when they are many', () => {
+  it('converges when a large change set is split into several messages', () => {
     const [a, b] = [tableOf('A', 500).table, tableOf('B').table]
     for (let i = 0; i < 200; i++) put(a, `key-${i}`, i)
 
@@ -100,11 +100,11 @@ describe('changes from elsewhere', () => {
     expect(a.tree.root).toEqual(b.tree.root)
   })
 
-  it('of an unknown type are refused', () => {
+  it('returns UnknownType for an unknown CRDT type', () => {
     expect(tableOf('A').table.merge('k', 'Mystery', new Uint8Array(), 0)).toBe('UnknownType')
   })
 
-  it('of another type are refused, and the value stays', () => {
+  it('returns OtherType for a key of another type, and leaves the value unchanged', () => {
     const { table } = tableOf('A')
     put(table, 'apple', 3)
 
@@ -116,14 +116,14 @@ describe('changes from elsewhere', () => {
     ['nothing at all', new Uint8Array()],
     ['noise', new Uint8Array([9, 9, 9])],
     ['something with more behind it', new Uint8Array([0, 1])],
-  ])('that are %s are refused, and change nothing', (_, state) => {
+  ])('returns Undecodable for a malformed state, and changes nothing: %s', (_, state) => {
     const { table, changed } = tableOf('A')
 
     expect(table.merge('prices', 'LWWMap', state, 0)).toBe('Undecodable')
     expect([table.size, changed]).toEqual([0, []])
   })
 
-  it('with a stamp too far ahead are refused; the others of the message are taken', () => {
+  it('rejects an entry whose timestamp is too far ahead, and merges the other entries of the message', () => {
     const { table } = tableOf('A')
     const ahead = tableOf('B', 60_000, 2_000_000).table
     const now = tableOf('C').table
@@ -137,8 +137,8 @@ describe('changes from elsewhere', () => {
   })
 })
 
-describe('a deleted key', () => {
-  it('stays deleted, whatever is written or arrives', () => {
+describe('a deleted key in a ReplicaTable', () => {
+  it('stays deleted after a local update or a remote merge', () => {
     const [a, b] = [tableOf('A').table, tableOf('B').table]
     put(a, 'apple', 3)
     put(b, 'pear', 4)
@@ -151,7 +151,7 @@ describe('a deleted key', () => {
     expect(a.delete('prices', 0)).toBeUndefined()
   })
 
-  it('is the same whether its value was ever here or not', () => {
+  it('has the same digest whether or not the replica ever held its value', () => {
     const [a, b] = [tableOf('A').table, tableOf('B').table]
     put(a, 'apple', 3)
     a.delete('prices', 0)
@@ -161,7 +161,7 @@ describe('a deleted key', () => {
     expect(a.tree.root).toEqual(b.tree.root)
   })
 
-  it('has a higher change number than anything before', () => {
+  it('has a change number one higher than that of its last update', () => {
     const { table } = tableOf('A')
     const before = put(table, 'apple', 3).changes
     table.delete('prices', 0)
@@ -170,7 +170,7 @@ describe('a deleted key', () => {
   })
 })
 
-it('a key counts as if it were not there once its last removal is forgotten', () => {
+it("ReplicaTable omits an empty map from its digest once the map's last removal is older than the comparison cutoff", () => {
   const { table } = tableOf('A')
   const empty = table.tree.root
   put(table, 'apple', 3)
@@ -182,14 +182,14 @@ it('a key counts as if it were not there once its last removal is forgotten', ()
   expect(table.tree.root).toEqual(empty)
 })
 
-it('knows nothing of what it cannot read', () => {
+it('ReplicaTable.includes returns false for a state that cannot be decoded', () => {
   const { table } = tableOf('A')
   put(table, 'apple', 1)
 
   expect(table.includes('prices', 'LWWMap', new Uint8Array([99]))).toBe(false)
 })
 
-it('forgets removals by their age', () => {
+it('ReplicaTable.collect drops only the tombstones that are older than the cutoff', () => {
   const { table } = tableOf('A')
   put(table, 'apple', 3)
   table.update(Prices, (map: LWWMap<string, number>) => map.remove('apple'), 0)
@@ -200,7 +200,7 @@ it('forgets removals by their age', () => {
   expect(table.find('prices')?.value).toMatchObject({ tombstones: 0 })
 })
 
-it('changes that are no longer there do not keep the sender busy', () => {
+it('ReplicaTable.changesOf advances to the latest change number when the remaining changes were garbage collected', () => {
   const { table } = tableOf('A')
   put(table, 'apple', 3)
   const from = table.find('prices')?.changes ?? 0
@@ -211,7 +211,7 @@ it('changes that are no longer there do not keep the sender busy', () => {
   expect(table.changesOf(entry, from).upTo).toBe(entry.changes)
 })
 
-it('reads what a plain value wrote', () => {
+it('ReplicaTable merges a state written by a standalone GCounter', () => {
   const writer = new ByteWriter()
   const counter = GCounter.create(new HybridClock('B', { wallMs: () => 1 }))
   counter.increment(5)

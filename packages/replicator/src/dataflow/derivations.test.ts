@@ -38,8 +38,8 @@ function fixture() {
   return { entries, errors, subscriptions, derivations, read, add, remove, write }
 }
 
-describe('an image', () => {
-  it('goes with the last element that it is an image of', () => {
+describe('a derived set', () => {
+  it('from Derive.map loses a result only when the last source element that maps to it is removed', () => {
     const { read, add, remove } = fixture()
     const initials = Derive.map(Left, (name) => name.charAt(0))
     add(Left, 'apple', 'apricot', 'pear')
@@ -51,7 +51,7 @@ describe('an image', () => {
     expect(read(initials)).toEqual([])
   })
 
-  it('is worked out once for each element, and only when somebody asks', () => {
+  it('from Derive.filter calls its predicate once for each element, and only when the set is read', () => {
     const { read, add } = fixture()
     const isLong = vi.fn((name: string) => name.length > 4)
     const long = Derive.filter(Left, isLong)
@@ -64,7 +64,7 @@ describe('an image', () => {
     expect(isLong.mock.calls.flat()).toEqual(['apple', 'pear', 'cherry'])
   })
 
-  it('follows many removals at once, of which sets forget the oldest', () => {
+  it('has the right elements after thousands of source elements are removed at once', () => {
     const { read, add, remove } = fixture()
     const names = Array.from({ length: 3_000 }, (_, i) => `name-${i}`)
     const all = Derive.filter(Left, () => true)
@@ -75,7 +75,7 @@ describe('an image', () => {
     expect(read(all)).toEqual(['name-0'])
   })
 
-  it('follows a key that was deleted and used again', () => {
+  it('follows its source key when the key is deleted and created again', () => {
     const { entries, read, add } = fixture()
     const all = Derive.union(Left, Right)
     add(Left, 'apple', 'pear')
@@ -88,7 +88,7 @@ describe('an image', () => {
     expect(read(all)).toEqual(['pear', 'plum'])
   })
 
-  it('of an element with which the function fails is left out, and nothing else', () => {
+  it('from Derive.map skips and reports an element for which the function throws or returns something other than plain data', () => {
     const { errors, read, add, remove } = fixture()
     const upper = Derive.map(Left, (name) => {
       if (name === 'pear') throw new Error('no pears')
@@ -105,27 +105,30 @@ describe('an image', () => {
   })
 })
 
-describe('of two sets', () => {
+describe('a set derived from two sets', () => {
   it.each([
     ['union', Derive.union(Left, Right), (inLeft: boolean, inRight: boolean) => inLeft || inRight],
     ['intersection', Derive.intersection(Left, Right), (l: boolean, r: boolean) => l && r],
-  ])('the %s is right after every change to either', (_, derived, isExpected) => {
-    const { entries, read, add, remove } = fixture()
-    const names = ['apple', 'pear', 'plum']
-    // All ways in which three elements come and go, in an order that mixes both sets.
-    for (let step = 0; step < 200; step++) {
-      const key = step % 3 === 0 ? Left : Right
-      const change = (step * 7) % 5 < 3 ? add : remove
-      change(key, names[(step * 5) % 3] as string)
-      if (step % 4 === 0) continue
-      const has = (name: string, element: string): boolean =>
-        (entries.get(name)?.value as ORSet<string> | undefined)?.has(element) === true
-      const expected = names.filter((each) => isExpected(has('left', each), has('right', each)))
-      expect(read(derived)).toEqual(expected)
-    }
-  })
+  ])(
+    'has the right elements after additions to and removals from either source: %s',
+    (_, derived, isExpected) => {
+      const { entries, read, add, remove } = fixture()
+      const names = ['apple', 'pear', 'plum']
+      // All ways in which three elements come and go, in an order that mixes both sets.
+      for (let step = 0; step < 200; step++) {
+        const key = step % 3 === 0 ? Left : Right
+        const change = (step * 7) % 5 < 3 ? add : remove
+        change(key, names[(step * 5) % 3] as string)
+        if (step % 4 === 0) continue
+        const has = (name: string, element: string): boolean =>
+          (entries.get(name)?.value as ORSet<string> | undefined)?.has(element) === true
+        const expected = names.filter((each) => isExpected(has('left', each), has('right', each)))
+        expect(read(derived)).toEqual(expected)
+      }
+    },
+  )
 
-  it('the product has each pair while both are there', () => {
+  it('Derive.product contains a pair only while both of its elements are in their sources', () => {
     const { read, add, remove } = fixture()
     const pairs = Derive.product(Left, Right)
     add(Left, 'a', 'b')
@@ -145,7 +148,7 @@ describe('of two sets', () => {
     ])
   })
 
-  it('one may be derived from the other', () => {
+  it('Derive.product gives the right pairs when its second source is derived from its first', () => {
     const { read, add, remove } = fixture()
     const long = Derive.filter(Left, (name) => name.length > 1)
     const both = Derive.product(Left, long)
@@ -160,7 +163,7 @@ describe('of two sets', () => {
   })
 })
 
-describe('a fold', () => {
+describe('Derive.fold', () => {
   const lengths = { initial: 0, add: (sum: number, name: string) => sum + name.length }
   const remove = (sum: number, name: string): number => sum - name.length
 
@@ -176,7 +179,7 @@ describe('a fold', () => {
         },
       },
     ],
-  ])('%s', (_, fold) => {
+  ])('gives the right result after an element is removed: %s', (_, fold) => {
     const { read, add, remove: take } = fixture()
     const length = Derive.fold(Left, fold)
     expect(read(length)).toBe(0)
@@ -188,7 +191,7 @@ describe('a fold', () => {
     expect(read(length)).toBe(7)
   })
 
-  it('leaves out elements with which it fails, when they go as well', () => {
+  it("skips an element for which add throws, reports the error once, and ignores the element's removal", () => {
     const { errors, read, add, remove: take } = fixture()
     const length = Derive.fold(Left, {
       initial: 0,
@@ -207,7 +210,7 @@ describe('a fold', () => {
   })
 })
 
-it('a fold goes on from a result that is no plain data, and says the last one that was', () => {
+it('Derive.fold returns its last valid result while the accumulator is not plain data, and recovers afterwards', () => {
   const { errors, read, add, remove } = fixture()
   const length = Derive.fold(Left, {
     initial: 0n,
@@ -224,8 +227,8 @@ it('a fold goes on from a result that is no plain data, and says the last one th
   expect(errors).toHaveLength(1)
 })
 
-describe('a listener', () => {
-  it('hears at once, and then once of a turn in which both sources changed', () => {
+describe('a subscriber to a derived value', () => {
+  it('is notified at once, and then only once for a turn in which both sources changed', () => {
     const { subscriptions, derivations, add } = fixture()
     const heard: unknown[] = []
     const end = derivations.hear(
@@ -249,7 +252,7 @@ describe('a listener', () => {
   })
 })
 
-it('sets that only grow are sources, too', () => {
+it('Derive.map accepts a GSet as its source', () => {
   const { entries, read } = fixture()
   const grown = GSet.create<string>()
   entries.set('left', new Entry('left', GSet, grown))
@@ -258,21 +261,24 @@ it('sets that only grow are sources, too', () => {
   expect(read(Derive.map(Left, (name) => name.length))).toEqual([5])
 })
 
-describe('a keyed join', () => {
-  it.each([Right, Left])('of left and $name equals a nested loop after every change', (other) => {
-    const { entries, read, add, remove } = fixture()
-    const initial = (name: string) => ({ initial: name[0] })
-    const joined = Derive.join(Left, other, initial, initial)
-    const all = (name: string) =>
-      ((entries.get(name)?.value?.toJSON() ?? []) as string[]).toSorted()
-    for (let step = 0; step < 300; step++) {
-      const change = (step * 3) % 7 < 4 ? add : remove
-      change(step % 3 === 0 ? Left : Right, ['a1', 'a2', 'b1', 'b2', 'c1'][step % 5]!)
-      if (step % 4 === 0) continue
-      const pairs = all('left').flatMap((l) => all(other.name).map((r) => [l, r] as const))
-      expect(read(joined)).toEqual(pairs.filter(([l, r]) => l[0] === r[0]))
-    }
-  })
+describe('Derive.join', () => {
+  it.each([Right, Left])(
+    'gives the same pairs as a nested loop after additions and removals, joining the set left with the set $name',
+    (other) => {
+      const { entries, read, add, remove } = fixture()
+      const initial = (name: string) => ({ initial: name[0] })
+      const joined = Derive.join(Left, other, initial, initial)
+      const all = (name: string) =>
+        ((entries.get(name)?.value?.toJSON() ?? []) as string[]).toSorted()
+      for (let step = 0; step < 300; step++) {
+        const change = (step * 3) % 7 < 4 ? add : remove
+        change(step % 3 === 0 ? Left : Right, ['a1', 'a2', 'b1', 'b2', 'c1'][step % 5]!)
+        if (step % 4 === 0) continue
+        const pairs = all('left').flatMap((l) => all(other.name).map((r) => [l, r] as const))
+        expect(read(joined)).toEqual(pairs.filter(([l, r]) => l[0] === r[0]))
+      }
+    },
+  )
 
   it('computes one key for each of 20,000 elements and builds only the matching pairs', () => {
     const { derivations, add } = fixture()

@@ -50,120 +50,126 @@ function afterExpiry(type: Type, skews?: Record<string, number>) {
   return { process, a, b, c }
 }
 
-describe.each([GCounter, PNCounter, BoundedCounter])('a durable $typeName', (type) => {
-  it.each(['old', 'new'])('keeps only the new life if the %s one is sent first', (first) => {
-    const { b, c } = afterExpiry(type)
-    b.add(3)
+describe.each([GCounter, PNCounter, BoundedCounter])(
+  'a durable $typeName after its key has expired',
+  (type) => {
+    it.each(['old', 'new'])(
+      'keeps only the count written after the expiry when a stale copy returns, with the %s state sent first',
+      (first) => {
+        const { b, c } = afterExpiry(type)
+        b.add(3)
 
-    expect(first === 'old' ? exchange(c, b) : exchange(b, c)).toEqual([3, 3])
-  })
+        expect(first === 'old' ? exchange(c, b) : exchange(b, c)).toEqual([3, 3])
+      },
+    )
 
-  it('keeps what was added to the old copy, also before the new life began', () => {
-    const { b, c } = afterExpiry(type)
-    c.add(10)
-    b.add(3)
+    it('keeps an increment that was made to a stale copy before the key was created again', () => {
+      const { b, c } = afterExpiry(type)
+      c.add(10)
+      b.add(3)
 
-    expect(exchange(b, c)).toEqual([13, 13])
-  })
+      expect(exchange(b, c)).toEqual([13, 13])
+    })
 
-  it('merges concurrent first writes, one of which has met the old copy', () => {
-    const { process, b, c } = afterExpiry(type)
-    const d = process('d')
-    d.add(10)
-    d.merge(c.state())
-    b.add(3)
+    it('keeps two concurrent first increments when one of the writers has already merged a stale copy', () => {
+      const { process, b, c } = afterExpiry(type)
+      const d = process('d')
+      d.add(10)
+      d.merge(c.state())
+      b.add(3)
 
-    expect(exchange(b, d, c)).toEqual([13, 13, 13])
-  })
+      expect(exchange(b, d, c)).toEqual([13, 13, 13])
+    })
 
-  it('keeps a new count from a clock that is behind the old life', () => {
-    const { process, b, c } = afterExpiry(type, { d: -50_000 })
-    const d = process('d')
-    d.add(10)
-    b.merge(d.state())
-    b.add(3)
+    it('keeps a new increment from a replica whose clock is behind the writes from before the expiry', () => {
+      const { process, b, c } = afterExpiry(type, { d: -50_000 })
+      const d = process('d')
+      d.add(10)
+      b.merge(d.state())
+      b.add(3)
 
-    expect(exchange(c, b, d)).toEqual([20, 20, 20])
-  })
+      expect(exchange(c, b, d)).toEqual([20, 20, 20])
+    })
 
-  it('is refused by a process of the old life that has not written to the new one', () => {
-    const { process, b, c } = afterExpiry(type)
-    const d = process('d')
-    d.add(3)
-    b.merge(d.state())
+    it('discards a stale copy when an earlier writer has merged the new counter but has not written to it', () => {
+      const { process, b, c } = afterExpiry(type)
+      const d = process('d')
+      d.add(3)
+      b.merge(d.state())
 
-    expect(exchange(c, b, d)).toEqual([3, 3, 3])
-  })
+      expect(exchange(c, b, d)).toEqual([3, 3, 3])
+    })
 
-  it('merges a stored copy of the same life', () => {
-    const process = processes(type)
-    const [a, b, c] = [process('a'), process('b'), process('c')]
-    a.add(5)
-    b.merge(a.state())
-    b.add(2)
-    c.restore(b.state())
-    a.add(1)
+    it('discards no counts of a stored copy if the key did not expire in between', () => {
+      const process = processes(type)
+      const [a, b, c] = [process('a'), process('b'), process('c')]
+      a.add(5)
+      b.merge(a.state())
+      b.add(2)
+      c.restore(b.state())
+      a.add(1)
 
-    expect(exchange(a, c)).toEqual([8, 8])
-  })
+      expect(exchange(a, c)).toEqual([8, 8])
+    })
 
-  it('discards nothing of a member that has refused the expiry', () => {
-    const { b, c } = afterExpiry(type)
-    c.entry().life?.keptAlive()
-    b.add(6)
+    it('keeps the old counts of a member that refused the expiry', () => {
+      const { b, c } = afterExpiry(type)
+      c.entry().life?.keptAlive()
+      b.add(6)
 
-    expect(exchange(b, c)).toEqual([13, 13])
-  })
+      expect(exchange(b, c)).toEqual([13, 13])
+    })
 
-  it('discards nothing that recovery has set aside after an early write', () => {
-    const { c } = afterExpiry(type)
-    c.add(1)
-    const aside = c.state()
-    c.expire()
-    c.add(2)
-    c.restore(aside)
+    it('keeps all counts of a copy that was incremented during recovery, set aside and then restored', () => {
+      const { c } = afterExpiry(type)
+      c.add(1)
+      const aside = c.state()
+      c.expire()
+      c.add(2)
+      c.restore(aside)
 
-    expect(c.value()).toBe(14)
-  })
+      expect(c.value()).toBe(14)
+    })
 
-  it('refuses a later delta of the old life', () => {
-    const { a, b, c } = afterExpiry(type)
-    b.add(3)
-    b.merge(c.state())
-    a.merge(b.state())
-    a.merge(c.state(1))
+    it('ignores a delta from a stale copy that arrives after the key was created again', () => {
+      const { a, b, c } = afterExpiry(type)
+      b.add(3)
+      b.merge(c.state())
+      a.merge(b.state())
+      a.merge(c.state(1))
 
-    expect(a.value()).toBe(3)
-  })
+      expect(a.value()).toBe(3)
+    })
 
-  it('merges a state without marks, and refuses damaged marks', () => {
-    const { b, c } = afterExpiry(type)
-    b.add(3)
+    it('rejects a state with damaged layout metadata, and merges a state that has none', () => {
+      const { b, c } = afterExpiry(type)
+      b.add(3)
 
-    expect(b.merge({ ...c.state(), layout: Uint8Array.of(9) })).toBe('Undecodable')
-    expect(b.value()).toBe(3)
-    expect(b.merge({ ...c.state(), layout: undefined })).toBe('Changed')
-    expect(b.value()).toBe(12)
-  })
+      expect(b.merge({ ...c.state(), layout: Uint8Array.of(9) })).toBe('Undecodable')
+      expect(b.value()).toBe(3)
+      expect(b.merge({ ...c.state(), layout: undefined })).toBe('Changed')
+      expect(b.value()).toBe(12)
+    })
 
-  it('discards what was taken over in the old life from a process that never wrote there', () => {
-    const process = processes(type)
-    const [b, c, d] = [process('b'), process('c'), process('d')]
-    d.add(5)
-    if (type === BoundedCounter) d.write((stock) => stock.transfer('gone', 5))
-    b.merge(d.state())
-    b.write((counter) => counter.prune(type === BoundedCounter ? 'gone' : 'd', 'b'))
-    c.restore(b.state())
-    b.expire()
-    b.add(3)
+    it('discards the counts that a stale copy took over by pruning a departed replica', () => {
+      const process = processes(type)
+      const [b, c, d] = [process('b'), process('c'), process('d')]
+      d.add(5)
+      if (type === BoundedCounter) d.write((stock) => stock.transfer('gone', 5))
+      b.merge(d.state())
+      b.write((counter) => counter.prune(type === BoundedCounter ? 'gone' : 'd', 'b'))
+      c.restore(b.state())
+      b.expire()
+      b.add(3)
 
-    expect(exchange(c, b)).toEqual([3, 3])
-    expect(b.entry().value?.activeReplicas?.()).toEqual(['b'])
-  })
-})
+      expect(exchange(c, b)).toEqual([3, 3])
+      expect(b.entry().value?.activeReplicas?.()).toEqual(['b'])
+    })
+  },
+)
 
 it.each([GCounter, PNCounter])(
-  'a $typeName keeps a count that is added to a returned total while the new life begins elsewhere',
+  'a $typeName keeps an increment to a restored copy of an expired key while another node creates the key again',
   (type) => {
     const { a, b, c } = afterExpiry(type)
     a.merge(c.state())
@@ -174,7 +180,7 @@ it.each([GCounter, PNCounter])(
   },
 )
 
-it('a delta has only the first mark and those of its writers', () => {
+it("the layout metadata of a durable counter's delta stays small even if the counter has 50 other writers", () => {
   const process = processes(GCounter)
   const a = process('a')
   for (let i = 0; i < 50; i++) {

@@ -4,8 +4,8 @@ import { decodeHeader, decodeRecord, encodeHeader, encodeRecord } from './durabl
 
 const text = (value: string): Uint8Array => new TextEncoder().encode(value)
 
-describe('the file of durable keys', () => {
-  it('says who wrote it and when, and of a deleted key when it was deleted', () => {
+describe('the record format of durable keys', () => {
+  it('round-trips a header and a deletion record through encoding and decoding', () => {
     const header = { replica: 'uid-1', aliveAt: 1_750_000_000_000 }
     const deletion = { type: 'Deletion', name: 'prices', deletedAt: 1_750_000_000_000 } as const
 
@@ -19,7 +19,7 @@ describe('the file of durable keys', () => {
     expect(decodeRecord(encodeRecord(deletion))).toEqual(deletion)
   })
 
-  it('of version 1 is read: it does not know when a key was deleted', () => {
+  it('decodes a version 1 header, and a version 1 deletion record with deletedAt 0', () => {
     const deletion = new ByteWriter(64)
     deletion.byte(3)
     deletion.string('prices')
@@ -36,7 +36,7 @@ describe('the file of durable keys', () => {
   })
 
   it.each(['troupe replicated data 3 1750000000000 uid-1', 'something else', ''])(
-    'is refused when a later version or somebody else wrote it: %j',
+    'decodes the header of a later version or an unknown format as undefined: %j',
     (header) => expect(decodeHeader(text(header))).toBeUndefined(),
   )
 })

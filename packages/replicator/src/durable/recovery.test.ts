@@ -76,7 +76,7 @@ function comingBack(aliveAt: number, names: readonly string[], now: () => number
   return { disk, store, table, keys, pauses, recovery }
 }
 
-it('records that are taken back while their key is written are replaced like all others', async () => {
+it('Recovery merges stored records into a key that is being rewritten, and the rewrite replaces those records', async () => {
   const { disk, table, keys, recovery } = comingBack(DAY, ['apple'])
   await recovery.load()
   const entry = put(table, 'pear')
@@ -93,7 +93,7 @@ it('records that are taken back while their key is written are replaced like all
   expect(disk.size).toBe(2)
 })
 
-it('a counter that is written before and after it is set aside keeps its stored counts after a crash', async () => {
+it('a counter that is incremented before and after Recovery sets its stored copy aside keeps the stored counts after a crash', async () => {
   const Hits = GCounterKey.create('hits')
   const add = (to: ReplicaTable, by: number) => to.update(Hits, (c: GCounter) => c.increment(by), 0)
   let now = 0
@@ -120,7 +120,7 @@ it('a counter that is written before and after it is set aside keeps its stored 
   expect(next.find('hits')?.value?.toJSON()).toBe(1_003)
 })
 
-it('a large store leaves time for everything else, when it is loaded and when it is decided about', async () => {
+it('Recovery yields to the event loop repeatedly while it loads and restores a large store', async () => {
   let now = 0
   const names = Array.from({ length: 100 }, (_, i) => `fruit-${i}`)
   // Each look at the clock finds it a millisecond later.
@@ -142,7 +142,7 @@ it('a large store leaves time for everything else, when it is loaded and when it
   expect(table.find('prices')?.value?.toJSON()).toMatchObject({ 'fruit-0': 1, 'fruit-99': 1 })
 })
 
-it('a store that version 1 has written is read like any other', async () => {
+it('Recovery loads a store that has a version 1 header', async () => {
   const aliveAt = 9 * DAY - 1_000
   const { disk, table, recovery } = comingBack(aliveAt, ['apple'])
   disk.set(HEADER_ID, new TextEncoder().encode(`troupe replicated data 1 ${aliveAt} earlier`))
@@ -151,7 +151,7 @@ it('a store that version 1 has written is read like any other', async () => {
   expect(table.find('prices')?.value?.toJSON()).toEqual({ apple: 1 })
 })
 
-it('a store that cannot be read is left alone once its node ends', async () => {
+it('Recovery.stop cancels the pending retry of a failed store load', async () => {
   const { store, pauses, recovery } = comingBack(DAY, [])
   store.load = () => Promise.reject(new Error('no'))
   void recovery.load()

@@ -60,7 +60,7 @@ function compare(a: ReplicaTable, b: ReplicaTable, late: () => void = () => {}) 
   return { differences, sizes, bytes: sizes.reduce((sum, size) => sum + size, 0) }
 }
 
-it('finds the few entries of many in which two replicas differ, and says little', () => {
+it('Comparison finds the 100 entries in which two maps of 10,000 entries differ, in less than 40 KiB of messages', () => {
   const [a, b] = twins(10_000)
   change(a, (map) => {
     for (let i = 0; i < 50; i++) map.put(`entry-${i * 199}`, -1)
@@ -77,7 +77,7 @@ it('finds the few entries of many in which two replicas differ, and says little'
   expect(Math.max(...sizes)).toBeLessThan(64 * 1_024)
 })
 
-it('finds keys among many, and looks into those with many entries only', () => {
+it('Comparison reports differing counters by key, and a difference in a large map by entry', () => {
   const [a, b] = twins(100)
   for (let i = 0; i < 2_000; i++) {
     a.update(GCounterKey.create(`count-${i}`), (counter: GCounter) => counter.increment(), 0)
@@ -94,14 +94,14 @@ it('finds keys among many, and looks into those with many entries only', () => {
   expect(differences.find(({ of }) => of === 'stock')?.ids).toHaveLength(1)
 })
 
-it('does not count what arrives while it looks', () => {
+it('Comparison does not report a difference that replication resolves while the comparison runs', () => {
   const [a, b] = twins(1_000)
   change(a, (map) => map.put('entry-1', -1))
 
   expect(compare(a, b, () => copyAll(a, b)).differences).toEqual([])
 })
 
-it('finds everything also where one replica has far more than the other', () => {
+it('Comparison finds all differences in both directions when one replica has 5,000 more entries than the other', () => {
   const [a, b] = twins(20)
   change(b, (map) => {
     for (let i = 0; i < 5_000; i++) map.put(`more-${i}`, i)
@@ -115,7 +115,7 @@ it('finds everything also where one replica has far more than the other', () => 
   }
 })
 
-it('an answer nobody waits for changes nothing', () => {
+it('Comparison ignores a reply that matches no pending request', () => {
   const comparison = new Comparison(table('A'), MESSAGE_BYTES)
   comparison.next()
 

@@ -16,7 +16,7 @@ function probeAt() {
   return { probe, writes, until }
 }
 
-it('says how long the last write took, or how old the one is that is not everywhere', () => {
+it('ConvergenceProbe.lagMs is the duration of the last probe write, or the age of a pending write if that is greater', () => {
   const { probe, writes, until } = probeAt()
   until(10_000)
   expect(writes).toHaveLength(0)
@@ -33,7 +33,7 @@ it('says how long the last write took, or how old the one is that is not everywh
   expect(probe.lagMs).toBe(5_000)
 })
 
-it('writes again a second after one that did not get everywhere, and counts both', () => {
+it('ConvergenceProbe retries a write that did not reach all nodes, and measures the lag from the first attempt', () => {
   const { probe, writes, until } = probeAt()
   until(15_000)
   writes[0]?.(false)

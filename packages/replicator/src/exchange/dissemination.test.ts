@@ -18,7 +18,7 @@ function disseminationOf(table: object, env: Partial<Environment>) {
   return new Dissemination(all as Environment, table as ReplicaTable, new RemovalMemory(1_000, 0))
 }
 
-it('a node that may wait for what is written is told at once that it has everything', () => {
+it('Dissemination sends Complete at once to a waiting peer whose only pending key has been dropped', () => {
   const said: ReplicatorMessage['type'][] = []
   const dissemination = disseminationOf(
     { find: () => undefined },
@@ -38,7 +38,7 @@ it('a node that may wait for what is written is told at once that it has everyth
   expect(said).toEqual(['Complete'])
 })
 
-it('what is too large for others to take is reported, and keeps nothing else from them', () => {
+it('Dissemination logs an error for a key that is too large to send, and still sends the other keys', () => {
   const sent: string[] = []
   const reported: string[] = []
   const states = new Map([

@@ -19,8 +19,8 @@ function placesAfter(...views: readonly (readonly Member[])[]): KeptPlaces {
   return places
 }
 
-describe('the place of a member', () => {
-  it('is kept from when another process replaces it until that one is Up', () => {
+describe('KeptPlaces', () => {
+  it('keeps the quorum place of a replaced member until its successor is Up', () => {
     const places = placesAfter([a, member('b:1', 'Up')])
     const keptWith = (...there: readonly Member[]): readonly string[] => {
       places.update([a, ...there], 0)
@@ -35,7 +35,7 @@ describe('the place of a member', () => {
     expect(keptWith()).toEqual(['b:1'])
   })
 
-  it('is kept once when the replaced one and its successor are both there', () => {
+  it('keeps one place for a replaced member and its Joining successor, and none once the successor is Up', () => {
     const before = [a, member('b:1', 'Up')]
 
     expect(placesAfter(before, [a, replaced('b:1'), successor('Joining')]).at(0)).toEqual(['b:1'])
@@ -43,7 +43,7 @@ describe('the place of a member', () => {
   })
 
   it.each(['Exiting', 'Down'] as const)(
-    'is given up when it is %s, and nobody replaces it',
+    'keeps no place for a member that is %s and has not been replaced',
     (end) => {
       const places = placesAfter([a, member('b:1', 'Up')], [a, member('b:1', end)])
       expect(places.at(0)).toEqual([])
@@ -53,21 +53,21 @@ describe('the place of a member', () => {
     },
   )
 
-  it('is given up after a graceful leave whose Exiting state this node never saw', () => {
+  it('keeps no place for a member that left gracefully, even if this node never saw it Exiting', () => {
     const leaving = [a, member('b:1', 'Leaving')]
 
     expect(placesAfter(leaving, [a]).at(0)).toEqual([])
     expect(placesAfter(leaving, [a, replaced('b:1')], [a]).at(0)).toEqual(['b:1'])
   })
 
-  it('is given up when the successor is downed before it was Up', () => {
+  it("releases a member's place when its successor is downed before becoming Up", () => {
     const places = placesAfter([a, member('b:1', 'Up')], [a, successor('Joining')])
     places.update([a, successor('Down')], 0)
 
     expect(places.at(0)).toEqual([])
   })
 
-  it('is given up when no successor is heard of for 20 s, whatever happens to others meanwhile', () => {
+  it("releases a replaced member's place 20 s after its removal if no successor appears, even if other nodes join", () => {
     const places = placesAfter([a, member('b:1', 'Up')], [a, replaced('b:1')])
     expect(places.at(1_000_000)).toEqual(['b:1'])
     places.update([a], 1_000_000)
@@ -77,7 +77,7 @@ describe('the place of a member', () => {
     expect(places.at(1_020_000)).toEqual([])
   })
 
-  it('is not kept for those who never counted', () => {
+  it('keeps no place for a replaced member that was only ever Joining', () => {
     expect(placesAfter([a, successor('Joining')], [a, replaced('b:1')], [a]).at(0)).toEqual([])
   })
 })

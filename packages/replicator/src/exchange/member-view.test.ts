@@ -19,7 +19,7 @@ function viewOf(...members: readonly Member[]): MemberView {
   return view
 }
 
-describe('who counts', () => {
+describe('MemberView', () => {
   it.each([
     ['Joining', false],
     ['WeaklyUp', false],
@@ -29,13 +29,16 @@ describe('who counts', () => {
     ['Leaving', true],
     ['Exiting', false],
     ['Down', false],
-  ] as const)('a member that is %s: %s', (status, counts) => {
-    const view = viewOf(member(a, 'Up'), member(b, status))
+  ] as const)(
+    'decides by status whether a member counts toward quorums (%s: %s)',
+    (status, counts) => {
+      const view = viewOf(member(a, 'Up'), member(b, status))
 
-    expect(view.counted).toEqual(counts ? [nodeKey(b)] : [])
-  })
+      expect(view.counted).toEqual(counts ? [nodeKey(b)] : [])
+    },
+  )
 
-  it('takes messages of members that are not Down, and of nobody else', () => {
+  it('accepts messages from Joining and Exiting members, but not from Down members or unknown nodes', () => {
     const view = viewOf(
       member(a, 'Up'),
       member(b, 'Joining'),
@@ -49,7 +52,7 @@ describe('who counts', () => {
     expect(view.accepts('x:1#X')).toBe(false)
   })
 
-  it('who is WeaklyUp gets changes, and is not waited for', () => {
+  it('reports a WeaklyUp member as joined, but does not wait for its data', () => {
     const view = new MemberView(a)
 
     expect(view.update([member(a, 'Up'), member(b, 'WeaklyUp')], [], 0)).toEqual([
@@ -58,7 +61,7 @@ describe('who counts', () => {
     expect(view.isComplete).toBe(true)
   })
 
-  it('who can be reached is asked first, else chance decides', () => {
+  it('orders the members for a quorum at random, with unreachable members last', () => {
     const view = new MemberView(a)
     view.update(
       [a, b, c, d].map((node) => member(node, 'Up')),
@@ -72,7 +75,7 @@ describe('who counts', () => {
     expect(drawn((bound) => bound - 1)).toEqual([b, d, c].map(nodeKey))
   })
 
-  it('another incarnation at the same address is another node', () => {
+  it('treats a new incarnation at the same address as the removal of one node and the join of another', () => {
     const again = { ...b, uid: 'B2' }
     const view = viewOf(member(a, 'Up'), member(b, 'Up'))
 
@@ -83,13 +86,13 @@ describe('who counts', () => {
   })
 })
 
-describe('a node is complete', () => {
-  it('at once when it is the first', () => {
+describe('MemberView.isComplete', () => {
+  it('is true as soon as the only member of the cluster is Up', () => {
     expect(viewOf(member(a, 'Joining')).isComplete).toBe(false)
     expect(viewOf(member(a, 'Up')).isComplete).toBe(true)
   })
 
-  it('when all who were there before have sent everything', () => {
+  it('is false until every existing member has sent all its data', () => {
     const view = viewOf(member(a, 'Joining'), member(b, 'Up'), member(c, 'Leaving'))
     view.gotAllFrom(nodeKey(b))
     view.update([member(a, 'Up'), member(b, 'Up'), member(c, 'Leaving')], [], 0)
@@ -100,7 +103,7 @@ describe('a node is complete', () => {
     expect(view.isComplete).toBe(true)
   })
 
-  it('also when one of them is gone for good', () => {
+  it('becomes true when the only member whose data is awaited is downed', () => {
     const view = viewOf(member(a, 'Up'), member(b, 'Up'))
     expect(view.isComplete).toBe(false)
     view.update([member(a, 'Up'), member(b, 'Down')], [], 0)
@@ -108,7 +111,7 @@ describe('a node is complete', () => {
     expect(view.isComplete).toBe(true)
   })
 
-  it('and stays it when others come later', () => {
+  it('stays true when another member joins later', () => {
     const view = viewOf(member(a, 'Up'))
     view.update([member(a, 'Up'), member(b, 'Up')], [], 0)
 
@@ -116,14 +119,14 @@ describe('a node is complete', () => {
   })
 })
 
-describe('the clock of a node that has caught up', () => {
+describe('MemberView.isClockBehind', () => {
   const caughtUp = (...others: readonly UniqueAddress[]): MemberView => {
     const view = viewOf(member(a, 'Up'), ...others.map((other) => member(other, 'Up')))
     for (const other of others) view.gotAllFrom(nodeKey(other))
     return view
   }
 
-  it('is behind when it refuses what most members have, until it has got that', () => {
+  it('is true after this node rejects timestamps from most members, until they have sent their data again', () => {
     const view = caughtUp(b, c)
     view.refusedStampOf(nodeKey(b), 0)
     expect(view.isClockBehind).toBe(false)
@@ -138,7 +141,7 @@ describe('the clock of a node that has caught up', () => {
     expect(view.isClockBehind).toBe(false)
   })
 
-  it('is right when others were ahead one after the other, or there is only one other', () => {
+  it('is false if timestamps from two members are rejected far apart in time, or there is only one other member', () => {
     const view = caughtUp(b, c)
     view.refusedStampOf(nodeKey(b), 0)
     view.refusedStampOf(nodeKey(c), 100_000)
@@ -150,14 +153,14 @@ describe('the clock of a node that has caught up', () => {
   })
 })
 
-describe('a majority read after two of five members have gone', () => {
+describe('a majority read after two of five members are removed', () => {
   const e = { address: 'e:1', uid: 'E' }
   const three = [a, b, c].map((node) => member(node, 'Up'))
 
   it.each([
     ['asks all three until repair has run, if they were evicted', 'Up', [2, 0]],
     ['asks no further node, if they left gracefully', 'Leaving', [0, 0]],
-  ] as const)('%s', (_, status, wanted) => {
+  ] as const)('requires extra replies for 10 s only after an eviction: %s', (_, status, wanted) => {
     const view = new MemberView(a)
     view.keepsPlaces = false
     view.update([...three, member(d, status), member(e, status)], [], 0)

@@ -14,8 +14,8 @@ function knownPeer(settings: Partial<{ windowBytes: number; resendMs: number }> 
   return known
 }
 
-describe('a node that keeps up', () => {
-  it('costs nothing once it has acknowledged', () => {
+describe('Peer, for a node that acknowledges promptly', () => {
+  it('has no backlog and nothing in flight once the sent changes are acknowledged', () => {
     const b = knownPeer()
     b.needs('k', 3, 5)
     const number = b.sent('k', 3, 5, 10, 0)
@@ -27,7 +27,7 @@ describe('a node that keeps up', () => {
     expect([b.behind, b.inFlight]).toEqual([0, 0])
   })
 
-  it('is sent the next change while the last is still on its way', () => {
+  it('allows the next change to be sent while the previous change is still unacknowledged', () => {
     const b = knownPeer()
     b.needs('k', 3, 5)
     const first = b.sent('k', 3, 5, 10, 0)
@@ -43,7 +43,7 @@ describe('a node that keeps up', () => {
   })
 })
 
-it('a node is slower the later it answers, and slowest while it does not', () => {
+it('Peer.slowness grows with the acknowledgment delay, and is higher still after a message is overdue', () => {
   const [b, c] = [knownPeer(), knownPeer()]
   for (const each of [b, c]) each.needs('k', 3, 5)
   b.acknowledged(b.sent('k', 3, 5, 10, 0), 2)
@@ -57,8 +57,8 @@ it('a node is slower the later it answers, and slowest while it does not', () =>
   expect(b.slowness).toBeGreaterThan(c.slowness)
 })
 
-describe('a message that is not acknowledged', () => {
-  it('is sent again after its time, from the last acknowledged change on', () => {
+describe('Peer, with an unacknowledged message', () => {
+  it('resends from the last acknowledged change after resendMs', () => {
     const b = knownPeer()
     b.needs('k', 3, 5)
     b.sent('k', 3, 5, 10, 0)
@@ -71,7 +71,7 @@ describe('a message that is not acknowledged', () => {
     expect(b.nextOf('k')).toBe(3)
   })
 
-  it('leaves a gap that later acknowledgements do not cover up', () => {
+  it('does not let the acknowledgment of a later message cover the missing changes', () => {
     const b = knownPeer()
     b.needs('k', 3, 5)
     b.sent('k', 3, 5, 10, 0)
@@ -83,7 +83,7 @@ describe('a message that is not acknowledged', () => {
     expect(b.nextOf('k')).toBe(3)
   })
 
-  it('is not believed any more after it counted as lost', () => {
+  it('ignores an acknowledgment that arrives after the message was declared lost', () => {
     const b = knownPeer()
     b.needs('k', 3, 5)
     const number = b.sent('k', 3, 5, 10, 0)
@@ -93,7 +93,7 @@ describe('a message that is not acknowledged', () => {
     expect(b.has('k', 5)).toBe(false)
   })
 
-  it('makes the next attempts rarer, until something comes back', () => {
+  it('doubles the resend delay after a timeout, and resets it after an acknowledgment', () => {
     const b = knownPeer()
     b.needs('k', 0, 1)
     b.sent('k', 0, 1, 10, 0)
@@ -109,7 +109,7 @@ describe('a message that is not acknowledged', () => {
     expect(b.overdue(2_100)).toBe(true)
   })
 
-  it('is waited for longer when the node has been answering late', () => {
+  it('waits longer than resendMs before resending if earlier acknowledgments were slow', () => {
     const b = knownPeer()
     for (let at = 0; at < 20_000; at += 1_000) {
       b.needs('k', at, at + 1)
@@ -123,7 +123,7 @@ describe('a message that is not acknowledged', () => {
     expect(b.overdue(21_700)).toBe(true)
   })
 
-  it('goes at once when the node can be reached again', () => {
+  it('allows an immediate resend when the node becomes reachable again', () => {
     const b = knownPeer()
     b.needs('k', 0, 1)
     b.sent('k', 0, 1, 10, 0)
@@ -136,7 +136,7 @@ describe('a message that is not acknowledged', () => {
   })
 })
 
-it('a node that has answered already is not sent again what is on its way', () => {
+it('Peer.reachable does not resend in-flight changes to a node that has missed no acknowledgment', () => {
   const b = knownPeer()
   b.needs('k', 0, 1)
   const number = b.sent('k', 0, 1, 10, 0)
@@ -147,8 +147,8 @@ it('a node that has answered already is not sent again what is on its way', () =
   expect(b.behind).toBe(0)
 })
 
-describe('the window', () => {
-  it('lets so many bytes be on their way and no more', () => {
+describe('the send window of a Peer', () => {
+  it('is full once windowBytes are in flight, and opens again after an acknowledgment', () => {
     const b = knownPeer({ windowBytes: 100 })
     b.needs('k', 0, 9)
     const first = b.sent('k', 0, 3, 60, 0)
@@ -161,7 +161,7 @@ describe('the window', () => {
     expect(b.nextOf('k')).toBe(6)
   })
 
-  it('is a few messages for a node that does not answer', () => {
+  it('shrinks to 8 messages after a timeout', () => {
     const b = knownPeer({ windowBytes: 1_000_000 })
     for (let i = 0; i < 20; i++) b.needs(`k${i}`, 0, 1)
     for (const name of b.due) b.sent(name, 0, 1, 1, 0)
@@ -177,8 +177,8 @@ describe('the window', () => {
   })
 })
 
-describe('a new node', () => {
-  it('is told that it has everything after the last key was acknowledged, not before', () => {
+describe('Peer, during the initial sync of a new node', () => {
+  it('announces the end of the sync only after all keys are acknowledged, and again if the announcement is lost', () => {
     const b = peer()
     b.lacks('k', 0, 4)
     b.lacks('l', 0, 1)
@@ -199,7 +199,7 @@ describe('a new node', () => {
     expect(b.isUpToDate).toBe(true)
   })
 
-  it('has everything also when it refuses a key', () => {
+  it('announces the end of the sync even if the node refused a key', () => {
     const b = peer()
     b.lacks('k', 0, 4)
     b.wasCompared()
@@ -210,7 +210,7 @@ describe('a new node', () => {
   })
 })
 
-it('a repair begins at the beginning, whatever was acknowledged', () => {
+it('Peer resends a key from its first change for a repair, even if an earlier delta is acknowledged meanwhile', () => {
   const b = knownPeer()
   b.needs('k', 3, 5)
   const number = b.sent('k', 3, 5, 10, 0)
@@ -223,8 +223,8 @@ it('a repair begins at the beginning, whatever was acknowledged', () => {
   expect(b.has('k', 5)).toBe(true)
 })
 
-describe('a node that has brought changes itself', () => {
-  it('is not sent them, whatever is on its way to it', () => {
+describe('Peer, for a node that has sent changes of its own', () => {
+  it("does not send the node's own changes back, even while an earlier message is unacknowledged", () => {
     const b = knownPeer()
     b.needs('k', 0, 1)
     const first = b.sent('k', 0, 1, 10, 0)
@@ -240,7 +240,7 @@ describe('a node that has brought changes itself', () => {
     expect(b.behind).toBe(0)
   })
 
-  it('is not forgotten when others had brought some before, of which it knows elsewhere', () => {
+  it("keeps the key due if changes from a third node precede the node's own changes", () => {
     const b = knownPeer()
     b.needs('k', 0, 1)
     const first = b.sent('k', 0, 1, 10, 0)
@@ -251,7 +251,7 @@ describe('a node that has brought changes itself', () => {
     expect(b.nextOf('k')).toBe(1)
   })
 
-  it('is sent everything again from what was lost on', () => {
+  it('resends from the first lost change after a timeout', () => {
     const b = knownPeer()
     b.needs('k', 0, 1)
     b.sent('k', 0, 1, 10, 0)
@@ -285,7 +285,7 @@ describe('Peer.behindSince', () => {
     expect(b.behindSince).toBe(60_000)
   })
 
-  it('stays at a change that is unsent or lost while other keys are acknowledged', () => {
+  it('keeps the time of an unsent or lost change while other keys are acknowledged', () => {
     const { clock, b } = timedPeer()
     const acknowledgeOtherKey = () => {
       clock.now += 20_000
@@ -305,15 +305,18 @@ describe('Peer.behindSince', () => {
   it.each([
     { delay: 'a constant delay', acknowledged: (second: number) => second - 2, ageMs: 2_000 },
     { delay: 'a growing delay', acknowledged: (second: number) => second >> 1, ageMs: 50_000 },
-  ])('follows a key that changes every second, with $delay', ({ acknowledged, ageMs }) => {
-    const { clock, b } = timedPeer()
-    for (let second = 1; second <= 100; second++) {
-      clock.now = second * 1_000
-      b.needs('k', second - 1, second)
-      b.acknowledged(b.sent('k', b.hasUpTo('k'), acknowledged(second), 10, clock.now), clock.now)
-    }
+  ])(
+    'tracks the age of the oldest unacknowledged change of a key that changes every second, with $delay',
+    ({ acknowledged, ageMs }) => {
+      const { clock, b } = timedPeer()
+      for (let second = 1; second <= 100; second++) {
+        clock.now = second * 1_000
+        b.needs('k', second - 1, second)
+        b.acknowledged(b.sent('k', b.hasUpTo('k'), acknowledged(second), 10, clock.now), clock.now)
+      }
 
-    expect(clock.now - b.behindSince).toBeGreaterThanOrEqual(ageMs - 1_000)
-    expect(clock.now - b.behindSince).toBeLessThanOrEqual(2 * ageMs)
-  })
+      expect(clock.now - b.behindSince).toBeGreaterThanOrEqual(ageMs - 1_000)
+      expect(clock.now - b.behindSince).toBeLessThanOrEqual(2 * ageMs)
+    },
+  )
 })

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { Pieces } from './dissemination.ts'
 
-it('what was cut up is put together, unless a piece is missing or it is larger than anybody may send', () => {
+it('Pieces reassembles a split message, and returns undefined if a piece is missing or the size limit is exceeded', () => {
   const pieces = new Pieces(4)
   const put = (number: number, came: number, of: number): Uint8Array | undefined => {
     for (let i = 0; i < came; i++) pieces.add('a', number, Uint8Array.of(1, 2))

@@ -14,15 +14,15 @@ function sendTimes(writesAt: (ms: number) => number, endMs: number) {
   return times
 }
 
-it('sends each of 1,000 writes a second at once', () => {
+it('WriteMerging does not delay writes that arrive at 1,000 per second', () => {
   expect(sendTimes(() => 1, 1_000)).toHaveLength(1_000)
 })
 
-it('sends a single burst at once, and the write after it', () => {
+it('WriteMerging delays neither a single burst of writes nor the write after it', () => {
   expect(sendTimes((ms) => [10_000, 1][ms] ?? 0, 100)).toEqual([0, 1])
 })
 
-it('sends sustained writes once an interval, and a later lone write at once', () => {
+it('WriteMerging sends sustained writes once every MERGE_MS, and later isolated writes at once', () => {
   const times = sendTimes((ms) => (ms < 100 ? 100 : Number(ms === 200 || ms === 201)), 300)
 
   expect(times).toEqual([0, 1, ...[1, 2, 3, 4].map((i) => 1 + i * MERGE_MS), 200, 201])

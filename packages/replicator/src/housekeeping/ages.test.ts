@@ -16,20 +16,23 @@ it.each<[Age['kind'], string, Fact]>([
   ['Retired', '["a","b"]', { kind: 'Retired', replica: 'a', heir: 'b', at }],
   ['Expires', '{"s*":5}', { kind: 'Expires', afterMs: { 's*': 5 }, at }],
   ['Copy', JSON.stringify(copy), { kind: 'Copy', copy, at }],
-])('decodes and encodes the age %s %j', (kind, name, fact) => {
-  const age = { kind, name, ageMs: 30 }
+])(
+  'factOf and ageOf convert between an Age record and a Fact: kind %s, name %j',
+  (kind, name, fact) => {
+    const age = { kind, name, ageMs: 30 }
 
-  expect(factOf(age, 100)).toEqual(fact)
-  expect(ageOf(fact, 100)).toEqual(age)
-})
+    expect(factOf(age, 100)).toEqual(fact)
+    expect(ageOf(fact, 100)).toEqual(age)
+  },
+)
 
-it('encodes grants as the use of a key that never expires, which an earlier release ignores', () => {
+it('ageOf encodes a Grants fact under a key name that never expires, so that an earlier release ignores it', () => {
   const { name } = ageOf({ kind: 'Grants', names: ['stock'], at }, at)
 
   expect(new Expiry({ '*': 5 }, () => undefined).afterMs(name)).toBe(Infinity)
 })
 
-it('passes on the fields that a later release has added to a copy', () => {
+it('factOf and ageOf preserve unknown fields that a later release has added to a Copy record', () => {
   const age: Age = { kind: 'Copy', name: JSON.stringify({ ...copy, later: 1 }), ageMs: 0 }
 
   expect(ageOf(factOf(age, 0), 0)).toEqual(age)

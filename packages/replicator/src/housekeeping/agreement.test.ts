@@ -20,7 +20,7 @@ function tick(steps: Agreement<string>, names: readonly string[], reply: Partial
   return sent
 }
 
-it('takes one step at each tick, and starts new names meanwhile', () => {
+it('Agreement advances each key by one cleanup step per tick, and starts new keys while others are in progress', () => {
   const steps = agreement()
 
   expect([['x'], ['x', 'y'], ['y'], [], []].map((names) => tick(steps, names))).toEqual([
@@ -32,7 +32,7 @@ it('takes one step at each tick, and starts new names meanwhile', () => {
   ])
 })
 
-it('leaves out a refused name', () => {
+it('Agreement omits a key from the later cleanup steps once a member has refused it', () => {
   expect(tick(agreement('AtOnce'), ['x', 'y'], { refused: ['y'] })).toEqual([
     'Ask x y',
     'Retire x',
@@ -40,7 +40,7 @@ it('leaves out a refused name', () => {
   ])
 })
 
-it('sends many names in one tick, in messages of bounded size', () => {
+it('Agreement sends 20,000 key names in one tick, split into messages of bounded size', () => {
   const names = Array.from({ length: 20_000 }, (_, i) => `session-${i}`)
   const sent = tick(agreement(), names)
 
@@ -48,7 +48,7 @@ it('sends many names in one tick, in messages of bounded size', () => {
   expect(Math.max(...sent.map(({ length }) => length))).toBeLessThan(60_000)
 })
 
-it('starts over when a member is silent, and ignores replies to an earlier round', () => {
+it('Agreement repeats the first step when a member does not reply, and ignores replies to an earlier round', () => {
   const steps = agreement()
   steps.tick(others, ['x'])
   const round = steps.next()?.round ?? 0
@@ -57,7 +57,7 @@ it('starts over when a member is silent, and ignores replies to an earlier round
   expect([tick(steps, ['x'], { round }), tick(steps, ['x'])]).toEqual([['Ask x'], ['Ask x']])
 })
 
-it('finishes the names of an earlier leader, even if it has none of its own', () => {
+it('Agreement resumes the cleanup that an earlier leader left unfinished, even if it has no keys of its own to clean up', () => {
   const steps = agreement()
 
   expect([tick(steps, [], { leftOver: ['old'] }), tick(steps, [])]).toEqual([['Ask'], ['Ask old']])

@@ -8,17 +8,20 @@ it.each<[string, (Granted | undefined)[], string | undefined]>([
   ['the first if none is known to grant', [undefined, [], ['seats']], '0'],
   ['the first that grants the counter', [undefined, ['seats'], ['stock'], ['stock']], '2'],
   ['one that grants too many counters to name', [[], true], '1'],
-])('chooses as the heir %s', (_, members, expected) => {
-  const granters = new Granters()
-  const nodes = members.map((granted, index) => {
-    if (granted !== undefined) granters.announced.set(String(index), granted)
-    return { address: 'a:1', uid: String(index) }
-  })
+])(
+  "Granters.heirOf chooses the node that inherits a bounded counter's rights: %s",
+  (_, members, expected) => {
+    const granters = new Granters()
+    const nodes = members.map((granted, index) => {
+      if (granted !== undefined) granters.announced.set(String(index), granted)
+      return { address: 'a:1', uid: String(index) }
+    })
 
-  expect(granters.heirOf('stock', nodes)?.uid).toBe(expected)
-})
+    expect(granters.heirOf('stock', nodes)?.uid).toBe(expected)
+  },
+)
 
-it('announces up to 100 names, and no further change while there are more', () => {
+it('Granters announces up to 100 counter names, and only a wildcard while there are more', () => {
   const granters = new Granters()
 
   expect(names.filter((name) => granters.granting(name, 1))).toHaveLength(101)
@@ -27,7 +30,7 @@ it('announces up to 100 names, and no further change while there are more', () =
   expect(granters.own).toEqual(['k0'])
 })
 
-it("remembers a program's own policy once for each key, and for a bounded number of keys", () => {
+it('Granters.calledGrant records each key once, and only a bounded number of keys', () => {
   const granters = new Granters()
   for (const name of names) for (const _ of [1, 2]) granters.calledGrant(name)
   granters.granting('k0', -1)

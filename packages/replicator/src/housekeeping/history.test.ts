@@ -21,13 +21,16 @@ it.each([
   [{ a: 'bc', b: 'ac' }, 'ab'],
   [{ a: 'bc', b: 'c' }, ''],
   [{ a: 'bcd', b: 'acd' }, ''],
-])('of the copies %j, confirms "%s" while m is a member', (copies, expected) => {
-  const confirmed = returned(copies).confirm((id) => id === 'm')
+])(
+  'History.confirm uses the members that may have outlived each restored store to decide which stores are current: %j gives "%s"',
+  (copies, expected) => {
+    const confirmed = returned(copies).confirm((id) => id === 'm')
 
-  expect(confirmed.map(({ writer }) => writer).join('')).toBe(expected)
-})
+    expect(confirmed.map(({ writer }) => writer).join('')).toBe(expected)
+  },
+)
 
-it('reports an unconfirmed copy once before it forgets it', () => {
+it('History reports an unconfirmed stored copy as overdue once, and forgets it only after that', () => {
   const history = returned({ a: 'b' })
   history.learn({ kind: 'Outlived', name: 'c', at: 10 })
   expect(history.forgetBefore(20)).toEqual([])

@@ -31,14 +31,17 @@ it.each<[(keyof typeof EVENTS)[], unknown[]]>([
     ['superseded', 'written'],
     [undefined, ['y'], ['new']],
   ],
-])('after %j, notes %j', (events, expected) => {
-  const copy = new OwnCopy()
-  for (const event of events) EVENTS[event](copy)
+])(
+  'OwnCopy records the writer, unsent keys and copies for the store header: events %j give %j',
+  (events, expected) => {
+    const copy = new OwnCopy()
+    for (const event of events) EVENTS[event](copy)
 
-  expect(noted(copy)).toEqual(expected)
-})
+    expect(noted(copy)).toEqual(expected)
+  },
+)
 
-it('needs a new header for the first write during recovery, and for each write after the handover', () => {
+it('OwnCopy.written requests a new header for the first write during recovery, and for a write after the copy is superseded', () => {
   const copy = new OwnCopy()
   EVENTS.loaded(copy)
   const before = [copy.written('a'), copy.written('b')]

@@ -3,14 +3,14 @@ import { RemovalMemory } from './removal-memory.ts'
 
 const DAY = 86_400_000
 
-it('forgets nothing before it has run for long enough, then what is older than that', () => {
+it('RemovalMemory.forgottenBefore is 0 until the retention period has passed, and then trails the clock by that period', () => {
   const memory = new RemovalMemory(DAY, 10 * DAY)
 
   expect(memory.forgottenBefore(10.9 * DAY)).toBe(0)
   expect(memory.forgottenBefore(13 * DAY)).toBe(12 * DAY)
 })
 
-it('knows no more than those it has its data from, be it a store or another node', () => {
+it('RemovalMemory.forgottenBefore takes the latest cutoff inherited from a store or from other nodes', () => {
   const memory = new RemovalMemory(DAY, 10 * DAY)
   memory.inheritFromStore(3 * DAY)
   expect(memory.forgottenBefore(10.5 * DAY)).toBe(2 * DAY)

@@ -26,7 +26,7 @@ it.each([
   ['b', { b: 'ac', c: 'b' }, false],
   ['b', { b: 'ac', c: 'ab' }, true],
 ])(
-  'for a with the peers "%s", and the announced copies %j, inherits: %s',
+  'Succession takes over the previous process\'s counter rights only if its peers\' stores agree (peers "%s", stores %j: %s)',
   (peers, others, inherits) => {
     const announced = Object.entries<string>(others).map(([writer, ids]) => copyOf(writer, ids))
 
@@ -44,11 +44,14 @@ it.each<[string, Partial<Succession>, string | undefined]>([
   ['after a kill by the launcher', { own: crashed, isPredecessorGone: true }, 'a'],
   ['from an earlier release', { own: ofEarlierRelease, isPredecessorGone: true }, undefined],
   ['while the store has the old header', { isHeaderReplaced: false }, undefined],
-])('%s, with %j, the predecessor is %s', (_, state, expected) => {
-  expect(Object.assign(successionOf(copyOf('a', '')), state).predecessor).toBe(expected)
-})
+])(
+  'Succession takes over counter rights only if the previous process has ended and its header is replaced (%s, %j: %s)',
+  (_, state, expected) => {
+    expect(Object.assign(successionOf(copyOf('a', '')), state).predecessor).toBe(expected)
+  },
+)
 
-it('does not inherit if a peer has begun to prune the predecessor', () => {
+it("Succession does not take over the previous process's counter rights if a peer has begun to prune that process", () => {
   const peer = { ...copyOf('b', 'a'), departed: [] }
 
   expect(successionOf(copyOf('a', 'b'), peer).predecessor).toBeUndefined()

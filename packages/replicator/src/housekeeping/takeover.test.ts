@@ -7,15 +7,18 @@ it.each([
   { runningSince: 40_000, leadingSince: 40_000, isDue: true },
   { runningSince: 40_001, leadingSince: 40_001, isDue: false },
   { runningSince: 0, leadingSince: Infinity, isDue: false },
-])('after 100 s, with a pruneAfterMs of 60 s: %j', ({ runningSince, leadingSince, isDue }) => {
-  const takeover = new Takeover()
-  for (const at of [runningSince, 100_000]) takeover.running(at)
-  for (const at of [leadingSince, 100_000]) takeover.leading(at)
+])(
+  'Takeover.isDue is true only after the cluster has run for pruneAfterMs and this node has been leader for 20 s: %j',
+  ({ runningSince, leadingSince, isDue }) => {
+    const takeover = new Takeover()
+    for (const at of [runningSince, 100_000]) takeover.running(at)
+    for (const at of [leadingSince, 100_000]) takeover.leading(at)
 
-  expect(takeover.isDue(100_000, 60_000)).toBe(isDue)
-})
+    expect(takeover.isDue(100_000, 60_000)).toBe(isDue)
+  },
+)
 
-it('ends a roll call once, when every member has replied in its round', () => {
+it('Takeover completes a roll call once, when every member has replied in the current round', () => {
   const takeover = new Takeover()
   takeover.callRoll(2, ['b', 'c'])
   const replies = [
@@ -31,7 +34,7 @@ it('ends a roll call once, when every member has replied in its round', () => {
   ])
 })
 
-it('starts over when the members change', () => {
+it('Takeover.stop cancels the roll call and resets the waiting time', () => {
   const takeover = new Takeover()
   takeover.running(0)
   takeover.leading(0)

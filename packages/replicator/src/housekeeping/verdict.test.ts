@@ -18,7 +18,7 @@ it.each([
   ['Expire', true, ['Agree', 'Refuse', 'Refuse', 'Expire']],
   ['Expire', false, ['Refuse', 'Refuse', 'Refuse', 'Refuse']],
 ] as const)(
-  '%s (complete: %s) for an absent, deleted, used and idle key',
+  'verdictOn accepts or refuses the cleanup step %s for an absent, a deleted, a used and an idle key (initial sync done: %s)',
   (step, isComplete, expected) => {
     expect(KEYS.map(({ key, isIdle }) => verdictOn(step, key, isIdle, isComplete))).toEqual(
       expected,
@@ -30,6 +30,9 @@ it.each([
   [true, true, 'Agree'],
   [false, true, 'Refuse'],
   [true, false, 'Refuse'],
-])('Inactive for a remnant (idle: %s, complete: %s): %s', (isIdle, isComplete, expected) => {
-  expect(verdictOn('Inactive', undefined, isIdle, isComplete)).toBe(expected)
-})
+])(
+  'verdictOn agrees that a departed replica is inactive only if it is idle (%s) and the initial sync is done (%s): %s',
+  (isIdle, isComplete, expected) => {
+    expect(verdictOn('Inactive', undefined, isIdle, isComplete)).toBe(expected)
+  },
+)

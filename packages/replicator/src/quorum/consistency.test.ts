@@ -15,7 +15,7 @@ import {
 
 const timeoutMs = 800
 
-describe('how many of the others have to answer', () => {
+describe('neededAnswers', () => {
   it.each([
     [0, 0],
     [1, 1],
@@ -24,19 +24,22 @@ describe('how many of the others have to answer', () => {
     [4, 2],
     [5, 3],
     [6, 3],
-  ])('a majority with %i others needs %i of them', (others, needed) => {
-    const replicas = { others, isMember: true, hasOwnAnswer: true, kept: 0 }
+  ])(
+    'counts the local replica toward a majority: with %i other members, needs %i replies',
+    (others, needed) => {
+      const replicas = { others, isMember: true, hasOwnAnswer: true, kept: 0 }
 
-    expect(neededAnswers(writeMajority({ timeoutMs }), replicas)).toBe(needed)
-    expect(neededAnswers(readMajority({ timeoutMs }), replicas)).toBe(needed)
-  })
+      expect(neededAnswers(writeMajority({ timeoutMs }), replicas)).toBe(needed)
+      expect(neededAnswers(readMajority({ timeoutMs }), replicas)).toBe(needed)
+    },
+  )
 
   it.each([
     [2, 2],
     [3, 3],
     [4, 3],
   ])(
-    'a member whose own answer does not count needs one more: with %i others %i',
+    'needs one more reply for a majority if the local replica does not count: with %i other members, %i replies',
     (others, needed) => {
       const replicas = { others, isMember: true, hasOwnAnswer: false, kept: 0 }
 
@@ -50,7 +53,7 @@ describe('how many of the others have to answer', () => {
     [3, 2],
     [5, 3],
   ])(
-    'who is no member yet needs a majority of the members: with %i of them %i',
+    'needs a majority of the members if this node has not joined yet: with %i members, %i replies',
     (others, needed) => {
       const replicas = { others, isMember: false, hasOwnAnswer: false, kept: 0 }
 
@@ -68,7 +71,7 @@ describe('how many of the others have to answer', () => {
     [4, 0, 9, 4],
     [0, 3, 3, 0],
   ])(
-    'with %i others, %i additional and at least %i replicas it is %i',
+    'applies additional and minCap to a majority: with %i other members, additional %i and minCap %i, needs %i replies',
     (others, additional, minCap, needed) => {
       const replicas = { others, isMember: true, hasOwnAnswer: true, kept: 0 }
       const options = { timeoutMs, additional, minCap }
@@ -87,7 +90,7 @@ describe('how many of the others have to answer', () => {
     [2, 2, 1, 2],
     [3, 1, 1, 3],
   ])(
-    'with %i others, %i places nobody fills and %i additional it is %i: what is additional is asked of members only',
+    'counts vacant places toward the majority, but not toward additional (%i others, %i vacant, additional %i: %i replies)',
     (others, kept, additional, needed) => {
       const replicas = { others, isMember: true, hasOwnAnswer: true, kept }
 
@@ -96,7 +99,7 @@ describe('how many of the others have to answer', () => {
     },
   )
 
-  it('other levels say it themselves', () => {
+  it('needs no replies for the local levels, n - 1 for writeTo and readFrom, and all for writeAll and readAll', () => {
     const replicas = { others: 4, isMember: true, hasOwnAnswer: true, kept: 0 }
 
     expect(neededAnswers(writeLocal, replicas)).toBe(0)
@@ -108,7 +111,7 @@ describe('how many of the others have to answer', () => {
   })
 })
 
-it('levels that make no sense are refused', () => {
+it('the consistency level factories throw INVALID_CONSISTENCY for an invalid timeout or replica count', () => {
   const invalid = expect.objectContaining({ code: 'INVALID_CONSISTENCY' })
 
   expect(() => writeMajority({ timeoutMs: 0 })).toThrow(invalid)

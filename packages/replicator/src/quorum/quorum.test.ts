@@ -3,8 +3,8 @@ import { Quorum, type QuorumEffect } from './quorum.ts'
 
 const others = ['b', 'c', 'd', 'e']
 
-describe('a quorum of two of four', () => {
-  it('asks everybody at once, and is done with the second answer', () => {
+describe('a Quorum that needs replies from two of four nodes', () => {
+  it('sends to all four nodes at once, and succeeds on the second reply', () => {
     const quorum = new Quorum(others, 2, 4)
 
     expect(quorum.start()).toEqual(others.map((to) => ({ type: 'Send', to })))
@@ -12,7 +12,7 @@ describe('a quorum of two of four', () => {
     expect(quorum.answered('d')).toEqual([{ type: 'Done', outcome: 'Success' }])
   })
 
-  it('counts a node once, however often it answers, and strangers never', () => {
+  it('counts repeated replies from a node once, and ignores replies from unknown nodes', () => {
     const quorum = new Quorum(others, 2, 4)
     quorum.start()
 
@@ -20,7 +20,7 @@ describe('a quorum of two of four', () => {
     expect(quorum.answered('c')).toEqual([{ type: 'Done', outcome: 'Success' }])
   })
 
-  it('asks those again who have said nothing', () => {
+  it('resends only to the nodes that have neither replied nor refused', () => {
     const quorum = new Quorum(others, 2, 4)
     quorum.start()
     quorum.answered('b')
@@ -32,7 +32,7 @@ describe('a quorum of two of four', () => {
     ])
   })
 
-  it('fails as soon as the others are not enough', () => {
+  it('fails as soon as three nodes have refused', () => {
     const quorum = new Quorum(others, 2, 4)
     quorum.start()
     quorum.refused('b')
@@ -41,7 +41,7 @@ describe('a quorum of two of four', () => {
     expect(quorum.refused('d')).toEqual([{ type: 'Done', outcome: 'Failure' }])
   })
 
-  it('does not count the answer of a node that is gone', () => {
+  it('stops counting the reply of a node that is removed afterwards', () => {
     const quorum = new Quorum(others, 2, 4)
     quorum.start()
     quorum.answered('b')
@@ -52,7 +52,7 @@ describe('a quorum of two of four', () => {
     expect(quorum.answered('d')).toEqual([{ type: 'Done', outcome: 'Success' }])
   })
 
-  it('asks a node again whose answer is out of date, and does not count it meanwhile', () => {
+  it('resends to a node whose reply is outdated, and does not count that node until it replies again', () => {
     const quorum = new Quorum(others, 2, 4)
     quorum.start()
     quorum.answered('b')
@@ -63,7 +63,7 @@ describe('a quorum of two of four', () => {
     expect(quorum.outdated('c')).toEqual([])
   })
 
-  it('says nothing after it has said Timeout', () => {
+  it('produces no further effects after it has timed out', () => {
     const quorum = new Quorum(others, 2, 4)
     quorum.start()
 
@@ -78,8 +78,8 @@ describe('a quorum of two of four', () => {
   })
 })
 
-describe('a quorum that asks no more than it needs', () => {
-  it('asks those again who have said nothing, and ten others at most', () => {
+describe('a Quorum that first contacts only as many nodes as it needs', () => {
+  it('resends to the nodes that have not replied, and to at most ten new nodes per retry', () => {
     const many = Array.from({ length: 15 }, (_, i) => `n${i}`)
     const quorum = new Quorum(many, 2, 2)
     const askedBy = (effects: readonly QuorumEffect[]) =>
@@ -93,7 +93,7 @@ describe('a quorum that asks no more than it needs', () => {
     expect(askedBy(quorum.again())).toEqual(['n0', ...many.slice(2)])
   })
 
-  it('asks another one at once for each that cannot answer', () => {
+  it('contacts another node at once after each refusal, and fails when too few are left', () => {
     const quorum = new Quorum(others, 2, 2)
     quorum.start()
 
@@ -103,18 +103,18 @@ describe('a quorum that asks no more than it needs', () => {
   })
 })
 
-it('is done at once when nobody has to answer', () => {
+it('Quorum succeeds at once when it needs no replies', () => {
   expect(new Quorum(others, 0, 4).start()).toEqual([{ type: 'Done', outcome: 'Success' }])
 })
 
-it('fails at once when there are too few, and asks them nevertheless', () => {
+it('Quorum fails at once when there are too few nodes, but still sends to them', () => {
   expect(new Quorum(['b'], 2, 1).start()).toEqual([
     { type: 'Send', to: 'b' },
     { type: 'Done', outcome: 'Failure' },
   ])
 })
 
-describe('a quorum whose success has to wait', () => {
+describe('a Quorum that holds back its success while this node is cut off', () => {
   function held() {
     const node = { isCutOff: true }
     const quorum = new Quorum(['b', 'c', 'd', 'e'], 2, 4, () => node.isCutOff)
@@ -125,11 +125,11 @@ describe('a quorum whose success has to wait', () => {
     return quorum
   }
 
-  it('succeeds when the wait has ended', () => {
+  it('succeeds once this node is no longer cut off', () => {
     expect(held().check()).toEqual([{ type: 'Done', outcome: 'Success' }])
   })
 
-  it('asks the others again only when a reply no longer counts', () => {
+  it('resends to the remaining nodes only after a reply has stopped counting', () => {
     const quorum = held()
     expect(quorum.again()).toEqual([])
     quorum.refused('c')

@@ -16,7 +16,7 @@ import { changedNames, type NameIn } from './changed-names.ts'
 
 const clock = new HybridClock('A', { wallMs: () => 1_000_000 })
 
-it('says of each entry whether it is new, another one or gone', () => {
+it('changedNames classifies the changed entries of an LWWMap as added, updated or removed', () => {
   const prices = LWWMap.create<string, number>(clock)
   for (const name of ['apple', 'pear', 'plum', 'fig']) prices.put(name, 1)
   const since = prices.changes
@@ -34,7 +34,7 @@ it('says of each entry whether it is new, another one or gone', () => {
   expect(changedNames(prices, 0).added).toEqual(['fig', 'apple', 'cherry', 'plum'])
 })
 
-it('says the same of a map of sets, whoever has changed it', () => {
+it('changedNames classifies the entries of an ORMultiMap as added, updated or removed, for local and merged changes alike', () => {
   const [here, there] = [clock, new HybridClock('B', { wallMs: () => 1_000_000 })].map(
     (replica) => {
       const tags = ORMultiMap.create<string, string>(replica)
@@ -58,21 +58,24 @@ it('says the same of a map of sets, whoever has changed it', () => {
   }
 })
 
-it.each([ORSet, GSet])('says which elements of a set came', (type) => {
-  const names = type.create<string>(clock)
-  names.add('apple')
-  names.add('pear')
-  const since = names.changes
-  names.add('plum')
-  if (names instanceof ORSet) names.remove('pear')
-  const changed = changedNames(names, since)
+it.each([ORSet, GSet])(
+  'changedNames lists the elements that were added to or removed from a set',
+  (type) => {
+    const names = type.create<string>(clock)
+    names.add('apple')
+    names.add('pear')
+    const since = names.changes
+    names.add('plum')
+    if (names instanceof ORSet) names.remove('pear')
+    const changed = changedNames(names, since)
 
-  expect(changed.added).toEqual(['plum'])
-  expect(changed.updated).toEqual([])
-  expect(changed.removed).toEqual(names instanceof ORSet ? ['pear'] : [])
-})
+    expect(changed.added).toEqual(['plum'])
+    expect(changed.updated).toEqual([])
+    expect(changed.removed).toEqual(names instanceof ORSet ? ['pear'] : [])
+  },
+)
 
-it('names the replicas that counted', () => {
+it('changedNames lists the replicas that incremented a GCounter as updated', () => {
   const views = GCounter.create(clock)
   views.increment()
 
@@ -80,7 +83,7 @@ it('names the replicas that counted', () => {
   expect([...changedNames(undefined, 0)]).toEqual([])
 })
 
-it('have the type of the keys or elements that readers see', () => {
+it('NameIn resolves to the key type of a map, the element type of a set, and string for a counter', () => {
   expectTypeOf<NameIn<ReadonlyLWWMap<'apple' | 'pear', number>>>().toEqualTypeOf<'apple' | 'pear'>()
   expectTypeOf<NameIn<ReadonlyORSet<number>>>().toEqualTypeOf<number>()
   expectTypeOf<NameIn<ReadonlyGCounter>>().toEqualTypeOf<string>()

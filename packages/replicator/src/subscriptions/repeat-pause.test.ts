@@ -8,14 +8,17 @@ it.each([
   ['vvovv', [0, 1, 0, 0, 1]],
   ['v___', [0, 0, 0, 0]],
   ['vvv_v', [0, 1, 4, 0, 1]],
-])('after the restarts %s, pauses for %j seconds', (restarts, expected) => {
-  const pause = new RepeatPause()
-  let now = 0
-  const pauses = restarts.split('').map((cause) => {
-    const pauseMs = pause.restarted(cause !== 'o', (now += cause === '_' ? 2_000 : 10))
-    now += pauseMs
-    return pauseMs / 1_000
-  })
+])(
+  'RepeatPause backs off only while a subscriber keeps failing on the same value: restarts %s give pauses of %j seconds',
+  (restarts, expected) => {
+    const pause = new RepeatPause()
+    let now = 0
+    const pauses = restarts.split('').map((cause) => {
+      const pauseMs = pause.restarted(cause !== 'o', (now += cause === '_' ? 2_000 : 10))
+      now += pauseMs
+      return pauseMs / 1_000
+    })
 
-  expect(pauses).toEqual(expected)
-})
+    expect(pauses).toEqual(expected)
+  },
+)

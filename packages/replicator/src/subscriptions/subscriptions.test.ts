@@ -26,7 +26,7 @@ function fixture() {
   return { subscriptions, errors, change }
 }
 
-it('tells of a key once per turn, with everything that changed in it', () => {
+it('Subscriptions notifies a subscriber once per flush, with all entries of the key that changed', () => {
   const { subscriptions } = fixture()
   const clock = new HybridClock('A', { wallMs: () => 1_000_000 })
   const prices = LWWMap.create<string, number>(clock)
@@ -45,7 +45,7 @@ it('tells of a key once per turn, with everything that changed in it', () => {
   expect([...(hear.mock.calls[0]?.[0].changed ?? [])]).toEqual(['pear', 'apple', 'plum'])
 })
 
-it('finds all prefixes of a name, of whatever length', () => {
+it('Subscriptions notifies the subscribers of every prefix of a key name, including the empty prefix', () => {
   const { subscriptions, change } = fixture()
   const heard: string[] = []
   for (const prefix of ['', 's', 'site-1', 'site-1|', 'site-2', 'site-1|slot|bucket-70']) {
@@ -62,7 +62,7 @@ it('finds all prefixes of a name, of whatever length', () => {
   ])
 })
 
-it('tells those who have left nothing more', () => {
+it('Subscriptions does not notify a key or prefix subscriber that has unsubscribed', () => {
   const { subscriptions, change } = fixture()
   const hear = vi.fn<Hear>()
   const ends = [subscriptions.subscribe('k', hear), subscriptions.subscribePrefix('k', hear)]
@@ -74,7 +74,7 @@ it('tells those who have left nothing more', () => {
   expect(hear).not.toHaveBeenCalled()
 })
 
-it('keeps a prefix while another listener wants it', () => {
+it('Subscriptions keeps notifying a prefix subscriber after another subscriber of that prefix unsubscribes twice', () => {
   const { subscriptions, change } = fixture()
   const hear = vi.fn<Hear>()
   const end = subscriptions.subscribePrefix('k', () => {})
@@ -87,7 +87,7 @@ it('keeps a prefix while another listener wants it', () => {
   expect(hear).toHaveBeenCalledOnce()
 })
 
-it('keeps the failure of one listener from the others', () => {
+it('Subscriptions reports the error of a subscriber that throws, and still notifies the other subscribers', () => {
   const { subscriptions, errors, change } = fixture()
   const hear = vi.fn<Hear>()
   const failure = new Error('listener failed')
@@ -102,7 +102,7 @@ it('keeps the failure of one listener from the others', () => {
   expect(errors).toEqual([failure])
 })
 
-it('names nothing as changed in a key that was deleted', () => {
+it('heardOf lists no changed entries for a deleted key', () => {
   const entry = counter('k')
   count(entry)
   entry.delete(0)
