@@ -51,7 +51,7 @@ async function start<M>(
   return { cluster, clock: cluster.clock, a, b, near, far, logged, [Symbol.asyncDispose]: dispose }
 }
 
-describe('a backlog longer than handOffTimeoutMs', () => {
+describe('an entity backlog that takes longer than handOffTimeoutMs', () => {
   const worker = (done: number[]) => (sleep: (ms: number) => Promise<void>) =>
     Behaviors.receive<number>(async (n) => {
       await sleep(100)
@@ -60,7 +60,7 @@ describe('a backlog longer than handOffTimeoutMs', () => {
     })
 
   it.each(['idle check', 'entitiesMax', 'handoff', 'leave'])(
-    'survives: %s',
+    'is processed completely and in order when the entity is stopped by: %s',
     { tags: 'long' },
     async (cause) => {
       const done: number[] = []
@@ -82,7 +82,7 @@ describe('a backlog longer than handOffTimeoutMs', () => {
   )
 
   it.each([{}, { stopMessage: { n: -1 } }, { rememberEntities: true }])(
-    'moves to the new owner, ahead of buffered messages (%j)',
+    'moves to the new owner when the node leaves, ahead of messages buffered later (%j)',
     { tags: 'long' },
     async (options) => {
       type Job = { n: number; raw?: string; replyTo?: ActorRef<string> }
@@ -117,7 +117,7 @@ describe('a backlog longer than handOffTimeoutMs', () => {
   )
 
   it.each(['last node', 'whole cluster'])(
-    'is worked off at the shutdown of the %s',
+    'is processed completely during the shutdown of the %s',
     { tags: 'long' },
     async (what) => {
       const done: number[] = []
@@ -130,28 +130,32 @@ describe('a backlog longer than handOffTimeoutMs', () => {
     },
   )
 
-  it('reaches the entities of another type on the last node', { tags: 'long' }, async () => {
-    const done: number[] = []
-    await using pair = await start<number>((sleep) =>
-      Behaviors.receive(async (n) => {
-        await sleep(100)
-        audit.entityRef(`entry-${n}`).tell(n)
-        return Behaviors.same
-      }),
-    )
-    await pair.cluster.run(pair.b.stop())
-    const audit = ClusterSharding.get(pair.a.system).start(
-      EntityType.create<number>('audit', () => worker(done)((ms) => pair.clock.advance(ms))),
-    )
-    await pair.clock.until(() => audit.isReady)
-    for (const n of range(60)) pair.near.entityRef('x').tell(n)
-    await pair.cluster.run(pair.a.stop())
+  it(
+    'can still send its results to entities of another type while the last node shuts down',
+    { tags: 'long' },
+    async () => {
+      const done: number[] = []
+      await using pair = await start<number>((sleep) =>
+        Behaviors.receive(async (n) => {
+          await sleep(100)
+          audit.entityRef(`entry-${n}`).tell(n)
+          return Behaviors.same
+        }),
+      )
+      await pair.cluster.run(pair.b.stop())
+      const audit = ClusterSharding.get(pair.a.system).start(
+        EntityType.create<number>('audit', () => worker(done)((ms) => pair.clock.advance(ms))),
+      )
+      await pair.clock.until(() => audit.isReady)
+      for (const n of range(60)) pair.near.entityRef('x').tell(n)
+      await pair.cluster.run(pair.a.stop())
 
-    expect(done).toEqual(range(60))
-  })
+      expect(done).toEqual(range(60))
+    },
+  )
 
   it(
-    'is counted and logged, and its asks fail, if the last node runs out of time',
+    "is counted as dropped and logged, and its asks fail, if the last node's shutdown times out",
     { tags: 'long' },
     async () => {
       await using pair = await start<object>((sleep) =>
@@ -180,7 +184,7 @@ describe('a backlog longer than handOffTimeoutMs', () => {
     [1, 1],
     [2, 2],
   ])(
-    'is worked off by a singleton (%i nodes, %i stop)',
+    'is also processed completely by a cluster singleton at shutdown (%i nodes, %i stop)',
     { tags: 'long' },
     async (nodes, stopping) => {
       const done: number[] = []
@@ -200,7 +204,7 @@ describe('a backlog longer than handOffTimeoutMs', () => {
 })
 
 it.each([false, true])(
-  'commands stashed by a persistent entity move with it (pipelining: %s)',
+  'commands stashed by a persistent entity move with it to the new owner (pipelining: %s)',
   async (pipelining) => {
     const store = memoryStore()
     let stored: readonly number[] = []
@@ -228,103 +232,110 @@ it.each([false, true])(
 
 const ONE = { settings: { entitiesMax: 1, passivateFirst: 'LeastRecentlyUsed' } } as const
 
-describe.each(['leave', 'eviction'])('after %s, the next incarnation gets', (cause) => {
-  const displace = <M>(pair: Awaited<ReturnType<typeof start<M>>>) =>
-    pair.cluster.run(
-      cause === 'leave' ? pair.a.stop() : pair.near.entityRef('y').start({ timeoutMs: 1_000 }),
+describe.each(['leave', 'eviction'])(
+  'the next incarnation of an entity after a stop caused by %s',
+  (cause) => {
+    const displace = <M>(pair: Awaited<ReturnType<typeof start<M>>>) =>
+      pair.cluster.run(
+        cause === 'leave' ? pair.a.stop() : pair.near.entityRef('y').start({ timeoutMs: 1_000 }),
+      )
+
+    it.each([false, true])(
+      'receives the stashed messages of the previous incarnation, in order (stopped by force: %s)',
+      { tags: 'long' },
+      async (hangs) => {
+        const done: number[] = []
+        let starts = 0
+        await using pair = await start<number>(
+          () =>
+            Behaviors.setup((context) => {
+              const isFirst = starts++ === 0
+              if (isFirst && hangs)
+                context.pipeToSelf(
+                  new Promise(() => {}),
+                  () => -1,
+                  () => -1,
+                )
+              return Behaviors.receive((n) => {
+                if (isFirst) context.stash(10).stash(n)
+                else done.push(n)
+                return Behaviors.same
+              })
+            }),
+          ONE,
+        )
+        for (const n of range(3)) pair.near.entityRef('x').tell(n)
+        await displace(pair)
+        pair.far.entityRef('x').tell(3)
+        await pair.clock.advance('10s')
+
+        expect(done).toEqual(range(4))
+      },
     )
 
-  it.each([false, true])('the stash (stopped by force: %s)', { tags: 'long' }, async (hangs) => {
-    const done: number[] = []
-    let starts = 0
-    await using pair = await start<number>(
-      () =>
-        Behaviors.setup((context) => {
-          const isFirst = starts++ === 0
-          if (isFirst && hangs)
-            context.pipeToSelf(
-              new Promise(() => {}),
-              () => -1,
-              () => -1,
-            )
-          return Behaviors.receive((n) => {
-            if (isFirst) context.stash(10).stash(n)
-            else done.push(n)
-            return Behaviors.same
-          })
-        }),
-      ONE,
+    it.each([{}, { stopMessage: 'Stop' }])(
+      'receives a pending timer of the previous incarnation once and on time (%j)',
+      { tags: 'long' },
+      async (options) => {
+        const fired: number[] = []
+        await using pair = await start<string>(
+          () =>
+            Behaviors.receive((message, { timers }) => {
+              if (message === 'Place') timers.startSingleTimer('expire', 'Expire', 20_000)
+              if (message === 'Expire')
+                fired.push(Math.round((pair.cluster.world.now - placedAt) / 100))
+              return message === 'Stop' ? Behaviors.stopped : Behaviors.same
+            }),
+          { ...ONE, ...options },
+        )
+        const placedAt: number = pair.cluster.world.now
+        pair.near.entityRef('x').tell('Place')
+        await pair.clock.advance('5s')
+        await displace(pair)
+        await pair.clock.advance('40s')
+
+        expect(fired).toEqual([200])
+      },
     )
-    for (const n of range(3)) pair.near.entityRef('x').tell(n)
-    await displace(pair)
-    pair.far.entityRef('x').tell(3)
-    await pair.clock.advance('10s')
 
-    expect(done).toEqual(range(4))
-  })
+    it.each(['same key', 'same message', 'after loading'])(
+      'gets no duplicate of a pending timer that it starts again itself: %s',
+      { tags: 'long' },
+      async (how) => {
+        const fired: string[] = []
+        let starts = 0
+        await using pair = await start<string>(
+          (sleep, id) =>
+            Behaviors.setup((context) => {
+              if (id !== 'x') return Behaviors.empty
+              const n = ++starts
+              const arm = () =>
+                context.timers.startSingleTimer(
+                  how === 'same message' ? `t${n}` : 't',
+                  how === 'same message' ? 'Due' : `Due ${n}`,
+                  10_000,
+                )
+              if (how === 'after loading') context.pipeToSelf(sleep(300), () => 'Loaded', String)
+              else arm()
+              return Behaviors.receive((message) => {
+                if (message === 'Loaded') arm()
+                else fired.push(message)
+                return Behaviors.same
+              })
+            }),
+          ONE,
+        )
+        await displace(pair)
+        await pair.clock.advance('40s')
 
-  it.each([{}, { stopMessage: 'Stop' }])(
-    'a pending timer, once and on time (%j)',
-    { tags: 'long' },
-    async (options) => {
-      const fired: number[] = []
-      await using pair = await start<string>(
-        () =>
-          Behaviors.receive((message, { timers }) => {
-            if (message === 'Place') timers.startSingleTimer('expire', 'Expire', 20_000)
-            if (message === 'Expire')
-              fired.push(Math.round((pair.cluster.world.now - placedAt) / 100))
-            return message === 'Stop' ? Behaviors.stopped : Behaviors.same
-          }),
-        { ...ONE, ...options },
-      )
-      const placedAt: number = pair.cluster.world.now
-      pair.near.entityRef('x').tell('Place')
-      await pair.clock.advance('5s')
-      await displace(pair)
-      await pair.clock.advance('40s')
-
-      expect(fired).toEqual([200])
-    },
-  )
-
-  it.each(['same key', 'same message', 'after loading'])(
-    'no duplicate of a timer that it starts itself: %s',
-    { tags: 'long' },
-    async (how) => {
-      const fired: string[] = []
-      let starts = 0
-      await using pair = await start<string>(
-        (sleep, id) =>
-          Behaviors.setup((context) => {
-            if (id !== 'x') return Behaviors.empty
-            const n = ++starts
-            const arm = () =>
-              context.timers.startSingleTimer(
-                how === 'same message' ? `t${n}` : 't',
-                how === 'same message' ? 'Due' : `Due ${n}`,
-                10_000,
-              )
-            if (how === 'after loading') context.pipeToSelf(sleep(300), () => 'Loaded', String)
-            else arm()
-            return Behaviors.receive((message) => {
-              if (message === 'Loaded') arm()
-              else fired.push(message)
-              return Behaviors.same
-            })
-          }),
-        ONE,
-      )
-      await displace(pair)
-      await pair.clock.advance('40s')
-
-      expect(fired).toEqual([how === 'same message' ? 'Due' : 'Due 2'])
-    },
-  )
-})
+        expect(fired).toEqual([how === 'same message' ? 'Due' : 'Due 2'])
+      },
+    )
+  },
+)
 
 it.each(['TinyLfu', 'LeastRecentlyUsed', 'MostRecentlyUsed', 'LeastFrequentlyUsed'] as const)(
-  '%s evicts entities without pending work first',
+  'the passivation strategy %s evicts idle entities before an entity with a pending timer',
   async (passivateFirst) => {
     const stopped: string[] = []
     await using pair = await start<string>(
@@ -346,7 +357,7 @@ it.each(['TinyLfu', 'LeastRecentlyUsed', 'MostRecentlyUsed', 'LeastFrequentlyUse
   },
 )
 
-it('passivate() waits for a piped result', async () => {
+it('passivate() lets the entity receive a pending pipeToSelf result before it stops', async () => {
   const got: string[] = []
   await using pair = await start<string>((sleep, _id, _node, passivate) =>
     Behaviors.receive((message, context) => {
@@ -363,7 +374,7 @@ it('passivate() waits for a piped result', async () => {
 })
 
 it.each(['near', 'far'] as const)(
-  'a handoff under load serves asks that return through a service (%s)',
+  'a handoff under load serves asks that an entity makes indirectly through an external service (%s node)',
   { tags: 'long' },
   async (side) => {
     type Request = { type: string; replyTo: ActorRef<string> }
@@ -397,7 +408,7 @@ it.each(['near', 'far'] as const)(
   },
 )
 
-it('a leaving node waits for piped results and the messages stashed behind them', async () => {
+it("a leaving node waits for an entity's pipeToSelf results and the messages stashed until they arrive", async () => {
   const done: number[] = []
   await using pair = await start<number | 'Saved'>((sleep) =>
     Behaviors.setup((context) => {
@@ -431,7 +442,7 @@ it('a leaving node waits for piped results and the messages stashed behind them'
 })
 
 it.each([false, true])(
-  'a handoff serves awaited asks (remembered: %s)',
+  'a handoff serves the asks that a stopping entity awaits from its own shard (rememberEntities: %s)',
   async (rememberEntities) => {
     type Request = { readonly replyTo: ActorRef<string> }
     const ask = (from: 'near' | 'far', id: string): Promise<string> =>
@@ -454,7 +465,7 @@ it.each([false, true])(
   },
 )
 
-describe('a pending single timer', () => {
+describe("an entity's pending single timer", () => {
   const order = (fired: string[]) => () =>
     Behaviors.receive<string>((message, { timers }) => {
       if (message === 'Place') timers.startSingleTimer('expire', 'Expire', 10_000)
@@ -477,7 +488,7 @@ describe('a pending single timer', () => {
     ['new keys', {}],
     ['one key', ONE.settings],
   ])(
-    'does not keep entities alive that start it again and again (%s, %j)',
+    'does not prevent idle passivation if the entity keeps restarting it (%s, %j)',
     { tags: 'long' },
     async (keys, settings) => {
       let ticks = 0
@@ -511,11 +522,11 @@ describe('a pending single timer', () => {
   })
 })
 
-describe('a buffer larger than the link queue arrives complete and in order', () => {
+describe("buffered messages that exceed the connection's send queue", () => {
   type Reading = { readonly n: number; readonly raw?: string }
   const raw = 'x'.repeat(20_000)
 
-  it('from a region that is leaving', { tags: 'long' }, async () => {
+  it('arrive completely and in order from a region that is leaving', { tags: 'long' }, async () => {
     const got: number[] = []
     await using pair = await start<Reading>((sleep) =>
       Behaviors.receive(({ n }) => {
@@ -537,7 +548,7 @@ describe('a buffer larger than the link queue arrives complete and in order', ()
     expect(got).toEqual(range(501))
   })
 
-  it('from a singleton proxy', { tags: 'long' }, async () => {
+  it('arrive completely and in order from a singleton proxy', { tags: 'long' }, async () => {
     const got: number[] = []
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
@@ -558,37 +569,41 @@ describe('a buffer larger than the link queue arrives complete and in order', ()
   })
 })
 
-describe('an entity that moves with a long backlog', () => {
+describe('an entity that moves to another node with a long backlog', () => {
   it.each([
     ['tell', 'Tick'],
     ['tell', { type: 'Tick' }],
     ['pipe', { type: 'Tick' }],
-  ])('does not pass on what it sent itself (%s %j)', { tags: 'long' }, async (how, tick) => {
-    const done: number[] = []
-    const ticks: string[] = []
-    await using pair = await start<unknown>((sleep, _, { name }) =>
-      Behaviors.setup((context) => {
-        if (how === 'tell') void sleep(500).then(() => context.self.tell(tick))
-        else context.pipeToSelf(sleep(500), () => tick, String)
-        return Behaviors.receive(async (message) => {
-          if (typeof message === 'number') await sleep(100).then(() => done.push(message))
-          else if (how === 'pipe' && name === 'a') context.stash(1).stash(message)
-          else ticks.push(name)
-          return Behaviors.same
-        })
-      }),
-    )
-    for (const n of range(100)) pair.near.entityRef('x').tell(n)
-    await pair.clock.advance('1s')
-    await pair.cluster.run(pair.a.stop())
-    await pair.clock.advance('10s')
+  ])(
+    'does not forward the messages that it sent to itself (%s %j)',
+    { tags: 'long' },
+    async (how, tick) => {
+      const done: number[] = []
+      const ticks: string[] = []
+      await using pair = await start<unknown>((sleep, _, { name }) =>
+        Behaviors.setup((context) => {
+          if (how === 'tell') void sleep(500).then(() => context.self.tell(tick))
+          else context.pipeToSelf(sleep(500), () => tick, String)
+          return Behaviors.receive(async (message) => {
+            if (typeof message === 'number') await sleep(100).then(() => done.push(message))
+            else if (how === 'pipe' && name === 'a') context.stash(1).stash(message)
+            else ticks.push(name)
+            return Behaviors.same
+          })
+        }),
+      )
+      for (const n of range(100)) pair.near.entityRef('x').tell(n)
+      await pair.clock.advance('1s')
+      await pair.cluster.run(pair.a.stop())
+      await pair.clock.advance('10s')
 
-    expect(done).toEqual(range(100))
-    expect(ticks).toEqual(how === 'tell' ? ['a', 'b'] : ['b'])
-  })
+      expect(done).toEqual(range(100))
+      expect(ticks).toEqual(how === 'tell' ? ['a', 'b'] : ['b'])
+    },
+  )
 
   it.each([false, true])(
-    'has its timers before the backlog (remembered: %s)',
+    'gets its timers back before the backlog runs, so a queued message can cancel one (rememberEntities: %s)',
     { tags: 'long' },
     async (rememberEntities) => {
       const fired: string[] = []
@@ -615,7 +630,7 @@ describe('an entity that moves with a long backlog', () => {
   )
 
   it.each([false, true])(
-    'gets each reliable delivery once (stashed: %s)',
+    'processes each reliably delivered message once and in order (stashed: %s)',
     { tags: 'long' },
     async (stashes) => {
       const done: number[] = []
@@ -648,7 +663,7 @@ describe('an entity that moves with a long backlog', () => {
 })
 
 it.each(['deadline', 'another key'])(
-  'a timer started in onRecovered replaces the moved one (%s)',
+  'a timer started in onRecovered replaces the timer that moved with the entity (timer key: %s)',
   async (key) => {
     const store = memoryStore()
     const fired: string[] = []
@@ -675,24 +690,27 @@ it.each(['deadline', 'another key'])(
   },
 )
 
-it.each(['tell', 'timer'])('an endless loop does not hold up the last node (%s)', async (how) => {
-  await using pair = await start<string>((sleep) =>
-    Behaviors.receive(async (_, { self, timers }) => {
-      if (how === 'tell') self.tell('Poll')
-      else timers.startSingleTimer('poll', 'Poll', 50)
-      await sleep(100)
-      return Behaviors.same
-    }),
-  )
-  await pair.cluster.run(pair.b.stop())
-  pair.near.entityRef('x').tell('Poll')
-  const before = pair.cluster.world.now
-  await pair.cluster.run(pair.a.stop())
+it.each(['tell', 'timer'])(
+  'an entity that keeps sending to itself does not delay the shutdown of the last node (%s)',
+  async (how) => {
+    await using pair = await start<string>((sleep) =>
+      Behaviors.receive(async (_, { self, timers }) => {
+        if (how === 'tell') self.tell('Poll')
+        else timers.startSingleTimer('poll', 'Poll', 50)
+        await sleep(100)
+        return Behaviors.same
+      }),
+    )
+    await pair.cluster.run(pair.b.stop())
+    pair.near.entityRef('x').tell('Poll')
+    const before = pair.cluster.world.now
+    await pair.cluster.run(pair.a.stop())
 
-  expect(pair.cluster.world.now - before).toBeLessThan(2_500)
-})
+    expect(pair.cluster.world.now - before).toBeLessThan(2_500)
+  },
+)
 
-it('a singleton that exceeds stopTimeoutMs fails the running ask with the cause, and passes on the next', async () => {
+it('a singleton that exceeds stopTimeoutMs fails the running ask as stopped by force, and its successor serves the next ask', async () => {
   await using cluster = await TestCluster.start({ nodes: 2, settings: localClusterSettings() })
   let requests = 0
   const behavior = () =>
@@ -716,7 +734,7 @@ it('a singleton that exceeds stopTimeoutMs fails the running ask with the cause,
   ])
 })
 
-it('askAgain retries a request whose handler a leave has abandoned', async () => {
+it("askAgain retries on the new owner when a leaving node abandons the request's handler", async () => {
   await using pair = await start<{ replyTo: ActorRef<string> }>((sleep, _, { name }) =>
     Behaviors.receive(async ({ replyTo }) => {
       if (name === 'a') await sleep(12_000)
@@ -734,7 +752,7 @@ it('askAgain retries a request whose handler a leave has abandoned', async () =>
 })
 
 it.each(['leave', 'handoff'])(
-  'a stash larger than mailboxCapacity survives a %s',
+  "an entity's stash that is larger than mailboxCapacity survives a %s",
   { tags: 'long' },
   async (cause) => {
     const done: number[] = []
@@ -767,7 +785,7 @@ it.each(['leave', 'handoff'])(
   },
 )
 
-it('the last node does not wait for an owner of a message sent while it stops (pekko #3552)', async () => {
+it('the last node drops a message sent during its shutdown instead of waiting for a shard owner (pekko #3552)', async () => {
   let notify = () => {}
   await using pair = await start<string>(
     (sleep) =>
@@ -791,29 +809,32 @@ it.each([
   ['for a slow result while no message waits', 3_000, false, ['Saved at 3000']],
   ['for a quick result before its successor starts', 900, true, ['Saved at 900', 'Next at 900']],
   ['only a second for a result while a message waits', 3_000, true, ['Next at 1000']],
-])('an entity that passivates itself waits %s', async (_, saveMs, hasNext, expected) => {
-  const got: string[] = []
-  let startedAt = 0
-  await using pair = await start<string>((sleep, _id, { system }, passivate) =>
-    Behaviors.receive((message, context) => {
-      const now = system.platform.clock.monotonicMs()
-      if (message === 'Save') {
-        startedAt = now
-        context.pipeToSelf(sleep(saveMs), () => 'Saved', String)
-        passivate()
-      } else got.push(`${message} at ${Math.round((now - startedAt) / 100) * 100}`)
-      return Behaviors.same
-    }),
-  )
-  pair.near.entityRef('x').tell('Save')
-  await pair.clock.advance(100)
-  if (hasNext) pair.near.entityRef('x').tell('Next')
-  await pair.clock.advance('4s')
+])(
+  'an entity that passivates itself with a pipeToSelf pending waits %s',
+  async (_, saveMs, hasNext, expected) => {
+    const got: string[] = []
+    let startedAt = 0
+    await using pair = await start<string>((sleep, _id, { system }, passivate) =>
+      Behaviors.receive((message, context) => {
+        const now = system.platform.clock.monotonicMs()
+        if (message === 'Save') {
+          startedAt = now
+          context.pipeToSelf(sleep(saveMs), () => 'Saved', String)
+          passivate()
+        } else got.push(`${message} at ${Math.round((now - startedAt) / 100) * 100}`)
+        return Behaviors.same
+      }),
+    )
+    pair.near.entityRef('x').tell('Save')
+    await pair.clock.advance(100)
+    if (hasNext) pair.near.entityRef('x').tell('Next')
+    await pair.clock.advance('4s')
 
-  expect(got).toEqual(expected)
-})
+    expect(got).toEqual(expected)
+  },
+)
 
-it('a region whose node has left starts no remembered entity when a backlog ends', async () => {
+it('a region whose node has left does not restart a remembered entity when a late Drained message arrives', async () => {
   let starts = 0
   await using pair = await start(() => (starts++, Behaviors.ignore), { rememberEntities: true })
   const { systemGuardian } = pair.a.system as unknown as SystemCore

@@ -12,8 +12,8 @@ const ids = Array.from({ length: 30 }, (_, i) => `account-${i}`)
 const settings = { shards: 30, rebalanceMs: 1_000, movesShareMax: 1, movesMax: 30 }
 
 /** ClusterShardingRolePartitioningSpec, ExternalShardAllocationSpec, ClusterShardingCustomShardAllocationSpec */
-describe('where shards live', { timeout: 60_000 }, () => {
-  it('is the same for equal ids of all types that hash consistently', async () => {
+describe('shard allocation strategies', { timeout: 60_000 }, () => {
+  it('consistentHashing places an entity id on the same node in two separate clusters', async () => {
     await using orders = await ShardedCluster.start({ settings, allocation: consistentHashing })
     await using customers = await ShardedCluster.start({ settings, allocation: consistentHashing })
 
@@ -24,7 +24,7 @@ describe('where shards live', { timeout: 60_000 }, () => {
     expect(Object.values(orders.hosted).every((count) => count > 0)).toBe(true)
   })
 
-  it('is what somebody has written down, and shards follow when that changes', async () => {
+  it('externalAllocation places shards at the addresses in shardLocations, and moves them when those change', async () => {
     await using sharded = await ShardedCluster.start({ settings, allocation: externalAllocation })
     const { cluster } = sharded
     const putAll = (address: string) =>
@@ -49,7 +49,7 @@ describe('where shards live', { timeout: 60_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('may take its time to be found out, but not for ever', async () => {
+  it('asyncAllocation uses the result of allocate, and falls back to another node if it throws or times out', async () => {
     const asked: number[] = []
     const allocation = asyncAllocation({
       timeoutMs: 500,
@@ -76,8 +76,8 @@ describe('where shards live', { timeout: 60_000 }, () => {
 })
 
 /** RollingUpdateShardAllocationSpec */
-describe('during a rolling update', { timeout: 60_000 }, () => {
-  it('shards of a leaving node go to the newest version, and others stay until all have it', async () => {
+describe('shard allocation during a rolling update', { timeout: 60_000 }, () => {
+  it("sends a leaving node's shards to the newest appVersion, and does not rebalance while versions differ", async () => {
     const versions: Record<string, string> = { a: '1.0.0', b: '1.0.0', c: '1.0.0' }
     await using sharded = await ShardedCluster.start({
       settings,

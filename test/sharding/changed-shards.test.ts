@@ -69,7 +69,7 @@ async function feeds(seed = 1, nodes = 3) {
 }
 
 it.each([1, 2, 3, 4, 5, 6])(
-  'each entity runs once after shardBy or spread has changed, through a crash (seed %d)',
+  'each remembered entity runs exactly once after shardBy or spread changes and a node crashes (seed %d)',
   async (seed) => {
     await using f = await feeds(seed)
     const { t } = f
@@ -87,7 +87,7 @@ it.each([1, 2, 3, 4, 5, 6])(
   },
 )
 
-it('an entity that two shards have stored runs once, and stays forgotten', async () => {
+it('a remembered entity stored under two shards runs once, and is not restarted after it has passivated itself', async () => {
   await using f = await feeds()
   const key = ORSetKey.create<string>('shard-feed|8|3')
   const { data } = f.t.nodes[0]
@@ -105,13 +105,13 @@ it('an entity that two shards have stored runs once, and stays forgotten', async
   expect(f.t.nodes[0].data.read(key)?.size).toBeLessThanOrEqual(own)
 })
 
-it('a rolling deploy that changes shardBy ends with each entity once', async () => {
+it('each remembered entity runs exactly once after a rolling deploy that changes shardBy', async () => {
   await using f = await feeds()
   await f.t.deploy(f.release(byCustomer))
   expect(await f.settled()).toEqual(IDS)
 })
 
-it('a shardBy that throws at the load loses no entity', async () => {
+it('no remembered entity is lost when shardBy throws while the entities are loaded', async () => {
   await using f = await feeds()
   await f.restartWith({
     shardBy: (): string => {
@@ -123,18 +123,21 @@ it('a shardBy that throws at the load loses no entity', async () => {
   expect(await f.settled()).toEqual(IDS)
 })
 
-it.each([2, 14])('startsPerSecond: %d is the rate of starts', async (startsPerSecond) => {
-  await using f = await feeds(1, 1)
-  await f.restartWith({}, { startsPerSecond })
-  expect(await f.settled()).toEqual(IDS)
-  const times = [...f.instances].map(({ at }) => at)
-  expect(times.filter((at) => at > times.at(-1)! - 1_050 && at < times.at(-1)! - 50)).toHaveLength(
-    startsPerSecond,
-  )
-})
+it.each([2, 14])(
+  'remembered entities restart at the rate set by startsPerSecond: %d',
+  async (startsPerSecond) => {
+    await using f = await feeds(1, 1)
+    await f.restartWith({}, { startsPerSecond })
+    expect(await f.settled()).toEqual(IDS)
+    const times = [...f.instances].map(({ at }) => at)
+    expect(
+      times.filter((at) => at > times.at(-1)! - 1_050 && at < times.at(-1)! - 50),
+    ).toHaveLength(startsPerSecond)
+  },
+)
 
 it.each([0, 1_500, 4_000])(
-  'rescale starts the new workers after old ones that take %d ms to stop',
+  'ShardedDaemonProcess.rescale replaces the old workers even if they take %d ms to stop',
   async (stopMs) => {
     const running = new Set<string>()
     let readers!: ShardedDaemonProcess

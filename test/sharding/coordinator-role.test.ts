@@ -9,37 +9,42 @@ const options: ShardedClusterOptions = {
   coordinatorRole: 'boss',
 }
 
-describe('nodes that only decide (ClusterShardingCoordinatorRoleSpec)', { timeout: 30_000 }, () => {
-  it.each([false, true])(
-    'coordinate, and host nothing; entities are remembered: %s',
-    async (rememberEntities) => {
-      await using sharded = await ShardedCluster.start({ ...options, rememberEntities })
+describe(
+  'nodes with only the coordinatorRole (ClusterShardingCoordinatorRoleSpec)',
+  { timeout: 30_000 },
+  () => {
+    it.each([false, true])(
+      'run the coordinator and host no shards (rememberEntities: %s)',
+      async (rememberEntities) => {
+        await using sharded = await ShardedCluster.start({ ...options, rememberEntities })
 
-      for (const id of ids) {
-        expect((await sharded.where('boss-1', id)).node).toMatch(/^worker/)
-      }
+        for (const id of ids) {
+          expect((await sharded.where('boss-1', id)).node).toMatch(/^worker/)
+        }
 
-      for (const name of ['boss-1', 'worker-2']) {
-        expect(sharded.on(name).state.coordinator?.address).toMatch(/^boss-/)
-      }
-      expect(sharded.hosted).toMatchObject({ 'boss-1': 0, 'boss-2': 0 })
-    },
-  )
+        for (const name of ['boss-1', 'worker-2']) {
+          expect(sharded.on(name).state.coordinator?.address).toMatch(/^boss-/)
+        }
+        expect(sharded.hosted).toMatchObject({ 'boss-1': 0, 'boss-2': 0 })
+      },
+    )
 
-  it('hand over to each other when they leave, and do not hold up the nodes that host', async () => {
-    await using sharded = await ShardedCluster.start(options)
-    for (const id of ids) await sharded.where('worker-1', id)
-    const address = sharded.on('worker-1').state.coordinator?.address ?? ''
-    const first = address.slice(0, address.indexOf(':'))
-    const startedAt = sharded.cluster.world.now
+    it('hand the coordinator over when one leaves, without delaying the leave of a hosting node', async () => {
+      await using sharded = await ShardedCluster.start(options)
+      for (const id of ids) await sharded.where('worker-1', id)
+      const address = sharded.on('worker-1').state.coordinator?.address ?? ''
+      const first = address.slice(0, address.indexOf(':'))
+      const startedAt = sharded.cluster.world.now
 
-    await sharded.node(first).stop()
-    await sharded.node('worker-2').stop()
+      await sharded.node(first).stop()
+      await sharded.node('worker-2').stop()
 
-    expect(sharded.cluster.world.now - startedAt).toBeLessThan(8_000)
-    for (const id of ids) expect((await sharded.where('worker-1', id, 1_000)).node).toBe('worker-1')
-    expect(sharded.on('worker-1').state.coordinator?.address).toMatch(/^boss-/)
-    expect(sharded.log.violations).toEqual([])
-    expect(sharded.drops).toEqual([])
-  })
-})
+      expect(sharded.cluster.world.now - startedAt).toBeLessThan(8_000)
+      for (const id of ids)
+        expect((await sharded.where('worker-1', id, 1_000)).node).toBe('worker-1')
+      expect(sharded.on('worker-1').state.coordinator?.address).toMatch(/^boss-/)
+      expect(sharded.log.violations).toEqual([])
+      expect(sharded.drops).toEqual([])
+    })
+  },
+)

@@ -72,7 +72,7 @@ const of = (count: number) => Array.from({ length: count }, (_, index) => `${ind
 
 /** ShardedDaemonProcessSpec */
 describe('the workers of a daemon process', { timeout: 60_000 }, () => {
-  it('all run, each once, as many on every node (actor-ts #951)', async () => {
+  it('each run once, and are spread evenly over the nodes (actor-ts #951)', async () => {
     await using daemons = new Daemons(6)
     await daemons.cluster.form()
     await daemons.until(of(6))
@@ -82,7 +82,7 @@ describe('the workers of a daemon process', { timeout: 60_000 }, () => {
     expect(daemons.log.violations).toEqual([])
   })
 
-  it('are as many on every node also when there are more of them than shards', async () => {
+  it('are spread evenly over the nodes even if there are more workers than shards', async () => {
     await using daemons = new Daemons(18, 12)
     await daemons.cluster.form()
     await daemons.until(of(18))
@@ -91,7 +91,7 @@ describe('the workers of a daemon process', { timeout: 60_000 }, () => {
     expect(daemons.perNode).toEqual([6, 6, 6])
   })
 
-  it('go on elsewhere when their node is gone, and start again when they have failed', async () => {
+  it('restart on other nodes after their node crashes, and are retried after a failed start', async () => {
     await using daemons = new Daemons(6)
     await daemons.cluster.form()
     await daemons.until(of(6))
@@ -105,7 +105,7 @@ describe('the workers of a daemon process', { timeout: 60_000 }, () => {
     expect(daemons.log.violations).toEqual([])
   })
 
-  it('are replaced by others when their number changes, and two divisions of the work never run at once', async () => {
+  it('are replaced on rescale, and the new workers start only after all old workers have stopped', async () => {
     await using daemons = new Daemons(4)
     const { cluster, log } = daemons
     await cluster.form()

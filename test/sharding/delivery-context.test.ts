@@ -16,7 +16,7 @@ const observer: Observer = {
 }
 
 it.each([false, true])(
-  'delivers a buffered message in the context of its sender (durable: %s)',
+  'ShardingProducerController delivers a buffered message in the async context of its sender (durable: %s)',
   async (isDurable) => {
     await using cluster = new TestCluster({ nodes: 1 })
     const [node] = cluster.nodes

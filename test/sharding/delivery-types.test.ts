@@ -18,8 +18,8 @@ function compiles(misuse: (...given: never[]) => unknown): void {
   expectTypeOf(misuse).toBeFunction()
 }
 
-describe('the compiler', () => {
-  it('knows from its deliveries what an entity takes, and what it understands besides', () => {
+describe('the types of reliable delivery to entities', () => {
+  it("infer an entity's delivered and plain message types from its consumer behavior", () => {
     const shop = ShardingConsumerController.create(
       Behaviors.receive((message: Delivery<Order | Refund> | Ask) => {
         if (message.type === 'Ask') message.replyTo.tell(1)
@@ -35,7 +35,7 @@ describe('the compiler', () => {
     >()
   })
 
-  it('lets nobody send what the entities do not take', () => {
+  it('reject a message that the entities do not accept, and a producer for entities without deliveries', () => {
     compiles((shops: Shards<Deliverable<Order | Refund> | Ask>) => {
       const controller = ShardingProducerController.create('p', shops)
       expectTypeOf(controller).toEqualTypeOf<Behavior<ShardingProducerCommand<Order | Refund>>>()

@@ -3,7 +3,7 @@ import { ClusterSharding, EntityType } from '@troupe/sharding'
 import { expect, it } from 'vitest'
 import { ShardedCluster } from './sharded-cluster.ts'
 
-it('an entity type added in a rolling deploy works before the oldest node has it', async () => {
+it('an entity type added in a rolling deploy works before the oldest node has started it', async () => {
   await using sharded = await ShardedCluster.start({ nodes: 4 })
   const { cluster } = sharded
   let starts = 0
@@ -23,7 +23,7 @@ it('an entity type added in a rolling deploy works before the oldest node has it
   expect(coordinators.size).toBe(1)
 })
 
-it('a cold start spreads the shards of the first node as soon as the others are up', async () => {
+it('after a cold start, shards are rebalanced evenly within 2 s of a third node joining', async () => {
   await using sharded = await ShardedCluster.start({ rememberEntities: true }, ['a', 'b'])
   const { clock } = sharded.cluster
   await clock.until(() => sharded.hosted['a'] === 50, '30s')

@@ -35,7 +35,7 @@ async function differences(common: StartOptions, onC: StartOptions): Promise<rea
 
 const lease = () => ({ acquire: async () => true, release: async () => true, check: () => true })
 
-describe('a node that starts an entity type with other options than the others', () => {
+describe('a node that starts an entity type with different options than its peers', () => {
   it.each([
     [{ rememberEntities: true }, {}, 'rememberEntities is "true" here and "false" there'],
     [{}, { lease }, 'lease is "false" here and "true" there'],
@@ -44,18 +44,21 @@ describe('a node that starts an entity type with other options than the others',
       { coordinatorRole: 'old' },
       'coordinatorRole is "host" here and "old" there',
     ],
-  ])('is named once by the one that coordinates: %j', async (common, onC, expected) => {
-    expect(await differences(common, onC)).toEqual([expected])
-  })
+  ])(
+    'is logged once by the coordinator, with the differing option: %j',
+    async (common, onC, expected) => {
+      expect(await differences(common, onC)).toEqual([expected])
+    },
+  )
 
-  it('is not named for what does not matter on one that only sends', async () => {
+  it('is not logged if it is only a proxy and the option matters only to hosts', async () => {
     expect(await differences({ role: 'host', rememberEntities: true }, { role: 'host' })).toEqual(
       [],
     )
   })
 })
 
-it('a node that puts entities into other shards is named by those that get messages from it', async () => {
+it('a node with a different shardBy is named in the log of the node that receives its messages', async () => {
   const logs = new CapturedLogs()
   const shards = new Map<string, Shards<string>>()
   await using cluster = await TestCluster.start({

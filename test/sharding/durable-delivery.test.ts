@@ -13,7 +13,7 @@ const order = (entityId: string, n: number) =>
   ({ type: 'Deliver', entityId, message: { n } }) as const
 
 describe('reliable delivery to entities with a durable queue', { timeout: 30_000 }, () => {
-  it('sends again what was not confirmed when its process died, with the same numbers', async () => {
+  it("resends unconfirmed messages with their original sequence numbers after the producer's node crashes", async () => {
     await using desks = await OrderDesks.start()
     const { ref } = desks.shop('a', 'shop', { durableQueue: queueOf(desks) })
     ref.tell(order('desk', 1))
@@ -52,7 +52,7 @@ describe('reliable delivery to entities with a durable queue', { timeout: 30_000
     expect(desks.node('a').system.deadLetters.counts.get('NotEncodable')).toBe(1)
   })
 
-  it('tells who wants to know when a message is stored, though its entity is silent', async () => {
+  it('replies to the sender once the message is stored, without waiting for the entity to confirm it', async () => {
     await using desks = await OrderDesks.start()
     const replies: StatusReply<number>[] = []
     const { system } = desks.node('a')
@@ -77,7 +77,7 @@ describe('reliable delivery to entities with a durable queue', { timeout: 30_000
     expect([replies, desks.of('desk')]).toEqual([[{ type: 'Success', value: 1 }], [1]])
   })
 
-  it('takes no queue of a producer for a single consumer that sends large messages in parts', async () => {
+  it('replies with an error if the queue contains a chunked message from a point-to-point producer', async () => {
     await using desks = await OrderDesks.start()
     const { system } = desks.node('a')
     const part = { type: 'Chunk', index: 0, isLast: true, bytes: new Uint8Array(1) } as const

@@ -38,8 +38,8 @@ async function cluster() {
   return Object.assign(running, { heard, type })
 }
 
-describe('a ref to an entity in a message to another node', { timeout: 30_000 }, () => {
-  it('arrives as one that reaches the same entity from there', async () => {
+describe('an EntityRef sent to another node', { timeout: 30_000 }, () => {
+  it('arrives as an equal EntityRef that reaches the same entity', async () => {
     await using world = await cluster()
     const [a, b] = world.nodes
     const introduced: EntityRef<Greet>[] = []
@@ -61,7 +61,7 @@ describe('a ref to an entity in a message to another node', { timeout: 30_000 },
     expect(world.heard).toEqual(['42: from b'])
   })
 
-  it('makes dead letters on a node that does not know its type, and costs nothing else', async () => {
+  it('still arrives on a node that has not started its type, where messages to it become dead letters', async () => {
     await using world = await cluster()
     const [a, , c] = world.nodes
     let count = 0
@@ -84,42 +84,46 @@ describe('a ref to an entity in a message to another node', { timeout: 30_000 },
   })
 })
 
-describe('a message to an entity that is lost between nodes', { timeout: 30_000 }, () => {
-  it('is reported as what it was, and for whom', async () => {
-    await using world = await cluster()
-    const [a, b] = world.nodes
-    const letters = new Set<string>()
-    const listener = {
-      isTerminated: false,
-      tell: ({ message, recipient, reason }: DeadLetter) =>
-        letters.add(`${recipient.path} ${JSON.stringify(message)} ${reason}`),
-    }
-    a.system.eventStream.subscribe(DeadLetterEvents, listener as unknown as ActorRef<DeadLetter>)
-    const greetAll = (text: string) => {
-      for (let id = 0; id < 20; id++) {
-        ClusterSharding.get(a.system).entityRef(world.type, `${id}`).tell({ type: 'Greet', text })
+describe(
+  "an entity message that is lost when the entity's node crashes",
+  { timeout: 30_000 },
+  () => {
+    it("is published as a dead letter with the original message and the entity's path", async () => {
+      await using world = await cluster()
+      const [a, b] = world.nodes
+      const letters = new Set<string>()
+      const listener = {
+        isTerminated: false,
+        tell: ({ message, recipient, reason }: DeadLetter) =>
+          letters.add(`${recipient.path} ${JSON.stringify(message)} ${reason}`),
       }
-    }
-    greetAll('first')
-    await world.clock.advance('5s')
-    expect(world.heard).toHaveLength(20)
+      a.system.eventStream.subscribe(DeadLetterEvents, listener as unknown as ActorRef<DeadLetter>)
+      const greetAll = (text: string) => {
+        for (let id = 0; id < 20; id++) {
+          ClusterSharding.get(a.system).entityRef(world.type, `${id}`).tell({ type: 'Greet', text })
+        }
+      }
+      greetAll('first')
+      await world.clock.advance('5s')
+      expect(world.heard).toHaveLength(20)
 
-    b.crash()
-    await world.clock.advance('500ms') // now its links are known to be broken, but not that it is gone
-    greetAll('second')
-    await world.clock.advance('60s')
+      b.crash()
+      await world.clock.advance('500ms') // now its links are known to be broken, but not that it is gone
+      greetAll('second')
+      await world.clock.advance('60s')
 
-    const lost = [...letters].filter((letter) => letter.includes('second'))
-    expect(lost.length).toBeGreaterThan(0)
-    expect(world.heard.length + lost.length).toBe(40)
-    for (const letter of lost) {
-      expect(letter).toMatch(/^entity:\/\/greeter\/\d+ \{"type":"Greet","text":"second"\} \w+$/)
-    }
-  })
-})
+      const lost = [...letters].filter((letter) => letter.includes('second'))
+      expect(lost.length).toBeGreaterThan(0)
+      expect(world.heard.length + lost.length).toBe(40)
+      for (const letter of lost) {
+        expect(letter).toMatch(/^entity:\/\/greeter\/\d+ \{"type":"Greet","text":"second"\} \w+$/)
+      }
+    })
+  },
+)
 
-describe('a question to an entity', { timeout: 30_000 }, () => {
-  it('ends when the system of the asker does, however often it was to be repeated', async () => {
+describe('an ask to an entity', { timeout: 30_000 }, () => {
+  it("fails with SYSTEM_TERMINATED when the caller's system terminates, even with retries left", async () => {
     await using world = await TestCluster.start({
       nodes: 2,
       start: ({ system }) => void ClusterSharding.get(system).start(Silent),
@@ -138,7 +142,7 @@ describe('a question to an entity', { timeout: 30_000 }, () => {
     expect(await codeOf(ask())).toBe('SYSTEM_TERMINATED')
   })
 
-  it('ends at once when it cannot travel to the node of the entity', async () => {
+  it('fails with NOT_SERIALIZABLE if the request cannot be serialized for a remote entity', async () => {
     await using world = await TestCluster.start({
       nodes: 2,
       start: ({ system }) => void ClusterSharding.get(system).start(Stuck),
@@ -156,7 +160,7 @@ describe('a question to an entity', { timeout: 30_000 }, () => {
     )
   })
 
-  it('ends at once when the entity fails at it, wherever it lives, and is not asked again', async () => {
+  it('fails without a retry when the local or remote entity throws while handling it', async () => {
     let failures = 0
     const fragile = EntityType.create<Question>('fragile', () =>
       Behaviors.receive(() => {
@@ -183,7 +187,7 @@ describe('a question to an entity', { timeout: 30_000 }, () => {
     expect(failures).toBe(ids.length)
   })
 
-  it('ends at once when the entity cannot start, wherever it lives, and may be asked again', async () => {
+  it('fails with NOT_DELIVERED when the local or remote entity cannot start, and askAgain retries it', async () => {
     let starts = 0
     const slowStarter = EntityType.create<Question>('starter', () =>
       Behaviors.setup(() => {
@@ -220,7 +224,7 @@ describe('a question to an entity', { timeout: 30_000 }, () => {
   it.each<[string, Duration]>([
     ['crashes', '100ms'],
     ['is removed without a word', '60s'],
-  ])('ends when the node that has the entity %s, within %s', async (fate, within) => {
+  ])("fails with OUTCOME_UNKNOWN when the entity's node %s, within %s", async (fate, within) => {
     await using world = await TestCluster.start({
       nodes: 3,
       start: ({ system }) => void ClusterSharding.get(system).start(Silent),
@@ -244,7 +248,7 @@ describe('a question to an entity', { timeout: 30_000 }, () => {
     expect(ended).toEqual(Array.from({ length: entities }, () => 'OUTCOME_UNKNOWN'))
   })
 
-  it('ends when the node of the entity is removed before it could be sent, and is asked again', async () => {
+  it('fails with OUTCOME_UNKNOWN once a node that crashed before the send is removed, and later asks succeed', async () => {
     const where = EntityType.create<Question>('where', ({ id }) =>
       Behaviors.receive(({ replyTo }) => {
         replyTo.tell(Number(id))
@@ -282,7 +286,7 @@ describe('a question to an entity', { timeout: 30_000 }, () => {
     expect(await askAll(60, 1_000)).toEqual(ids)
   })
 
-  it('ends at once when it cannot get to an entity, and says why', async () => {
+  it('fails with NOT_DELIVERED and the reason when the region cannot route it', async () => {
     await using world = await TestCluster.start({
       nodes: 3,
       start: ({ name, system }) => {
@@ -310,7 +314,7 @@ describe('a question to an entity', { timeout: 30_000 }, () => {
     expect(await kept).toBe(`${text} (NodeLeftCluster)`)
   })
 
-  it('ends at once when its mailbox is full, wherever it lives', async () => {
+  it('fails with MAILBOX_FULL when the mailbox of the local or remote entity is full', async () => {
     await using world = await TestCluster.start({
       nodes: 2,
       start: ({ system }) =>
@@ -343,7 +347,7 @@ const Stuck = EntityType.create<Question | 'End'>('stuck', () =>
 )
 const Silent = EntityType.create<Question>('silent', () => Behaviors.ignore)
 
-it('does not keep the last result that an entity has piped to itself', async () => {
+it("an entity's actor keeps no reference to the last pipeToSelf result after handling it", async () => {
   let handled: { message: object; cell: object } | undefined
   const type = EntityType.create<{ type: 'Load' | 'Loaded' }>('loader', () =>
     Behaviors.receive((message, context) => {

@@ -14,7 +14,7 @@ it.each<[string, unknown]>([
   ['throws when called', () => ({ allocate: fail, rebalance: fail })],
   ['is async and rejects', () => ({ allocate: async () => fail(), rebalance: async () => fail() })],
   ['returns invalid results', () => ({ allocate: () => 'a', rebalance: () => undefined })],
-])('shards are still allocated if the strategy %s', async (_, allocation) => {
+])('shards are still allocated if the allocation strategy %s', async (_, allocation) => {
   await using sharded = await ShardedCluster.start({ allocation: allocation as AllocationStrategy })
   const { node } = await sharded.where('b', '42')
   await sharded.cluster.clock.advance('12s')
@@ -23,7 +23,7 @@ it.each<[string, unknown]>([
   expect(sharded.cluster.isFormed()).toBe(true)
 })
 
-it('a shardBy that throws drops only that message and tells the caller why', async () => {
+it("a shardBy that throws drops only that entity's messages, and rejects an ask with the error", async () => {
   const type = { shardBy: (id: string) => (id === 'bad' ? fail() : id) }
   await using sharded = await ShardedCluster.start({ type })
   sharded.ref('a', 'bad').tell({ type: 'Note', from: 'a', n: 1 })
@@ -43,7 +43,7 @@ it('a singleton whose factory throws is started again', async () => {
   expect(calls).toBe(3)
 })
 
-it('a handler that throws on a message held during a pause does not stop the node', async () => {
+it('an entity that throws on a message held back after a process pause does not stop the node', async () => {
   await using cluster = await TestCluster.start({ nodes: 3 })
   let calls = 0
   const type = EntityType.create<string>('x', () => Behaviors.receive(() => (calls++, fail())))

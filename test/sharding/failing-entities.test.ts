@@ -56,7 +56,7 @@ const refuse = () => Promise.reject(new Error('connection refused'))
 
 describe('a sharded actor whose handler throws', () => {
   it.each([{}, { rememberEntities: true }, { settings: { mailboxCapacity: 100 } }])(
-    'loses only that message (%j)',
+    'loses only the message that caused the error (%j)',
     async (options) => {
       const seen: number[] = []
       const isBad = (n: number) => n === 0 || (n > 40 && n < 60)
@@ -67,7 +67,7 @@ describe('a sharded actor whose handler throws', () => {
     },
   )
 
-  it('passes on its stash, but not what it sent to itself', async () => {
+  it('passes its stash to the next incarnation, but not the messages that it sent to itself', async () => {
     const seen: number[] = []
     const { t, ref, starts } = await start(() =>
       starts.length > 1
@@ -84,7 +84,7 @@ describe('a sharded actor whose handler throws', () => {
     expect(seen).toEqual([0, 1, 3, 4])
   })
 
-  it('does not pass on a stash that it has begun to handle with forEach', async () => {
+  it('does not pass its stash to the next incarnation if it has begun to process the stash with forEach', async () => {
     const seen: number[] = []
     const handle = ({ n }: Job) => {
       if (n === 1) throw new Error('bad job')
@@ -104,7 +104,7 @@ describe('a sharded actor whose handler throws', () => {
     expect(seen).toEqual([0, ...range(9).slice(3)])
   })
 
-  it('does not get an ask again that it stashed before the throw', async () => {
+  it('does not receive an ask again that it stashed just before throwing, and the ask fails with NOT_DELIVERED', async () => {
     const seen: number[] = []
     const { t, ask } = await start(() =>
       Behaviors.receive((job, context) => {
@@ -119,22 +119,25 @@ describe('a sharded actor whose handler throws', () => {
     expect(seen).toEqual([0, 1, 2])
   })
 
-  it.each(['handoff', 'leave', 'last node'])('keeps its backlog in order: %s', async (event) => {
-    const seen: number[] = []
-    const isBad = (n: number) => n % 7 === 3
-    const { t, ref, shards } = await start((sleep) => worker(seen, isBad, () => sleep(70)), {
-      nodes: event === 'last node' ? 1 : 2,
-    })
-    for (const n of range(100)) ref.tell({ n })
-    await t.clock.advance(100)
-    if (event === 'handoff') await t.run(shards[0]!.stopShards([0], { timeoutMs: 20_000 }))
-    else await t.nodes[0].stop()
-    if (event === 'handoff') expect(seen).toHaveLength(100)
-    await t.clock.advance('5s')
-    expect(seen).toEqual(range(100))
-  })
+  it.each(['handoff', 'leave', 'last node'])(
+    'processes its whole backlog in order while it is being stopped: %s',
+    async (event) => {
+      const seen: number[] = []
+      const isBad = (n: number) => n % 7 === 3
+      const { t, ref, shards } = await start((sleep) => worker(seen, isBad, () => sleep(70)), {
+        nodes: event === 'last node' ? 1 : 2,
+      })
+      for (const n of range(100)) ref.tell({ n })
+      await t.clock.advance(100)
+      if (event === 'handoff') await t.run(shards[0]!.stopShards([0], { timeoutMs: 20_000 }))
+      else await t.nodes[0].stop()
+      if (event === 'handoff') expect(seen).toHaveLength(100)
+      await t.clock.advance('5s')
+      expect(seen).toEqual(range(100))
+    },
+  )
 
-  it('does not restart in a busy loop for messages that it sends to its own ref', async () => {
+  it('does not restart in a busy loop when each incarnation sends a failing message to its own ref', async () => {
     const { t, ref, starts } = await start(() => (ref.tell({ n: 1 }), worker([], () => true)))
     ref.tell({ n: 0 })
     await t.clock.advance('10s')
@@ -168,24 +171,27 @@ describe('a sharded actor that fails before it has consumed a message', () => {
       }),
   }
 
-  it.each(Object.keys(failing))('refuses asks at once, and tells later: %s', async (how) => {
-    const { t, ref, ask, starts, logged } = await start(failing[how]!)
-    ref.tell({ n: 0 })
-    expect([await t.run(ask(1)), starts.length]).toEqual(['NOT_DELIVERED', 1])
-    await t.clock.advance('10s')
-    expect(starts.map((at) => Math.round((at - starts[0]!) / 250))).toEqual(range(5))
-    expect(logged(/failed at each start/)).toMatchObject([{ fields: { messages: 1 } }])
-    expect(t.nodes[0].system.deadLetters.counts.get('ActorStopped')).toBe(2)
-  })
+  it.each(Object.keys(failing))(
+    'fails an ask at once, and drops a tell after five failed starts: %s',
+    async (how) => {
+      const { t, ref, ask, starts, logged } = await start(failing[how]!)
+      ref.tell({ n: 0 })
+      expect([await t.run(ask(1)), starts.length]).toEqual(['NOT_DELIVERED', 1])
+      await t.clock.advance('10s')
+      expect(starts.map((at) => Math.round((at - starts[0]!) / 250))).toEqual(range(5))
+      expect(logged(/failed at each start/)).toMatchObject([{ fields: { messages: 1 } }])
+      expect(t.nodes[0].system.deadLetters.counts.get('ActorStopped')).toBe(2)
+    },
+  )
 
-  it('is not kept starting by a message that its setup sends to its own ref', async () => {
+  it('gives up after five starts even if each setup sends a message to its own ref', async () => {
     const { t, ref, starts } = await start(() => (ref.tell({ n: 1 }), failing['in open']!()))
     ref.tell({ n: 0 })
     await t.clock.advance('10s')
     expect(starts).toHaveLength(5)
   })
 
-  it('gets the tells of the last second when it can start again', async () => {
+  it('receives the tells of about the last second once a start succeeds', async () => {
     const seen: number[] = []
     let isDown = true
     const inner = worker(seen, () => false)
@@ -206,7 +212,7 @@ describe('a sharded actor that fails before it has consumed a message', () => {
     expect(starts).toHaveLength(10)
   })
 
-  it('is started at once by an ask, which comes after the waiting tells', async () => {
+  it('is started again at once by an ask, which is handled after the waiting tells', async () => {
     const seen: number[] = []
     const inner = worker(seen, () => false)
     const open = () => starts.length === 1 && refuse()
@@ -216,7 +222,7 @@ describe('a sharded actor that fails before it has consumed a message', () => {
     expect(starts[1]! - starts[0]!).toBeLessThan(50)
   })
 
-  it('does not count an overflow of its mailbox as a consumed message', async () => {
+  it('does not count a mailbox overflow as a consumed message, so the queued asks fail after one start', async () => {
     const { t, ask, starts } = await start(failing['in open']!, {
       settings: { mailboxCapacity: 2 },
     })
@@ -227,7 +233,7 @@ describe('a sharded actor that fails before it has consumed a message', () => {
     ])
   })
 
-  it('keeps the first command if its state cannot be loaded', async () => {
+  it('loses no command when its durable state fails to load at first', async () => {
     const seen: number[] = []
     const { t, ref, starts } = await start(() =>
       DurableState.behavior({
@@ -245,7 +251,7 @@ describe('a sharded actor that fails before it has consumed a message', () => {
     expect(seen).toEqual([0, 1, 2])
   })
 
-  it('gets its further starts on the last node, which is stopping', async () => {
+  it('is still retried, and handles its message, while the last node shuts down', async () => {
     const seen: number[] = []
     const inner = worker(seen, () => false)
     const open = () => starts.length < 3 && refuse()
@@ -262,7 +268,7 @@ it.each([
   [0, 29_000, 34_400],
   [25_000, 25_000, 50_000],
 ])(
-  'a backlog survives an open of %i ms and a close of %i ms',
+  "an entity's backlog survives a leave when its resource takes %i ms to open and %i ms to close",
   { tags: 'long' },
   async (openMs, closeMs, stopMs) => {
     const seen: number[] = []
@@ -294,7 +300,7 @@ it.each([
 )
 
 it(
-  'a node that has waited for a resource also waits for a backlog on a slow link',
+  "a leaving node that has waited for an entity's resource to close still transfers the backlog over a slow link",
   { tags: 'long' },
   async () => {
     const seen: number[] = []
@@ -318,23 +324,27 @@ it(
   },
 )
 
-it('a node that leaves during a slow handoff relays its buffer', { tags: 'long' }, async () => {
-  const seen: number[] = []
-  const behavior = (sleep: Sleep) =>
-    resource(
-      () => {},
-      () => sleep(25_000),
-      worker(seen, () => false),
-    )
-  const { t, ref } = await start(behavior, { nodes: 3 })
-  ref.tell({ n: 0 })
-  await t.clock.advance(100)
-  const stopped = t.nodes[0].stop()
-  await t.clock.advance('1s')
-  for (const n of range(30_000).slice(1)) ref.tell({ n })
-  await t.nodes[2].stop()
-  expect(seen).toEqual([0])
-  await stopped
-  await t.clock.advance('5s')
-  expect(seen).toEqual(range(30_000))
-})
+it(
+  "a node that leaves during another node's slow handoff passes on its buffered messages in order",
+  { tags: 'long' },
+  async () => {
+    const seen: number[] = []
+    const behavior = (sleep: Sleep) =>
+      resource(
+        () => {},
+        () => sleep(25_000),
+        worker(seen, () => false),
+      )
+    const { t, ref } = await start(behavior, { nodes: 3 })
+    ref.tell({ n: 0 })
+    await t.clock.advance(100)
+    const stopped = t.nodes[0].stop()
+    await t.clock.advance('1s')
+    for (const n of range(30_000).slice(1)) ref.tell({ n })
+    await t.nodes[2].stop()
+    expect(seen).toEqual([0])
+    await stopped
+    await t.clock.advance('5s')
+    expect(seen).toEqual(range(30_000))
+  },
+)

@@ -33,9 +33,9 @@ class Writers {
   }
 }
 
-describe('when a node joins', { timeout: 30_000 }, () => {
+describe('shard rebalancing', { timeout: 30_000 }, () => {
   it(
-    'shards move to it until all have as many, and no message is lost, doubled or reordered',
+    'evens out the shards when a node joins, without losing, duplicating or reordering messages',
     { tags: 'long' },
     async () => {
       await using sharded = await ShardedCluster.start({ settings: { rebalanceMs: 1_000 } }, [
@@ -65,7 +65,7 @@ describe('when a node joins', { timeout: 30_000 }, () => {
   )
 
   it(
-    'nothing moves when the cluster is to be shut down as a whole; new shards still find a home',
+    'stops after prepareForFullShutdown, but new shards are still allocated',
     { tags: 'long' },
     async () => {
       const settings = { rebalanceMs: 10_000 }
@@ -85,7 +85,7 @@ describe('when a node joins', { timeout: 30_000 }, () => {
     },
   )
 
-  it('nothing moves while a member cannot be reached', async () => {
+  it('moves no shards while a member is unreachable', async () => {
     await using sharded = await ShardedCluster.start({ settings: { rebalanceMs: 500 } }, ['a', 'b'])
     await sharded.formed()
     for (const id of ids) await sharded.where('a', id)
@@ -101,8 +101,8 @@ describe('when a node joins', { timeout: 30_000 }, () => {
   })
 })
 
-describe('a hand-off', { timeout: 30_000 }, () => {
-  it('waits for an entity that works, and keeps what comes meanwhile', async () => {
+describe('a shard handoff', { timeout: 30_000 }, () => {
+  it('waits for a busy entity, and delivers the messages that arrive meanwhile in order afterwards', async () => {
     await using sharded = await ShardedCluster.start()
     const { clock } = sharded.cluster
     const { node: home } = await sharded.where('a', '42')
@@ -127,7 +127,7 @@ describe('a hand-off', { timeout: 30_000 }, () => {
     expect(sharded.drops).toEqual([])
   })
 
-  it('gives an entity its stop message behind everything else', async () => {
+  it('with a stopMessage loses and reorders none of the messages sent before and during the handoff', async () => {
     await using sharded = await ShardedCluster.start({ type: { stopMessage: { type: 'Close' } } })
     const { clock } = sharded.cluster
     const { node: home } = await sharded.where('a', '42')
@@ -142,7 +142,7 @@ describe('a hand-off', { timeout: 30_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('keeps what waited for an entity that was ending already, in front of what comes later (akka #26957, #29124, actor-ts #893)', async () => {
+  it('delivers messages buffered for a passivating entity before later ones (akka #26957, #29124, actor-ts #893)', async () => {
     await using sharded = await ShardedCluster.start()
     const { clock } = sharded.cluster
     const { node: home } = await sharded.where('a', '42')
@@ -165,7 +165,7 @@ describe('a hand-off', { timeout: 30_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('takes nothing along that waited for an entity: on a slow way it would come after what others say', async () => {
+  it("keeps messages buffered for a passivating entity ahead of later ones even if the old owner's links are slow", async () => {
     await using sharded = await ShardedCluster.start()
     const { clock, network } = sharded.cluster
     const { node: home } = await sharded.where('a', '42')
@@ -192,7 +192,7 @@ describe('a hand-off', { timeout: 30_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('waits for the messages that are still under way on a slow link, so that none overtakes them', async () => {
+  it('waits for messages in flight on a slow link, so that later messages do not overtake them', async () => {
     await using sharded = await ShardedCluster.start()
     const { clock, network } = sharded.cluster
     const id = '42'
@@ -216,7 +216,7 @@ describe('a hand-off', { timeout: 30_000 }, () => {
     expect(sharded.books.of(id, third)).toEqual(inOrder)
   })
 
-  it('does not wait for ever for an entity that does not end: it is stopped hard (akka #28917, #29385, #32439, akka.net #7500)', async () => {
+  it('force-stops an entity that ignores its stop message (akka #28917, #29385, #32439, akka.net #7500)', async () => {
     await using sharded = await ShardedCluster.start({
       settings: { handOffTimeoutMs: 1_000 },
       type: { stopMessage: { type: 'Note', from: 'stop', n: 0 } },
@@ -231,7 +231,7 @@ describe('a hand-off', { timeout: 30_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('keeps messages up to the bound, and counts those that do not fit (actor-ts #849, #1219)', async () => {
+  it('buffers up to bufferMax messages, and counts the rest as dead letters (actor-ts #849, #1219)', async () => {
     await using sharded = await ShardedCluster.start({ settings: { bufferMax: 50 } })
     const { clock } = sharded.cluster
     const { node: home } = await sharded.where('a', '42')
@@ -252,9 +252,9 @@ describe('a hand-off', { timeout: 30_000 }, () => {
   })
 })
 
-describe('when a node leaves', { timeout: 30_000 }, () => {
+describe('a graceful leave', { timeout: 30_000 }, () => {
   it.each(['a', 'b'])(
-    '(%s) its shards have moved before, and nobody waits',
+    'of node %s moves its shards without losing, duplicating or reordering messages',
     { tags: 'long' },
     async (leaver) => {
       await using sharded = await ShardedCluster.start()
@@ -279,7 +279,7 @@ describe('when a node leaves', { timeout: 30_000 }, () => {
     },
   )
 
-  it('it takes no messages with it that wait for a shard on its way from elsewhere', async () => {
+  it("does not lose the messages that the leaving node has buffered for a shard in another node's handoff", async () => {
     await using sharded = await ShardedCluster.start({ nodes: 4 })
     const { clock } = sharded.cluster
     const { node: home } = await sharded.where('a', '42')
@@ -300,7 +300,7 @@ describe('when a node leaves', { timeout: 30_000 }, () => {
   })
 
   it(
-    'two at once, the coordinator among them, leave in order too (akka #30362)',
+    'of two nodes at once, including the coordinator, takes less than 3 s and moves their shards (akka #30362)',
     { tags: 'long' },
     async () => {
       await using sharded = await ShardedCluster.start()
@@ -319,7 +319,7 @@ describe('when a node leaves', { timeout: 30_000 }, () => {
   )
 
   it.each(['0ms', '500ms', '2s'] as const)(
-    'and the other two follow %s later, they do not wait for their time to be up',
+    'of the last two nodes, %s after the coordinator has left, takes less than 5 s',
     { tags: 'long' },
     async (later) => {
       await using sharded = await ShardedCluster.start()
@@ -335,7 +335,7 @@ describe('when a node leaves', { timeout: 30_000 }, () => {
     },
   )
 
-  it('all at once do not wait for each other', async () => {
+  it('of all nodes at once takes less than 2 s', async () => {
     await using sharded = await ShardedCluster.start()
     for (const id of ids.slice(0, 60)) await sharded.where('a', id)
     const startedAt = sharded.cluster.world.now
@@ -346,7 +346,7 @@ describe('when a node leaves', { timeout: 30_000 }, () => {
     expect(sharded.cluster.nodes.every(({ isRunning }) => !isRunning)).toBe(true)
   })
 
-  it('and nobody can take its shards, it does not wait', async () => {
+  it("stops the node's shards without waiting if no reachable node can take them", async () => {
     await using sharded = await ShardedCluster.start({ nodes: 2 })
     const { clock } = sharded.cluster
     for (const id of ids.slice(0, 20)) await sharded.where('a', id)
@@ -361,7 +361,7 @@ describe('when a node leaves', { timeout: 30_000 }, () => {
     await sharded.cluster.run(leaving)
   })
 
-  it('the last one just goes, though it remembers entities and more is said to them (pekko #3552)', async () => {
+  it('of the last node takes less than 100 ms, although new remembered entities keep being requested (pekko #3552)', async () => {
     await using sharded = await ShardedCluster.start({ nodes: 1, rememberEntities: true })
     const { clock, world } = sharded.cluster
     for (const id of ids) await sharded.where('a', id)
@@ -381,9 +381,9 @@ describe('when a node leaves', { timeout: 30_000 }, () => {
   })
 })
 
-describe('when the coordinator changes during a handoff', () => {
+describe('a coordinator change during a handoff', () => {
   it.each([false, true])(
-    'messages stay in order (remembered: %s)',
+    'keeps messages in order (rememberEntities: %s)',
     { tags: 'long' },
     async (rememberEntities) => {
       await using sharded = await ShardedCluster.start({ nodes: 4, rememberEntities })

@@ -52,30 +52,34 @@ function fleet(nodes: string[], seed = 1) {
 const distinct = (replies: Reply[], field: keyof Reply) =>
   new Set(replies.map((reply) => reply[field]))
 
-describe('a joining host', () => {
-  it('gets no shard before its replica is complete', { tags: 'long' }, async () => {
-    await using t = fleet(['a', 'b', 'c', 'd'])
-    const [a, , , joiner] = t.nodes
-    await t.form()
-    await joiner.stop()
-    await t.getAll()
-    await t.run(
-      DistributedData.get(a.system).update(
-        Products,
-        (map) => {
-          for (let i = 0; i < 300; i++) map.put(`${i}`, 'x'.repeat(10_000))
-        },
-        { consistency: writeAll({ timeoutMs: 5_000 }) },
-      ),
-    )
-    t.network.slowReader(200_000, joiner)
-    await joiner.start()
-    const replies = []
-    for (let second = 0; second < 60; second += 3, await t.clock.advance('3s'))
-      replies.push(...(await t.getAll()))
-    expect(distinct(replies, 'products')).toEqual(new Set([300]))
-    expect(distinct(replies, 'node')).toContain('d')
-  })
+describe('a node that joins as a shard host', () => {
+  it(
+    'gets no shards until its replicated data has finished the initial sync',
+    { tags: 'long' },
+    async () => {
+      await using t = fleet(['a', 'b', 'c', 'd'])
+      const [a, , , joiner] = t.nodes
+      await t.form()
+      await joiner.stop()
+      await t.getAll()
+      await t.run(
+        DistributedData.get(a.system).update(
+          Products,
+          (map) => {
+            for (let i = 0; i < 300; i++) map.put(`${i}`, 'x'.repeat(10_000))
+          },
+          { consistency: writeAll({ timeoutMs: 5_000 }) },
+        ),
+      )
+      t.network.slowReader(200_000, joiner)
+      await joiner.start()
+      const replies = []
+      for (let second = 0; second < 60; second += 3, await t.clock.advance('3s'))
+        replies.push(...(await t.getAll()))
+      expect(distinct(replies, 'products')).toEqual(new Set([300]))
+      expect(distinct(replies, 'node')).toContain('d')
+    },
+  )
 
   it.each(
     SEEDS.flatMap(
@@ -86,7 +90,7 @@ describe('a joining host', () => {
         ] as const,
     ),
   )(
-    'gets its share at a cold start beside node %s, so that no entity moves (seed %d)',
+    'gets shards at a cold start, so that no entity has to move later (third node %s, seed %d)',
     async (third, seed) => {
       await using t = fleet(['a', 'b', third], seed)
       t.network.delay({ minMs: 20, meanExtraMs: 5 })
@@ -97,7 +101,7 @@ describe('a joining host', () => {
     },
   )
 
-  it('keeps the shards that it took while no node was ready', async () => {
+  it('keeps the shards that it took while no node had finished its setup', async () => {
     await using t = fleet(['setup1', 'setup2'])
     await t.form()
     expect(distinct(await t.getAll(), 'node').size).toBe(2)
@@ -107,7 +111,7 @@ describe('a joining host', () => {
   })
 
   it.each(SEEDS)(
-    'takes over the timers of the last ready node during its setup (seed %d)',
+    'takes over the entity timers of the last ready node even while its own setup is running (seed %d)',
     async (seed) => {
       await using t = fleet(['a', 'setup'], seed)
       await t.form()

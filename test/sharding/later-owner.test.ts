@@ -44,7 +44,7 @@ async function counters() {
   return Object.assign(cluster, { add })
 }
 
-it('goes on within seconds when the store has seen later owners, as all clocks were set back', async () => {
+it('persistent entities accept writes within seconds after a restart with all clocks set back, despite later stored epochs', async () => {
   await using cluster = await counters()
   const ids = ['a', 'b', 'c', 'd', 'e']
   for (const id of ids) await cluster.add(id, 1)

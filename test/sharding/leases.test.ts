@@ -21,7 +21,7 @@ const [id = ''] = Array.from({ length: 1_000 }, (_, i) => `account-${i}`).filter
 )
 
 describe('a shard that needs a lease (ClusterShardingLeaseSpec)', { timeout: 30_000 }, () => {
-  it('has no entities before its node has the lease, and loses no message meanwhile', async () => {
+  it('starts no entities until its node has the lease, and loses no message meanwhile', async () => {
     const { sharded, leases } = await leased()
     await using _ = sharded
     const { clock } = sharded.cluster
@@ -45,7 +45,7 @@ describe('a shard that needs a lease (ClusterShardingLeaseSpec)', { timeout: 30_
     expect(sharded.drops).toEqual([])
   })
 
-  it('ends its entities when the lease is lost, and has them again with the lease', async () => {
+  it('stops its entities when the lease is lost, and serves them again in a later epoch once it is regained', async () => {
     const { sharded, leases } = await leased()
     await using _ = sharded
     const { clock } = sharded.cluster
@@ -65,7 +65,7 @@ describe('a shard that needs a lease (ClusterShardingLeaseSpec)', { timeout: 30_
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('starts nothing and ends nothing while the store is silent and the lease holds', async () => {
+  it('starts no entities while the lease store is unresponsive, and stops running entities once the lease expires', async () => {
     const { sharded, leases } = await leased()
     await using _ = sharded
     const { clock } = sharded.cluster
@@ -87,7 +87,7 @@ describe('a shard that needs a lease (ClusterShardingLeaseSpec)', { timeout: 30_
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('goes to a node that can ask for its lease when its own cannot, and may come back later', async () => {
+  it('moves to another node when its owner cannot reach the lease store, and that owner hosts again after it recovers', async () => {
     const { sharded, leases } = await leased()
     await using _ = sharded
     const { clock } = sharded.cluster
@@ -112,7 +112,7 @@ describe('a shard that needs a lease (ClusterShardingLeaseSpec)', { timeout: 30_
     expect(sharded.drops).toEqual([])
   })
 
-  it('takes its lease along when its node leaves', async () => {
+  it('has its lease acquired by the new owner within 3 s when its node leaves', async () => {
     const { sharded, leases } = await leased()
     await using _ = sharded
     const { node: home } = await sharded.where('a', id)
@@ -127,7 +127,7 @@ describe('a shard that needs a lease (ClusterShardingLeaseSpec)', { timeout: 30_
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('gives its lease back when its node is the last one', async () => {
+  it('releases its lease when the last node stops', async () => {
     const { sharded, leases } = await leased({ nodes: ['a'] })
     await using _ = sharded
     await sharded.where('a', id)
@@ -138,7 +138,7 @@ describe('a shard that needs a lease (ClusterShardingLeaseSpec)', { timeout: 30_
     expect(leases.holderOf(shard)).toBeUndefined()
   })
 
-  it('brings remembered entities back with the lease, not earlier', async () => {
+  it('restarts remembered entities only after the new owner has acquired the lease', async () => {
     const { sharded, leases } = await leased({ rememberEntities: true })
     await using _ = sharded
     const { clock } = sharded.cluster

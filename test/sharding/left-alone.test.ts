@@ -3,8 +3,8 @@ import { ShardedCluster } from './sharded-cluster.ts'
 
 const ids = Array.from({ length: 20 }, (_, i) => `account-${i}`)
 
-describe('the entities of a third node of three', { timeout: 30_000 }, () => {
-  it('go on when one has crashed and another one left without being let go', async () => {
+describe('the entities on the last of three nodes', { timeout: 30_000 }, () => {
+  it('keep running when one node has crashed and the other stops before its leave can complete', async () => {
     // Longer than it takes to leave: the crash of b is not decided before c is gone.
     await using sharded = await ShardedCluster.start({ clusterSettings: { stableAfterMs: 20_000 } })
     const { clock } = sharded.cluster

@@ -20,8 +20,8 @@ class Complaints {
   }
 }
 
-describe('a region without a coordinator says why', { timeout: 30_000 }, () => {
-  it('not at all while its node is no member yet', async () => {
+describe('a region that has no coordinator', { timeout: 30_000 }, () => {
+  it('logs no coordinator warning while its node has not joined the cluster', async () => {
     const complaints = new Complaints()
     await using sharded = await start(complaints, {}, ['a', 'b'])
     sharded.cluster.network.partition(['a', 'b'], ['c'])
@@ -32,7 +32,7 @@ describe('a region without a coordinator says why', { timeout: 30_000 }, () => {
     expect(complaints.phrases).toEqual([])
   })
 
-  it('when the replicated data of a majority is missing, because a disk cannot be read', async () => {
+  it('logs that the coordinator cannot read its state from a majority when a disk is unreadable', async () => {
     const complaints = new Complaints()
     await using sharded = await start(complaints, { rememberEntities: true })
     const { nodes, clock } = sharded.cluster
@@ -51,7 +51,7 @@ describe('a region without a coordinator says why', { timeout: 30_000 }, () => {
     expect(onB).toMatchObject({ isHealthy: false, reason: expect.stringContaining('majority') })
   })
 
-  it('when no member has the role', async () => {
+  it('logs that no member has the coordinating role', async () => {
     const complaints = new Complaints()
     await using sharded = await start(complaints, { role: 'host' })
     await sharded.cluster.clock.advance('30s')
@@ -59,7 +59,7 @@ describe('a region without a coordinator says why', { timeout: 30_000 }, () => {
     expect(complaints.phrases).toEqual(['no member has the role that coordinates the entity type'])
   })
 
-  it('when no node with the role has started the entity type', async () => {
+  it('logs that the coordinator is not responding when no node with the role has started the entity type', async () => {
     const complaints = new Complaints()
     const type = EntityType.create('desk', () => Behaviors.empty)
     await using cluster = new TestCluster({

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { ShardedCluster } from './sharded-cluster.ts'
 
 describe('passivation', { timeout: 30_000 }, () => {
-  it('ends an entity that is idle, and the next message revives it', async () => {
+  it('stops an idle entity, and the next message starts it again', async () => {
     await using sharded = await ShardedCluster.start({ settings: { passivateAfterMs: 10_000 } })
     await sharded.where('a', '42')
     await sharded.cluster.clock.advance('9s')
@@ -14,7 +14,7 @@ describe('passivation', { timeout: 30_000 }, () => {
     expect(sharded.log.liveOf('42')).toHaveLength(1)
   })
 
-  it('does not end an entity that is used', async () => {
+  it('does not stop an entity that receives messages more often than passivateAfterMs', async () => {
     await using sharded = await ShardedCluster.start({ settings: { passivateAfterMs: 10_000 } })
     for (let i = 0; i < 10; i++) {
       await sharded.where('a', '42')
@@ -24,7 +24,7 @@ describe('passivation', { timeout: 30_000 }, () => {
     expect((await sharded.where('a', '42')).handled).toBe(11)
   })
 
-  it('never happens by itself when it is switched off', { tags: 'long' }, async () => {
+  it('does not stop an idle entity when passivateAfterMs is 0', { tags: 'long' }, async () => {
     await using sharded = await ShardedCluster.start({ settings: { passivateAfterMs: 0 } })
     await sharded.where('a', '42')
     await sharded.cluster.clock.advance('3m')
@@ -32,7 +32,7 @@ describe('passivation', { timeout: 30_000 }, () => {
     expect(sharded.log.liveOf('42')).toHaveLength(1)
   })
 
-  it('loses nothing and reorders nothing, whenever a message comes (akka #28957, #24191)', async () => {
+  it('loses and reorders no messages when an entity passivates repeatedly under load (akka #28957, #24191)', async () => {
     await using sharded = await ShardedCluster.start()
     await sharded.where('a', '42')
     const senders = ['a', 'b', 'c'] as const
@@ -53,7 +53,7 @@ describe('passivation', { timeout: 30_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('keeps what comes while an entity works on, up to the bound, and counts what does not fit', async () => {
+  it('buffers up to bufferMax messages while a busy entity stops, and counts the rest as dead letters', async () => {
     await using sharded = await ShardedCluster.start({ nodes: 1, settings: { bufferMax: 10 } })
     await sharded.where('a', '42')
     let finish: () => void = () => {}
@@ -78,8 +78,8 @@ describe('passivation', { timeout: 30_000 }, () => {
 })
 
 /** LeastRecentlyUsedSpec, CompositeSpec */
-describe('when too many entities run', { timeout: 30_000 }, () => {
-  it('those end that are not needed, and no message is lost', async () => {
+describe('the entitiesMax limit', { timeout: 30_000 }, () => {
+  it('passivates rarely used entities to stay within the limit, without losing messages', async () => {
     await using sharded = await ShardedCluster.start({ nodes: 1, settings: { entitiesMax: 20 } })
     const { clock } = sharded.cluster
     for (let n = 1; n <= 5; n++) {
@@ -103,7 +103,7 @@ describe('when too many entities run', { timeout: 30_000 }, () => {
 })
 
 describe('an entity with a stop message', { timeout: 30_000 }, () => {
-  it('gets it last, and stops by itself', async () => {
+  it('handles all messages sent before and after its passivation in order', async () => {
     await using sharded = await ShardedCluster.start({
       settings: { passivateAfterMs: 10_000 },
       type: { stopMessage: { type: 'Close' } },
@@ -117,7 +117,7 @@ describe('an entity with a stop message', { timeout: 30_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('gets it even if its mailbox is full', async () => {
+  it('receives the stop message even if its mailbox is full', async () => {
     await using sharded = await ShardedCluster.start({
       settings: { passivateAfterMs: 10_000, handOffTimeoutMs: 60_000, mailboxCapacity: 3 },
       type: { stopMessage: { type: 'Close' } },
@@ -134,7 +134,7 @@ describe('an entity with a stop message', { timeout: 30_000 }, () => {
     expect(sharded.log.liveOf('42')).toEqual([])
   })
 
-  it('that does not obey is stopped hard, and its successor gets what waited', async () => {
+  it('is force-stopped if it ignores the stop message, and its next incarnation receives the buffered messages', async () => {
     await using sharded = await ShardedCluster.start({
       settings: { handOffTimeoutMs: 2_000 },
       type: { stopMessage: { type: 'Note', from: 'stop', n: 0 } },

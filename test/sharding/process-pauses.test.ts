@@ -30,7 +30,7 @@ describe('a cluster whose nodes are paused together', () => {
     },
   )
 
-  it('recovers when a majority was paused and the rest has shut down', async () => {
+  it('unfences a paused majority after the remaining node has shut down', async () => {
     await using sharded = await ShardedCluster.start()
     await pause(sharded, ['a', 'b'], 30_000)
     await sharded.cluster.clock.advance('2s')
@@ -83,7 +83,7 @@ describe('repeated pauses below stallLimitMs', () => {
     expect(Math.max(...servedAt)).toBeLessThan(stallLimitMs + 2 * heartbeatIntervalMs)
   })
 
-  it('do not fence a node that still hears from a majority', async () => {
+  it('do not fence a node that can still reach a majority', async () => {
     await using sharded = await ShardedCluster.start({ clusterSettings })
     await sharded.cluster.clock.advance('2s')
     sharded.node('c').crash()

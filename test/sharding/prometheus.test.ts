@@ -19,7 +19,7 @@ const Account = EntityType.create<Deposit>('account', ({ id, epoch }) =>
   }),
 )
 
-it('one registration exposes cluster, entities, stores and replicated data, whenever they start', async () => {
+it('registerActorMetrics exposes the metrics of the cluster, sharding, persistence and replicator, even if they start later', async () => {
   const registry = new Registry()
   const options = { settings: { shards: 2 } }
   await using cluster = await TestCluster.start({
@@ -65,7 +65,7 @@ it('one registration exposes cluster, entities, stores and replicated data, when
   }
 })
 
-it('a name that is taken by the time a part starts keeps nothing from starting', async () => {
+it('a metric name that is already in the registry does not prevent an entity type from starting', async () => {
   const registry = new Registry()
   new Counter({ name: 'sharding_entities', help: 'Ours.', registers: [registry] })
   await using cluster = await TestCluster.start({ nodes: 1 })

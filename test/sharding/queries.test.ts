@@ -17,8 +17,8 @@ async function entitiesByNode(
   )
 }
 
-describe('the shards of a cluster', { timeout: 30_000 }, () => {
-  it('can be counted from every node, with their entities', async () => {
+describe('sharding statistics and health', { timeout: 30_000 }, () => {
+  it('agree on the entity count per node, whichever node clusterStats is called on', async () => {
     await using sharded = await ShardedCluster.start()
     for (const id of ids) await sharded.where('a', id)
 
@@ -31,7 +31,7 @@ describe('the shards of a cluster', { timeout: 30_000 }, () => {
     expect(sharded.on('b').state.entities).toBeGreaterThan(0)
   })
 
-  it('can be counted while a node is silent: the others are in the answer', async () => {
+  it('include the responsive nodes in clusterStats, and no counts for a paused node', async () => {
     await using sharded = await ShardedCluster.start()
     for (const id of ids) await sharded.where('a', id)
     sharded.node('c').pause()
@@ -43,7 +43,7 @@ describe('the shards of a cluster', { timeout: 30_000 }, () => {
     expect(counts['b']).toBe(sharded.on('b').state.entities)
   })
 
-  it('are not healthy from the crash of a node until its entities may live elsewhere', async () => {
+  it("report the type as unhealthy, listing a crashed node's shards, until those shards can be reallocated", async () => {
     await using sharded = await ShardedCluster.start()
     const { clock } = sharded.cluster
     const health = () => sharded.cluster.run(sharded.on('b').health({ timeoutMs: 1_000 }))
@@ -77,8 +77,8 @@ describe('the shards of a cluster', { timeout: 30_000 }, () => {
   })
 })
 
-describe('readiness for the entities of a type', { timeout: 30_000 }, () => {
-  it('begins with the registration of the node, and outlives the crash of others', async () => {
+describe('Shards.isReady', { timeout: 30_000 }, () => {
+  it('is false on a node that has just started, and once true stays true when another node crashes', async () => {
     await using sharded = await ShardedCluster.start({}, ['a', 'b'])
     const { clock } = sharded.cluster
     await sharded.node('c').start()
@@ -98,8 +98,8 @@ describe('readiness for the entities of a type', { timeout: 30_000 }, () => {
   })
 })
 
-describe('what a node keeps and drops', { timeout: 30_000 }, () => {
-  it('is counted, with the reason of each drop (akka.net #8572, #8501)', async () => {
+describe('Shards.state', { timeout: 30_000 }, () => {
+  it('counts buffered messages, and dropped messages by reason (akka.net #8572, #8501)', async () => {
     await using sharded = await ShardedCluster.start({ settings: { bufferMax: 10 } }, ['a'])
     for (let n = 1; n <= 25; n++) sharded.ref('a', '42').tell({ type: 'Note', from: 'a', n })
     await sharded.cluster.clock.settle()

@@ -23,9 +23,9 @@ async function slowestAnswer(sharded: ShardedCluster, name: string): Promise<num
   return Math.max(...(await sharded.cluster.run(Promise.all(ids.map(ask)))))
 }
 
-describe('a node that was downed for a broken link, and cut off before it heard of it', () => {
+describe('a node that is downed for a broken link and then partitioned before it learns of that', () => {
   it(
-    'has the time to find that out before its entities start elsewhere (akka #22870, #17200)',
+    'stops its entities before they start on other nodes (akka #22870, #17200)',
     { tags: 'long' },
     async () => {
       const nodes = ['a', 'b', 'c', 'd', 'e']
@@ -53,8 +53,8 @@ describe('a node that was downed for a broken link, and cut off before it heard 
   )
 })
 
-describe('a node that was written off', () => {
-  it('ends at once also when it has coordinated', async () => {
+describe('a downed node', () => {
+  it('shuts down within 500 ms even if it runs the shard coordinator', async () => {
     await using sharded = await ShardedCluster.start()
     const { clock, world } = sharded.cluster
     await sharded.where('b', 'account-1')
@@ -68,9 +68,9 @@ describe('a node that was written off', () => {
   })
 })
 
-describe('after a crash', { timeout: 30_000 }, () => {
+describe('sharding after a node crash', { timeout: 30_000 }, () => {
   it(
-    'the entities of the node live elsewhere once it is removed and has certainly stopped (akka #29131, #29034, #32892)',
+    "restarts the node's entities on other nodes within 11 s, never running one twice (akka #29131, #29034, #32892)",
     { tags: 'long' },
     async () => {
       await using sharded = await ShardedCluster.start()
@@ -88,7 +88,7 @@ describe('after a crash', { timeout: 30_000 }, () => {
   )
 
   it(
-    'log and statistics say which node it was, which shards wait, and until when',
+    'reports the removed node, its waiting shards and the remaining wait in the log and in clusterStats',
     { tags: 'long' },
     async () => {
       const logs = new CapturedLogs()
@@ -120,7 +120,7 @@ describe('after a crash', { timeout: 30_000 }, () => {
     [10_000, 30_000],
     [7_000, 24_000],
   ])(
-    'with stableAfterMs %i they answer after %i ms at most',
+    'with stableAfterMs %i gets a reply from every entity within about %i ms',
     { tags: 'long' },
     async (stableAfterMs, withinMs) => {
       const clusterSettings = { ...defaultClusterSettings, stableAfterMs }
@@ -133,16 +133,20 @@ describe('after a crash', { timeout: 30_000 }, () => {
     },
   )
 
-  it('they are back within two seconds when the node starts again', { tags: 'long' }, async () => {
-    await using sharded = await ShardedCluster.start()
-    for (const id of ids) await sharded.where('a', id)
-    await sharded.node('b').restart()
+  it(
+    'gets a reply from every entity within 2 s if the node restarts at once',
+    { tags: 'long' },
+    async () => {
+      await using sharded = await ShardedCluster.start()
+      for (const id of ids) await sharded.where('a', id)
+      await sharded.node('b').restart()
 
-    expect(await slowestAnswer(sharded, 'c')).toBeLessThan(2_000)
-    expect(sharded.log.violations).toEqual([])
-  })
+      expect(await slowestAnswer(sharded, 'c')).toBeLessThan(2_000)
+      expect(sharded.log.violations).toEqual([])
+    },
+  )
 
-  it('also for those who ask again at once, while the old one is not removed yet', async () => {
+  it('gets a reply from every entity within 2 s if the requests start 100 ms after the node restarts', async () => {
     await using sharded = await ShardedCluster.start()
     for (const id of ids) await sharded.where('a', id)
     await sharded.node('b').restart()
@@ -152,7 +156,7 @@ describe('after a crash', { timeout: 30_000 }, () => {
   })
 
   it(
-    'also when it starts again after its removal, and would be waited for otherwise',
+    'ends the removal margin early when the node restarts after its removal',
     { tags: 'long' },
     async () => {
       const clusterSettings = { ...localClusterSettings(), stableAfterMs: 10_000 }
@@ -169,29 +173,33 @@ describe('after a crash', { timeout: 30_000 }, () => {
     },
   )
 
-  it('nobody waits a second time, whoever coordinates later', { tags: 'long' }, async () => {
-    const clusterSettings = { ...localClusterSettings(), stableAfterMs: 10_000 }
-    await using sharded = await ShardedCluster.start({ clusterSettings, nodes: 4 })
-    const { clock } = sharded.cluster
-    for (const id of ids) await sharded.where('a', id)
-    sharded.node('d').crash()
-    await clock.until(() => sharded.node('a').cluster.state.members.length === 3, '60s')
-    await clock.advance('11s')
-    // Those that follow have started anew since, and have not seen that node go.
-    for (const name of ['b', 'c']) {
-      await sharded.node(name).stop()
-      await sharded.node(name).start()
-      await sharded.formed()
-    }
-    await sharded.node('a').stop()
+  it(
+    'does not make a later coordinator wait out the same removal margin again',
+    { tags: 'long' },
+    async () => {
+      const clusterSettings = { ...localClusterSettings(), stableAfterMs: 10_000 }
+      await using sharded = await ShardedCluster.start({ clusterSettings, nodes: 4 })
+      const { clock } = sharded.cluster
+      for (const id of ids) await sharded.where('a', id)
+      sharded.node('d').crash()
+      await clock.until(() => sharded.node('a').cluster.state.members.length === 3, '60s')
+      await clock.advance('11s')
+      // Those that follow have started anew since, and have not seen that node go.
+      for (const name of ['b', 'c']) {
+        await sharded.node(name).stop()
+        await sharded.node(name).start()
+        await sharded.formed()
+      }
+      await sharded.node('a').stop()
 
-    expect(sharded.on('b').state.coordinator?.address).toBe('b:2551')
-    expect(await slowestAnswer(sharded, 'b')).toBeLessThan(1_000)
-    expect(sharded.log.violations).toEqual([])
-  })
+      expect(sharded.on('b').state.coordinator?.address).toBe('b:2551')
+      expect(await slowestAnswer(sharded, 'b')).toBeLessThan(1_000)
+      expect(sharded.log.violations).toEqual([])
+    },
+  )
 
   it(
-    'of the coordinator, another one knows all homes, and gives new ones in later epochs (actor-ts #1188)',
+    "keeps other nodes' shards in place if the coordinator crashed, and reallocates its shards in later epochs (actor-ts #1188)",
     { tags: 'long' },
     async () => {
       await using sharded = await ShardedCluster.start()
@@ -210,7 +218,7 @@ describe('after a crash', { timeout: 30_000 }, () => {
     },
   )
 
-  it('of a successor that has left no trace, the one before it begins anew, and all find it at once', async () => {
+  it('recovers within 4 s when a region reports the term of a later coordinator that has left no stored state', async () => {
     await using sharded = await ShardedCluster.start({ settings: { shards: 100 } })
     const { clock } = sharded.cluster
     await sharded.where('c', ids[0] ?? '')
@@ -232,7 +240,7 @@ describe('after a crash', { timeout: 30_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('of the coordinator, entities elsewhere go on answering meanwhile', async () => {
+  it('keeps serving the entities on the surviving nodes if the crashed node was the coordinator', async () => {
     await using sharded = await ShardedCluster.start()
     const homes = new Map<string, string>()
     for (const id of ids) homes.set(id, (await sharded.where('b', id)).node)
@@ -244,7 +252,7 @@ describe('after a crash', { timeout: 30_000 }, () => {
   })
 
   it(
-    'every few seconds, of any node, answers still come within a few seconds',
+    'gets a reply from every entity within 4 s when the nodes crash and restart in turn every few seconds',
     { tags: 'long' },
     async () => {
       await using sharded = await ShardedCluster.start()
@@ -262,18 +270,22 @@ describe('after a crash', { timeout: 30_000 }, () => {
     },
   )
 
-  it('of all nodes, the next cluster starts clean', { tags: 'long' }, async () => {
-    await using sharded = await ShardedCluster.start()
-    for (const id of ids) await sharded.where('a', id)
-    for (const node of sharded.cluster.nodes) node.crash()
-    await sharded.cluster.clock.advance('1s')
-    await sharded.cluster.form()
+  it(
+    'serves every entity within 3 s once the cluster has formed again, if all nodes crashed',
+    { tags: 'long' },
+    async () => {
+      await using sharded = await ShardedCluster.start()
+      for (const id of ids) await sharded.where('a', id)
+      for (const node of sharded.cluster.nodes) node.crash()
+      await sharded.cluster.clock.advance('1s')
+      await sharded.cluster.form()
 
-    expect(await slowestAnswer(sharded, 'b')).toBeLessThan(3_000)
-    for (const id of ids)
-      expect(await sharded.where('a', id)).toMatchObject({ epoch: expect.any(Number) as number })
-    expect(sharded.log.violations).toEqual([])
-  })
+      expect(await slowestAnswer(sharded, 'b')).toBeLessThan(3_000)
+      for (const id of ids)
+        expect(await sharded.where('a', id)).toMatchObject({ epoch: expect.any(Number) as number })
+      expect(sharded.log.violations).toEqual([])
+    },
+  )
 })
 
 describe('a coordinator whose wall clock is an hour ahead', { timeout: 30_000 }, () => {
@@ -282,7 +294,7 @@ describe('a coordinator whose wall clock is an hour ahead', { timeout: 30_000 },
   it.each([
     ['from the start', 0, HOUR_MS],
     ['since a moment ago', HOUR_MS, 0],
-  ])('%s gives homes to shards as any other', async (_, laterMs, earlierMs) => {
+  ])('allocates shards without delay: clock ahead %s', async (_, laterMs, earlierMs) => {
     await using sharded = await ShardedCluster.start({}, [])
     sharded.node('a').jumpWall(earlierMs)
     await sharded.cluster.form()
@@ -292,7 +304,7 @@ describe('a coordinator whose wall clock is an hour ahead', { timeout: 30_000 },
     expect(await slowestAnswer(sharded, 'b')).toBeLessThan(1_000)
   })
 
-  it('is followed by one that knows all homes', async () => {
+  it('hands over to a successor that serves all entities within a second', async () => {
     await using sharded = await ShardedCluster.start()
     sharded.node('a').jumpWall(HOUR_MS)
     for (const id of ids) await sharded.where('b', id)
@@ -303,9 +315,9 @@ describe('a coordinator whose wall clock is an hour ahead', { timeout: 30_000 },
   })
 })
 
-describe('in a split', { timeout: 30_000 }, () => {
+describe('sharding during a network partition', { timeout: 30_000 }, () => {
   it(
-    'the minority ends its entities before the majority starts them',
+    "stops the minority's entities before the majority starts them",
     { tags: 'long' },
     async () => {
       await using sharded = await ShardedCluster.start({ nodes: 5 })
@@ -324,7 +336,7 @@ describe('in a split', { timeout: 30_000 }, () => {
     },
   )
 
-  it('that is over soon nothing moves, and what waited arrives', async () => {
+  it('moves no entities and delivers the waiting messages if the partition heals within 2 s', async () => {
     await using sharded = await ShardedCluster.start()
     const { clock, network } = sharded.cluster
     for (const id of ids) await sharded.where('a', id)
@@ -341,7 +353,7 @@ describe('in a split', { timeout: 30_000 }, () => {
   })
 
   it(
-    'a node of the minority ends its entities in time even if nobody is left to tell it',
+    "stops a minority node's entities in time even if the minority's leader crashes before it decides",
     { tags: 'long' },
     async () => {
       await using sharded = await ShardedCluster.start({ nodes: 5 })
@@ -360,7 +372,7 @@ describe('in a split', { timeout: 30_000 }, () => {
   )
 
   it(
-    'that heals before anybody is removed, entities that had to end start again',
+    'serves all entities again, without running any twice, after an unstable partition heals',
     { tags: 'long' },
     async () => {
       await using sharded = await ShardedCluster.start({ nodes: 5 })

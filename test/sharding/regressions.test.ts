@@ -3,8 +3,8 @@ import { ShardedCluster } from './sharded-cluster.ts'
 
 const ids = Array.from({ length: 60 }, (_, i) => `account-${i}`)
 
-describe('what went wrong elsewhere', { timeout: 30_000 }, () => {
-  it('a node with the lowest address joins: all find the same entities, and it gets its share (actor-ts)', async () => {
+describe('sharding under membership changes', { timeout: 30_000 }, () => {
+  it('keeps its coordinator and one instance per entity when a node with the lowest address joins and gets shards (actor-ts)', async () => {
     await using sharded = await ShardedCluster.start(
       { nodes: ['b', 'c', 'a'], settings: { rebalanceMs: 500 } },
       ['b', 'c'],
@@ -25,7 +25,7 @@ describe('what went wrong elsewhere', { timeout: 30_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('the leader leaves, again and again: no entity is lost with it', async () => {
+  it('keeps all entities reachable and drops no messages when the leader leaves repeatedly', async () => {
     await using sharded = await ShardedCluster.start()
     for (const id of ids) await sharded.where('a', id)
     for (const name of ['a', 'b', 'c', 'a', 'b']) {

@@ -14,7 +14,7 @@ const order = (entityId: string, n: number): Deliver<Order> => ({
 })
 
 describe('reliable delivery to entities', { timeout: 30_000 }, () => {
-  it('reaches entities on all nodes from producers on several, each in order and once', async () => {
+  it('delivers each message once and in order from producers on two nodes to entities on several nodes', async () => {
     await using desks = await OrderDesks.start({ nodes: 3 })
     const shops = [desks.shop('a', 'shop-a'), desks.shop('b', 'shop-b')]
     await desks.settle()
@@ -35,7 +35,7 @@ describe('reliable delivery to entities', { timeout: 30_000 }, () => {
     expect(new Set(desks.received.map(({ node }) => node)).size).toBeGreaterThan(1)
   })
 
-  it('tells who wants to know when the entity has confirmed, and not before', async () => {
+  it('replies to a Deliver ask only after the entity has confirmed the message', async () => {
     await using desks = await OrderDesks.start()
     const { ref } = desks.shop('a', 'shop')
     desks.isConfirming = false
@@ -53,7 +53,7 @@ describe('reliable delivery to entities', { timeout: 30_000 }, () => {
     expect(await desks.cluster.run(asking)).toBe(1)
   })
 
-  it('tells its producer who has room and for whom messages wait', async () => {
+  it('reports to the producer which entities have demand and how many messages are buffered for the others', async () => {
     await using desks = await OrderDesks.start()
     const { requests, send } = desks.shop('a', 'shop', { settings: { windowMax: 2 } })
     desks.isConfirming = false
@@ -75,7 +75,7 @@ describe('reliable delivery to entities', { timeout: 30_000 }, () => {
     expect(shown()).toEqual([['idle'], [['busy', 1]]])
   })
 
-  it('goes on with a producer that has started again', async () => {
+  it('continues with a new producer actor after a second Start message', async () => {
     await using desks = await OrderDesks.start()
     const { ref, send } = desks.shop('a', 'shop')
     await desks.settle()
@@ -92,7 +92,7 @@ describe('reliable delivery to entities', { timeout: 30_000 }, () => {
     expect([requests.length, desks.of('desk')]).toEqual([2, [1, 2]])
   })
 
-  it('delivers again what an entity had not confirmed when it ended, also when nothing else comes', async () => {
+  it('redelivers an unconfirmed message when the entity stops, even if no further message is sent', async () => {
     await using desks = await OrderDesks.start()
     const { ref } = desks.shop('a', 'shop')
     ref.tell(order('desk', 1))
@@ -111,7 +111,7 @@ describe('reliable delivery to entities', { timeout: 30_000 }, () => {
     expect(desks.of('desk')).toEqual([1, 2, 2, 2, 3])
   })
 
-  it('forgets entities that were sent nothing for long, and finds them again', async () => {
+  it('forgets an idle entity after forgetAfterMs, and still delivers a later message to it', async () => {
     await using desks = await OrderDesks.start()
     const { requests, send } = desks.shop('a', 'shop', { settings: { forgetAfterMs: 10_000 } })
     await desks.settle()
@@ -127,7 +127,7 @@ describe('reliable delivery to entities', { timeout: 30_000 }, () => {
     expect(desks.of('early')).toEqual([1, 3])
   })
 
-  it('takes the messages of the next controller of a producer, whose numbers start again', async () => {
+  it('accepts messages from a new producer controller whose sequence numbers start at 1', async () => {
     await using desks = await OrderDesks.start()
     const first = desks.shop('a', 'shop')
     for (const n of upTo(5)) first.ref.tell(order('desk', n))
@@ -142,7 +142,7 @@ describe('reliable delivery to entities', { timeout: 30_000 }, () => {
     expect(desks.received.at(-1)).toMatchObject({ n: 6, seqNr: 1 })
   })
 
-  it('refuses what does not fit, and says so; a producer that was asked has its place', async () => {
+  it('rejects direct sends beyond bufferMax with DeliveryBufferFull, but reserves room for a message requested from the producer', async () => {
     await using desks = await OrderDesks.start()
     const { ref, send } = desks.shop('a', 'shop', { settings: { bufferMax: 3 } })
     const { system } = desks.node('a')
@@ -168,8 +168,8 @@ describe('reliable delivery to entities', { timeout: 30_000 }, () => {
   })
 })
 
-describe('a node that leaves in order', { timeout: 30_000 }, () => {
-  it('waits until entities have confirmed what it has sent, but not for ever', async () => {
+describe('a gracefully leaving node with unconfirmed deliveries', { timeout: 30_000 }, () => {
+  it('waits a limited time for the confirmations, and then reports the messages as Unconfirmed dead letters', async () => {
     for (const isConfirmed of [true, false]) {
       await using desks = await OrderDesks.start({ nodes: 2 })
       const { ref } = desks.shop('b', 'shop')
@@ -188,7 +188,7 @@ describe('a node that leaves in order', { timeout: 30_000 }, () => {
   })
 })
 
-it('a node that was written off waits for no confirmation', async () => {
+it('a downed node shuts down without waiting for confirmations, and reports an Unconfirmed dead letter', async () => {
   await using desks = await OrderDesks.start({ nodes: 3 })
   const { world, clock } = desks.cluster
   const b = desks.node('b')
@@ -204,7 +204,7 @@ it('a node that was written off waits for no confirmation', async () => {
   expect(system.deadLetters.counts.get('Unconfirmed')).toBe(1)
 })
 
-it('everything that was sent reliably is counted', async () => {
+it('reliable delivery exposes metrics for unconfirmed, waiting, confirmed and refused messages, and for reminders', async () => {
   const registry = new Registry()
   await using desks = await OrderDesks.start()
   const { system } = desks.node('a')
@@ -235,25 +235,28 @@ it('everything that was sent reliably is counted', async () => {
   expect(counted('delivery_reminders_total')).toBe('2')
 })
 
-describe('an entity that gets messages reliably', { timeout: 30_000 }, () => {
+describe('an entity that receives reliable deliveries', { timeout: 30_000 }, () => {
   it.each([
     ['stops', SupervisorStrategy.stop],
     ['restarts', SupervisorStrategy.restart()],
     ['goes on', SupervisorStrategy.resume],
-  ])('gets a message again, a while later, when it fails with it and %s', async (_, strategy) => {
-    await using desks = await OrderDesks.start({ strategy })
-    const { ref } = desks.shop('a', 'shop')
-    ref.tell(order('desk', 1))
-    ref.tell({ ...order('desk', 2), message: { n: 2, isTorn: true } })
-    ref.tell(order('desk', 3))
+  ])(
+    'receives a message again after a delay if it throws on that message and %s',
+    async (_, strategy) => {
+      await using desks = await OrderDesks.start({ strategy })
+      const { ref } = desks.shop('a', 'shop')
+      ref.tell(order('desk', 1))
+      ref.tell({ ...order('desk', 2), message: { n: 2, isTorn: true } })
+      ref.tell(order('desk', 3))
 
-    await desks.cluster.clock.advance('1s')
-    expect(desks.of('desk')).toEqual([1, 2])
-    await desks.cluster.clock.advance('2s')
-    expect(desks.of('desk')).toEqual([1, 2, 2])
-  })
+      await desks.cluster.clock.advance('1s')
+      expect(desks.of('desk')).toEqual([1, 2])
+      await desks.cluster.clock.advance('2s')
+      expect(desks.of('desk')).toEqual([1, 2, 2])
+    },
+  )
 
-  it('gets again what it had not confirmed when it starts again because of something else', async () => {
+  it('receives an unconfirmed message again after a restart caused by another message', async () => {
     await using desks = await OrderDesks.start({ strategy: SupervisorStrategy.restart() })
     const { ref } = desks.shop('a', 'shop')
     desks.isConfirming = false
@@ -266,7 +269,7 @@ describe('an entity that gets messages reliably', { timeout: 30_000 }, () => {
     expect(desks.of('desk')).toEqual([1, 1])
   })
 
-  it('confirms what it has done before it rests: nothing comes twice, nothing is late', async () => {
+  it('receives each message once and in order although it passivates repeatedly', async () => {
     await using desks = await OrderDesks.start({ nodes: 3 })
     const { ref } = desks.shop('a', 'shop')
     for (const n of upTo(100)) {
@@ -281,7 +284,7 @@ describe('an entity that gets messages reliably', { timeout: 30_000 }, () => {
   })
 
   it(
-    'has everything after it has moved, and after its node has died',
+    'receives each message exactly once across a graceful leave, and at least once across a crash',
     { tags: 'long' },
     async () => {
       await using desks = await OrderDesks.start({ nodes: 3 })

@@ -17,8 +17,8 @@ async function rememberingCluster(
 
 const live = ({ log }: ShardedCluster) => ids.filter((id) => log.liveOf(id).length === 1)
 
-describe('remembered entities come back without a message', { timeout: 60_000 }, () => {
-  it('after a crash of their node', { tags: 'long' }, async () => {
+describe('remembered entities', { timeout: 60_000 }, () => {
+  it('restart on other nodes after their node crashes', { tags: 'long' }, async () => {
     await using sharded = await rememberingCluster()
     sharded.node('b').crash()
     expect(live(sharded).length).toBeLessThan(ids.length)
@@ -27,7 +27,7 @@ describe('remembered entities come back without a message', { timeout: 60_000 },
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('after their shard has moved (actor-ts #632)', async () => {
+  it('restart on the new owner after their shard is rebalanced (actor-ts #632)', async () => {
     await using sharded = await ShardedCluster.start({ rememberEntities: true, settings }, [
       'a',
       'b',
@@ -42,7 +42,7 @@ describe('remembered entities come back without a message', { timeout: 60_000 },
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('after a new start of the whole cluster', async () => {
+  it('restart after all nodes have crashed and started again', async () => {
     await using sharded = await rememberingCluster()
     for (const node of sharded.cluster.nodes) node.crash()
     await sharded.cluster.form()
@@ -51,7 +51,7 @@ describe('remembered entities come back without a message', { timeout: 60_000 },
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('after they have failed, when they have rested', async () => {
+  it('restart after restartAfterMs when they fail or stop without passivating', async () => {
     await using sharded = await rememberingCluster()
     sharded.ref('a', 'account-1').tell({ type: 'Fail' })
     sharded.ref('a', 'account-2').tell({ type: 'Close' })
@@ -62,7 +62,7 @@ describe('remembered entities come back without a message', { timeout: 60_000 },
     expect(live(sharded)).toEqual(ids)
   })
 
-  it('after a new start with another number of shards, from where they belong now', async () => {
+  it('restart after a full cluster restart with a different number of shards', async () => {
     const changing = { ...settings }
     await using sharded = await ShardedCluster.start({ rememberEntities: true, settings: changing })
     await Promise.all(ids.map((id) => sharded.where('a', id)))
@@ -76,7 +76,7 @@ describe('remembered entities come back without a message', { timeout: 60_000 },
   })
 
   it(
-    'once the disks can be read, however long they could not at the start',
+    'restart once the disks become readable, after two minutes of read failures at startup',
     { tags: 'long' },
     async () => {
       await using sharded = await rememberingCluster()
@@ -97,7 +97,7 @@ describe('remembered entities come back without a message', { timeout: 60_000 },
   )
 
   it(
-    'on other nodes while the disk of their own cannot be read, and later there again',
+    "run on other nodes while one node's disk is unreadable, and on that node again after it recovers",
     { tags: 'long' },
     async () => {
       await using sharded = await rememberingCluster()
@@ -120,7 +120,7 @@ describe('remembered entities come back without a message', { timeout: 60_000 },
     },
   )
 
-  it('when only the disk of a node that starts later knows of them', { tags: 'long' }, async () => {
+  it('restart when the only node that has them on disk joins later', { tags: 'long' }, async () => {
     await using sharded = await ShardedCluster.start({ rememberEntities: true, settings })
     const [a, b, c] = sharded.cluster.nodes
     c.crash()
@@ -137,7 +137,7 @@ describe('remembered entities come back without a message', { timeout: 60_000 },
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('all of them, also if their node has stood still while it started them', async () => {
+  it('all restart even if their node is paused and fenced while it is starting them', async () => {
     await using sharded = await ShardedCluster.start({
       rememberEntities: true,
       settings: { ...settings, startsPerSecond: 10 },
@@ -157,9 +157,9 @@ describe('remembered entities come back without a message', { timeout: 60_000 },
   })
 })
 
-describe('remembering', { timeout: 60_000 }, () => {
+describe('the rememberEntities option', { timeout: 60_000 }, () => {
   it(
-    'ends when an entity asks to end, and begins again with its next message',
+    'forgets an entity that passivates itself, and remembers it again after its next message',
     { tags: 'long' },
     async () => {
       await using sharded = await rememberingCluster()
@@ -175,7 +175,7 @@ describe('remembering', { timeout: 60_000 }, () => {
     },
   )
 
-  it('ends also when the shard moves before the entity has ended', async () => {
+  it('forgets a passivating entity even if its shard moves before the entity has stopped', async () => {
     await using sharded = await rememberingCluster()
     const { clock } = sharded.cluster
     const [home] = sharded.log.liveOf('account-1')
@@ -189,7 +189,7 @@ describe('remembering', { timeout: 60_000 }, () => {
     expect(live(sharded)).toEqual(ids.filter((id) => id !== 'account-1'))
   })
 
-  it('begins also for entities that are started without a message, wherever they live', async () => {
+  it('remembers entities that were started with EntityRef.start, on any node', async () => {
     await using sharded = await ShardedCluster.start({ rememberEntities: true, settings })
     const { cluster } = sharded
     await Promise.all(
@@ -204,7 +204,7 @@ describe('remembering', { timeout: 60_000 }, () => {
     await cluster.clock.until(() => live(sharded).length === ids.length, '20s')
   })
 
-  it('keeps idle entities running', async () => {
+  it('disables idle passivation', async () => {
     await using sharded = await ShardedCluster.start({
       rememberEntities: true,
       settings: { ...settings, passivateAfterMs: 2_000 },
@@ -215,7 +215,7 @@ describe('remembering', { timeout: 60_000 }, () => {
     expect(sharded.log.liveOf('account-1')).toHaveLength(1)
   })
 
-  it('starts a few entities at a time, and one that is needed at once (akka #20744, akka.net #7447)', async () => {
+  it('restarts entities at startsPerSecond, but a requested entity at once (akka #20744, akka.net #7447)', async () => {
     await using sharded = await ShardedCluster.start({
       nodes: 1,
       rememberEntities: true,
@@ -235,7 +235,7 @@ describe('remembering', { timeout: 60_000 }, () => {
   })
 
   it(
-    'holds up no shard for ever that moves while the disks are full, and no message is lost',
+    "does not block a leave or lose a new entity's message while all disks are full",
     { tags: 'long' },
     async () => {
       await using sharded = await rememberingCluster()
@@ -258,7 +258,7 @@ describe('remembering', { timeout: 60_000 }, () => {
     },
   )
 
-  it('waits for a disk that is full: who runs goes on, who is new starts later, no message is lost', async () => {
+  it('delays new entities while all disks are full, but keeps running entities working and loses no message', async () => {
     const logs = new CapturedLogs()
     await using sharded = await rememberingCluster({ logger: () => logs.logger })
     const freed = sharded.cluster.nodes.map((node) => node.troubleDisk({ type: 'Full' }))

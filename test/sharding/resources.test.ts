@@ -84,37 +84,40 @@ async function fixture(kind: string, closeMs: number, passivateAfterMs = 600_000
 
 const IN_TURN = ['open', 'closing', 'closed', 'open']
 
-describe.each(['entity', 'singleton', 'entity child', 'singleton child'])('%s', (kind) => {
-  it.each([2_000, 28_000])(
-    'opens on the next node only after a close of %i ms',
-    async (closeMs) => {
-      const { notes, owner, other, getWhileClosing } = await fixture(kind, closeMs)
-      const stopped = owner.stop()
-      expect([await getWhileClosing(), notes]).toEqual([other, IN_TURN])
-      await stopped
-    },
-  )
+describe.each(['entity', 'singleton', 'entity child', 'singleton child'])(
+  'a resource held with withResource by: %s',
+  (kind) => {
+    it.each([2_000, 28_000])(
+      'is opened on the next node only after the leaving node has closed it, which takes %i ms',
+      async (closeMs) => {
+        const { notes, owner, other, getWhileClosing } = await fixture(kind, closeMs)
+        const stopped = owner.stop()
+        expect([await getWhileClosing(), notes]).toEqual([other, IN_TURN])
+        await stopped
+      },
+    )
 
-  it('keeps the messages that arrive while it closes after a failure', async () => {
-    const { notes, ref, owner, getWhileClosing } = await fixture(kind, 3_000)
-    ref.tell({ type: 'Fail' })
-    expect([await getWhileClosing(), notes]).toEqual([owner.name, IN_TURN])
-  })
-})
+    it('is reopened only after it has closed following a failure, and a message sent meanwhile is not lost', async () => {
+      const { notes, ref, owner, getWhileClosing } = await fixture(kind, 3_000)
+      ref.tell({ type: 'Fail' })
+      expect([await getWhileClosing(), notes]).toEqual([owner.name, IN_TURN])
+    })
+  },
+)
 
-it('an entity that has stopped itself keeps the messages that arrive while it closes', async () => {
+it('an entity that has stopped itself loses no message that arrives while its resource closes', async () => {
   const { notes, ref, owner, getWhileClosing } = await fixture('entity', 3_000)
   ref.tell({ type: 'Stop' })
   expect([await getWhileClosing(), notes]).toEqual([owner.name, IN_TURN])
 })
 
-it('a passivating entity is not stopped by force while it closes', async () => {
+it('a passivating entity is not stopped by force while its resource closes', async () => {
   const { logs, notes, owner, getWhileClosing } = await fixture('entity', 8_000, 2_000)
   expect([await getWhileClosing(), notes]).toEqual([owner.name, IN_TURN])
   expect(logs.matching({ pattern: /by force/ })).toEqual([])
 })
 
-it('a singleton waits a bounded time for its piped results before a handover', async () => {
+it('a singleton waits a bounded time for its pipeToSelf results before a handover', async () => {
   const { t, logs, ref, owner } = await fixture('singleton', 1)
   const replies = [4_000, 600_000].map((workMs) =>
     request(ref, { type: 'Get', workMs }).catch(() => 'lost'),

@@ -10,7 +10,7 @@ interface Where {
 }
 
 /** ClusterShardingRolePartitioningSpec */
-it('two types on nodes of their own have a coordinator each, and wait for nobody else', async () => {
+it('two entity types with different roles have separate coordinators, and each waits only for its own hostsMin', async () => {
   const hostsMin = { cat: 2, dog: 3 }
   const shards = new Map<string, Shards<Where>>()
   const cluster = new TestCluster({

@@ -40,8 +40,8 @@ class Visitors {
   }
 }
 
-describe('while one node after the other is restarted', { timeout: 60_000 }, () => {
-  it('every entity answers within a moment, whether its shard is new, moves, or has just moved (akka #30120, #30315, #31271)', async () => {
+describe('sharding during a rolling restart', { timeout: 60_000 }, () => {
+  it('replies to every request within 100 ms (akka #30120, #30315, #31271)', async () => {
     await using sharded = await ShardedCluster.start({ nodes: 3 })
     const { clock, nodes } = sharded.cluster
     const visitors = new Visitors(sharded)
@@ -68,33 +68,37 @@ describe('while one node after the other is restarted', { timeout: 60_000 }, () 
   })
 })
 
-describe('when the coordinator leaves 100 times', { timeout: 120_000 }, () => {
-  it('no question stays without an answer meanwhile, and every entity can be reached afterwards', async () => {
-    await using sharded = await ShardedCluster.start({ nodes: 3 })
-    const { clock } = sharded.cluster
-    const visitors = new Visitors(sharded)
-    for (const { name } of sharded.cluster.nodes) visitors.open.add(name)
-    const coming = visitors.come(50)
-    const coordinators = new Set<string>()
+describe(
+  "sharding while the coordinator's node leaves and rejoins 100 times",
+  { timeout: 120_000 },
+  () => {
+    it('replies to every request, and all entities are reachable afterwards', async () => {
+      await using sharded = await ShardedCluster.start({ nodes: 3 })
+      const { clock } = sharded.cluster
+      const visitors = new Visitors(sharded)
+      for (const { name } of sharded.cluster.nodes) visitors.open.add(name)
+      const coming = visitors.come(50)
+      const coordinators = new Set<string>()
 
-    for (let round = 0; round < 100; round++) {
-      const [asked = ''] = visitors.open
-      const address = sharded.on(asked).state.coordinator?.address ?? ''
-      const node = sharded.node(address.slice(0, address.indexOf(':')))
-      coordinators.add(node.name)
-      visitors.open.delete(node.name)
-      await node.stop()
-      await node.start()
-      await sharded.formed()
-      visitors.open.add(node.name)
-    }
-    visitors.close()
-    await coming
-    await clock.advance('5s')
+      for (let round = 0; round < 100; round++) {
+        const [asked = ''] = visitors.open
+        const address = sharded.on(asked).state.coordinator?.address ?? ''
+        const node = sharded.node(address.slice(0, address.indexOf(':')))
+        coordinators.add(node.name)
+        visitors.open.delete(node.name)
+        await node.stop()
+        await node.start()
+        await sharded.formed()
+        visitors.open.add(node.name)
+      }
+      visitors.close()
+      await coming
+      await clock.advance('5s')
 
-    expect(visitors.failures).toEqual([])
-    expect(coordinators.size).toBe(3)
-    for (const id of ids) expect((await sharded.where('a', id, 1_000)).handled).toBeGreaterThan(0)
-    expect(sharded.log.violations).toEqual([])
-  })
-})
+      expect(visitors.failures).toEqual([])
+      expect(coordinators.size).toBe(3)
+      for (const id of ids) expect((await sharded.where('a', id, 1_000)).handled).toBeGreaterThan(0)
+      expect(sharded.log.violations).toEqual([])
+    })
+  },
+)

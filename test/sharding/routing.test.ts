@@ -15,7 +15,7 @@ import { ShardedCluster } from './sharded-cluster.ts'
 const ids = Array.from({ length: 60 }, (_, i) => `account-${i}`)
 
 describe('an entity', { timeout: 30_000 }, () => {
-  it('is one and the same from every node', async () => {
+  it('is the same instance whichever node sends to it', async () => {
     await using sharded = await ShardedCluster.start()
 
     const replies = []
@@ -25,7 +25,7 @@ describe('an entity', { timeout: 30_000 }, () => {
     expect(replies.map(({ handled }) => handled)).toEqual([1, 2, 3, 4])
   })
 
-  it('lives where its shard lives, and shards are spread over all nodes', async () => {
+  it('runs on the node of its shard, and the shards are spread evenly over the nodes', async () => {
     await using sharded = await ShardedCluster.start()
 
     const homes = new Map<number, string>()
@@ -41,7 +41,7 @@ describe('an entity', { timeout: 30_000 }, () => {
     expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(1)
   })
 
-  it('gets what was sent to it before the node was a member', async () => {
+  it("receives the messages that were sent before the sender's node joined the cluster", async () => {
     await using sharded = await ShardedCluster.start({}, ['a'])
     for (let n = 1; n <= 3; n++) sharded.ref('a', '42').tell({ type: 'Note', from: 'a', n })
     await sharded.cluster.clock.settle()
@@ -53,7 +53,7 @@ describe('an entity', { timeout: 30_000 }, () => {
     expect(sharded.on('a').state.keptMessages).toBe(0)
   })
 
-  it('that fails is started anew by the next message', async () => {
+  it('that has failed is started again by the next message', async () => {
     await using sharded = await ShardedCluster.start()
     await sharded.where('a', '42')
     sharded.ref('a', '42').tell({ type: 'Fail' })
@@ -63,7 +63,7 @@ describe('an entity', { timeout: 30_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('that stops by itself loses nothing that is told to it after its end', async () => {
+  it('that stops itself does not lose a message sent before the region has noticed the stop', async () => {
     await using sharded = await ShardedCluster.start({ nodes: 1 })
     await sharded.where('a', '42')
     const ref = sharded.ref('a', '42')
@@ -84,7 +84,7 @@ describe('an entity', { timeout: 30_000 }, () => {
     expect(sharded.drops).toEqual([])
   })
 
-  it('can be asked through any ref of its node, and knows its own id, type and epoch', async () => {
+  it('replies to an ask through entityRef, and is given its id, type name and epoch', async () => {
     await using cluster = await TestCluster.start({ nodes: 2, settings: localClusterSettings() })
     const Echo = EntityType.create<{ replyTo: { tell(text: string): void } }>('echo', (entity) =>
       Behaviors.receive((message) => {
@@ -104,8 +104,8 @@ describe('an entity', { timeout: 30_000 }, () => {
   })
 })
 
-describe('a node without the role', { timeout: 30_000 }, () => {
-  it('sends to entities and hosts none', async () => {
+describe("a node without the entity type's role", { timeout: 30_000 }, () => {
+  it('can send to entities but hosts no shards', async () => {
     await using sharded = await ShardedCluster.start({
       nodes: ['a', 'b', 'web'],
       role: 'host',
@@ -119,7 +119,7 @@ describe('a node without the role', { timeout: 30_000 }, () => {
     expect(sharded.hosted['web']).toBe(0)
   })
 
-  it('also when it is the oldest of the cluster', async () => {
+  it('runs neither the coordinator nor an entity even if it is the oldest node', async () => {
     await using sharded = await ShardedCluster.start(
       { nodes: ['a', 'b'], role: 'host', rolesOf: ({ name }) => (name === 'a' ? [] : ['host']) },
       ['a'],
@@ -132,8 +132,8 @@ describe('a node without the role', { timeout: 30_000 }, () => {
   })
 })
 
-describe('starting a type', { timeout: 30_000 }, () => {
-  it('twice on a node is one start, and another type of that name is refused', async () => {
+describe('ClusterSharding.start', { timeout: 30_000 }, () => {
+  it('returns the same Shards for a repeated call, and throws for a different type with the same name', async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const sharding = ClusterSharding.get(cluster.nodes[0].system)
     const type = EntityType.create<never>('same', () => Behaviors.empty)
@@ -145,7 +145,7 @@ describe('starting a type', { timeout: 30_000 }, () => {
     )
   })
 
-  it('twice with other options is refused: they would be ignored', async () => {
+  it('throws ENTITY_TYPE_STARTED_OTHERWISE naming the differences when it is repeated with other options', async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const sharding = ClusterSharding.get(cluster.nodes[0].system)
     const type = EntityType.create<never>('account', () => Behaviors.empty)
@@ -169,7 +169,7 @@ describe('starting a type', { timeout: 30_000 }, () => {
     }
   })
 
-  it('with an option that does not exist is refused: it would be ignored', async () => {
+  it('throws for an unknown option and suggests the correct name, as does EntityType.create', async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const sharding = ClusterSharding.get(cluster.nodes[0].system)
     const type = EntityType.create<never>('misspelled', () => Behaviors.empty)
@@ -184,7 +184,7 @@ describe('starting a type', { timeout: 30_000 }, () => {
     )
   })
 
-  it('has to come before asking for a ref, whose id has to be one', async () => {
+  it('must be called before entityRef, which also rejects an empty id', async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const sharding = ClusterSharding.get(cluster.nodes[0].system)
     const type = EntityType.create<never>('later', () => Behaviors.empty)
@@ -198,7 +198,7 @@ describe('starting a type', { timeout: 30_000 }, () => {
     )
   })
 
-  it('with another number of shards is refused by the coordinator, and nothing is lost silently (akka #22289, actor-ts #633, #1026)', async () => {
+  it("with a different shard count than the coordinator's makes messages dead letters (akka #22289, actor-ts #633, #1026)", async () => {
     await using cluster = await TestCluster.start({ nodes: 2, settings: localClusterSettings() })
     const [a, b] = cluster.nodes
     const type = EntityType.create<string>('odd', () => Behaviors.ignore)
@@ -215,7 +215,7 @@ describe('starting a type', { timeout: 30_000 }, () => {
 })
 
 describe('hostsMin', { timeout: 30_000 }, () => {
-  it('holds back the first homes until so many hosts are there, and spreads shards evenly at once', async () => {
+  it('delays the first shard allocation until that many hosts have joined, and then spreads the shards evenly', async () => {
     await using sharded = await ShardedCluster.start(
       { settings: { hostsMin: 3, rebalanceMs: 3_600_000 } },
       ['a'],

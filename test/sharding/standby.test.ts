@@ -15,7 +15,7 @@ function endStandby(sharded: ShardedCluster, name: string): void {
 }
 
 describe('a node on standby', () => {
-  it('routes but gets no shards beside a ready node, and gets its share afterwards', async () => {
+  it('routes messages but hosts no shards while another node is ready, and gets shards after endStandby', async () => {
     await using sharded = await ShardedCluster.start({
       nodes: 2,
       standby: ({ name }) => name === 'b',
@@ -31,7 +31,7 @@ describe('a node on standby', () => {
     expect(await ownersVia(sharded, 'b')).toEqual(['a', 'b'])
   })
 
-  it('hosts while no node is ready, and hands its shards to the first one that is', async () => {
+  it('hosts shards while no node is ready, and hands them to the first node that becomes ready', async () => {
     await using sharded = await ShardedCluster.start({ standby: () => true })
     expect(await ownersVia(sharded, 'a')).toEqual(['a', 'b', 'c'])
 
@@ -44,7 +44,7 @@ describe('a node on standby', () => {
   })
 
   it.each(['stop', 'crash'] as const)(
-    'hosts after the last ready node is gone (%s)',
+    'hosts shards after the last ready node is gone (%s)',
     async (how) => {
       await using sharded = await ShardedCluster.start({ standby: ({ name }) => name !== 'a' })
       expect(await ownersVia(sharded, 'b')).toEqual(['a'])
@@ -56,7 +56,7 @@ describe('a node on standby', () => {
     },
   )
 
-  it('counts towards hostsMin in a new cluster, and then gives its shards back', async () => {
+  it('counts toward hostsMin in a new cluster, and then hands its shards to the ready node', async () => {
     await using sharded = await ShardedCluster.start({
       settings: { hostsMin: 3 },
       standby: ({ name }) => name !== 'a',

@@ -6,8 +6,8 @@ const ids = Array.from({ length: 60 }, (_, i) => `account-${i}`)
 const settings = { shards: 12 }
 const isOf = (shards: readonly number[]) => (id: string) => shards.includes(shardOf(id, 12))
 
-describe('shards that are told to stop (StopShardsSpec)', { timeout: 30_000 }, () => {
-  it('end their entities, wherever they are, and have them again when somebody tells them something', async () => {
+describe('Shards.stopShards (StopShardsSpec)', { timeout: 30_000 }, () => {
+  it('stops the entities of the given shards on all nodes, and a later message starts them again', async () => {
     await using sharded = await ShardedCluster.start({ settings })
     const { clock } = sharded.cluster
     for (const id of ids) await sharded.where('a', id)
@@ -29,7 +29,7 @@ describe('shards that are told to stop (StopShardsSpec)', { timeout: 30_000 }, (
     expect(sharded.drops).toEqual([])
   })
 
-  it('start again at once for those who never cease to tell them something, and count as stopped', async () => {
+  it('resolves under continuous traffic, and the shard restarts in a later epoch without losing messages', async () => {
     await using sharded = await ShardedCluster.start({ settings })
     const { clock } = sharded.cluster
     const { epoch } = await sharded.where('a', '42')
@@ -52,7 +52,7 @@ describe('shards that are told to stop (StopShardsSpec)', { timeout: 30_000 }, (
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('are waited for until the time is up, and named', async () => {
+  it('rejects on a timeout with an error that names the shards', async () => {
     await using sharded = await ShardedCluster.start({ settings })
     await sharded.where('a', '42')
     let finish: () => void = () => {}
@@ -67,7 +67,7 @@ describe('shards that are told to stop (StopShardsSpec)', { timeout: 30_000 }, (
     finish()
   })
 
-  it('stop although the coordinator leaves meanwhile', async () => {
+  it('completes even if the coordinator leaves meanwhile', async () => {
     await using sharded = await ShardedCluster.start({ settings })
     for (const id of ids) await sharded.where('a', id)
     const address = sharded.on('a').state.coordinator?.address ?? ''
@@ -82,7 +82,7 @@ describe('shards that are told to stop (StopShardsSpec)', { timeout: 30_000 }, (
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('cannot be such whose entities come back by themselves, or that there are not', async () => {
+  it('rejects if entities are remembered or a shard number is out of range', async () => {
     await using remembered = await ShardedCluster.start({ nodes: ['a'], rememberEntities: true })
     await expect(remembered.on('a').stopShards([1], { timeoutMs: 1_000 })).rejects.toMatchObject({
       code: 'SHARDS_REMEMBERED',

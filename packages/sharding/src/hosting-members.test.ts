@@ -2,7 +2,7 @@ import type { ClusterState, Member } from '@troupe/cluster'
 import { expect, it } from 'vitest'
 import { homesOnMembers } from './hosting-members.ts'
 
-it('a home on a node that was removed already is not believed in', () => {
+it('homesOnMembers omits a shard whose owner is an earlier incarnation of a current member', () => {
   const here = { address: 'a:1', uid: 'A' }
   const restarted = { address: 'b:1', uid: 'B2' }
   const members = [here, restarted].map((node) => ({ node }) as Member)

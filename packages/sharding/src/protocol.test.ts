@@ -46,26 +46,26 @@ const traffic: RegionTraffic[] = [
   { type: 'NotHere', shard: 99 },
 ]
 
-describe('the protocol', () => {
-  it.each(fromRegion)('carries $type to the coordinator', (message) => {
+describe('the sharding wire protocol', () => {
+  it.each(fromRegion)('round-trips a $type message to the coordinator', (message) => {
     const codec = protocols.toCoordinator.codec(noPayload)
 
     expect(decode(codec, encode(codec, message))).toEqual(message)
   })
 
-  it.each(fromCoordinator)('carries $type to a region', (message) => {
+  it.each(fromCoordinator)('round-trips a $type message to a region', (message) => {
     const codec = protocols.toRegion.codec(noPayload)
 
     expect(decode(codec, encode(codec, message))).toEqual(message)
   })
 
-  it.each(traffic)('carries $type between regions', (message) => {
+  it.each(traffic)('round-trips a $type message between regions', (message) => {
     const codec = protocols.envelopes.codec(noPayload)
 
     expect(decode(codec, encode(codec, message))).toEqual(message)
   })
 
-  it('understands a registration with another number of shards, to be able to refuse it', () => {
+  it('decodes a registration with a different number of shards, so that the coordinator can refuse it', () => {
     const other = shardingProtocols('account', 1_000).toCoordinator.codec(noPayload)
     const registration: RegionMessage = {
       type: 'Register',
@@ -82,7 +82,7 @@ describe('the protocol', () => {
     expect(decode(protocols.toCoordinator.codec(noPayload), bytes)).toEqual(registration)
   })
 
-  it('does not let through a shard that there is not', () => {
+  it('throws WireError for a shard number that is out of range', () => {
     const other = shardingProtocols('account', 101).envelopes.codec(noPayload)
     const bytes = encode(other, { type: 'Drained', shard: 100, epoch: 1 })
 

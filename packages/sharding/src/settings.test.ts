@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import { defaultShardingSettings, movesAtOnce, shardingSettings } from './settings.ts'
 
-describe('the settings', () => {
-  it('are the defaults where nothing else is said', () => {
+describe('shardingSettings', () => {
+  it('uses the defaults for settings that are not given', () => {
     expect(shardingSettings({ shards: 7 })).toEqual({ ...defaultShardingSettings, shards: 7 })
     expect(defaultShardingSettings.shards).toBe(100)
   })
 
-  it('may switch idle passivation off', () => {
+  it('accepts a passivateAfterMs of 0, which disables idle passivation', () => {
     expect(shardingSettings({ passivateAfterMs: 0 }).passivateAfterMs).toBe(0)
   })
 
@@ -23,7 +23,7 @@ describe('the settings', () => {
     { passivateFirst: 'Oldest' as never },
     { retryMs: Number.NaN },
     { handOffTimeoutMs: '5' as never },
-  ])('refuse %j, and say which and what they expect', (overrides) => {
+  ])('throws INVALID_SETTING with the name of the setting for %j', (overrides) => {
     const [name = ''] = Object.keys(overrides)
 
     expect(() => shardingSettings(overrides)).toThrow(
@@ -39,6 +39,9 @@ it.each([
   [{ shards: 100, movesMax: 20 }, 10],
   [{ shards: 1_000, movesMax: 20 }, 20],
   [{ shards: 5 }, 1],
-])('with %j at most %i shards move at once', (overrides, moves) => {
-  expect(movesAtOnce(shardingSettings(overrides))).toBe(moves)
-})
+])(
+  'movesAtOnce limits concurrent shard moves by movesMax and the number of shards: %j gives %i',
+  (overrides, moves) => {
+    expect(movesAtOnce(shardingSettings(overrides))).toBe(moves)
+  },
+)

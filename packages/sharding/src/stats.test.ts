@@ -5,8 +5,8 @@ const a = { address: 'a:1', uid: 'A' }
 const b = { address: 'b:1', uid: 'B' }
 const c = { address: 'c:1', uid: 'C' }
 
-describe('a question to several nodes', () => {
-  it('is complete when all have answered, and says of the others that it does not know', () => {
+describe('StatsRound', () => {
+  it('is complete only when all nodes have replied, and reports undefined entities for a node that has not', () => {
     const round = new StatsRound([a, b], [b, c])
     expect(round.nodes).toEqual([a, b, c])
     round.answered(a, { entities: new Map([[1, 10]]), waiting: new Map() })
@@ -23,8 +23,8 @@ describe('a question to several nodes', () => {
   })
 })
 
-describe('shards without an owner', () => {
-  it('are those that nobody says he hosts, also when their node is silent', () => {
+describe('withoutOwner', () => {
+  it('returns the shards in use or with waiting messages that no node has reported hosting', () => {
     const nodes = [
       { node: a, entities: new Map([[1, 0]]) },
       { node: b, entities: undefined },

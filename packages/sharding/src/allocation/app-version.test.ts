@@ -7,7 +7,7 @@ it.each([
   ['1.2', '1.2.1'],
   ['2026-11-30', '2026-12-01'],
   ['1.0.0-alpha', '1.0.0-beta'],
-])('%s is older than %s', (older, newer) => {
+])('compareVersions orders version %s before version %s', (older, newer) => {
   expect(compareVersions(older, newer)).toBeLessThan(0)
   expect(compareVersions(newer, older)).toBeGreaterThan(0)
   expect(compareVersions(newer, newer)).toBe(0)

@@ -14,8 +14,8 @@ const hostsNamed = (names: string) =>
 const homes = (names: string) =>
   SHARDS.map((shard) => consistentHashing().allocate(shard, hostsNamed(names))?.node.uid)
 
-describe('consistent hashing', () => {
-  it('gives every node about as many shards', () => {
+describe('consistentHashing', () => {
+  it('gives each of four nodes about a quarter of the shards', () => {
     const found = homes('abcd')
 
     for (const name of 'abcd') {
@@ -25,14 +25,14 @@ describe('consistent hashing', () => {
     }
   })
 
-  it('moves only what belongs to the node that comes or goes', () => {
+  it('moves shards only to the new node when a node is added', () => {
     const before = homes('abc')
     const after = homes('abcd')
 
     expect(after.every((home, shard) => home === before[shard] || home === 'd')).toBe(true)
   })
 
-  it('has shards leave that live elsewhere than it would have put them', () => {
+  it('rebalances exactly the shards that are not on the node to which they hash', () => {
     const hosts = hostsNamed('abc').map((host) => ({
       ...host,
       shards: host.node.uid === 'b' ? SHARDS : [],

@@ -13,27 +13,27 @@ const hostsWith = (counts: Record<string, number>, versions: Record<string, stri
   }))
 }
 
-describe('the next home', () => {
-  it('is the node with the fewest shards', () => {
+describe('leastLoaded', () => {
+  it('returns the node with the fewest shards', () => {
     expect(leastLoaded(hostsWith({ a: 2, b: 1, c: 3 }))?.node.address).toBe('b')
   })
 
-  it('is the first among equals', () => {
+  it('returns the first node when all have equally many shards', () => {
     expect(leastLoaded(hostsWith({ a: 1, b: 1, c: 1 }))?.node.address).toBe('a')
   })
 
-  it('is a node of the newest version, even if it has more', () => {
+  it('prefers a node with the newest appVersion, even if an older node has fewer shards', () => {
     const hosts = hostsWith({ a: 2, b: 9, c: 8 }, { b: '1.10.0', c: '1.10.0', a: '1.9.0' })
 
     expect(leastLoaded(hosts)?.node.address).toBe('c')
   })
 
-  it('is nowhere when there are no nodes', () => {
+  it('returns undefined when there are no nodes', () => {
     expect(leastLoaded([])).toBeUndefined()
   })
 })
 
-describe('shards to move', () => {
+describe('leastShards().rebalance', () => {
   it.each([
     [{}, 0],
     [{ a: 5 }, 0],
@@ -45,18 +45,21 @@ describe('shards to move', () => {
     [{ a: 12, b: 0, c: 0 }, 8],
     [{ a: 1, b: 1, c: 0 }, 0],
     [{ a: 2, b: 2, c: 0 }, 1],
-  ])('of %j are %i', (counts, moves) => {
-    expect(rebalance(hostsWith(counts))).toHaveLength(moves)
-  })
+  ])(
+    'moves only as many shards as needed for an even distribution: shard counts %j give %i moves',
+    (counts, moves) => {
+      expect(rebalance(hostsWith(counts))).toHaveLength(moves)
+    },
+  )
 
-  it('come from the fullest node first (akka #29543, #32928)', () => {
+  it('takes shards from the node with the most shards first (akka #29543, #32928)', () => {
     const hosts = hostsWith({ a: 6, b: 9, c: 0 })
 
     const [first, second] = rebalance(hosts)
     expect(hosts[1]?.shards).toEqual(expect.arrayContaining([first, second]))
   })
 
-  it('become fewer until nothing moves any more: rounds end in balance', () => {
+  it('balances the nodes to within one shard when applied repeatedly, ten moves at a time', () => {
     const hosts = hostsWith({ a: 100, b: 3, c: 0, d: 0 })
     let rounds = 0
     for (;;) {
@@ -77,7 +80,7 @@ describe('shards to move', () => {
   })
 })
 
-it('gives a canary at most a quarter more than an even share of the shards', () => {
+it('leastShards gives a single node with a newer appVersion about a quarter more than an even share of the shards', () => {
   const hosts = hostsWith({ a: 10, b: 10, c: 10, d: 10, e: 10, f: 10, g: 10 }, { g: '2.0.0' })
   for (let shard = 70; shard < 100; shard++) {
     const chosen = leastShards({ shards: 100 }).allocate(shard, hosts)

@@ -12,8 +12,8 @@ function beforeMove(): Script {
   return script
 }
 
-describe('a move', () => {
-  it('waits for everybody, then for the old home, then stores the new one, then tells', () => {
+describe('a shard handoff in the coordinator', () => {
+  it('waits for all regions to drain and the old owner to stop, then stores and announces the new owner', () => {
     const script = beforeMove()
 
     script.do(script.coordinator.rebalance(0))
@@ -32,7 +32,7 @@ describe('a move', () => {
     expect(script.epochOf(3)).toBeGreaterThan(before)
   })
 
-  it('does not begin while another one is under way, or the cluster is not settled', () => {
+  it('is not started by a rebalance while another handoff runs or a node is unreachable', () => {
     const script = beforeMove()
     script.do(script.coordinator.hostsChanged(hostsOf([a, b], { unreachable: [b] }), 0))
     expect(script.do(script.coordinator.rebalance(0)).said).toEqual([])
@@ -42,7 +42,7 @@ describe('a move', () => {
     expect(script.do(script.coordinator.rebalance(0)).said).toEqual([])
   })
 
-  it('reminds whoever has not answered, and goes on without those that stay silent', () => {
+  it('resends BeginHandOff to a region that has not replied, and continues without it after the timeout', () => {
     const script = beforeMove()
     script.do(script.coordinator.rebalance(0))
     script.drained(a, 3).drained(b, 3)
@@ -56,7 +56,7 @@ describe('a move', () => {
     expect(script.do(script.coordinator.tick(6_000)).said).toEqual(['A HandOff 3'])
   })
 
-  it('is one of many that wait for the same nodes, and all together cost the log one line', () => {
+  it('logs one line for several shards that time out waiting for the same regions', () => {
     const script = beforeMove()
     script.do(script.coordinator.leaving(a, 0))
     void script.said
@@ -68,7 +68,7 @@ describe('a move', () => {
     ])
   })
 
-  it('does not wait for a node that is gone', () => {
+  it('stops waiting for a region whose node is removed', () => {
     const script = beforeMove()
     script.do(script.coordinator.rebalance(0))
     script.drained(a, 3).drained(b, 3)
@@ -77,7 +77,7 @@ describe('a move', () => {
     expect(script.do(script.coordinator.removed(proxy, 0, 0)).said).toContain('A HandOff 3')
   })
 
-  it('waits also for a region that registers meanwhile: it may have messages under way', () => {
+  it('also waits for a region that registers after the handoff has begun', () => {
     const script = beforeMove()
     script.do(script.coordinator.rebalance(0))
     script.registered(c, { isHosting: false })
@@ -87,7 +87,7 @@ describe('a move', () => {
     expect(script.drained(c, 3).said).toEqual(['A HandOff 3'])
   })
 
-  it('waits for what goes to its own home, whatever an earlier home says late', () => {
+  it("ignores a late Drained message from the shard's previous epoch", () => {
     const script = beforeMove()
     script.do(script.coordinator.rebalance(0))
     const before = script.epochOf(3)
@@ -102,7 +102,7 @@ describe('a move', () => {
     expect(script.drained(proxy, 3).said).toEqual(['B HandOff 3'])
   })
 
-  it('that ends before there may be new homes is followed by one as soon as there may', () => {
+  it('that ends before the coordinator may allocate is followed by a new allocation once all regions have registered', () => {
     const stored = new Map([[1, { home: { node: b, epoch: 7 }, epoch: 7 }]])
     const script = new Script({ stored, term: 2 })
     script.do(script.coordinator.hostsChanged(hostsOf([a]), 0)).registered(b, { isLeaving: true })
@@ -113,7 +113,7 @@ describe('a move', () => {
     expect(script.registered(a).said).toContain('store 1 A')
   })
 
-  it('takes no word about an epoch that is not the present one', () => {
+  it('ignores a ShardStopped message with an old epoch or from a node that is not the owner', () => {
     const script = beforeMove()
     script.do(script.coordinator.rebalance(0))
     void script.said
@@ -122,7 +122,7 @@ describe('a move', () => {
     expect(script.do(script.coordinator.stopped(b, 3, script.epochOf(3))).said).toEqual([])
   })
 
-  it('of all shards of a leaving node leaves none behind', () => {
+  it('moves all shards of a leaving node to the remaining host', () => {
     const script = beforeMove()
     script.do(script.coordinator.leaving(a, 0))
     for (const shard of [3, 4]) {
@@ -133,7 +133,7 @@ describe('a move', () => {
     expect([...script.coordinator.homes.values()].map(({ node }) => node)).toEqual([b, b])
   })
 
-  it('does not even begin when the home leaves before it was told: another one is found', () => {
+  it('is replaced by a new allocation if the chosen node starts leaving before it was told to host the shard', () => {
     const script = withNodes(a, b)
     script.holdsWrites = true
     script.do(script.coordinator.asked(b, 3)).do(script.coordinator.leaving(a, 0))
@@ -143,7 +143,7 @@ describe('a move', () => {
     expect(script.written().said).toEqual(['B HostShard 3', 'A Home 3 B'])
   })
 
-  it('to nobody is called off: whoever leaves is told when all others leave too', () => {
+  it('is canceled with NobodyTakesOver when all hosting nodes are leaving', () => {
     const script = beforeMove()
     script.do(script.coordinator.leaving(a, 0))
     void script.said
@@ -157,7 +157,7 @@ describe('a move', () => {
 })
 
 describe('a shard whose node was removed', () => {
-  it('has no home before that node has certainly stopped', () => {
+  it('is not reallocated until the removal margin has passed', () => {
     const script = beforeMove()
     const effects = script.coordinator.removed(a, 20_000, 0)
     script.do(script.coordinator.asked(b, 3)).do(script.coordinator.tick(19_999))
@@ -180,7 +180,7 @@ describe('a shard whose node was removed', () => {
     ])
   })
 
-  it('gets one at once when another process runs at the address of that node', () => {
+  it("is reallocated at once when a new process starts at that node's address", () => {
     const script = beforeMove()
     script.do(script.coordinator.removed(a, 20_000, 0))
     script.do(script.coordinator.asked(b, 3)).do(script.coordinator.replaced(c, 5_000))
@@ -191,7 +191,7 @@ describe('a shard whose node was removed', () => {
     expect(script.said).toContain('B HostShard 3')
   })
 
-  it('gets a new home at once when the node was replaced', () => {
+  it('is reallocated at once if the removal margin is zero', () => {
     const script = beforeMove()
     script.do(script.coordinator.asked(b, 7))
     script.do(script.coordinator.removed(a, 0, 0)).do(script.coordinator.asked(b, 3))
@@ -199,7 +199,7 @@ describe('a shard whose node was removed', () => {
     expect(script.said).toContain('B HostShard 3')
   })
 
-  it('waits also when it ran there by what the region said, and that was not stored yet', () => {
+  it('waits for the removal margin even if the node had only reported hosting it, and that was not stored yet', () => {
     const script = withNodes(a, b)
     script.holdsWrites = true
     script.registered(a, { hosted: [[3, firstEpochOf(9)]] })
@@ -210,7 +210,7 @@ describe('a shard whose node was removed', () => {
     expect(script.do(script.coordinator.tick(20_000)).said).toEqual(['store 3 B'])
   })
 
-  it('goes elsewhere at once when the node was removed before it was told', () => {
+  it('is reallocated at once if the node had not yet been told to host it', () => {
     const script = withNodes(a, b)
     script.holdsWrites = true
     script.do(script.coordinator.asked(b, 3))
@@ -220,7 +220,7 @@ describe('a shard whose node was removed', () => {
     expect(script.written().said).toEqual(['B HostShard 3'])
   })
 
-  it('that nobody asks for is stored without a home then, so that no successor waits again', () => {
+  it('is stored as unallocated after the removal margin if no region has requested it, and is allocated on demand', () => {
     const script = beforeMove()
     script.do(script.coordinator.removed(a, 20_000, 0))
     void script.said
@@ -230,7 +230,7 @@ describe('a shard whose node was removed', () => {
     expect(script.do(script.coordinator.asked(b, 3)).said).toContain('B HostShard 3')
   })
 
-  it('is not worth a word when there is nothing to wait for', () => {
+  it('causes no log entry if the removal margin is zero, and neither does the removal of a node without shards', () => {
     const left = withNodes(a, b)
     const replaced = beforeMove()
 
@@ -239,7 +239,7 @@ describe('a shard whose node was removed', () => {
     expect(said.filter((word) => word.startsWith('log'))).toEqual([])
   })
 
-  it('ignores the late acknowledgement of a home that is not wanted any more', () => {
+  it('is not announced on that node when the write of the old allocation is acknowledged late', () => {
     const script = withNodes(a, b)
     script.holdsWrites = true
     script.do(script.coordinator.asked(b, 3))
@@ -251,13 +251,13 @@ describe('a shard whose node was removed', () => {
   })
 })
 
-describe('a shard that is to stop', () => {
+describe('a StopShards request to the coordinator', () => {
   const stop = (script: Script, epoch = 0): readonly string[] => {
     const order = { type: 'StopShards', request: 1, shards: [3, 9], epoch } as const
     return script.do(script.coordinator.stopShards(b, order, 0)).said
   }
 
-  it('ends as if it were to move, and gets a home when somebody asks for it', () => {
+  it('stops the shard through a handoff, and leaves it unallocated until a region requests it', () => {
     const script = beforeMove()
     const epoch = script.epochOf(3)
     expect(stop(script)).toEqual([
@@ -278,7 +278,7 @@ describe('a shard that is to stop', () => {
     expect(stop(script, epoch)).toEqual(['B StoppingShards '])
   })
 
-  it('gets a new home at once when somebody has asked for it meanwhile', () => {
+  it('is followed by a new allocation at once if a region requested the shard while it was stopping', () => {
     const script = beforeMove()
     stop(script)
     script.do(script.coordinator.asked(b, 3))
@@ -288,7 +288,7 @@ describe('a shard that is to stop', () => {
     expect(script.do(script.coordinator.stopped(a, 3, script.epochOf(3))).said[0]).toBe('store 3 B')
   })
 
-  it('counts as running until its removed node has certainly stopped', () => {
+  it('reports the shard of a removed node as still stopping until the removal margin has passed', () => {
     const script = beforeMove()
     const epoch = script.epochOf(3)
     script.do(script.coordinator.removed(a, 20_000, 0))
@@ -301,7 +301,7 @@ describe('a shard that is to stop', () => {
     expect(stop(script, epoch)).toEqual(['B StoppingShards '])
   })
 
-  it('is not answered for by a coordinator that has not heard of all regions yet', () => {
+  it('gets no reply until all regions have registered', () => {
     const script = new Script()
     script.do(script.coordinator.hostsChanged(hostsOf([a, b]), 0)).registered(b)
     void script.said
@@ -310,8 +310,8 @@ describe('a shard that is to stop', () => {
   })
 })
 
-describe('a home that gives a shard up by itself', () => {
-  it('is followed by a new one in a new epoch', () => {
+describe('a shard that its owner stops without a handoff', () => {
+  it('is reallocated with a higher epoch', () => {
     const script = beforeMove()
     const before = script.epochOf(3)
     script.do(script.coordinator.stopped(a, 3, before))
@@ -321,8 +321,8 @@ describe('a home that gives a shard up by itself', () => {
   })
 })
 
-describe('shards whose entities start by themselves', () => {
-  it('get homes without being asked for, and new ones when a node is gone', () => {
+describe('a coordinator with hostsAll', () => {
+  it('allocates all shards without a request, and reallocates those of a removed node after the removal margin', () => {
     const script = new Script({ hostsAll: true })
     script.do(script.coordinator.hostsChanged(hostsOf([a, b]), 0))
     script.registered(a).registered(b)

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { a, b, c, proxy, OPENS_AT, hostsOf, Script, withNodes } from './coordinator.test-support.ts'
 import { firstEpochOf, type StoredHome } from './stored-homes.ts'
 
-describe('a shard without a home', () => {
-  it('gets one when somebody asks, stored before anybody is told', () => {
+describe('an unallocated shard', () => {
+  it('is allocated on request, and the allocation is stored before any region is notified', () => {
     const script = withNodes(a, b)
     script.holdsWrites = true
 
@@ -11,7 +11,7 @@ describe('a shard without a home', () => {
     expect(script.written().said).toEqual(['A HostShard 3', 'B Home 3 A'])
   })
 
-  it('gets one home however many ask while it is being stored', () => {
+  it('is allocated only once when several regions request it while the allocation is being stored', () => {
     const script = withNodes(a, b)
     script.holdsWrites = true
     script.do(script.coordinator.asked(b, 3))
@@ -22,7 +22,7 @@ describe('a shard without a home', () => {
     expect(script.do(script.coordinator.asked(a, 3)).said).toEqual(['A Home 3 A'])
   })
 
-  it('goes to the node with the fewest, counting homes that are being stored', () => {
+  it('goes to the node with the fewest shards, counting allocations that are still being stored', () => {
     const script = withNodes(a, b)
     script.holdsWrites = true
     for (const shard of [1, 2, 3, 4]) script.do(script.coordinator.asked(a, shard))
@@ -30,7 +30,7 @@ describe('a shard without a home', () => {
     expect(script.said).toEqual(['store 1 A', 'store 2 B', 'store 3 A', 'store 4 B'])
   })
 
-  it('never goes to a node that only routes, is unreachable, or leaves', () => {
+  it('is not allocated to a proxy, an unreachable node or a leaving node', () => {
     const script = withNodes(a, b, c)
     script.registered(proxy, { isHosting: false })
     script.do(script.coordinator.hostsChanged(hostsOf([a, b, c], { unreachable: [a] }), 0))
@@ -45,7 +45,7 @@ describe('a shard without a home', () => {
     ])
   })
 
-  it('waits until enough hosts are Up and have registered when the cluster is new', () => {
+  it('is not allocated in a new cluster until hostsMin hosts are Up and registered', () => {
     const script = new Script({ hostsMin: 2 })
     script.do(script.coordinator.hostsChanged(hostsOf([a]), 0)).registered(a)
     script.do(script.coordinator.asked(a, 1)).do(script.coordinator.tick(60_000), 60_000)
@@ -56,7 +56,7 @@ describe('a shard without a home', () => {
     expect(script.said).toContain('store 1 A')
   })
 
-  it('that gets one is made known to all, not only to who asked: they find it also without us', () => {
+  it('has its new owner announced to all regions, including a region that registers later', () => {
     const script = withNodes(a, b, c)
     script.do(script.coordinator.asked(b, 3))
 
@@ -67,20 +67,20 @@ describe('a shard without a home', () => {
     ])
   })
 
-  it('is not given to a node whose region has not registered', () => {
+  it('is not allocated on the request of a region that has not registered', () => {
     const script = withNodes(a)
 
     expect(script.do(script.coordinator.asked(b, 1)).said).toEqual([])
   })
 })
 
-describe('a successor', () => {
+describe('a coordinator that takes over from a predecessor', () => {
   const stored = new Map<number, StoredHome>([
     [1, { home: { node: b, epoch: 7 }, epoch: 7 }],
     [2, { home: undefined, epoch: 9 }],
   ])
 
-  it('knows the homes of its predecessors at once, and gives new ones only when all nodes have reported', () => {
+  it('serves stored allocations at once, but makes new ones only after all regions have registered', () => {
     const script = new Script({ stored, term: 2 })
     script.do(script.coordinator.hostsChanged(hostsOf([a, b]), 0)).registered(a)
     script.do(script.coordinator.asked(a, 1)).do(script.coordinator.asked(a, 5))
@@ -89,7 +89,7 @@ describe('a successor', () => {
     expect(script.registered(b, { hosted: [[1, 7]] }).said).toContain('store 5 A')
   })
 
-  it('does not wait for ever for a node that does not report', () => {
+  it('starts allocating after a timeout if a region does not register', () => {
     const script = new Script({ stored, term: 2 })
     script.do(script.coordinator.hostsChanged(hostsOf([a, b]), 0)).registered(a)
     script.do(script.coordinator.asked(a, 5)).do(script.coordinator.tick(OPENS_AT - 1))
@@ -98,7 +98,7 @@ describe('a successor', () => {
     expect(script.do(script.coordinator.tick(OPENS_AT), OPENS_AT).said).toContain('store 5 A')
   })
 
-  it('has its epochs above all of its predecessors', () => {
+  it('assigns epochs from its own term, above the stored epochs', () => {
     const script = new Script({ stored, term: 2 })
     script
       .do(script.coordinator.hostsChanged(hostsOf([a, b]), 0))
@@ -109,7 +109,7 @@ describe('a successor', () => {
     expect(script.epochOf(2)).toBeGreaterThanOrEqual(firstEpochOf(2))
   })
 
-  it('has them above also when a predecessor has lived for longer than its term has epochs', () => {
+  it('assigns an epoch above the stored one even if that exceeds the range of its own term', () => {
     const latest = firstEpochOf(9)
     const script = new Script({
       stored: new Map([[1, { home: undefined, epoch: latest }]]),
@@ -121,13 +121,13 @@ describe('a successor', () => {
     expect(script.epochOf(1)).toBe(latest + 1)
   })
 
-  it('has a region that lost its shard host it again', () => {
+  it('sends HostShard to a stored owner that registers without the shard', () => {
     const script = new Script({ stored })
 
     expect(script.registered(b).said).toEqual(['B RegisterAck', 'B HostShard 1'])
   })
 
-  it('believes a region that knows of a later home than what was stored', () => {
+  it("adopts a region's report that it hosts a shard in a later epoch than the stored one", () => {
     const script = new Script({ stored })
     script.do(script.coordinator.hostsChanged(hostsOf([b, c]), 0))
     script.registered(c, { hosted: [[1, 8]] }).registered(b)
@@ -136,7 +136,7 @@ describe('a successor', () => {
     expect(script.coordinator.homes.get(1)).toEqual({ node: c, epoch: 8 })
   })
 
-  it('has a region stop what is not its own any more (actor-ts #948, #953)', () => {
+  it('sends HandOff for shards that a registering region hosts but does not own (actor-ts #948, #953)', () => {
     const script = new Script({ stored })
 
     expect(
@@ -149,7 +149,7 @@ describe('a successor', () => {
     ).toEqual(['C RegisterAck', 'C Homes 1 B', 'C HandOff 1', 'C HandOff 2'])
   })
 
-  it('lets nodes go that all leave, as it would if it had been there before', () => {
+  it('sends NobodyTakesOver once all regions have registered as leaving', () => {
     const script = new Script({ stored, term: 2 })
     script.do(script.coordinator.hostsChanged(hostsOf([a, b]), 0))
     script.registered(a, { isLeaving: true })
@@ -159,15 +159,15 @@ describe('a successor', () => {
     expect(script.said).toContain('B NobodyTakesOver')
   })
 
-  it('finds the homes whose nodes are no members', () => {
+  it('lists the stored shard owners that are not cluster members in homesWithout', () => {
     const script = new Script({ stored })
 
     expect(script.coordinator.homesWithout((node) => node.uid !== 'B')).toEqual([b])
   })
 })
 
-describe('a region', () => {
-  it('with another number of shards is refused', () => {
+describe('region registration', () => {
+  it('is refused if the region has a different number of shards', () => {
     const { coordinator } = withNodes(a)
     const registration = {
       shards: 11,

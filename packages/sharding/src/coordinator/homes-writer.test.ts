@@ -7,8 +7,8 @@ const home = (shard: number, epoch: number): { shard: number; home: undefined; e
   epoch,
 })
 
-describe('homes to store', () => {
-  it('wait while others are being written, and go together then, the newest of each shard', () => {
+describe('HomesWriter', () => {
+  it('batches the allocations that arrive during a write, keeping only the newest for each shard', () => {
     const writer = new HomesWriter()
     writer.add(home(1, 1))
     expect(writer.next()).toEqual([home(1, 1)])
@@ -25,7 +25,7 @@ describe('homes to store', () => {
     expect(writer.isIdle).toBe(true)
   })
 
-  it('are written again when that has failed, unless they have changed', () => {
+  it('retries the allocations of a failed write, except those that have been superseded', () => {
     const writer = new HomesWriter()
     writer.add(home(1, 1))
     writer.add(home(2, 2))

@@ -29,8 +29,8 @@ const at = (shard: number, node: typeof a, epoch: number): HomesToStore => ({
   epoch,
 })
 
-describe('stored homes', () => {
-  it('are read back as they were written, with the claim of the term', () => {
+describe('stored shard allocations', () => {
+  it("are read back as written, together with the coordinator's claim and term", () => {
     const map = new FakeMap()
     writeClaim(map, { node: b, term: 3 }, [])
     writeHomes(map, 3, [at(5, a, 301), { shard: 6, home: undefined, epoch: 302 }])
@@ -45,7 +45,7 @@ describe('stored homes', () => {
     })
   })
 
-  it('of a later term win, whichever entry was stamped or comes last', () => {
+  it('resolve to the entry of the later term, regardless of the order of the entries', () => {
     const map = new FakeMap()
     writeHomes(map, 4, [at(5, b, 401)])
     map.set('5|3', [399, a.address, a.uid])
@@ -54,7 +54,7 @@ describe('stored homes', () => {
     expect(readHomes([...map].reverse()).homes.get(5)?.home?.node).toEqual(b)
   })
 
-  it('take the place of what earlier terms said of the same shards, and of nothing else', () => {
+  it('replace the entries of earlier terms for the same shards only', () => {
     const map = new FakeMap()
     writeHomes(map, 1, [at(5, a, 101), at(6, a, 102)])
     writeHomes(map, 2, [at(5, b, 201)])
@@ -62,7 +62,7 @@ describe('stored homes', () => {
     expect([...map.keys()].sort()).toEqual(['5|2', '6|1'])
   })
 
-  it('of a coordinator that was overruled leave those of its successor alone (akka #28093)', () => {
+  it('are not overridden by a late write from a coordinator with an earlier term (akka #28093)', () => {
     const map = new FakeMap()
     writeHomes(map, 4, [at(5, b, 401)])
     writeHomes(map, 3, [at(5, a, 399)])
@@ -70,14 +70,14 @@ describe('stored homes', () => {
     expect(readHomes(map).homes.get(5)?.home?.node).toEqual(b)
   })
 
-  it('count a term that wrote homes even if its claim is missing', () => {
+  it("yield the term that wrote them even if that term's claim is missing", () => {
     const map = new FakeMap()
     writeHomes(map, 7, [at(5, a, 701)])
 
     expect(readHomes(map).term).toBe(7)
   })
 
-  it('leave out what makes no sense', () => {
+  it('are read without the malformed entries', () => {
     const nonsense: [string, unknown][] = [
       ['5|x', [1]],
       ['|1', [1]],
@@ -97,8 +97,8 @@ describe('stored homes', () => {
   })
 })
 
-describe('claims', () => {
-  it('of two nodes stand side by side, and take the place only of those they know to be outdated', () => {
+describe('stored coordinator claims', () => {
+  it('of two nodes coexist, and each replaces only the claims that it names as outdated', () => {
     const map = new FakeMap()
     const old = { node: { address: 'a:1', uid: 'before' }, term: 2 }
     writeClaim(map, old, [])
@@ -114,8 +114,8 @@ describe('claims', () => {
   })
 })
 
-describe('epochs', () => {
-  it('begin above all earlier ones, also when nobody remembers these', () => {
+describe('shard epochs', () => {
+  it('of a newly founded cluster start above those of an earlier cluster, because terms are based on the clock', () => {
     const founded = Date.UTC(2025, 0, 1) / 1_000
     const term = nextTerm(0, founded)
     expect(nextTerm(term, founded)).toBe(term + 1)
@@ -126,7 +126,7 @@ describe('epochs', () => {
     const inYear2240 = Date.UTC(2240, 0, 1) / 1_000
     expect(Number.isSafeInteger(firstEpochOf(nextTerm(0, inYear2240)))).toBe(true)
   })
-  it('tell their term, unless no term could have them', () => {
+  it('map back to their term with termOf, which returns 0 for an impossible epoch', () => {
     expect(termOf(firstEpochOf(7))).toBe(7)
     expect(termOf(firstEpochOf(8) - 2)).toBe(7)
     expect(termOf(Number.MAX_SAFE_INTEGER)).toBe(0)

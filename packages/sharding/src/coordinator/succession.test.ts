@@ -70,8 +70,8 @@ class World {
   }
 }
 
-describe('whose turn it is', () => {
-  it('is that of the oldest node, when nobody coordinates', () => {
+describe('coordinator succession', () => {
+  it('makes the oldest node the coordinator when there is none', () => {
     const world = new World(a, b)
     world.do(b, world.at(b).membersChanged(false))
     world.do(a, world.at(a).membersChanged(true))
@@ -80,7 +80,7 @@ describe('whose turn it is', () => {
     expect(world.coordinating).toEqual(['A'])
   })
 
-  it('is nobody else’s as long as the coordinator is a member', () => {
+  it('lets the oldest node take over only after the current coordinator is removed from the cluster', () => {
     const world = new World(a, b)
     world.claims.set('C', { node: c, term: 7 })
     world.do(a, world.at(a).membersChanged(true))
@@ -95,7 +95,7 @@ describe('whose turn it is', () => {
     expect(world.at(a).term).toBeGreaterThan(7)
   })
 
-  it('is that of whom a leaving coordinator names, while that one is still a member', () => {
+  it('lets the node named by a leaving coordinator take over while that coordinator is still a member', () => {
     const world = new World(b)
     world.claims.set('A', { node: a, term: 7 })
     world.do(b, world.at(b).takeOver(a, 7))
@@ -108,7 +108,7 @@ describe('whose turn it is', () => {
     ['two', [a, b], 12],
     ['three', [a, b, c], 9],
   ])(
-    'is one node’s in the end, and never more, when %s claim it in whatever order',
+    'never has two coordinators and ends with one when %s nodes claim the role, over all interleavings of the first steps',
     (_, nodes, steps) => {
       for (let order = 0; order < nodes.length ** steps; order++) {
         const world = new World(...nodes)
@@ -132,7 +132,7 @@ describe('whose turn it is', () => {
     },
   )
 
-  it('is looked at again after a later term was heard of; who coordinates then is known', () => {
+  it('makes a coordinator that learns of a later term step down, withdraw its claim and record the new holder', () => {
     const world = new World(a, b)
     world.do(a, world.at(a).membersChanged(true))
     while (world.step(a));

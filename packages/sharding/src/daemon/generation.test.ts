@@ -5,22 +5,22 @@ const three = { revision: 0, count: 3 }
 const two = { revision: 1, count: 2 }
 
 describe('the workers of a daemon process', () => {
-  it('are named by their generation and their place in it', () => {
+  it('have ids that encode the revision, the worker count and the index', () => {
     expect(workerOf(workerId(two, 1))).toEqual({ revision: 1, count: 2, index: 1 })
   })
 
-  it('begin, those that do not run', () => {
+  it('are started only if they are not already running', () => {
     expect(correct(three, new Set(['0|3|1']))).toEqual({ end: [], begin: ['0|3|0', '0|3|2'] })
     expect(correct(three, new Set(['0|3|0', '0|3|1', '0|3|2']))).toEqual({ end: [], begin: [] })
   })
 
-  it('begin when all of another number have ended, not earlier', () => {
+  it('are started after a change of their count only when all workers of the previous revision have stopped', () => {
     expect(correct(two, new Set(['0|3|2', '1|2|0']))).toEqual({ end: ['0|3|2'], begin: [] })
     expect(correct(two, new Set())).toEqual({ end: [], begin: ['1|2|0', '1|2|1'] })
   })
 })
 
-it('allocates a worker to the node with the fewest workers, ignoring empty shards (actor-ts #951)', () => {
+it('workerAllocation chooses the node with the fewest workers, ignoring empty shards (actor-ts #951)', () => {
   const busy = { node: { address: 'a:1', uid: 'A' }, appVersion: '1', shards: [0] }
   const idle = { node: { address: 'b:1', uid: 'B' }, appVersion: '1', shards: [5, 6, 7] }
 

@@ -37,8 +37,8 @@ const upTo = (count: number): number[] => Array.from({ length: count }, (_, i) =
 
 const inOrder = ENTITIES.map((_, entity) => upTo(ALL).filter((n) => n % ENTITIES.length === entity))
 
-describe('a sender and entities over a net that loses, doubles and reorders', () => {
-  it('deliver every message once and in order, as long as neither starts again', () => {
+describe('reliable delivery to entities', () => {
+  it('delivers every message once and in order over a network that loses, duplicates and reorders', () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
       const world = new LossyEntities(badNet(seed))
       post(world)
@@ -53,7 +53,7 @@ describe('a sender and entities over a net that loses, doubles and reorders', ()
     }
   })
 
-  it('deliver every message once and in order while links hold, however often entities end', () => {
+  it('delivers every message once and in order over an orderly link, although the entity stops repeatedly', () => {
     let lives = 0
     for (let seed = 1; seed <= SEEDS / 4; seed++) {
       const settings = { windowMax: 200 }
@@ -72,7 +72,7 @@ describe('a sender and entities over a net that loses, doubles and reorders', ()
     expect(lives).toBeGreaterThan(SEEDS * 8)
   })
 
-  it('deliver every message, in order, however often entities end, crash and fail', () => {
+  it('delivers every message at least once, first deliveries in order, although entities stop, crash and fail', () => {
     let lives = 0
     for (let seed = 1; seed <= SEEDS; seed++) {
       const world = new LossyEntities({ ...badNet(seed), ends: 0.2, fails: 0.1 })
@@ -95,7 +95,7 @@ describe('a sender and entities over a net that loses, doubles and reorders', ()
     expect(lives).toBeGreaterThan(SEEDS * 8)
   })
 
-  it('go on with what a durable queue has kept when the sender starts again', () => {
+  it('delivers all messages when the producer restarts with a durable queue', () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
       const world = new LossyEntities({ ...badNet(seed), ends: 0.1 })
       post(world, 1, 30)
@@ -115,7 +115,7 @@ describe('a sender and entities over a net that loses, doubles and reorders', ()
     }
   })
 
-  it('do not send for ever to an entity that fails with every message', () => {
+  it('backs off to 8 deliveries in a minute for an entity that fails on every message', () => {
     const world = new LossyEntities({ seed: 1, fails: 1 })
     post(world)
 
@@ -129,7 +129,7 @@ describe('a sender and entities over a net that loses, doubles and reorders', ()
     ])
   })
 
-  it('need one message and one confirmation for each, over a net that keeps its word', () => {
+  it('needs only one send and one confirmation per message over a reliable network', () => {
     const world = new LossyEntities({ seed: 1 })
     post(world)
 

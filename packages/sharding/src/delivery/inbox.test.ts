@@ -12,8 +12,8 @@ function told(effects: readonly InboxEffect<Numbered>[]): (number | string)[] {
   )
 }
 
-describe('an inbox', () => {
-  it('hands over one message at a time, in order, each once', () => {
+describe('Inbox', () => {
+  it('delivers messages one at a time and in order, and drops duplicates', () => {
     const inbox = new Inbox()
 
     expect(told(inbox.received(message(3, 0)))).toEqual([3])
@@ -24,7 +24,7 @@ describe('an inbox', () => {
     expect([told(inbox.next()), told(inbox.next())]).toEqual([[5], []])
   })
 
-  it('begins with a message that nothing has to come before, and asks for it once', () => {
+  it('starts only with a message that has no predecessor, and requests a resend once until then', () => {
     const inbox = new Inbox()
 
     expect(told(inbox.received(message(8, 7)))).toEqual(['0, again behind 0'])
@@ -32,7 +32,7 @@ describe('an inbox', () => {
     expect(told(inbox.received(message(8, 0)))).toEqual([8])
   })
 
-  it('asks once for what is missing, however much comes behind the gap', () => {
+  it('requests a resend only once when several messages arrive after a gap', () => {
     const inbox = new Inbox()
     inbox.received(message(1, 0))
 
@@ -40,7 +40,7 @@ describe('an inbox', () => {
     expect(told(inbox.received(message(4, 3)))).toEqual([])
   })
 
-  it('says what it has when it is reminded, and asks only for what it lacks', () => {
+  it('replies to a reminder with its confirmed number, and requests a resend only if a message is missing', () => {
     const inbox = new Inbox()
     inbox.received(message(1, 0))
     inbox.received(message(2, 1))
@@ -49,7 +49,7 @@ describe('an inbox', () => {
     expect(told(inbox.reminded(3))).toEqual(['0, again behind 2'])
   })
 
-  it('gets nothing again before it is reminded when its consumer has failed', () => {
+  it('requests no resend after a consumer failure until it receives a reminder', () => {
     const inbox = new Inbox()
     inbox.received(message(1, 0))
     inbox.confirmed(1)
@@ -62,7 +62,7 @@ describe('an inbox', () => {
     expect(told(inbox.reminded(4))).toEqual(['1, again behind 1'])
   })
 
-  it('gives back at its end what it has', () => {
+  it('requests a resend when it ends only if it holds unconfirmed messages', () => {
     const [idle, busy] = [new Inbox(), new Inbox()]
     for (const inbox of [idle, busy]) {
       inbox.received(message(1, 0))

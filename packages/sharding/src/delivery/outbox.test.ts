@@ -24,8 +24,8 @@ const heard = (confirmedSeqNr: number, resendAfterSeqNr?: number, isAnswer = fal
   isAnswer,
 })
 
-describe('an outbox', () => {
-  it('names for each letter the one that has to come before it, whatever other entities get', () => {
+describe('Outbox', () => {
+  it('links each message to the previous unconfirmed message for the same entity', () => {
     const box = outbox()
 
     expect([post(box, 'a'), post(box, 'b'), post(box, 'a'), post(box, 'a')].flat()).toEqual([
@@ -38,7 +38,7 @@ describe('an outbox', () => {
     expect(post(box, 'a')).toEqual(['5 after 0'])
   })
 
-  it('sends an entity no more than its window allows, and knows who has room', () => {
+  it('keeps at most windowMax unconfirmed messages in flight per entity, and tracks which entities have room', () => {
     const box = outbox({ windowMax: 2 })
     post(box, 'b')
     post(box, 'a')
@@ -53,14 +53,14 @@ describe('an outbox', () => {
     expect([[...box.open].toSorted(), [...box.busy], box.waiting]).toEqual([['a', 'b'], [], 0])
   })
 
-  it('sends again what an entity lacks', () => {
+  it('resends the messages after the sequence number that an entity requests', () => {
     const box = outbox()
     for (let n = 1; n <= 4; n++) post(box, 'a')
 
     expect(sent(box.heard(heard(1, 2), 0))).toEqual(['3 after 2', '4 after 3'])
   })
 
-  it('sends again a second time only when the entity has got on, or answers a reminder', () => {
+  it('repeats a resend only if the entity has confirmed more messages or replies to a reminder', () => {
     const box = outbox()
     for (let n = 1; n <= 3; n++) post(box, 'a')
 
@@ -72,7 +72,7 @@ describe('an outbox', () => {
     expect(sent(box.heard(heard(1, 2, true), 60_000))).toEqual(['3 after 2'])
   })
 
-  it('sends a moment later to who has just begun: what its predecessor has confirmed may come late', () => {
+  it('delays a resend to a newly started entity by 250 ms, and omits messages that are confirmed meanwhile', () => {
     const box = outbox({ resendMinMs: 2_000 })
     for (let n = 1; n <= 3; n++) post(box, 'a')
 
@@ -86,7 +86,7 @@ describe('an outbox', () => {
     expect(sent(box.tick(3_000))).toEqual([])
   })
 
-  it('reminds a silent entity, in pauses that double up to a most', () => {
+  it('sends reminders to an unresponsive entity at intervals that double up to resendMaxMs', () => {
     const box = outbox({ resendMinMs: 2_000, resendMaxMs: 5_000 })
     post(box, 'a')
     post(box, 'a')
@@ -99,7 +99,7 @@ describe('an outbox', () => {
     expect([sent(box.tick(21_000)), sent(box.tick(22_000))]).toEqual([[], ['all up to 2?']])
   })
 
-  it('forgets an entity that was sent nothing for long, and never one that owes a confirmation', () => {
+  it('forgets an idle entity after forgetAfterMs, but not an entity with unconfirmed messages', () => {
     const box = outbox({ forgetAfterMs: 10_000 })
     post(box, 'a')
     post(box, 'b')
@@ -112,7 +112,7 @@ describe('an outbox', () => {
     expect(post(box, 'a', 11_000)).toEqual(['3 after 0'])
   })
 
-  it('sends what is durable, and nothing in front of what is not', () => {
+  it('with a durable queue sends a message only after it and all earlier messages are stored', () => {
     const box = outbox({}, true)
     const first = { seqNr: 1, entityId: 'a', message: 'm' }
     expect(box.accept(first, 0).effects).toEqual([{ type: 'Store', letter: first }])
@@ -123,7 +123,7 @@ describe('an outbox', () => {
     expect(sent(box.stored(first, 0))).toEqual(['1 after 0', '2 after 1'])
   })
 
-  it('takes what makes no sense for nothing', () => {
+  it('ignores receipts from unknown entities and invalid sequence numbers, and never confirms an unsent message', () => {
     const box = outbox({ windowMax: 1 })
     post(box, 'a')
     post(box, 'a')

@@ -60,15 +60,15 @@ const ORDERS: readonly PassivationOrder[] = [
   'TinyLfu',
 ]
 
-describe('when more entities run than should', () => {
-  it('the one that was used the longest ago goes', () => {
+describe('passivation at the entity limit', () => {
+  it('with LeastRecentlyUsed stops the entity that has been idle the longest', () => {
     const node = new Node('LeastRecentlyUsed', 3).tell('a', 'b', 'c', 'a', 'd')
 
     expect(node.ids).toBe('a c d')
     expect(node.end('c').tell('e').ids).toBe('a d e')
   })
 
-  it('the one that was used the least goes, among equals the quietest', () => {
+  it('with LeastFrequentlyUsed stops the least used entity, and the least recently used among equals', () => {
     const node = new Node('LeastFrequentlyUsed', 3).tell('a', 'a', 'b', 'b', 'c', 'd')
     expect(node.ids).toBe('a b d')
 
@@ -79,7 +79,7 @@ describe('when more entities run than should', () => {
     expect(node.ids).toBe('d g h')
   })
 
-  it('the one that was used last goes, though not who has just started', () => {
+  it('with MostRecentlyUsed stops the entity used last, and so beats LeastRecentlyUsed on cyclic access', () => {
     const node = new Node('MostRecentlyUsed', 3).tell('a', 'b', 'c', 'a', 'd')
     expect(node.ids).toBe('b c d')
     expect(node.end('d').tell('e', 'f').ids).toBe('b c f')
@@ -94,7 +94,7 @@ describe('when more entities run than should', () => {
     expect(rateOf('MostRecentlyUsed')).toBeGreaterThan(45)
   })
 
-  it('a crowd that comes once does not drive out the regulars', () => {
+  it('with TinyLfu keeps almost all frequently used entities when many others are each used once', () => {
     const node = new Node('TinyLfu', 100)
     const regulars = Array.from({ length: 90 }, (_, i) => `regular-${i}`)
     for (let i = 0; i < 5; i++) node.tell(...regulars)
@@ -104,7 +104,7 @@ describe('when more entities run than should', () => {
   })
 
   it.each(ORDERS)(
-    'the one that has just started is not the one that goes, also when there is room for one only (%s)',
+    'does not stop the entity that has just started, even with a limit of one (%s)',
     (order) => {
       for (const max of [1, 2, 3, 10]) {
         const node = new Node(order, max).tell('a', 'a', 'a', 'b')
@@ -116,21 +116,24 @@ describe('when more entities run than should', () => {
     },
   )
 
-  it.each(ORDERS)('never too many stay, whatever happens (%s)', (order) => {
-    const below = draws(7)
-    for (const max of [1, 2, 3, 10, 50]) {
-      const node = new Node(order, max)
-      for (let i = 0; i < 3_000; i++) {
-        const id = String(Math.min(below(80), below(80)))
-        if (below(10) === 0) node.end(id)
-        else node.tell(id)
+  it.each(ORDERS)(
+    'keeps the number of running entities within the limit under random use (%s)',
+    (order) => {
+      const below = draws(7)
+      for (const max of [1, 2, 3, 10, 50]) {
+        const node = new Node(order, max)
+        for (let i = 0; i < 3_000; i++) {
+          const id = String(Math.min(below(80), below(80)))
+          if (below(10) === 0) node.end(id)
+          else node.tell(id)
+        }
+        expect(node.running.size).toBeGreaterThan(max / 2)
       }
-      expect(node.running.size).toBeGreaterThan(max / 2)
-    }
-  })
+    },
+  )
 })
 
-describe('with room for 500 of 20,000 entities, messages that find theirs running are', () => {
+describe('the hit rate of passivation strategies with a limit of 500 entities', () => {
   type Load = (i: number, below: (bound: number) => number) => number
 
   /** In percent, of the second half of the messages: LRU, LFU, TinyLfu. */
@@ -145,14 +148,14 @@ describe('with room for 500 of 20,000 entities, messages that find theirs runnin
     return [rateOf('LeastRecentlyUsed'), rateOf('LeastFrequentlyUsed'), rateOf('TinyLfu')]
   }
 
-  it('the most with TinyLfu where some are much more popular than others', () => {
+  it('is higher for TinyLfu than for LRU, and at least about that of LFU, under a Zipf distribution', () => {
     const [lru, lfu, tinyLfu] = rates((_, below) => skewed(below))
 
     expect(tinyLfu).toBeGreaterThan(lru + 5)
     expect(tinyLfu).toBeGreaterThan(lfu - 1)
   })
 
-  it('the most with TinyLfu also if somebody goes through all of them now and then', () => {
+  it('is higher for TinyLfu than for LRU when periodic scans interrupt a Zipf distribution', () => {
     const [lru, , tinyLfu] = rates((i, below) =>
       i % 10_000 < 2_000 ? (i * 7) % 20_000 : skewed(below),
     )
@@ -160,7 +163,7 @@ describe('with room for 500 of 20,000 entities, messages that find theirs runnin
     expect(tinyLfu).toBeGreaterThan(lru + 5)
   })
 
-  it('few with LFU, and many with the others, when others are popular every hour', () => {
+  it('is much higher for TinyLfu than for LFU, and close to LRU, when the popular entities change periodically', () => {
     const [lru, lfu, tinyLfu] = rates(
       (i, below) => (skewed(below) + Math.floor(i / 10_000) * 3_000) % 20_000,
     )
@@ -170,7 +173,7 @@ describe('with room for 500 of 20,000 entities, messages that find theirs runnin
   })
 
   it(
-    'few with LFU, and many with the others, when only the latest ones are popular',
+    'is much higher for TinyLfu than for LFU, and close to LRU, when only the newest entities are popular',
     { tags: 'long' },
     () => {
       const [lru, lfu, tinyLfu] = rates((i, below) => (i >> 2) - below(400) + 20_000, 160_000)

@@ -7,7 +7,7 @@ import { CoordinatorTalk } from './registration.ts'
 const a = { address: 'a:1', uid: 'A' }
 const b = { address: 'b:1', uid: 'B' }
 
-it('a hand-off is ordered by the coordinator and by no other member (actor-ts #584)', () => {
+it('CoordinatorTalk accepts a HandOff from the coordinator but not from another member (actor-ts #584)', () => {
   const members = [a, b].map((node, i) => ({ node, upNumber: i + 1 }) as Member)
   const talk = new CoordinatorTalk(
     {

@@ -75,8 +75,8 @@ function fixture(bufferMax = 10): {
   return { region, router, entities, mailbox, sent, dropped }
 }
 
-describe('a message for an entity of this node', () => {
-  it('goes to it at once when it runs', () => {
+describe('EnvelopeRouter, for a local entity', () => {
+  it('delivers a message directly if the entity is running', () => {
     const { region, router, entities, mailbox } = fixture()
     region.receive({ type: 'HostShard', shard: X, epoch: 1 })
     entities.runningIds.add('x')
@@ -87,7 +87,7 @@ describe('a message for an entity of this node', () => {
     expect(mailbox).toEqual([])
   })
 
-  it('looks for its entity again when the one that got the last message has ended', () => {
+  it("queues a message in the region's mailbox if the cached entity has stopped", () => {
     const { region, router, entities, mailbox } = fixture()
     region.receive({ type: 'HostShard', shard: X, epoch: 1 })
     entities.runningIds.add('x')
@@ -101,7 +101,7 @@ describe('a message for an entity of this node', () => {
     expect(mailbox.map(({ envelope }) => envelope.message)).toEqual(['m3'])
   })
 
-  it('never overtakes one of its shard that waits for its turn, wherever either comes from', () => {
+  it('does not let a local or remote message overtake a queued message of the same shard', () => {
     const { region, router, entities, mailbox } = fixture()
     region.receive({ type: 'HostShard', shard: X, epoch: 1 })
     router.route('x', 'm1')
@@ -117,7 +117,7 @@ describe('a message for an entity of this node', () => {
     expect(mailbox).toEqual([])
   })
 
-  it('that is ending is dropped, and counted, when nothing more can be kept', () => {
+  it('drops a message with ShardBufferFull if the entity is stopping and the buffer is full', () => {
     const { region, router, entities, mailbox, dropped } = fixture(2)
     region.receive({ type: 'HostShard', shard: X, epoch: 1 })
     entities.ending.add('x')
@@ -130,8 +130,8 @@ describe('a message for an entity of this node', () => {
   })
 })
 
-describe('a message for an entity of another node', () => {
-  it('goes there at once, unless one of its shard waits for its turn', () => {
+describe('EnvelopeRouter, for a remote entity', () => {
+  it('sends a message directly unless an earlier message of the same shard is still queued', () => {
     const { region, router, mailbox, sent } = fixture()
     router.route('x', 'm1')
     region.receive({ type: 'Home', shard: X, home: { node: b, epoch: 1 } })
@@ -145,7 +145,7 @@ describe('a message for an entity of another node', () => {
     expect(sent).toMatchObject([['B', { type: 'Envelope', message: 'm3' }]])
   })
 
-  it('is not sent on when it came from another node: the coordinator is asked', () => {
+  it('buffers a message that came from another node and asks the coordinator, instead of forwarding it', () => {
     const { region, router, mailbox, sent } = fixture()
     region.receive({ type: 'Home', shard: X, home: { node: b, epoch: 1 } })
     router.arrived(b, { type: 'Envelope', shard: X, entityId: 'x', message: 'm1' })
@@ -158,8 +158,8 @@ describe('a message for an entity of another node', () => {
   })
 })
 
-describe('messages without a home', () => {
-  it('are kept up to the bound, over all shards, and dropped beyond it', () => {
+describe('EnvelopeRouter, for a shard with an unknown owner', () => {
+  it('buffers up to bufferMax messages, and drops further messages with ShardBufferFull', () => {
     const { router, mailbox, dropped } = fixture(2)
     for (const message of ['m1', 'm2', 'm3']) router.route('x', message)
 
@@ -170,8 +170,8 @@ describe('messages without a home', () => {
   })
 })
 
-describe('a router that was closed', () => {
-  it('drops what was kept, what waited, what is in the mailbox, and what comes', () => {
+describe('a closed EnvelopeRouter', () => {
+  it('drops buffered, queued and newly arriving messages with the reason of the first close', () => {
     const { router, mailbox, dropped } = fixture()
     router.route('x', 'kept')
     for (const route of mailbox.splice(0)) router.routed(route)

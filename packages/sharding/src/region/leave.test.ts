@@ -78,7 +78,7 @@ describe('Leave', () => {
     ['begins to drain only once', [draining, ['noSuccessor', 5]], 'Draining: '],
     ['stops gracefully when it has drained', [draining, ['tick', 20]], 'GivenUp: FinishRunning, Announce, EndHosting false, Tick 8980'],
     ['ends a drain that takes too long', [draining, ['tick', 8_100, { isNodeWorking: true }]], 'GivenUp: FinishRunning, Announce, EndHosting false, Tick 900'],
-  ])('%s', (_, steps, expected) => expect(run(steps, false)).toBe(expected))
+  ])("reaches the expected stage and effects: %s", (_, steps, expected) => expect(run(steps, false)).toBe(expected))
 
   // prettier-ignore
   it.each<[string, Step[], string]>([
@@ -91,5 +91,5 @@ describe('Leave', () => {
     ['ends a second after the deadline', [begin, ['tick', 44_000, stopping]], GIVEN_UP],
     ['closes open shards that only serve nested calls', [begin, ['tick', 9_000, { ...stopping, hasOpenShards: true }]], 'GivenUp: Announce, EndHosting false, Tick 20'],
     ['keeps the shards of the last node open for them', [draining, ['tick', 20, finishing]], 'Draining: FinishRunning, Tick 20'],
-  ])('if handlers may finish, %s', (_, steps, expected) => expect(run(steps, true)).toBe(expected))
+  ])("reaches the expected stage and effects if running handlers may finish: %s", (_, steps, expected) => expect(run(steps, true)).toBe(expected))
 })

@@ -66,8 +66,8 @@ function said(effects: readonly RegionEffect[]): readonly string[] {
   })
 }
 
-describe('a message for a shard whose home is not known', () => {
-  it('is kept, and the coordinator asked once', () => {
+describe('a message for a shard whose owner the region does not know', () => {
+  it('is buffered, and the region asks the coordinator only once', () => {
     const region = regionOnA()
 
     expect(region.destination(3)).toBe('Keep')
@@ -76,7 +76,7 @@ describe('a message for a shard whose home is not known', () => {
     expect(region.keptCount).toBe(2)
   })
 
-  it('goes on to the home in the order of arrival, and later ones directly', () => {
+  it('is forwarded in arrival order once the owner is known, and later messages are routed directly', () => {
     const region = regionOnA()
     region.keep(envelope(3, 'm1'))
     region.keep(envelope(4, 'other'))
@@ -87,7 +87,7 @@ describe('a message for a shard whose home is not known', () => {
     expect(region.keptCount).toBe(1)
   })
 
-  it('is asked for again until there is an answer', () => {
+  it('makes the region repeat its AskHome request until the coordinator replies', () => {
     const region = regionOnA()
     region.keep(envelope(3, 'm1'))
 
@@ -97,7 +97,7 @@ describe('a message for a shard whose home is not known', () => {
     expect(said(region.retry())).toEqual([])
   })
 
-  it('is delivered here once we are told to host the shard', () => {
+  it('is delivered locally once the region receives HostShard', () => {
     const region = regionOnA()
     region.keep(envelope(3, 'm1'))
 
@@ -106,7 +106,7 @@ describe('a message for a shard whose home is not known', () => {
     expect(region.epochOf(3)).toBe(1)
   })
 
-  it('is delivered here also when only the answer arrives, not the order to host', () => {
+  it('is delivered locally when a Home reply names this node, even before HostShard arrives', () => {
     const region = regionOnA()
     region.keep(envelope(3, 'm1'))
 
@@ -115,8 +115,8 @@ describe('a message for a shard whose home is not known', () => {
   })
 })
 
-describe('what a region believes', () => {
-  it('is put right for nodes that sent messages here, once it is known where the shard lives', () => {
+describe("a region's routing", () => {
+  it('sends NotHere to a node that misrouted messages to it, and forwards them once the owner is known', () => {
     const region = regionOnA()
     region.keep(envelope(3, 'm1'), b)
     region.keep(envelope(3, 'm2'), b)
@@ -130,14 +130,14 @@ describe('what a region believes', () => {
     ])
   })
 
-  it('is not called wrong when the order to host is only late', () => {
+  it('sends no NotHere to a node whose message merely arrived before HostShard', () => {
     const region = regionOnA()
     region.keep(envelope(3, 'm1'), b)
 
     expect(said(region.receive(host(3, 1)))).toEqual(['Deliver m1'])
   })
 
-  it('is not changed by an older home', () => {
+  it('ignores a shard owner with an older epoch than the known one', () => {
     const region = regionOnA()
     region.receive(home(3, b, 2))
     region.receive(home(3, c, 1))
@@ -145,7 +145,7 @@ describe('what a region believes', () => {
     expect(region.destination(3)).toEqual(b)
   })
 
-  it('ends when the home says that the shard is not there, but not when another node says so', () => {
+  it("forgets a shard's owner on a NotHere message from that owner, but not from another node", () => {
     const region = regionOnA()
     region.receive(home(3, b, 1))
     region.notHere(c, 3)
@@ -155,7 +155,7 @@ describe('what a region believes', () => {
     expect(region.destination(3)).toBe('Keep')
   })
 
-  it('ends when the node of the home is removed, for its shards only', () => {
+  it('forgets the owners of only those shards that were on a removed node', () => {
     const region = regionOnA()
     region.receive(home(3, b, 1))
     region.receive(home(4, c, 1))
@@ -165,7 +165,7 @@ describe('what a region believes', () => {
     expect(region.destination(4)).toEqual(c)
   })
 
-  it('is missed until a coordinator has registered us again, and thus knows that it is lost', () => {
+  it("keeps a removed node's shard in shardsInUse until the region has registered again", () => {
     const region = regionOnA()
     region.receive(home(3, b, 1))
     region.nodeRemoved(b)
@@ -176,8 +176,8 @@ describe('what a region believes', () => {
   })
 })
 
-describe('when a shard moves', () => {
-  it('a region keeps its messages and says so behind the last one it has sent', () => {
+describe('a region during a shard handoff', () => {
+  it('sends Drained to the old owner and buffers further messages', () => {
     const region = regionOnA()
     region.receive(home(3, b, 1))
 
@@ -185,7 +185,7 @@ describe('when a shard moves', () => {
     expect(region.destination(3)).toBe('Keep')
   })
 
-  it('a late reminder does not make a region forget the new home', () => {
+  it('keeps the new owner when a late BeginHandOff arrives for an older epoch', () => {
     const region = regionOnA()
     region.receive(home(3, c, 2))
     region.receive(beginHandOff(3, b, 1))
@@ -193,7 +193,7 @@ describe('when a shard moves', () => {
     expect(region.destination(3)).toEqual(c)
   })
 
-  it('the old home works on until all have confirmed, then stops and keeps what comes', () => {
+  it('keeps hosting the shard until HandOff, then stops its entities and buffers new messages', () => {
     const region = regionOnA()
     region.receive(host(3, 1))
     expect(said(region.receive(beginHandOff(3, a, 1)))).toEqual(['Drained 3 by A'])
@@ -205,7 +205,7 @@ describe('when a shard moves', () => {
     expect(said(region.receive(handOff(3, 1)))).toEqual([])
   })
 
-  it('what waited for an entity here comes before what came later, and all goes to the new home', () => {
+  it('forwards the messages that waited for a local entity to the new owner ahead of later messages', () => {
     const region = regionOnA()
     region.receive(host(3, 1))
     region.receive(handOff(3, 1))
@@ -222,8 +222,8 @@ describe('when a shard moves', () => {
   })
 })
 
-describe('an epoch', () => {
-  it('that has ended here does not begin again: the end is told once more', () => {
+describe("a region's handling of shard epochs", () => {
+  it('repeats ShardStopped instead of hosting a shard again in an epoch that has ended', () => {
     const region = regionOnA()
     region.receive(host(3, 1))
     region.receive(handOff(3, 1))
@@ -237,14 +237,14 @@ describe('an epoch', () => {
     expect(region.destination(3)).toBe('Here')
   })
 
-  it('that was handed off before we were told to host it never begins', () => {
+  it('does not host a shard in an epoch whose HandOff arrived before HostShard', () => {
     const region = regionOnA()
 
     expect(said(region.receive(handOff(3, 5)))).toEqual(['ShardStopped 3 @5'])
     expect(said(region.receive(host(3, 5)))).toEqual(['ShardStopped 3 @5'])
   })
 
-  it('that is older than ours does not end ours', () => {
+  it('ignores a HandOff for an epoch older than the hosted one', () => {
     const region = regionOnA()
     region.receive(host(3, 2))
 
@@ -252,7 +252,7 @@ describe('an epoch', () => {
     expect(region.destination(3)).toBe('Here')
   })
 
-  it('that is newer than the one we host begins only after the end of ours', () => {
+  it('stops the entities of the hosted epoch before it hosts the shard in a newer epoch', () => {
     const region = regionOnA()
     region.receive(host(3, 1))
 
@@ -264,8 +264,8 @@ describe('an epoch', () => {
   })
 })
 
-describe('a region that must not host', () => {
-  it('for a while ends everything at once, and what it is told to host meanwhile has to be told again', () => {
+describe('a region that must not host shards', () => {
+  it('stops all entities at once on pauseHosting, and ignores HostShard until resumeHosting', () => {
     const region = regionOnA()
     region.receive(host(3, 1))
     region.receive(host(4, 1))
@@ -282,7 +282,7 @@ describe('a region that must not host', () => {
     expect(region.destination(5)).toBe('Here')
   })
 
-  it('any more gives back every shard it is told to host, and still sends to others', () => {
+  it('replies to HostShard with ShardStopped after endHosting, and still routes to other nodes', () => {
     const region = regionOnA()
     region.endHosting()
     region.resumeHosting()
@@ -292,7 +292,7 @@ describe('a region that must not host', () => {
     expect(region.destination(3)).toEqual(b)
   })
 
-  it('because its node only routes gives back every shard', () => {
+  it('replies to HostShard with ShardStopped if it is only a proxy', () => {
     const region = regionOnA({ isHosting: false })
 
     expect(said(region.receive(host(3, 1)))).toEqual(['ShardStopped 3 @1'])
@@ -300,8 +300,8 @@ describe('a region that must not host', () => {
   })
 })
 
-describe('a shard that needs a lease', () => {
-  it('keeps its messages until it has the lease', () => {
+describe('a region that uses leases or epoch fencing', () => {
+  it("buffers a shard's messages until it has acquired the shard's lease", () => {
     const region = regionOnA({ needsLeases: true })
     region.keep(envelope(3, 'm1'))
     expect(said(region.receive(host(3, 1)))).toEqual(['AcquireLease 3'])
@@ -313,7 +313,7 @@ describe('a shard that needs a lease', () => {
     expect(said(region.leaseAcquired(3))).toEqual([])
   })
 
-  it('ends hard when the lease is lost, and does not begin again in that epoch', () => {
+  it("force-stops a shard's entities when the lease is lost, and does not host the shard again in that epoch", () => {
     const region = regionOnA({ needsLeases: true })
     region.receive(host(3, 1))
     region.leaseAcquired(3)
@@ -324,7 +324,7 @@ describe('a shard that needs a lease', () => {
     expect(said(region.receive(host(3, 2)))).toEqual(['AcquireLease 3'])
   })
 
-  it('ends hard when a store knows a later owner, and only in the epoch that was refused', () => {
+  it('force-stops only the shard whose epoch a store has refused', () => {
     const region = regionOnA()
     region.receive(host(3, 5))
     region.receive(host(4, 6))
@@ -335,7 +335,7 @@ describe('a shard that needs a lease', () => {
     expect(region.destination(4)).toBe('Here')
   })
 
-  it('moves on without ever having begun', () => {
+  it('releases the lease without opening the shard if HandOff arrives before the lease is acquired', () => {
     const region = regionOnA({ needsLeases: true })
     region.receive(host(3, 1))
 
@@ -345,8 +345,8 @@ describe('a shard that needs a lease', () => {
   })
 })
 
-describe('a registration', () => {
-  it('says what is hosted, in which epoch, and whether the node leaves', () => {
+describe('Region.register', () => {
+  it('reports the hosted shards with their epochs, and whether the node is leaving', () => {
     const region = regionOnA()
     region.receive(host(3, 1))
     region.receive(host(4, 7))
@@ -367,8 +367,8 @@ describe('a registration', () => {
   })
 })
 
-describe('a region that ends', () => {
-  it('gives out all it has kept', () => {
+describe('Region.takeAllKept', () => {
+  it('returns the buffered messages of all shards, and empties the buffer', () => {
     const region = regionOnA()
     region.keep(envelope(3, 'm1'))
     region.keep(envelope(4, 'm2'))
@@ -379,7 +379,7 @@ describe('a region that ends', () => {
   })
 })
 
-it('opens a shard without its backlog once that is overdue', () => {
+it("a shard's new owner opens the shard without the old owner's backlog once that backlog is overdue", () => {
   const old = { node: { address: 'old:1', uid: 'O' }, epoch: 1 }
   const owner = new Region({
     self: { address: 'new:1', uid: 'N' },

@@ -17,8 +17,8 @@ function withA(): CoordinatorContact {
   return contact
 }
 
-describe('a region takes for the coordinator', () => {
-  it('the oldest node, before anybody has said that he is', () => {
+describe('CoordinatorContact', () => {
+  it('assumes that the oldest node is the coordinator until a coordinator is named', () => {
     const contact = new CoordinatorContact()
 
     expect(contact.membersChanged(a, areMembers(a))).toBe(true)
@@ -27,7 +27,7 @@ describe('a region takes for the coordinator', () => {
     expect(contact.isRegistered).toBe(false)
   })
 
-  it('who has a later term, and registers with him', () => {
+  it('switches to a coordinator with a later term, and must register again', () => {
     const contact = withA()
 
     expect(contact.named(b, 4)).toBe(true)
@@ -38,7 +38,7 @@ describe('a region takes for the coordinator', () => {
     expect(contact.named(b, 4)).toBe(false)
   })
 
-  it('nobody for a while when he is gone, and remembers that it was registered once', () => {
+  it('is unregistered after the coordinator is removed, but keeps wasRegistered true', () => {
     const contact = new CoordinatorContact()
     contact.membersChanged(a, areMembers(a, b))
     expect(contact.wasRegistered).toBe(false)
@@ -50,7 +50,7 @@ describe('a region takes for the coordinator', () => {
     expect(contact.wasRegistered).toBe(true)
   })
 
-  it('nobody whose term is over, whatever he says', () => {
+  it('ignores announcements and acknowledgments from an earlier term', () => {
     const contact = withA()
     contact.named(b, 4)
 
@@ -60,7 +60,7 @@ describe('a region takes for the coordinator', () => {
     expect(contact.isRegistered).toBe(false)
   })
 
-  it('the successor although an older node is still there, until the successor is gone', () => {
+  it('keeps a named coordinator although an older node is a member, until that coordinator is removed', () => {
     const contact = withA()
     contact.named(c, 4)
 
@@ -72,8 +72,8 @@ describe('a region takes for the coordinator', () => {
   })
 })
 
-describe('a region registers', () => {
-  it('again once it has heard of a later owner, until a later term begins', () => {
+describe('CoordinatorContact registration', () => {
+  it('is due again when a later term is seen, and is acknowledged only by a coordinator of a later term', () => {
     const contact = new CoordinatorContact()
     contact.membersChanged(a, areMembers(a))
     contact.acknowledged(3)
@@ -86,7 +86,7 @@ describe('a region registers', () => {
     expect(contact.acknowledged(8)).toBe(true)
   })
 
-  it('at every tick until it is answered, and says when that takes long; then at every tenth', () => {
+  it('is due on every tick until acknowledged, is flagged as unanswered on the tenth, and then repeats every ten ticks', () => {
     const contact = new CoordinatorContact()
     contact.membersChanged(a, areMembers(a))
     const due = (ticks: number): string =>

@@ -16,11 +16,11 @@ function hostsAt(standby: Standby, now: number): boolean {
 }
 
 describe('a region on standby', () => {
-  it('hosts at once when it is alone', () => {
+  it('hosts shards at once when it has no peers', () => {
     expect(hostsAt(beside([]), 0)).toBe(true)
   })
 
-  it('hosts as soon as all peers have answered that they are not ready', () => {
+  it('hosts shards as soon as all peers have replied that they are not ready', () => {
     const standby = beside([A, B])
     standby.answered(A, false)
     expect(hostsAt(standby, 1)).toBe(false)
@@ -28,12 +28,12 @@ describe('a region on standby', () => {
     expect(hostsAt(standby, 2)).toBe(true)
   })
 
-  it('waits only a limited time for a silent peer', () => {
+  it('starts hosting after answerMs if a peer does not reply', () => {
     const standby = beside([A])
     expect([hostsAt(standby, 1_999), hostsAt(standby, 2_000)]).toEqual([false, true])
   })
 
-  it('does not host while a ready peer is a member', () => {
+  it('does not host shards while a ready peer is a member', () => {
     const standby = beside([A, B])
     standby.answered(A, true)
     standby.answered(B, false)
@@ -42,7 +42,7 @@ describe('a region on standby', () => {
     expect(hostsAt(standby, 60_000)).toBe(true)
   })
 
-  it('asks a new peer, and keeps hosting until that one is ready', () => {
+  it('queries a new peer once, and keeps hosting until that peer replies that it is ready', () => {
     const standby = beside([])
     expect(standby.decide(0)).toBe(true)
     expect(standby.peersChanged([A], 10)).toEqual([A])
@@ -52,7 +52,7 @@ describe('a region on standby', () => {
     expect(hostsAt(standby, 30)).toBe(false)
   })
 
-  it('counts towards hostsMin until a shard has an owner', () => {
+  it('hosts to satisfy hostsMin until a shard has an owner', () => {
     const standby = beside([A], 2)
     standby.answered(A, true)
     expect(hostsAt(standby, 1)).toBe(true)

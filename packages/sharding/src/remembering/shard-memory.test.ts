@@ -7,8 +7,8 @@ function ready(): ShardMemory {
   return memory
 }
 
-describe('the memory of a shard', () => {
-  it('writes nothing before it knows what others have stored, and then only what is new', () => {
+describe('ShardMemory', () => {
+  it('writes nothing until the stored entities are loaded, and then only the ids that are not stored yet', () => {
     const memory = new ShardMemory()
     memory.remember('old')
     memory.remember('new')
@@ -18,7 +18,7 @@ describe('the memory of a shard', () => {
     expect(memory.next()).toEqual({ remember: ['new'], forget: [] })
   })
 
-  it('puts together what is wanted while a write runs', () => {
+  it('batches the changes that arrive during a write', () => {
     const memory = ready()
     memory.remember('a')
     memory.next()
@@ -29,7 +29,7 @@ describe('the memory of a shard', () => {
     expect(memory.next()).toEqual({ remember: ['b', 'c', 'd'], forget: [] })
   })
 
-  it('keeps the last wish for each entity only', () => {
+  it('keeps only the last remember or forget call for each entity', () => {
     const memory = ready()
     memory.remember('a')
     memory.forget('a')
@@ -39,7 +39,7 @@ describe('the memory of a shard', () => {
     expect(memory.next()).toEqual({ remember: ['b'], forget: ['a'] })
   })
 
-  it('remembers again who is wanted while it is being forgotten', () => {
+  it('stores an entity again if it is remembered while its removal is being written', () => {
     const memory = ready()
     memory.forget('a')
     memory.next()
@@ -50,7 +50,7 @@ describe('the memory of a shard', () => {
     expect(memory.next()).toEqual({ remember: ['a'], forget: [] })
   })
 
-  it('does not write twice what is being written', () => {
+  it('does not write an entity again if it is remembered while it is already being written', () => {
     const memory = ready()
     memory.remember('a')
     memory.next()
@@ -61,7 +61,7 @@ describe('the memory of a shard', () => {
     expect(memory.isChanging('a')).toBe(false)
   })
 
-  it('tries again after a failure, unless something else is wanted by then', () => {
+  it('retries a failed write, except for the entities whose state has changed since', () => {
     const memory = ready()
     memory.remember('a')
     memory.remember('b')

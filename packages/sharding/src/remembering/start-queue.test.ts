@@ -3,8 +3,8 @@ import { StartQueue } from './start-queue.ts'
 
 const idsOf = (starts: readonly { readonly id: string }[]) => starts.map(({ id }) => id)
 
-describe('the queue of entities that start by themselves', () => {
-  it('lets a few go at a time, in order', () => {
+describe('StartQueue', () => {
+  it('returns entities in order, up to the requested number at a time', () => {
     const queue = new StartQueue(1_000)
     for (const id of ['a', 'b', 'c', 'd', 'e']) queue.add(id, 7)
 
@@ -16,7 +16,7 @@ describe('the queue of entities that start by themselves', () => {
     expect(queue.size).toBe(1)
   })
 
-  it('keeps who has failed until it has rested', () => {
+  it('holds back an entity added with addAfterRest until its delay has passed', () => {
     const queue = new StartQueue(1_000)
     queue.addAfterRest('a', 1, 0)
     queue.addAfterRest('b', 1, 500)
@@ -27,7 +27,7 @@ describe('the queue of entities that start by themselves', () => {
     expect(idsOf(queue.take(9, 1_500))).toEqual(['b'])
   })
 
-  it('forgets who has been started by a message, and whole shards', () => {
+  it('removes a single entity or all entities of a shard, including delayed entries', () => {
     const queue = new StartQueue(1_000)
     queue.add('a', 1)
     queue.add('b', 2)
