@@ -26,7 +26,7 @@ const reporting = (
   })
 
 describe('a message adapter', () => {
-  it('turns foreign messages into ours, in our own turn and in order with our own messages', async () => {
+  it('converts messages, and delivers them in order with the messages sent directly to the actor', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     let adapter: ActorRef<number> | undefined
@@ -44,7 +44,7 @@ describe('a message adapter', () => {
     expect(await probe.receiveMessages(3)).toEqual(['first', 'number 2', 'third'])
   })
 
-  it('that throws is heard of, and the actor goes on', async () => {
+  it('sends a MessageAdaptionFailure signal if its function throws, and the actor can continue', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     let adapter: ActorRef<number> | undefined
@@ -63,7 +63,7 @@ describe('a message adapter', () => {
     expect(await probe.receiveMessages(2)).toEqual(['cannot adapt: Error: no number', 'still here'])
   })
 
-  it('that makes nothing of a message leaves a dead letter', async () => {
+  it('turns a message into a dead letter if its function returns undefined', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     let adapter: ActorRef<number> | undefined
@@ -84,7 +84,7 @@ describe('a message adapter', () => {
 })
 
 describe('pipeToSelf', () => {
-  it('brings the value, or the error, of a promise as a message', async () => {
+  it('delivers the value or the error of a promise as a message', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
 
@@ -106,7 +106,7 @@ describe('pipeToSelf', () => {
     expect(await probe.receiveMessages(2)).toEqual(['value 7', 'Error: lost'])
   })
 
-  it('becomes a dead letter when the actor has stopped meanwhile', async () => {
+  it('turns the value of a promise into a dead letter if the actor has already stopped', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     let resolve: (value: number) => void = () => {}
@@ -129,7 +129,7 @@ describe('pipeToSelf', () => {
     ])
   })
 
-  it('waits its turn behind the messages that were there before', async () => {
+  it('delivers its message after the messages that are already in the mailbox', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const ref = kit.spawn(
@@ -149,8 +149,8 @@ describe('pipeToSelf', () => {
 })
 
 // MessageAdapterSpec, AdaptationFailureSpec, ActorContextPipeToSelfSpec.
-describe('what is adapted', () => {
-  it('is adapted by the adapter it was sent to, of as many as the actor likes', async () => {
+describe('message adaptation', () => {
+  it('uses the function of the adapter that received the message when an actor has several adapters', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const adapters: ActorRef<number>[] = []
@@ -169,7 +169,7 @@ describe('what is adapted', () => {
     expect(new Set(adapters.map(({ path }) => path)).size).toBe(3)
   })
 
-  it('is adapted in the turn of the actor, which may use its context there', async () => {
+  it("runs inside the actor's turn, so that the adapter function can use the actor context", async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     let adapter: ActorRef<string> | undefined
@@ -193,7 +193,7 @@ describe('what is adapted', () => {
     expect(await probe.receiveMessages(2)).toEqual(['/user/me/piped', '/user/me/adapted'])
   })
 
-  it('can be asked for, and answered later', async () => {
+  it("supports an ask that is sent to the adapter's ref", async () => {
     await using kit = ActorTestKit.create()
     type Question = { readonly type: 'Question'; readonly replyTo: ActorRef<string> }
     let adapter: ActorRef<ActorRef<string>> | undefined
@@ -214,7 +214,7 @@ describe('what is adapted', () => {
     expect(await adapter?.ask<string>((replyTo) => replyTo, { timeoutMs: 100 })).toBe('answer')
   })
 
-  it('may be null, which is a message', async () => {
+  it('delivers null as a message when the adapter function returns null', async () => {
     await using kit = ActorTestKit.create()
     const heard: unknown[] = []
     let adapter: ActorRef<number> | undefined
@@ -235,7 +235,7 @@ describe('what is adapted', () => {
     expect(heard).toEqual([null])
   })
 
-  it('fills a bounded mailbox like everything that is told', async () => {
+  it('counts adapted messages against the capacity of a bounded mailbox', async () => {
     await using kit = ActorTestKit.create()
     let adapter: ActorRef<number> | undefined
     kit.spawn(
@@ -258,7 +258,7 @@ describe('what is adapted', () => {
   })
 })
 
-describe('a function that fails to adapt', () => {
+describe('failures of message adaptation', () => {
   const failing = (
     next: () => Behavior<Message>,
     adapters: ActorRef<number>[],
@@ -282,7 +282,7 @@ describe('a function that fails to adapt', () => {
       )
     })
 
-  it('is heard of as a signal, which may change the behavior or end the actor', async () => {
+  it('a MessageAdaptionFailure handler can change the behavior or stop the actor without counting as a failure', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
     const [changing, ending]: [ActorRef<number>[], ActorRef<number>[]] = [[], []]
@@ -304,7 +304,7 @@ describe('a function that fails to adapt', () => {
     expect(kit.system.metrics.failures).toBe(0)
   })
 
-  it('and is not handled fails the actor with its own error, for the strategy of that class', async () => {
+  it('an unhandled MessageAdaptionFailure fails the actor with the original error, which selects the supervisor strategy', async () => {
     await using kit = ActorTestKit.create()
     const adapters: ActorRef<number>[] = []
     const heard: string[] = []
@@ -327,7 +327,7 @@ describe('a function that fails to adapt', () => {
     })
   })
 
-  it('is treated alike when it was to adapt the outcome of a promise', async () => {
+  it('a pipeToSelf mapping function that throws causes a MessageAdaptionFailure signal', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     kit.spawn(
@@ -346,7 +346,7 @@ describe('a function that fails to adapt', () => {
     ])
   })
 
-  it('to anything leaves the outcome of the promise as a dead letter', async () => {
+  it('the value of a promise becomes a dead letter if its pipeToSelf mapping function returns undefined', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     kit.spawn(
@@ -365,7 +365,7 @@ describe('a function that fails to adapt', () => {
     ])
   })
 
-  it('is not called for a promise that is rejected after the actor has stopped: that is a dead letter', async () => {
+  it('the error of a piped promise becomes a dead letter if the promise rejects after the actor has stopped', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const lost = new Error('lost')

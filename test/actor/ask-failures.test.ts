@@ -19,7 +19,7 @@ it.each<[string, Behavior<unknown>, number, string]>([
   ['NOT_SERIALIZABLE', refusing, 50_000, 'ActorError'],
   ['INVALID_ARGUMENT', silent, 0, 'RangeError'],
 ])(
-  'an ask that fails with %s has a stack that leads to the caller',
+  'an ask that fails with %s has a stack trace that includes the caller',
   async (code, behavior, timeoutMs, name) => {
     // With a long budget, the ask after a reply takes the path that has no promise of its own.
     const { system } = realSystem({ settings: { turnBudgetMs: 60_000 } })
@@ -37,7 +37,7 @@ it.each<[string, Behavior<unknown>, number, string]>([
   },
 )
 
-it('the stack of a failed ask names a caller that does not await, 1,000 times in every second', async () => {
+it('the stack trace of a failed ask includes a caller that does not await it, for up to 1,000 asks per second', async () => {
   await using kit = ActorTestKit.create()
   const ref = kit.spawn(silent)
   function placeOrder() {

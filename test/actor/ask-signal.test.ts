@@ -4,8 +4,8 @@ import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
 import { doubling, type Question, question } from './doubling.ts'
 
-describe('an ask with a signal', () => {
-  it('rejects with the reason when it is aborted; a reply after that is a dead letter', async () => {
+describe('an ask with an AbortSignal', () => {
+  it('rejects with the abort reason, and a later reply becomes a dead letter', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<Question>()
     const controller = new AbortController()
@@ -24,7 +24,7 @@ describe('an ask with a signal', () => {
     expect(kit.system.metrics.asksTimedOut).toBe(0)
   })
 
-  it('sends nothing when it was aborted before', async () => {
+  it('sends nothing if the signal is already aborted', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<Question>()
     let made = 0
@@ -42,7 +42,7 @@ describe('an ask with a signal', () => {
     expect(made).toBe(0)
   })
 
-  it('ends when it is aborted or answered while its message is made, and lets go of the signal', async () => {
+  it('settles, and leaves no timer or abort listener, if the abort or the reply happens inside the message factory', async () => {
     await using kit = ActorTestKit.create()
     const silent = kit.spawn<Question>(Behaviors.ignore)
     const [aborted, answered] = [new AbortController(), new AbortController()]
@@ -72,7 +72,7 @@ describe('an ask with a signal', () => {
     ])
   })
 
-  it.each(['reply', 'timeout'])('lets go of the signal after its %s', async (end) => {
+  it.each(['reply', 'timeout'])('removes its abort listener after the %s', async (end) => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn<Question>(end === 'reply' ? doubling : Behaviors.ignore)
     const controller = new AbortController()

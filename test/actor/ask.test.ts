@@ -15,7 +15,7 @@ describe('an ask', () => {
     expect(kit.clock.timers.size).toBe(0)
   })
 
-  it('gives each of many at once its own reply', async () => {
+  it('resolves with its own reply when 1,000 asks run concurrently', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(doubling)
 
@@ -26,7 +26,7 @@ describe('an ask', () => {
     expect(replies).toEqual(Array.from({ length: 1_000 }, (_, i) => i * 2))
   })
 
-  it('has no timer before it has to wait for longer than a turn', async () => {
+  it('starts a timer only if the reply does not arrive immediately', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(doubling)
     const silent = kit.spawn<Question>(Behaviors.ignore)
@@ -44,7 +44,7 @@ describe('an ask', () => {
     expect(await open).toMatchObject({ code: 'ASK_TIMED_OUT' })
   })
 
-  it('goes on before others that were answered after it', async () => {
+  it('resolves in the order in which the replies arrive, when several asks are pending', async () => {
     await using kit = ActorTestKit.create()
     const refs = [1, 2, 3].map(() => kit.spawn(doubling))
     await kit.settle()
@@ -58,7 +58,7 @@ describe('an ask', () => {
     expect(heard).toEqual([0, 1, 2])
   })
 
-  it('fails at its timeout and not before, naming target, message and time (akka #29376)', async () => {
+  it('fails at its timeout and not before, naming the target, the message type and the time (akka #29376)', async () => {
     await using kit = ActorTestKit.create()
     const silent = kit.spawn<Question>(Behaviors.ignore, 'silent')
     let outcome: unknown = 'open'
@@ -77,7 +77,7 @@ describe('an ask', () => {
     expect(kit.system.metrics.asksTimedOut).toBe(1)
   })
 
-  it('says so when the target stopped meanwhile', async () => {
+  it('mentions in its timeout error that the target has stopped in the meantime', async () => {
     await using kit = ActorTestKit.create()
     const quitter = kit.spawn(
       Behaviors.receive<Question>(() => Behaviors.stopped),
@@ -92,7 +92,7 @@ describe('an ask', () => {
     expect(await outcome).toContain('it has stopped meanwhile')
   })
 
-  it('takes the first reply; later ones, and those after the timeout, are dead letters', async () => {
+  it('resolves with the first reply, and further or late replies become dead letters', async () => {
     await using kit = ActorTestKit.create()
     const late: ActorRef<number>[] = []
     const ref = kit.spawn(
@@ -132,7 +132,7 @@ describe('an ask', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it('rejects when the question cannot be made, and takes no answer then', async () => {
+  it('rejects if the message factory throws, and a later reply becomes a dead letter', async () => {
     await using kit = ActorTestKit.create()
     const addresses: ActorRef<number>[] = []
     const asked = kit.spawn(doubling).ask<number>(
@@ -150,7 +150,7 @@ describe('an ask', () => {
     expect(kit.clock.timers.size).toBe(0)
   })
 
-  it.each([0, -1, Number.NaN])('refuses a timeout of %s', async (timeoutMs) => {
+  it.each([0, -1, Number.NaN])('rejects a timeout of %s as invalid', async (timeoutMs) => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(doubling)
 
@@ -201,7 +201,7 @@ describe('an ask', () => {
     },
   )
 
-  it('rejects when its message cannot be made, and leaves nothing behind', async () => {
+  it('rejects if the message factory throws, and leaves no timer running', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(doubling)
 
@@ -216,7 +216,7 @@ describe('an ask', () => {
     expect(kit.clock.timers.size).toBe(0)
   })
 
-  it('may be answered before it is sent; its timeout does not run then', async () => {
+  it('resolves, and starts no timer, if the reply is sent inside the message factory', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn<Question>(Behaviors.ignore)
 
@@ -234,7 +234,7 @@ describe('an ask', () => {
     expect(kit.system.metrics.asksTimedOut).toBe(0)
   })
 
-  it('ends with its system, and with no other one on the same clock', async () => {
+  it('fails when its own system terminates, but not when another system on the same clock does', async () => {
     const kit = ActorTestKit.create()
     await using other = ActorTestKit.create({ clock: kit.clock })
     const outcomes: unknown[] = []
@@ -252,7 +252,7 @@ describe('an ask', () => {
     expect(outcomes[1]).toMatchObject({ code: 'ASK_TIMED_OUT' })
   })
 
-  it('fails at once when the mailbox is full, and is not repeated then', async () => {
+  it('fails at once with MAILBOX_FULL when the mailbox is full, and askAgain does not retry it', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(doubling, 'small', { mailboxCapacity: 2 })
     const codeOf = (asked: Promise<number>) => asked.catch((error: ActorError) => error.code)
@@ -265,7 +265,7 @@ describe('an ask', () => {
     expect(kit.clock.timers.size).toBe(0)
   })
 
-  it('fails at once when the target stops before it has handled the question', async () => {
+  it('fails at once when the target stops before it has handled the request', async () => {
     await using kit = ActorTestKit.create()
     const quitter = kit.spawn(
       Behaviors.receive<Question>(() => Behaviors.stopped),
@@ -285,7 +285,7 @@ describe('an ask', () => {
     expect(await late).toBe('ASK_TIMED_OUT')
   })
 
-  it('fails at once when the target fails at the question and stops, unless its last word was the answer', async () => {
+  it('fails at once when the target throws on the request and stops, unless the target replies on PostStop', async () => {
     await using kit = ActorTestKit.create()
     const failing = (lastWord: boolean) =>
       Behaviors.setup<Question>((context) => {
@@ -312,7 +312,7 @@ describe('an ask', () => {
     expect(kit.clock.timers.size).toBe(0)
   })
 
-  it('lets I/O happen before it says that it was refused, or who asks again at once would hang the process', async () => {
+  it('yields to I/O before it rejects a dropped request, so that an immediate retry loop cannot block the event loop', async () => {
     const { logger } = new CapturedLogs()
     const system = ActorSystem.create<Question>(Behaviors.ignore, 'real', { logger })
     const refused = (replyTo: ActorRef<number>): Question => {
@@ -332,7 +332,7 @@ describe('an ask', () => {
     await system.terminate()
   })
 
-  it('waits on when one of those has no room to whom the target passed the question', async () => {
+  it('still gets its reply when the request is forwarded to several actors and one of them has a full mailbox', async () => {
     await using kit = ActorTestKit.create()
     const full = kit.spawn<Question>(Behaviors.ignore, 'full', { mailboxCapacity: 1 })
     const helper = kit.spawn(doubling, 'helper')
@@ -347,7 +347,7 @@ describe('an ask', () => {
     expect(kit.deadLetters.map(({ reason }) => reason)).toEqual(['MailboxFull'])
   })
 
-  it('says when its time is up who had no room for a question that was passed on', async () => {
+  it('names the full mailbox in its timeout error if the request was forwarded and dropped there', async () => {
     await using kit = ActorTestKit.create()
     const full = kit.spawn<Question>(Behaviors.ignore, 'full', { mailboxCapacity: 1 })
     const hall = kit.spawn(

@@ -52,23 +52,26 @@ const askAsEach = (ref: ActorRef<Request>) =>
     TENANTS.map((name) => tenant.run(name, async () => [await ask(ref), tenant.getStore()])),
   )
 
-describe.each(Object.entries(BEHAVIORS))('the async context in a %s', (kind, behavior) => {
-  it('is empty, and each caller keeps its own', async () => {
-    const ref = tenant.run('creator', () => realSystem().system.systemActorOf(behavior, 'actor'))
-    for (let round = 0; round < 3; round++) {
-      expect(await askAsEach(ref)).toEqual(TENANTS.map((name) => ['none', name]))
-    }
-  })
+describe.each(Object.entries(BEHAVIORS))(
+  'the AsyncLocalStorage context in a %s',
+  (kind, behavior) => {
+    it('is empty by default, and each caller keeps its own context after the reply', async () => {
+      const ref = tenant.run('creator', () => realSystem().system.systemActorOf(behavior, 'actor'))
+      for (let round = 0; round < 3; round++) {
+        expect(await askAsEach(ref)).toEqual(TENANTS.map((name) => ['none', name]))
+      }
+    })
 
-  it('is never that of another request when an observer carries it', async () => {
-    const ref = realSystem({ observer }).system.systemActorOf(behavior, 'actor')
-    expect(await askAsEach(ref)).toEqual(
-      TENANTS.map((name) => [kind === 'timer' ? 'none' : name, name]),
-    )
-  })
-})
+    it('is never the context of another request when an observer propagates contexts', async () => {
+      const ref = realSystem({ observer }).system.systemActorOf(behavior, 'actor')
+      expect(await askAsEach(ref)).toEqual(
+        TENANTS.map((name) => [kind === 'timer' ? 'none' : name, name]),
+      )
+    })
+  },
+)
 
-it('sends a buffered message in the context captured with it', async () => {
+it('withCarried sends a buffered message in the async context that captureCarried saved for it', async () => {
   const { system } = realSystem({ observer })
   const ref = system.systemActorOf(direct, 'actor')
   const carried = tenant.run('sender', () => captureCarried(system, ref, {}))
@@ -80,7 +83,7 @@ it('sends a buffered message in the context captured with it', async () => {
   expect(await Promise.all(replies)).toEqual(['sender', 'none', 'flusher'])
 })
 
-it('does not keep the context of a request that first imports the package', async () => {
+it('detached does not inherit the async context of the request that first imported the module', async () => {
   const freshCopy = '../../packages/actor/src/node/detached.ts?in-request'
   const { detached } = await tenant.run('importer', () => import(freshCopy))
   const turn = () => Promise.resolve().then(() => tenant.getStore())

@@ -35,7 +35,7 @@ function fixture(wrap: (behavior: Behavior<string>) => Behavior<string> = (behav
 }
 
 describe('an async handler', () => {
-  it('has the actor to itself until its promise settles', async () => {
+  it("blocks the actor's next message until its promise settles", async () => {
     await using f = fixture()
 
     f.ref.tell('slow')
@@ -47,7 +47,7 @@ describe('an async handler', () => {
     expect(await f.probe.receiveMessages(3)).toEqual(['end slow', 'begin next', 'end next'])
   })
 
-  it('may return the next behavior, or the end', async () => {
+  it('can stop the actor by resolving to Behaviors.stopped', async () => {
     await using f = fixture()
 
     f.ref.tell('stop')
@@ -55,7 +55,7 @@ describe('an async handler', () => {
     expect(await f.probe.receiveMessages(3)).toEqual(['begin stop', 'end stop', 'PostStop'])
   })
 
-  it('does not hold up a stop', async () => {
+  it('does not delay stopping the actor while its promise is pending', async () => {
     await using f = fixture()
     f.ref.tell('slow')
     f.ref.tell('waiting')
@@ -70,7 +70,7 @@ describe('an async handler', () => {
     await f.probe.expectNoMessage()
   })
 
-  it('fails the actor when its promise is rejected, and supervision decides', async () => {
+  it('fails the actor when its promise rejects, and the supervisor strategy applies', async () => {
     await using f = fixture((behavior) =>
       Behaviors.supervise(behavior).onFailure(SupervisorStrategy.restart()),
     )
@@ -84,7 +84,7 @@ describe('an async handler', () => {
     expect(f.kit.logs.withPhrase('actor failed')[0]?.fields['messageType']).toBe('string')
   })
 
-  it('fails the actor when it takes too long, and says what to do', async () => {
+  it('fails the actor with HANDLER_TIMED_OUT after the default timeout of 30 seconds', async () => {
     await using f = fixture()
     f.ref.tell('slow')
     await f.kit.clock.advance(29_999)
@@ -100,7 +100,7 @@ describe('an async handler', () => {
     })
   })
 
-  it('may be given another deadline for one actor', async () => {
+  it('times out after the handlerTimeoutMs that was set for its actor', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const ref = kit.spawn(waiting(new Gate(), probe.ref), 'hasty', { handlerTimeoutMs: 50 })
@@ -112,7 +112,7 @@ describe('an async handler', () => {
     await probe.expectMessage('PostStop')
   })
 
-  it('changes nothing when it settles after its time was up', async () => {
+  it('is only logged, and does not fail the actor again, if it rejects after its timeout', async () => {
     await using f = fixture((behavior) =>
       Behaviors.supervise(behavior).onFailure(SupervisorStrategy.resume),
     )
@@ -131,7 +131,7 @@ describe('an async handler', () => {
     ).toHaveLength(1)
   })
 
-  it('is reported when it fails after its time was up, also with a timeout of its own', async () => {
+  it('is logged if it rejects after its timeout, even when the error is an ask timeout', async () => {
     await using kit = ActorTestKit.create()
     const silent = kit.spawn<ActorRef<string>>(Behaviors.ignore)
     const ref = kit.spawn(
@@ -155,7 +155,7 @@ describe('an async handler', () => {
     ).toEqual(['ASK_TIMED_OUT'])
   })
 
-  it('that settles late does not end the wait for the one after it', async () => {
+  it('does not unblock the mailbox if it settles after its timeout while the next handler is pending', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     const gates = new Map([
@@ -186,7 +186,7 @@ describe('an async handler', () => {
     expect(heard).toEqual(['first', 'second', 'third'])
   })
 
-  it('is reported with its message when it declines it', async () => {
+  it('reports its message as unhandled if it resolves to Behaviors.unhandled', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(Behaviors.receive<string>(() => Promise.resolve(Behaviors.unhandled)))
 
@@ -196,7 +196,7 @@ describe('an async handler', () => {
     expect(kit.unhandled.map(({ message }) => message)).toEqual(['strange'])
   })
 
-  it('is never entered twice at once, whatever comes meanwhile', async () => {
+  it('never runs concurrently with itself, even with timers and piped promises', async () => {
     await using kit = ActorTestKit.create()
     let open = 0
     let most = 0
@@ -231,7 +231,7 @@ describe('an async handler', () => {
     expect(handled).toBeGreaterThan(200)
   })
 
-  it('fails the actor in the same way whether it throws at once or later', async () => {
+  it('fails the actor in the same way whether it throws before or after its first await', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const ref = kit.spawn(
@@ -255,7 +255,7 @@ describe('an async handler', () => {
     ])
   })
 
-  it('that settles after a restart decides nothing: the fresh behavior stays', async () => {
+  it('has its result ignored if it settles after the actor has restarted', async () => {
     await using kit = ActorTestKit.create()
     const gate = new Gate()
     const heard: string[] = []
@@ -286,7 +286,7 @@ describe('an async handler', () => {
     expect(heard).toEqual(['1 slow', '2 still here'])
   })
 
-  it('may return what is no behavior, which is a failure with a sentence that helps', async () => {
+  it('fails the actor with INVALID_BEHAVIOR if it resolves to a value that is not a behavior', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
     const ref = kit.spawn(
@@ -303,7 +303,7 @@ describe('an async handler', () => {
     })
   })
 
-  it('leaves no timer of its deadline behind, however it ends', async () => {
+  it('leaves no timeout timer running after it succeeds, fails, or its actor stops', async () => {
     await using kit = ActorTestKit.create()
     const gate = new Gate()
     const behavior: Behavior<string> = Behaviors.receive(async (message) => {
@@ -325,7 +325,7 @@ describe('an async handler', () => {
     gate.open()
   })
 
-  it('lets children go on, and hears of their ends when it is done', async () => {
+  it("does not block the actor's children, and their Terminated signals are delivered after it settles", async () => {
     await using kit = ActorTestKit.create()
     const gate = new Gate()
     const notes: string[] = []

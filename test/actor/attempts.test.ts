@@ -39,8 +39,8 @@ function setUp() {
 const thrice = { timeoutMs: 100, attempts: 3 }
 const soon = { timeoutMs: 1_000, startWithinMs: 50 }
 
-describe('a waiting repeat', () => {
-  it('gets the reply at once, although other work is ahead of it', async () => {
+describe('a retry that waits in a mailbox', () => {
+  it('is skipped and gets the reply of the first attempt, without waiting for other queued messages', async () => {
     const { kit, attempts, ran, busy, outcome } = setUp()
     const worker = busy(250)
     const asked = request(worker, { name: 'job', data: {} }, thrice)
@@ -52,7 +52,7 @@ describe('a waiting repeat', () => {
     expect([...kit.system.deadLetters.counts]).toEqual([['LateReply', 1]])
   })
 
-  it('runs after an attempt without a reply, and then serves the next', async () => {
+  it('is handled if the first attempt sent no reply, and the next retry is then skipped', async () => {
     const { ran, busy, outcome } = setUp()
     expect(await outcome(request(busy(250), { name: 'silent' }, thrice))).toBe('silent')
     expect(ran).toEqual(['busy', 'silent', 'silent'])
@@ -61,42 +61,48 @@ describe('a waiting repeat', () => {
   it.each([
     [true, ['job', 'busy']],
     [false, ['job', 'job']],
-  ])('that arrives during the handler, with a backlog %s, leads to %j', async (backlog, runs) => {
-    const { kit, ran, behavior, busy, outcome } = setUp()
-    const worker = kit.spawn(behavior)
-    const asked = request(worker, { name: 'job', ms: 150 }, { ...thrice, attempts: 2 })
-    if (backlog) busy(1, worker)
-    await outcome(asked)
-    expect(ran).toEqual(runs)
-  })
+  ])(
+    'is skipped only behind a backlog if it arrives while the first attempt runs (backlog: %s, handled: %j)',
+    async (backlog, runs) => {
+      const { kit, ran, behavior, busy, outcome } = setUp()
+      const worker = kit.spawn(behavior)
+      const asked = request(worker, { name: 'job', ms: 150 }, { ...thrice, attempts: 2 })
+      if (backlog) busy(1, worker)
+      await outcome(asked)
+      expect(ran).toEqual(runs)
+    },
+  )
 
-  it('is skipped by another routee of a pool', async () => {
+  it('is skipped by another routee of a pool once the first attempt has received a reply', async () => {
     const { kit, ran, behavior, busy, outcome } = setUp()
     const pool = busy(900, busy(150, kit.spawn(Routers.pool(2, behavior))))
     expect(await outcome(request(pool, { name: 'job' }, thrice))).toBe('job')
     expect(ran).toEqual(['busy', 'busy', 'job'])
   })
 
-  it('that overtakes the first attempt in a pool serves that one', async () => {
+  it('is handled instead of the first attempt if it overtakes that attempt in a pool', async () => {
     const { kit, ran, behavior, busy, outcome } = setUp()
     const pool = busy(1, busy(900, kit.spawn(Routers.pool(2, behavior))))
     expect(await outcome(request(pool, { name: 'job' }, thrice))).toBe('job')
     expect(ran).toEqual(['busy', 'busy', 'job'])
   })
 
-  it.each([2, 3, 4])('does not keep a round robin of %i down', async (size) => {
-    const { kit, behavior, busy, outcome } = setUp()
-    const pool = kit.spawn(Routers.pool(size, behavior))
-    for (let i = 0; i < size; i++) busy(1_000, pool)
-    const asked = []
-    for (let i = 0; i < 400; i++) {
-      asked.push(request(pool, { name: 'job', ms: 7 * size }, thrice).catch(() => 'failed'))
-      await kit.clock.advance(12)
-    }
-    expect(await outcome(Promise.all(asked.slice(-50)))).toEqual(Array(50).fill('job'))
-  })
+  it.each([2, 3, 4])(
+    'does not prevent a round-robin pool of %i routees from recovering after an overload',
+    async (size) => {
+      const { kit, behavior, busy, outcome } = setUp()
+      const pool = kit.spawn(Routers.pool(size, behavior))
+      for (let i = 0; i < size; i++) busy(1_000, pool)
+      const asked = []
+      for (let i = 0; i < 400; i++) {
+        asked.push(request(pool, { name: 'job', ms: 7 * size }, thrice).catch(() => 'failed'))
+        await kit.clock.advance(12)
+      }
+      expect(await outcome(Promise.all(asked.slice(-50)))).toEqual(Array(50).fill('job'))
+    },
+  )
 
-  it('is forgotten when a full mailbox drops it', async () => {
+  it('is removed from the retry tracking when a full mailbox drops it', async () => {
     const { kit, behavior, busy, outcome } = setUp()
     const worker = busy(900, kit.spawn(behavior, 'worker', { mailboxCapacity: 2 }))
     expect(await outcome(request(worker, { name: 'job' }, thrice))).toMatch(
@@ -110,29 +116,32 @@ describe('a waiting repeat', () => {
     ['equal primitives', () => NaN, 1],
     ['a changing primitive', () => count++, 3],
     ['an object', () => list, 3],
-  ])('of askAgain with %s', async (_, data, runs) => {
-    const { ran, busy, outcome } = setUp()
-    const create = (replyTo: ActorRef<string>) => ({ name: 'job', data: data(), replyTo })
-    expect(await outcome(askAgain(busy(250), create, thrice))).toBe('job')
-    expect(ran).toHaveLength(1 + runs)
-  })
+  ])(
+    'is skipped for askAgain only if the message fields are equal primitives: %s',
+    async (_, data, runs) => {
+      const { ran, busy, outcome } = setUp()
+      const create = (replyTo: ActorRef<string>) => ({ name: 'job', data: data(), replyTo })
+      expect(await outcome(askAgain(busy(250), create, thrice))).toBe('job')
+      expect(ran).toHaveLength(1 + runs)
+    },
+  )
 })
 
 describe('startWithinMs', () => {
-  it('expires a late request, which is counted and is no dead letter', async () => {
+  it('expires a request that waits too long in the mailbox, and counts it without creating a dead letter', async () => {
     const { kit, attempts, ran, busy, outcome } = setUp()
     const asked = request(busy(100), { name: 'job' }, soon)
     expect(await outcome(asked)).toMatch(/^NOT_DELIVERED.*Expired.*startWithinMs/)
     expect([ran, attempts.expired, kit.system.deadLetters.counts.size]).toEqual([['busy'], 1, 0])
   })
 
-  it('applies to a reply ref of any name, and behind a router', async () => {
+  it('applies behind a router, even if the reply ref field is not named replyTo', async () => {
     const { kit, behavior, busy, outcome } = setUp()
     const pool = busy(100, kit.spawn(Routers.pool(1, behavior)))
     expect(await outcome(pool.ask((data) => ({ name: 'job', data }), soon))).toMatch(/Expired/)
   })
 
-  it('applies in a system that does not look at its messages', async () => {
+  it('applies in a plain actor system, without the message inspection of the test kit', async () => {
     const { kit, behavior, busy, outcome } = setUp()
     const { platform, log: logger } = kit.system
     const system = ActorSystem.create(Routers.pool(1, behavior), 'plain', { platform, logger })
@@ -174,10 +183,13 @@ describe('startWithinMs', () => {
     expect(await outcome(asked)).toBe('job')
   })
 
-  it.each([0, -1, NaN, '500', null])('refuses %j by name, and sends nothing', async (value) => {
-    const { ran, busy, outcome } = setUp()
-    const asked = request(busy(1), { name: 'job' }, { ...thrice, startWithinMs: value as number })
-    expect(await outcome(asked)).toMatch(/startWithinMs must be a number/)
-    expect(ran).toEqual(['busy'])
-  })
+  it.each([0, -1, NaN, '500', null])(
+    'rejects the invalid value %j with an error that names the option, and sends nothing',
+    async (value) => {
+      const { ran, busy, outcome } = setUp()
+      const asked = request(busy(1), { name: 'job' }, { ...thrice, startWithinMs: value as number })
+      expect(await outcome(asked)).toMatch(/startWithinMs must be a number/)
+      expect(ran).toEqual(['busy'])
+    },
+  )
 })

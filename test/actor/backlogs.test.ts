@@ -31,7 +31,7 @@ function fixture(perStep: number, stepMs = 1_000) {
   }
 }
 
-it('logs a standing backlog every five minutes, and counts it until it drains', async () => {
+it('a persistent mailbox backlog is logged every five minutes, and counted in a gauge until it drains', async () => {
   const { load, warnings, gauge } = fixture(10)
   await load(30, 30)
   expect([warnings(), await gauge()]).toEqual([[], 0])
@@ -45,7 +45,7 @@ it('logs a standing backlog every five minutes, and counts it until it drains', 
   expect([warnings().length, await gauge()]).toEqual([2, 0])
 })
 
-it('forgets the backlog of a stopped actor', async () => {
+it('the mailbox backlog gauge drops to zero when the backlogged actor stops', async () => {
   const { load, stop, gauge } = fixture(10)
   await load(30, 60)
   await stop()
@@ -56,9 +56,12 @@ it.each([
   { name: 'a burst that drains for minutes', perStep: 10, burst: 2_000, rate: 5 },
   { name: 'a long mailbox with short waits', perStep: 100, burst: 500, rate: 100, stepMs: 100 },
   { name: 'a short mailbox', perStep: 10, burst: 60, rate: 10 },
-])('does not log $name', async ({ perStep, burst, rate, stepMs = 1_000 }) => {
-  const { load, warnings } = fixture(perStep, stepMs)
-  await load(burst, 1)
-  await load(rate, 60_000 / stepMs)
-  expect(warnings()).toEqual([])
-})
+])(
+  'no mailbox backlog warning is logged for $name',
+  async ({ perStep, burst, rate, stepMs = 1_000 }) => {
+    const { load, warnings } = fixture(perStep, stepMs)
+    await load(burst, 1)
+    await load(rate, 60_000 / stepMs)
+    expect(warnings()).toEqual([])
+  },
+)

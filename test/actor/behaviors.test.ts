@@ -25,7 +25,7 @@ const counter = (value = 0): Behavior<Command> =>
   })
 
 describe('a behavior', () => {
-  it('is followed by the behavior its handler returns', async () => {
+  it('is replaced by the behavior that its handler returns', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<number>()
     const ref = kit.spawn(counter())
@@ -57,7 +57,7 @@ describe('a behavior', () => {
     }
   })
 
-  it('that is made by setup begins when the actor starts, not when the value is built', async () => {
+  it('created with Behaviors.setup runs its factory once per spawned actor, not when it is created', async () => {
     await using kit = ActorTestKit.create()
     let starts = 0
     const behavior = Behaviors.setup<number>(() => {
@@ -74,7 +74,7 @@ describe('a behavior', () => {
     expect(starts).toBe(2)
   })
 
-  it('may be a setup inside a setup, and one returned by a handler begins at once', async () => {
+  it('can nest Behaviors.setup, and a setup returned by a handler runs before the next message', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const second = Behaviors.setup<string>((context) => {
@@ -99,7 +99,7 @@ describe('a behavior', () => {
     expect(await probe.receiveMessages(3)).toEqual(['second in /user/nested', 'third', 'hello'])
   })
 
-  it('may decline a message, which is reported and changes nothing', async () => {
+  it('can return Behaviors.unhandled, which publishes and logs the message and keeps the current behavior', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const ref = kit.spawn(
@@ -128,7 +128,7 @@ describe('a behavior', () => {
     ])
   })
 
-  it('declines what a timer, an adapter, a watch or a promise brought, and the report names that message', async () => {
+  it('reports the user-level message when a message from a timer, adapter, watchWith or pipeToSelf is unhandled', async () => {
     await using kit = ActorTestKit.create()
     const target = kit.spawn<never>(Behaviors.empty, 'target')
     let adapter: ActorRef<number> | undefined
@@ -161,7 +161,7 @@ describe('a behavior', () => {
     ])
   })
 
-  it('empty understands nothing, ignore swallows everything, and both stay alive', async () => {
+  it('reports messages as unhandled if it is Behaviors.empty, and discards them silently if it is Behaviors.ignore', async () => {
     await using kit = ActorTestKit.create()
     const empty = kit.spawn<string>(Behaviors.empty)
     const ignore = kit.spawn<string>(Behaviors.ignore)
@@ -177,38 +177,44 @@ describe('a behavior', () => {
   it.each([
     ['same', Behaviors.same],
     ['unhandled', Behaviors.unhandled],
-  ])('cannot begin as %s: there is nothing to keep', async (name, behavior) => {
-    await using kit = ActorTestKit.create()
-    const probe = kit.createProbe<never>()
+  ])(
+    'fails the actor with INVALID_BEHAVIOR if the initial behavior is Behaviors.%s',
+    async (name, behavior) => {
+      await using kit = ActorTestKit.create()
+      const probe = kit.createProbe<never>()
 
-    const ref = kit.spawn(behavior)
+      const ref = kit.spawn(behavior)
 
-    await probe.expectTerminated(ref)
-    expect(kit.logs.withPhrase('actor failed')[0]?.fields['err']).toMatchObject({
-      code: 'INVALID_BEHAVIOR',
-      message: expect.stringContaining(`Behaviors.${name}`),
-    })
-  })
+      await probe.expectTerminated(ref)
+      expect(kit.logs.withPhrase('actor failed')[0]?.fields['err']).toMatchObject({
+        code: 'INVALID_BEHAVIOR',
+        message: expect.stringContaining(`Behaviors.${name}`),
+      })
+    },
+  )
 
   it.each([
     ['supervise', Behaviors.supervise(Behaviors.same).onFailure(SupervisorStrategy.resume)],
     ['supervise', Behaviors.supervise(Behaviors.unhandled).onFailure(SupervisorStrategy.resume)],
     ['intercept', Behaviors.intercept(Behaviors.same, {})],
-  ])('that stands for the current one cannot be wrapped: %s says so', async (name, wrapped) => {
-    await using kit = ActorTestKit.create()
-    const probe = kit.createProbe<never>()
-    const ref = kit.spawn(Behaviors.receive<string>(() => wrapped))
+  ])(
+    'fails the actor with INVALID_BEHAVIOR if Behaviors.%s wraps Behaviors.same or Behaviors.unhandled',
+    async (name, wrapped) => {
+      await using kit = ActorTestKit.create()
+      const probe = kit.createProbe<never>()
+      const ref = kit.spawn(Behaviors.receive<string>(() => wrapped))
 
-    ref.tell('go')
+      ref.tell('go')
 
-    await probe.expectTerminated(ref)
-    expect(kit.logs.withPhrase('actor failed')[0]?.fields['err']).toMatchObject({
-      code: 'INVALID_BEHAVIOR',
-      message: expect.stringContaining(`Behaviors.${name} needs a behavior`),
-    })
-  })
+      await probe.expectTerminated(ref)
+      expect(kit.logs.withPhrase('actor failed')[0]?.fields['err']).toMatchObject({
+        code: 'INVALID_BEHAVIOR',
+        message: expect.stringContaining(`Behaviors.${name} needs a behavior`),
+      })
+    },
+  )
 
-  it('may begin as stopped', async () => {
+  it('stops the actor without a failure if the initial behavior is Behaviors.stopped', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
 
@@ -222,21 +228,26 @@ describe('a behavior', () => {
     ['null', null],
     ['an object of another kind', {}],
     ['a function', () => {}],
-  ])('that is %s fails the actor with a sentence that helps', async (_, returned) => {
-    await using kit = ActorTestKit.create()
-    const probe = kit.createProbe<never>()
-    const ref = kit.spawn(Behaviors.receive<string>(() => returned as unknown as Behavior<string>))
+  ])(
+    'fails the actor with an error that suggests Behaviors.same if its handler returns %s',
+    async (_, returned) => {
+      await using kit = ActorTestKit.create()
+      const probe = kit.createProbe<never>()
+      const ref = kit.spawn(
+        Behaviors.receive<string>(() => returned as unknown as Behavior<string>),
+      )
 
-    ref.tell('go')
+      ref.tell('go')
 
-    await probe.expectTerminated(ref)
-    expect(kit.logs.withPhrase('actor failed')[0]?.fields['err']).toMatchObject({
-      code: 'INVALID_BEHAVIOR',
-      message: expect.stringContaining('return Behaviors.same to keep the current behavior'),
-    })
-  })
+      await probe.expectTerminated(ref)
+      expect(kit.logs.withPhrase('actor failed')[0]?.fields['err']).toMatchObject({
+        code: 'INVALID_BEHAVIOR',
+        message: expect.stringContaining('return Behaviors.same to keep the current behavior'),
+      })
+    },
+  )
 
-  it('refuses its context to callbacks that run outside of its turn', async () => {
+  it("gets OUTSIDE_OF_TURN errors when it calls context methods outside the actor's turn", async () => {
     await using kit = ActorTestKit.create()
     let leaked: ActorContext<string> | undefined
     const ref = kit.spawn(
@@ -280,7 +291,7 @@ describe('a behavior', () => {
     }
   })
 
-  it('refuses timers and stash outside of its turn, also when they were fetched inside', async () => {
+  it("cannot use timers or the stash outside the actor's turn, even if it obtained them during a turn", async () => {
     await using kit = ActorTestKit.create()
     const leaked: (() => void)[] = []
     kit.spawn(

@@ -10,8 +10,8 @@ const noting = (notes: unknown[]): Behavior<string> =>
   })
 
 // MonitorSpec
-describe('a monitor', () => {
-  it('gets a copy of each message before the behavior does', async () => {
+describe('Behaviors.monitor', () => {
+  it('sends the monitor a copy of each message, even if the behavior then throws', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const notes: unknown[] = []
@@ -24,7 +24,7 @@ describe('a monitor', () => {
     expect(notes).toEqual(['a'])
   })
 
-  it('gets one copy of each, though the behavior puts it around itself at every message', async () => {
+  it('sends one copy of each message, even if the behavior wraps itself in the monitor again on every message', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const recursive = (): Behavior<string> =>
@@ -40,7 +40,7 @@ describe('a monitor', () => {
     await probe.expectNoMessage()
   })
 
-  it('may be one of several', async () => {
+  it('sends a copy to each of several nested monitors', async () => {
     await using kit = ActorTestKit.create()
     const probes = [kit.createProbe<string>(), kit.createProbe<string>()] as const
     const ref = kit.spawn(
@@ -52,7 +52,7 @@ describe('a monitor', () => {
     for (const probe of probes) await probe.expectMessage('a')
   })
 
-  it('still gets messages after a restart, once each', async () => {
+  it('keeps sending one copy of each message after a restart', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const ref = kit.spawn(
@@ -70,8 +70,8 @@ describe('a monitor', () => {
 })
 
 // LogMessagesSpec
-describe('logged messages', () => {
-  it('are those the actor gets, at debug, with the actor; signals as well', async () => {
+describe('Behaviors.logMessages', () => {
+  it("logs each message at debug level with the actor's path, and also logs signals", async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(Behaviors.logMessages(noting([])), 'me')
 
@@ -91,7 +91,7 @@ describe('logged messages', () => {
     ])
   })
 
-  it('are logged at the level that was chosen', async () => {
+  it('logs at the configured level', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(Behaviors.logMessages(noting([]), { level: 'info' }))
 
@@ -103,7 +103,7 @@ describe('logged messages', () => {
 })
 
 // ActorLoggingSpec: fields for what an actor logs (MDC).
-describe('log fields', () => {
+describe('log fields of an actor', () => {
   type Request = { readonly id: number; readonly work?: Promise<void> }
 
   const logging: Behavior<Request> = Behaviors.setup((context) => {
@@ -122,7 +122,7 @@ describe('log fields', () => {
     )
   })
 
-  it('are in every line: those that are fixed, those of the message while it is handled', async () => {
+  it('withLogFields adds fixed fields to every line, and per-message fields while that message is handled', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(
       Behaviors.withLogFields(logging, {
@@ -147,7 +147,7 @@ describe('log fields', () => {
     ])
   })
 
-  it('do not stay in the lines of other actors, nor of this one when it is no longer in its turn', async () => {
+  it('per-message fields do not leak into the lines of later messages or of other actors', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(
       Behaviors.withLogFields(logging, { perMessage: ({ id }) => ({ request: id }) }),
@@ -169,7 +169,7 @@ describe('log fields', () => {
     expect(requestsOf('/user/other')).toEqual([undefined])
   })
 
-  it('are in what a fresh behavior logs after a restart, wherever the strategy is', async () => {
+  it('fixed fields survive a restart, whether the supervisor is inside or outside withLogFields', async () => {
     await using kit = ActorTestKit.create()
     const failing: Behavior<'fail'> = Behaviors.setup((context) => {
       context.log.info({}, 'start')
@@ -195,7 +195,7 @@ describe('log fields', () => {
     ])
   })
 
-  it('of two around one behavior are all there, the inner ones winning', async () => {
+  it('nested withLogFields calls merge their fields, and the inner value wins a conflict', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(
       Behaviors.withLogFields(
@@ -214,7 +214,7 @@ describe('log fields', () => {
     })
   })
 
-  it('stay with a handler that goes on after its deadline, if it took the log before it waited', async () => {
+  it("a timed-out async handler still logs its own message's fields if it obtained the logger before awaiting", async () => {
     await using kit = ActorTestKit.create()
     const late = new Map<number, () => void>()
     const ref = kit.spawn(
@@ -243,7 +243,7 @@ describe('log fields', () => {
     expect(kit.logs.withPhrase('at last').map(({ fields }) => fields['id'])).toEqual([1, 2])
   })
 
-  it('with a name of the logger that the actor gave', async () => {
+  it("setLoggerName adds the name to the actor's lines as the field logger", async () => {
     await using kit = ActorTestKit.create()
     kit.spawn(
       Behaviors.setup<never>((context) => {
@@ -263,14 +263,14 @@ describe('log fields', () => {
 })
 
 // TransformMessagesSpec
-describe('transformed messages', () => {
+describe('Behaviors.transformMessages', () => {
   const parsing = (notes: unknown[]): Behavior<number> =>
     Behaviors.transformMessages<number, string>(noting(notes), (value) => {
       if (value < 0) throw new RangeError('cannot be negative')
       return value === 13 ? 'fail' : `number ${value}`
     })
 
-  it('are what the behavior sees of a foreign protocol', async () => {
+  it('passes the transformed messages to the inner behavior', async () => {
     await using kit = ActorTestKit.create()
     const notes: unknown[] = []
     const ref: ActorRef<number> = kit.spawn(parsing(notes))
@@ -282,7 +282,7 @@ describe('transformed messages', () => {
     expect(notes).toEqual(['number 1', 'number 2'])
   })
 
-  it('that cannot be transformed are a failure, for the strategy to decide', async () => {
+  it('fails the actor if the transform function throws, and the supervisor strategy applies', async () => {
     await using kit = ActorTestKit.create()
     const notes: unknown[] = []
     const ref = kit.spawn(
@@ -296,7 +296,7 @@ describe('transformed messages', () => {
     expect(notes).toEqual(['number 1'])
   })
 
-  it('are transformed once after a restart', async () => {
+  it('still transforms each message once after a restart', async () => {
     await using kit = ActorTestKit.create()
     const notes: unknown[] = []
     const ref = kit.spawn(
@@ -309,7 +309,7 @@ describe('transformed messages', () => {
     expect(notes).toEqual(['number 1', 'number 2'])
   })
 
-  it('cannot be transformed twice around one behavior', async () => {
+  it('fails the actor with INVALID_BEHAVIOR if it is nested in another transformMessages', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
 

@@ -39,7 +39,7 @@ function fixture(settings: Partial<CircuitBreakerSettings> = {}) {
 }
 
 describe('a closed circuit breaker', () => {
-  it('lets calls pass, and hands on what they bring', async () => {
+  it('runs calls, returns their results or errors, and counts them', async () => {
     await using f = fixture()
 
     expect(await f.outcomeOf(ok)).toBe('ok')
@@ -55,7 +55,7 @@ describe('a closed circuit breaker', () => {
     })
   })
 
-  it('opens after as many failures in a row as it was told', async () => {
+  it('opens after maxFailures consecutive failures, and publishes and logs the change', async () => {
     await using f = fixture()
 
     await f.outcomeOf(broken)
@@ -77,7 +77,7 @@ describe('a closed circuit breaker', () => {
     })
   })
 
-  it('counts work that throws before it has begun as a failure', async () => {
+  it('counts a call that throws synchronously as a failure', async () => {
     await using f = fixture({ maxFailures: 1 })
 
     const outcome = await f.outcomeOf(() => {
@@ -88,7 +88,7 @@ describe('a closed circuit breaker', () => {
     expect(f.breaker.state).toBe('Open')
   })
 
-  it('counts a call that takes too long as a failure, aborts it, and heeds it no more', async () => {
+  it('aborts a call that exceeds callTimeoutMs, counts it as a failure, and ignores its late result', async () => {
     await using f = fixture({ maxFailures: 1 })
     let finish: (value: string) => void = () => {}
     let signal: AbortSignal | undefined
@@ -111,7 +111,7 @@ describe('a closed circuit breaker', () => {
     expect(f.breaker.metrics).toMatchObject({ succeeded: 0, failed: 0, timedOut: 1, opened: 1 })
   })
 
-  it('shows work that looks at its signal late that it is over', async () => {
+  it('provides an aborted signal to a call that first reads its signal after the timeout', async () => {
     await using f = fixture()
     let work: CircuitCall | undefined
     const outcome = f.outcomeOf((call) => {
@@ -125,7 +125,7 @@ describe('a closed circuit breaker', () => {
     expect(work?.signal.aborted).toBe(true)
   })
 
-  it('lets no timer run on after a call', async () => {
+  it('leaves no timer running after a call', async () => {
     const platform = manualPlatform()
     await using kit = ActorTestKit.create({ platform })
     const breaker = new CircuitBreaker(kit.system, 'payments', {
@@ -144,7 +144,7 @@ describe('a closed circuit breaker', () => {
     expect(running()).toBe(before)
   })
 
-  it('does not count errors that are no failure of the service', async () => {
+  it('does not count an error for which isFailure returns false', async () => {
     await using f = fixture({
       maxFailures: 1,
       isFailure: (error) => (error as Error).message !== 'not found',
@@ -156,7 +156,7 @@ describe('a closed circuit breaker', () => {
     expect(f.breaker.state).toBe('Open')
   })
 
-  it('counts as a failure what its judge throws at', async () => {
+  it('counts an error as a failure if isFailure itself throws', async () => {
     await using f = fixture({
       maxFailures: 1,
       isFailure: () => {
@@ -168,7 +168,7 @@ describe('a closed circuit breaker', () => {
     expect(f.breaker.state).toBe('Open')
   })
 
-  it('counts outcomes that are told by hand', async () => {
+  it('counts outcomes that are reported manually with succeed() and fail()', async () => {
     await using f = fixture()
 
     f.breaker.fail()
@@ -188,7 +188,7 @@ describe('a closed circuit breaker', () => {
 })
 
 describe('an open circuit breaker', () => {
-  it('refuses calls at once, without making them, and says when it closes', async () => {
+  it('rejects calls without running them, and reports the time until calls are allowed again', async () => {
     await using f = fixture()
     await f.open()
     await f.kit.clock.advance('1s')
@@ -206,7 +206,7 @@ describe('an open circuit breaker', () => {
     expect(f.breaker.metrics.refused).toBe(1)
   })
 
-  it('is half open when the time is over', async () => {
+  it('becomes half-open when the reset timeout ends', async () => {
     await using f = fixture()
     await f.open()
 
@@ -217,7 +217,7 @@ describe('an open circuit breaker', () => {
     expect(f.breaker.state).toBe('HalfOpen')
   })
 
-  it('is not moved by calls that began before it opened', async () => {
+  it('stays open when a call that began before it opened succeeds', async () => {
     await using f = fixture()
     let finish: (value: string) => void = () => {}
     const early = f.outcomeOf(() => new Promise<string>((resolve) => (finish = resolve)))
@@ -230,8 +230,8 @@ describe('an open circuit breaker', () => {
   })
 })
 
-describe('a half open circuit breaker', () => {
-  it('warns once, however often it tries in vain', async () => {
+describe('a half-open circuit breaker', () => {
+  it('logs no further warning when repeated trial calls fail', async () => {
     await using f = fixture()
     await f.open()
     for (let i = 0; i < 5; i++) {
@@ -244,7 +244,7 @@ describe('a half open circuit breaker', () => {
     expect(warnings.map(({ phrase }) => phrase)).toEqual(['circuit opened'])
   })
 
-  it('tries a single call, and closes when it succeeds', async () => {
+  it('allows a single trial call, and closes when that call succeeds', async () => {
     await using f = fixture()
     await f.open()
     await f.kit.clock.advance('10s')
@@ -264,7 +264,7 @@ describe('a half open circuit breaker', () => {
   it.each([
     ['fails', broken],
     ['takes too long', never],
-  ])('opens again when the call %s', async (_, work) => {
+  ])('opens again when the trial call %s', async (_, work) => {
     await using f = fixture()
     await f.open()
     await f.kit.clock.advance('10s')
@@ -277,7 +277,7 @@ describe('a half open circuit breaker', () => {
     expect(f.breaker.metrics.opened).toBe(2)
   })
 
-  it('waits longer each time if it backs off, and spreads the end by chance', async () => {
+  it('backs off the reset timeout with jitter after each failed trial, up to maxResetTimeoutMs', async () => {
     await using f = fixture({ backoffFactor: 2, maxResetTimeoutMs: 30_000, randomFactor: 0.1 })
     await f.open()
     for (let i = 0; i < 3; i++) {
@@ -296,8 +296,8 @@ describe('a half open circuit breaker', () => {
   })
 })
 
-describe('circuit breakers', () => {
-  it('bring their outcome back to an actor in its own turn', async () => {
+describe('CircuitBreaker', () => {
+  it('can deliver the result of a call to an actor through pipeToSelf', async () => {
     await using f = fixture()
     const probe = f.kit.createProbe<string>()
     f.kit.spawn(
@@ -324,7 +324,7 @@ describe('circuit breakers', () => {
     [{ backoffFactor: 0.5 }, 'backoffFactor of the circuit payments must be >= 1, got 0.5'],
     [{ maxResetTimeoutMs: 5 }, 'maxResetTimeoutMs of the circuit payments must be >= reset'],
     [{ randomFactor: Number.NaN }, 'randomFactor of the circuit payments must be >= 0, got NaN'],
-  ])('refuse %j', async (settings, sentence) => {
+  ])('rejects an invalid setting: %j', async (settings, sentence) => {
     await using kit = ActorTestKit.create()
 
     const make = (): CircuitBreaker =>

@@ -61,9 +61,9 @@ function strategyOf(place: number): SupervisorStrategy {
 }
 
 describe.each(SEEDS)(
-  `${TELLS / SEEDS.length} messages to actors that stop, restart, stash, wait, adapt and drop, seed %i`,
+  `${TELLS / SEEDS.length} messages sent to actors that randomly stop, restart, stash and drop messages (seed %i)`,
   (seed) => {
-    it('are each processed once or reported as lost once, and none is overtaken by its sender', async () => {
+    it('are each processed or reported as lost exactly once, and keep the order of each sender in FIFO mailboxes', async () => {
       const sent = Math.floor(TELLS / SEEDS.length)
       const platform = manualPlatform({ seed })
       const { clock } = platform

@@ -24,7 +24,7 @@ describe('context.ask', () => {
       return Behaviors.same
     })
 
-  it('turns the timeout into a message of ours', async () => {
+  it('delivers a timeout to the asking actor as a message', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<unknown>()
     kit.spawn(asker(kit.spawn<Question>(Behaviors.ignore), probe.ref)).tell('Question')
@@ -37,7 +37,7 @@ describe('context.ask', () => {
     })
   })
 
-  it('may be used many times at once', async () => {
+  it('delivers every reply when 100 asks are pending at once', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<unknown>()
     const ref = kit.spawn(asker(kit.spawn(doubling), probe.ref))
@@ -49,7 +49,7 @@ describe('context.ask', () => {
     )
   })
 
-  it('turns an answer into a message within our own turn, where the context may be used', async () => {
+  it("maps the reply inside the actor's turn, so that the mapping function can use the context", async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<unknown>()
     const oracle = kit.spawn(doubling)
@@ -77,7 +77,7 @@ describe('context.ask', () => {
     expect(await probe.receiveMessages(2)).toEqual(['now 8', 'later 8'])
   })
 
-  it('says at once when its target has stopped', async () => {
+  it('fails at once with TARGET_TERMINATED when the target has stopped', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<unknown>()
     const target = kit.spawn(doubling)
@@ -91,7 +91,7 @@ describe('context.ask', () => {
     })
   })
 
-  it('is over for an actor that has stopped: what comes is a dead letter', async () => {
+  it('turns the reply into a dead letter if the asking actor has stopped', async () => {
     await using kit = ActorTestKit.create()
     const target = kit.createProbe<Question>()
     const ref = kit.spawn(asker(target.ref, kit.createProbe<unknown>().ref))
@@ -107,7 +107,7 @@ describe('context.ask', () => {
     ])
   })
 
-  it('fails the actor when the answer cannot be turned into a message, under its supervision', async () => {
+  it('fails the actor if the reply mapping function throws, and the supervisor strategy applies', async () => {
     await using kit = ActorTestKit.create()
     const oracle = kit.spawn(doubling)
     let lives = 0

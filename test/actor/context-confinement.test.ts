@@ -31,8 +31,8 @@ const attempt = (call: () => unknown): unknown => {
   }
 }
 
-describe('the context used by foreign asynchronous code', () => {
-  it('is refused in a callback of a promise that a handler has left open', async () => {
+describe('the actor context in asynchronous and non-actor code', () => {
+  it('throws OUTSIDE_OF_TURN when used in a promise callback that runs after the handler has returned', async () => {
     await using kit = ActorTestKit.create()
     const outcomes: unknown[] = []
     const gate = new Gate()
@@ -53,7 +53,7 @@ describe('the context used by foreign asynchronous code', () => {
     expect(outcomes).toEqual([outside('/user/me')])
   })
 
-  it('is refused in a timer of the host', async () => {
+  it('throws OUTSIDE_OF_TURN when used in a setTimeout callback', async () => {
     await using kit = ActorTestKit.create()
     let outcome: unknown
     const passed = new Promise<void>((resolve) => {
@@ -76,7 +76,7 @@ describe('the context used by foreign asynchronous code', () => {
     expect(outcome).toEqual(outside('/user/me'))
   })
 
-  it('is refused when an async handler has settled and something it began goes on', async () => {
+  it('throws OUTSIDE_OF_TURN when used in a promise callback that runs after the async handler has settled', async () => {
     await using kit = ActorTestKit.create()
     const outcomes: unknown[] = []
     const gate = new Gate()
@@ -98,7 +98,7 @@ describe('the context used by foreign asynchronous code', () => {
     expect(outcomes).toEqual([outside('/user/me')])
   })
 
-  it('is refused to an async handler whose time was up', async () => {
+  it('throws OUTSIDE_OF_TURN when used by an async handler that has timed out', async () => {
     await using kit = ActorTestKit.create()
     const outcomes: unknown[] = []
     const gate = new Gate()
@@ -122,7 +122,7 @@ describe('the context used by foreign asynchronous code', () => {
     expect(outcomes).toEqual([outside('/user/me')])
   })
 
-  it('is refused to an async handler whose actor has stopped or restarted meanwhile', async () => {
+  it('throws OUTSIDE_OF_TURN when used by an async handler whose actor has since stopped or restarted', async () => {
     await using kit = ActorTestKit.create()
     const outcomes: unknown[] = []
     const gate = new Gate()
@@ -150,7 +150,7 @@ describe('the context used by foreign asynchronous code', () => {
     )
   })
 
-  it('is refused to another actor that got hold of it', async () => {
+  it('throws OUTSIDE_OF_TURN when used by another actor', async () => {
     await using kit = ActorTestKit.create()
     const outcomes: unknown[] = []
     const owner = kit.spawn(
@@ -173,7 +173,7 @@ describe('the context used by foreign asynchronous code', () => {
     expect(outcomes).toEqual([outside('/user/owner')])
   })
 
-  it('is refused to what a test or another part of the program calls between turns', async () => {
+  it('throws OUTSIDE_OF_TURN when used by non-actor code that kept a reference to it', async () => {
     await using kit = ActorTestKit.create()
     let leaked: ActorContext<never> | undefined
     kit.spawn(
@@ -188,7 +188,7 @@ describe('the context used by foreign asynchronous code', () => {
     expect(attempt(() => leaked?.spawn(Behaviors.empty))).toEqual(outside('/user/me'))
   })
 
-  it('may still be read: path, children and logger are no business of a turn', async () => {
+  it("allows reading self and children, and logging, outside the actor's turn", async () => {
     await using kit = ActorTestKit.create()
     let leaked: ActorContext<never> | undefined
     kit.spawn(
@@ -209,7 +209,7 @@ describe('the context used by foreign asynchronous code', () => {
     expect(kit.logs.withPhrase('from outside')).toHaveLength(1)
   })
 
-  it('may be used by an async handler as long as its promise is open, and by nobody after it', async () => {
+  it('can be used by an async handler until its promise settles, but not afterward', async () => {
     await using kit = ActorTestKit.create()
     const outcomes: unknown[] = []
     const gate = new Gate()

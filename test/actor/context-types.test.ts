@@ -21,14 +21,14 @@ function compiles(misuse: (...given: never[]) => unknown): void {
   expectTypeOf(misuse).toBeFunction()
 }
 
-describe('a context', () => {
+describe('the types of ActorContext', () => {
   type Own = { readonly type: 'Got'; readonly value: number } | { readonly type: 'Failed' }
 
   const enter =
     (plate: string) =>
     (replyTo: ActorRef<Reply>): Enter => ({ type: 'Enter', plate, replyTo })
 
-  it('asks with the message and the reply inferred, and answers itself in its own protocol', () => {
+  it('ask infers the request and reply types, and requires the mapped result to be a message of the actor', () => {
     type Decision =
       | { readonly type: 'Decided'; readonly isIn: boolean }
       | { readonly type: 'Silent' }
@@ -80,7 +80,7 @@ describe('a context', () => {
     })
   })
 
-  it('sends itself messages of its own protocol only', () => {
+  it("timers, receive timeouts, watchWith and the stash accept only the actor's own message type", () => {
     compiles((context: ActorContext<Own>, other: ActorRef<Public>) => {
       context.timers.startSingleTimer('k', { type: 'Failed' }, 1)
       context.setReceiveTimeout(1, { type: 'Failed' }, { ignoring: (each) => each.type === 'Got' })
@@ -101,7 +101,7 @@ describe('a context', () => {
     })
   })
 
-  it('types adapters by what they adapt', () => {
+  it("messageAdapter returns a ref typed by its input, and must produce the actor's own message type", () => {
     compiles((context: ActorContext<Own>) => {
       const explicit = context.messageAdapter<Reply>((reply) =>
         reply.type === 'Full' ? { type: 'Failed' } : { type: 'Got', value: reply.space },
@@ -118,7 +118,7 @@ describe('a context', () => {
     })
   })
 
-  it('types what a promise brings', () => {
+  it('pipeToSelf types the value of the promise, and requires an error mapping function', () => {
     compiles((context: ActorContext<Own>, promise: Promise<number>) => {
       context.pipeToSelf(
         promise,
@@ -139,7 +139,7 @@ describe('a context', () => {
     })
   })
 
-  it('types children and their options by their behavior', () => {
+  it("spawn types the child's ref and options by the child's behavior", () => {
     compiles((context: ActorContext<Own>, garage: Behavior<Public>) => {
       const child = context.spawn(garage, 'child', {
         priority: (message) => {
@@ -158,7 +158,7 @@ describe('a context', () => {
     })
   })
 
-  it('delegates to behaviors that understand all of its messages', () => {
+  it("delegate accepts only a behavior that handles all of the actor's messages", () => {
     compiles((context: ActorContext<Public>, message: Public, other: Behavior<Public>) => {
       expectTypeOf(context.delegate(other, message)).toEqualTypeOf<Next<Public>>()
     })
@@ -169,8 +169,8 @@ describe('a context', () => {
   })
 })
 
-describe('a probe', () => {
-  it('has a type, or gets nothing', () => {
+describe('the types of TestProbe', () => {
+  it('a probe is accepted as a reply ref only if it is declared with the matching message type', () => {
     compiles((kit: ActorTestKit, garage: ActorRef<Public>) => {
       expectTypeOf(kit.createProbe<Reply>().ref).toEqualTypeOf<ActorRef<Reply>>()
       expectTypeOf(kit.spawn(Behaviors.receive<Public>(() => Behaviors.same))).toEqualTypeOf<
@@ -183,7 +183,7 @@ describe('a probe', () => {
     })
   })
 
-  it('narrows what it expects by its type, and refuses what cannot come', () => {
+  it("expectMessageType narrows its result, and expectations reject messages outside the probe's type", () => {
     compiles((probe: TestProbe<Reply>) => {
       expectTypeOf(probe.expectMessageType('Admitted')).resolves.toEqualTypeOf<
         Extract<Reply, { readonly type: 'Admitted' }>

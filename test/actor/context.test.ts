@@ -40,7 +40,7 @@ const codeOf = (call: () => unknown): string => {
 }
 
 describe('the context of an actor', () => {
-  it('knows the actor and its system', async () => {
+  it("exposes the actor's own ref and its system", async () => {
     await using f = fixture()
     const seen: unknown[] = []
 
@@ -49,7 +49,7 @@ describe('the context of an actor', () => {
     expect(seen).toEqual([f.ref, f.kit.system])
   })
 
-  it('is one and the same in setup, messages and signals, also after a restart', async () => {
+  it('is the same object in setup, message handlers and signal handlers, even after a restart', async () => {
     await using kit = ActorTestKit.create()
     const seen = new Set<unknown>()
     const ref = kit.spawn(
@@ -78,7 +78,7 @@ describe('the context of an actor', () => {
     expect(seen.size).toBe(1)
   })
 
-  it('shows children that are still stopping, and no longer when they have stopped', async () => {
+  it('lists a child while it is stopping, but not after it has stopped', async () => {
     await using f = fixture()
     const seen: [number, boolean][] = []
     const look: Work = (context) =>
@@ -104,7 +104,7 @@ describe('the context of an actor', () => {
     ])
   })
 
-  it('hands out a list of children that later births and ends do not change', async () => {
+  it('returns a snapshot of the children that a later spawn does not change', async () => {
     await using f = fixture()
     let children: readonly unknown[] = []
 
@@ -116,7 +116,7 @@ describe('the context of an actor', () => {
     expect(children).toEqual([])
   })
 
-  it('gives nameless children names that are never used twice', async () => {
+  it('gives anonymous children names that are not reused', async () => {
     await using f = fixture()
     const names = new Set<string>()
 
@@ -132,7 +132,7 @@ describe('the context of an actor', () => {
     expect([...names].slice(0, 3)).toEqual(['/user/me/$a', '/user/me/$b', '/user/me/$c'])
   })
 
-  it('leaves a child that has stopped before alone when it is told to stop it', async () => {
+  it('ignores a request to stop a child that has already stopped', async () => {
     await using f = fixture()
     let child: ActorRef<'stop'> | undefined
     await f.within((context) => {
@@ -145,7 +145,7 @@ describe('the context of an actor', () => {
     expect(f.kit.system.metrics.failures).toBe(0)
   })
 
-  it('does not let the old ref of a child stop its successor of the same name', async () => {
+  it('does not stop a new child when given the ref of an earlier child with the same name', async () => {
     await using f = fixture()
     const children: ActorRef<never>[] = []
     const spawn: Work = (context) => void children.push(context.spawn<never>(Behaviors.empty, 'x'))
@@ -160,7 +160,7 @@ describe('the context of an actor', () => {
     expect(left).toBe(1)
   })
 
-  it('stops no grandchild, no adapter and no probe: they are not children', async () => {
+  it('throws NOT_A_CHILD when asked to stop a grandchild, a message adapter or a probe', async () => {
     await using f = fixture()
     const probe = f.kit.createProbe<never>()
     const codes: string[] = []
@@ -179,7 +179,7 @@ describe('the context of an actor', () => {
     expect(codes).toEqual(['NOT_A_CHILD', 'NOT_A_CHILD', 'NOT_A_CHILD'])
   })
 
-  it('lets a child finish the message that it is at before it stops', async () => {
+  it('lets a child finish its current message before stopping it', async () => {
     await using f = fixture()
     const notes: string[] = []
 
@@ -204,7 +204,7 @@ describe('the context of an actor', () => {
     expect(notes).toEqual(['finished', 'PostStop'])
   })
 
-  it('finds children again after a restart that keeps them, each under its name', async () => {
+  it('finds a child by name after a restart with stopChildren: false', async () => {
     await using kit = ActorTestKit.create()
     const found: (string | undefined)[] = []
     const ref = kit.spawn(
@@ -227,7 +227,7 @@ describe('the context of an actor', () => {
   })
 
   it.each(['', '$a', 'a/b', 'a b', 'ä', '%', '%zz', '#'])(
-    'refuses %j as the name of a child',
+    'rejects %j as the name of a child',
     async (name) => {
       await using f = fixture()
       let code = ''
@@ -239,7 +239,7 @@ describe('the context of an actor', () => {
   )
 
   it.each(['a', 'A-b_c.d', 'a$', '%20', "-*+:@&=,!~';"])(
-    'takes %j as the name of a child',
+    'accepts %j as the name of a child',
     async (name) => {
       await using f = fixture()
       let path = ''

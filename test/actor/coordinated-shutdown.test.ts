@@ -3,7 +3,7 @@ import { ActorTestKit, manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
 
 describe('a coordinated shutdown', () => {
-  it('runs the phases in order, whatever the order in which their tasks were added', async () => {
+  it('runs the phases in order, regardless of the order in which their tasks were added', async () => {
     const kit = ActorTestKit.create()
     const done: string[] = []
     for (const phase of SHUTDOWN_PHASES.toReversed()) {
@@ -15,7 +15,7 @@ describe('a coordinated shutdown', () => {
     expect(done).toEqual([...SHUTDOWN_PHASES])
   })
 
-  it('runs the tasks of a phase side by side, and waits for all of them', async () => {
+  it('runs the tasks of a phase concurrently, and waits for all of them', async () => {
     const kit = ActorTestKit.create()
     const { coordinatedShutdown } = kit.system
     const done: string[] = []
@@ -35,7 +35,7 @@ describe('a coordinated shutdown', () => {
     expect(done).toEqual(['quick', 'slow', 'next'])
   })
 
-  it('goes on after a task that fails, and says which', async () => {
+  it('continues after a task fails, and logs the name of that task', async () => {
     const kit = ActorTestKit.create()
     const done: string[] = []
     kit.system.coordinatedShutdown.addTask('service-unbind', 'bad', () => {
@@ -53,7 +53,7 @@ describe('a coordinated shutdown', () => {
     })
   })
 
-  it('goes on when the time of a phase is up', async () => {
+  it('continues with the next phase when a phase times out', async () => {
     const kit = ActorTestKit.create()
     const done: string[] = []
     const { coordinatedShutdown } = kit.system
@@ -71,7 +71,7 @@ describe('a coordinated shutdown', () => {
     })
   })
 
-  it('gives a phase the time it was given', async () => {
+  it('uses the timeout that was set for a phase with phaseTimeout', async () => {
     const kit = ActorTestKit.create()
     const { coordinatedShutdown } = kit.system
     coordinatedShutdown.phaseTimeout('service-unbind', 200)
@@ -86,7 +86,7 @@ describe('a coordinated shutdown', () => {
     expect(endedAt).toBe(200)
   })
 
-  it('runs once: later calls join the first, whose reason stays', async () => {
+  it('runs only once when it is started twice, and keeps the first reason', async () => {
     const kit = ActorTestKit.create()
     let runs = 0
     kit.system.coordinatedShutdown.addTask('service-stop', 'count', () => void runs++)
@@ -100,7 +100,7 @@ describe('a coordinated shutdown', () => {
     expect(kit.system.coordinatedShutdown.reason).toBe('first')
   })
 
-  it('leaves no timer behind', async () => {
+  it('leaves no timer running', async () => {
     const platform = manualPlatform()
     const kit = ActorTestKit.create({ platform })
     kit.system.coordinatedShutdown.addTask('service-stop', 'quick', () => {})
@@ -110,7 +110,7 @@ describe('a coordinated shutdown', () => {
     expect(platform.timers.running()).toEqual([])
   })
 
-  it('leaves out a task that was taken back', async () => {
+  it('skips a task that was cancelled', async () => {
     const kit = ActorTestKit.create()
     let ran = false
     const cancel = kit.system.coordinatedShutdown.addTask('service-stop', 'x', () => {
@@ -124,8 +124,8 @@ describe('a coordinated shutdown', () => {
   })
 })
 
-describe('the tasks of a shutdown', () => {
-  it('are told why the system goes down and how long they have', async () => {
+describe('shutdown tasks', () => {
+  it('receive the shutdown reason and the timeout of their phase', async () => {
     const kit = ActorTestKit.create()
     const { coordinatedShutdown } = kit.system
     const told: ShutdownTurn[] = []
@@ -144,7 +144,7 @@ describe('the tasks of a shutdown', () => {
     ])
   })
 
-  it('can be taken back while they wait, once', async () => {
+  it('can be cancelled until they start, and only the first cancellation returns true', async () => {
     const kit = ActorTestKit.create()
     const { coordinatedShutdown } = kit.system
     const ran: string[] = []
@@ -166,7 +166,7 @@ describe('the tasks of a shutdown', () => {
     expect(ran).toEqual(['second', 'own: false', 'later: true'])
   })
 
-  it('may be added to later phases while it runs; those of phases that have begun come too late', async () => {
+  it('can be added to a later phase during shutdown, but are logged and skipped if their phase has started', async () => {
     const kit = ActorTestKit.create()
     const { coordinatedShutdown } = kit.system
     const ran: string[] = []
@@ -189,7 +189,7 @@ describe('the tasks of a shutdown', () => {
     ])
   })
 
-  it('are reported by phase: how long they took, which failed, which were not done in time', async () => {
+  it('are reported per phase, with the duration and the names of failed and unfinished tasks', async () => {
     const kit = ActorTestKit.create()
     const { coordinatedShutdown } = kit.system
     coordinatedShutdown.addTask('service-unbind', 'quick', () => {})
@@ -211,7 +211,7 @@ describe('the tasks of a shutdown', () => {
     })
   })
 
-  it('have twice the time in the phases that wait for other nodes or for all actors', async () => {
+  it('get twice the default timeout in the phases that wait for other nodes or for all actors', async () => {
     const kit = ActorTestKit.create({ settings: { shutdownPhaseTimeoutMs: 100 } })
     const { coordinatedShutdown } = kit.system
     for (const phase of SHUTDOWN_PHASES) {
@@ -231,12 +231,12 @@ describe('the tasks of a shutdown', () => {
   })
 })
 
-describe('a task that waits for the end of an actor', () => {
+describe('addActorTerminationTask', () => {
   const stopping = Behaviors.receive<'stop' | 'work'>((message) =>
     message === 'stop' ? Behaviors.stopped : Behaviors.same,
   )
 
-  it('tells it to stop after what it was told before, and waits for its end', async () => {
+  it('sends the stop message after earlier messages, and waits for the actor to terminate', async () => {
     const kit = ActorTestKit.create()
     const { coordinatedShutdown } = kit.system
     const order: string[] = []
@@ -262,7 +262,7 @@ describe('a task that waits for the end of an actor', () => {
     expect(order).toEqual(['work', 'stop', 'PostStop', 'next'])
   })
 
-  it('is done at once when the actor has stopped already, without a dead letter', async () => {
+  it('completes at once, without a dead letter, if the actor has already stopped', async () => {
     const kit = ActorTestKit.create()
     const ref = kit.spawn(stopping)
     await kit.stop(ref)
@@ -274,7 +274,7 @@ describe('a task that waits for the end of an actor', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it('waits in vain, and says so, when nothing stops the actor', async () => {
+  it('times out and is reported as unfinished if the actor never stops', async () => {
     const kit = ActorTestKit.create()
     const ref = kit.spawn(stopping)
     kit.system.coordinatedShutdown.addActorTerminationTask('service-stop', 'drain', ref)
@@ -289,11 +289,11 @@ describe('a task that waits for the end of an actor', () => {
   })
 })
 
-describe('a phase that does not recover', () => {
+describe('a shutdown phase with recovery disabled', () => {
   it.each<[string, () => Promise<void>]>([
     ['fails', () => Promise.reject(new Error('disk full'))],
     ['is not done in time', () => new Promise(() => {})],
-  ])('ends the shutdown when a task %s: the actors stay', async (_, work) => {
+  ])('aborts the shutdown and leaves the actors running when a task %s', async (_, work) => {
     const kit = ActorTestKit.create()
     const { coordinatedShutdown } = kit.system
     const ran: ShutdownPhase[] = []
@@ -322,7 +322,7 @@ describe('a phase that does not recover', () => {
     expect(kit.system.terminate('again')).toBe(run)
   })
 
-  it('goes on when all its tasks are fine, or when it was told to recover after all', async () => {
+  it('does not abort the shutdown if its tasks succeed, or if recovery is enabled again', async () => {
     const kit = ActorTestKit.create()
     const { coordinatedShutdown } = kit.system
     coordinatedShutdown.phaseRecover('service-unbind', false)
@@ -336,7 +336,7 @@ describe('a phase that does not recover', () => {
     expect(coordinatedShutdown.isAborted).toBe(false)
   })
 
-  it('does not end the process when nobody waits for the shutdown', async () => {
+  it('causes no unhandled rejection when it aborts a shutdown that is not awaited', async () => {
     const kit = ActorTestKit.create()
     const unhandled: unknown[] = []
     const note = (error: unknown): void => void unhandled.push(error)
@@ -355,8 +355,8 @@ describe('a phase that does not recover', () => {
   })
 })
 
-describe('a shutdown that begins later', () => {
-  it('leaves out the phases before, and is joined by those who want all of it', async () => {
+describe('the phases of a coordinated shutdown', () => {
+  it('are skipped before the starting phase passed to run, even if a second call requests a full shutdown', async () => {
     const kit = ActorTestKit.create()
     const { coordinatedShutdown } = kit.system
     const ran: ShutdownPhase[] = []
@@ -374,7 +374,7 @@ describe('a shutdown that begins later', () => {
     expect(coordinatedShutdown.phase).toBe('actor-system-terminate')
   })
 
-  it('refuses a time for a phase that is none', async () => {
+  it('cannot be given a timeout of 0', async () => {
     const kit = ActorTestKit.create()
 
     expect(() => kit.system.coordinatedShutdown.phaseTimeout('service-stop', 0)).toThrow(
@@ -384,7 +384,7 @@ describe('a shutdown that begins later', () => {
   })
 })
 
-it('a first task that calls terminate() joins the running shutdown', async () => {
+it('a task in the first shutdown phase that calls terminate() joins the running shutdown', async () => {
   const { system } = ActorTestKit.create()
   const calls: Promise<void>[] = []
   system.coordinatedShutdown.addTask(

@@ -39,7 +39,7 @@ describe('dead letters', () => {
     expect(kit.system.metrics.deadLetters).toBe(kit.system.deadLetters.counts)
   })
 
-  it('are logged ten at a time, then not for five minutes, without what they say', async () => {
+  it('are logged up to ten times and then not for five minutes, without the message content', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn<{ type: 'Secret'; password: string }>(Behaviors.stopped, 'gone')
     await kit.settle()
@@ -66,7 +66,7 @@ describe('dead letters', () => {
     expect(kit.system.deadLetters.total).toBe(27)
   })
 
-  it('of one type do not hide those of another', async () => {
+  it('of a new message type are still logged once after another type has reached the log limit', async () => {
     await using f = await gone()
     const typesAfter = (burst: unknown[]): unknown[] => {
       const before = f.logged().length
@@ -86,7 +86,7 @@ describe('dead letters', () => {
     expect(typesAfter(Array.from({ length: 200 }, (_, i) => ({ type: `${i}` })))).toHaveLength(98)
   })
 
-  it('say after the quiet time how many were not logged', async () => {
+  it('that were not logged are counted in the first log line after the quiet period', async () => {
     await using f = await gone()
     for (let i = 0; i < 25; i++) f.ref.tell('x')
 
@@ -99,7 +99,7 @@ describe('dead letters', () => {
     expect(second?.fields).not.toHaveProperty('unlogged')
   })
 
-  it('are logged ten at a time again after the quiet time', async () => {
+  it('are logged up to ten times again after each quiet period', async () => {
     await using f = await gone()
 
     for (let minutes = 0; minutes < 15; minutes++) {
@@ -114,7 +114,7 @@ describe('dead letters', () => {
     [{ deadLettersLoggedMax: 2, deadLettersQuietMs: 1_000 }, 4],
     [{ deadLettersLoggedMax: 0 }, 0],
     [{ deadLettersLoggedMax: Infinity }, 20],
-  ])('are logged as the settings say: %j', async (settings, count) => {
+  ])('are logged according to the settings %j', async (settings, count) => {
     await using f = await gone(settings)
 
     for (let i = 0; i < 10; i++) f.ref.tell('x')
@@ -129,7 +129,7 @@ describe('dead letters', () => {
     [{}, 0],
     [{ deadLettersLoggedInShutdown: true }, 1],
   ])(
-    'are not logged while the system goes down, unless it is asked for: %j',
+    'are logged during shutdown only if deadLettersLoggedInShutdown is set: %j',
     async (settings, count) => {
       const f = await gone(settings)
       f.kit.system.coordinatedShutdown.addTask('service-stop', 'tell', () => f.ref.tell('x'))
@@ -142,7 +142,7 @@ describe('dead letters', () => {
     },
   )
 
-  it('are counted apart, published apart and never logged when their senders do not mind', async () => {
+  it('that are marked as suppressed are counted and published separately, and are not logged', async () => {
     await using f = await gone()
     const probe = f.kit.createProbe<DeadLetter>()
     f.kit.system.eventStream.subscribe(SuppressedDeadLetterEvents, probe.ref)
@@ -164,7 +164,7 @@ describe('dead letters', () => {
     expect(f.logged()).toEqual([])
   })
 
-  it('do not go round in circles when a subscriber has no room for them', async () => {
+  it("do not cause a loop of further dead letters when a subscriber's mailbox is full", async () => {
     await using f = await gone()
     const full = f.kit.spawn(
       Behaviors.receive<DeadLetter>(() => new Promise(() => {})),
@@ -182,7 +182,7 @@ describe('dead letters', () => {
     expect(f.kit.deadLetters).toHaveLength(11)
   })
 
-  it('do not go round in circles in a system that replaces messages by copies, either', async () => {
+  it("do not cause a loop at a subscriber's full mailbox, even if messageCheck replaces messages with copies", async () => {
     const platform = manualPlatform()
     const system = ActorSystem.create(
       Behaviors.setup<string>((context) => {
@@ -214,7 +214,7 @@ describe('dead letters', () => {
     await system.terminate()
   })
 
-  it('are not wrapped into further ones when a subscriber stops before it has read them', async () => {
+  it('are not wrapped in further dead letters when a subscriber stops before it has handled them', async () => {
     await using f = await gone()
     const reader = f.kit.spawn(Behaviors.receive<DeadLetter>(() => Behaviors.stopped))
     f.kit.system.eventStream.subscribe(DeadLetterEvents, reader)
@@ -227,7 +227,7 @@ describe('dead letters', () => {
     expect(f.kit.system.deadLetters.suppressed.get('ActorStopped')).toBe(4)
   })
 
-  it('never make tell throw: not by what the message is, nor by a log that is broken', async () => {
+  it('do not make tell throw, even for unusual message values or a logger that throws', async () => {
     using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     const logs = new CapturedLogs()
     const broken: Logger = {
@@ -265,7 +265,7 @@ describe('dead letters', () => {
     })
   })
 
-  it('name the type of a message and nothing else of it, and not more than 100 characters', async () => {
+  it('are logged with only the message type, truncated to 100 characters', async () => {
     await using f = await gone()
 
     f.ref.tell({ type: 'x'.repeat(1_000), secret: 'y' })
@@ -283,7 +283,7 @@ describe('dead letters', () => {
     ])
   })
 
-  it('have a bounded number of reasons, so that reasons made of data cost no memory', async () => {
+  it('are counted under at most 100 distinct reasons, and further reasons are counted as OtherReasons', async () => {
     await using f = await gone()
 
     for (let i = 0; i < 1_000; i++) f.kit.system.deadLetters.drop('x', f.ref, `reason ${i}`)

@@ -3,8 +3,8 @@ import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
 import { mortal, watching, type Work } from './watcher.ts'
 
-describe('who watches an actor', () => {
-  it('hears of its end once, however often it asked', async () => {
+describe('a watching actor', () => {
+  it('receives Terminated once, even if it watches the same actor twice', async () => {
     await using f = watching()
     f.ref.tell((context) => {
       context.watch(f.target)
@@ -18,7 +18,7 @@ describe('who watches an actor', () => {
     await f.probe.expectNoMessage()
   })
 
-  it('hears at once of one that has stopped before', async () => {
+  it('receives Terminated at once for an actor that has already stopped', async () => {
     await using f = watching()
     f.target.tell('stop')
     await f.kit.settle()
@@ -28,7 +28,7 @@ describe('who watches an actor', () => {
     await f.probe.expectMessage('Terminated /user/target')
   })
 
-  it('hears again when it watches again', async () => {
+  it('receives Terminated again when it watches a stopped actor again', async () => {
     await using f = watching()
     f.target.tell('stop')
     const watch: Work = (context) => context.watch(f.target)
@@ -39,7 +39,7 @@ describe('who watches an actor', () => {
     await f.probe.expectMessage('Terminated /user/target')
   })
 
-  it('hears of it after every message the actor sent before', async () => {
+  it('receives Terminated after all messages that the watched actor sent before stopping', async () => {
     await using f = watching()
     const talker = f.kit.spawn(
       Behaviors.receive<'stop'>(() => {
@@ -58,7 +58,7 @@ describe('who watches an actor', () => {
     expect(heard.slice(0, -1)).toEqual(Array.from({ length: 100 }, (_, i) => `message ${i}`))
   })
 
-  it('hears nothing after unwatch, even if the end is already in its mailbox', async () => {
+  it('receives no Terminated if it calls unwatch while the watched actor is stopping', async () => {
     await using f = watching()
     f.ref.tell((context) => context.watch(f.target))
     await f.kit.settle()
@@ -72,7 +72,7 @@ describe('who watches an actor', () => {
     await f.probe.expectNoMessage()
   })
 
-  it('hears nothing of an end that waited behind the unwatch', async () => {
+  it('receives no Terminated after unwatch, even if the signal was already in its mailbox', async () => {
     await using f = watching()
     let go: () => void = () => {}
     const gate = new Promise<void>((resolve) => (go = resolve))
@@ -102,7 +102,7 @@ describe('who watches an actor', () => {
     await f.probe.expectNoMessage()
   })
 
-  it('gets a message of its own protocol instead, if it named one', async () => {
+  it('receives the message passed to watchWith instead of Terminated', async () => {
     await using f = watching()
     f.ref.tell((context) => context.watchWith(f.target, 'my target is gone'))
     await f.kit.settle()
@@ -113,7 +113,7 @@ describe('who watches an actor', () => {
     await f.probe.expectNoMessage()
   })
 
-  it('must unwatch before it watches with another message', async () => {
+  it('must call unwatch before it switches from watch to watchWith for the same actor', async () => {
     await using f = watching()
     const codes: unknown[] = []
     f.ref.tell((context) => {
@@ -134,7 +134,7 @@ describe('who watches an actor', () => {
     expect(codes).toEqual(['WATCHED_OTHERWISE'])
   })
 
-  it('may watch itself, which means nothing', async () => {
+  it('can watch itself and still stop normally', async () => {
     await using f = watching()
     const other = f.kit.createProbe<never>()
     f.ref.tell((context) => context.watch(context.self))
@@ -144,7 +144,7 @@ describe('who watches an actor', () => {
     await other.expectTerminated(f.ref)
   })
 
-  it('stops when it does not handle the end of what it watches', async () => {
+  it('fails with DEATH_PACT if it does not handle Terminated', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
     const target = kit.spawn(mortal, 'target')
@@ -165,7 +165,7 @@ describe('who watches an actor', () => {
     })
   })
 
-  it('can watch an adapter, which ends with its owner', async () => {
+  it('can watch a message adapter, which terminates with the actor that owns it', async () => {
     await using f = watching()
     const adapters: ActorRef<number>[] = []
     const owner = f.kit.spawn(
@@ -188,7 +188,7 @@ describe('who watches an actor', () => {
     ])
   })
 
-  it('tells nobody after it has stopped itself', async () => {
+  it('is not notified, and causes no dead letter, if it stops before the watched actor', async () => {
     await using f = watching()
     f.ref.tell((context) => context.watch(f.target))
     await f.kit.settle()

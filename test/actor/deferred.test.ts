@@ -20,8 +20,8 @@ const heard = (
     },
   )
 
-describe('a behavior that is made by setup', () => {
-  it('fails the start when its factory throws, and a parent that watches hears why', async () => {
+describe('Behaviors.setup', () => {
+  it('fails the actor if the factory throws at startup, and a watching parent receives ChildFailed with the cause', async () => {
     await using kit = ActorTestKit.create()
     const causes: unknown[] = []
     kit.spawn(
@@ -45,7 +45,7 @@ describe('a behavior that is made by setup', () => {
     expect(kit.logs.withPhrase('actor failed')[0]?.fields['messageType']).toBe('Start')
   })
 
-  it('may turn out to be stopped: the actor starts, ends at once, and hears no PostStop', async () => {
+  it('stops the actor without a failure if the factory returns Behaviors.stopped at startup', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
     let starts = 0
@@ -64,7 +64,7 @@ describe('a behavior that is made by setup', () => {
     expect(kit.logs.withPhrase('actor failed')).toEqual([])
   })
 
-  it('may turn out to be stopped when a handler returns it: the one before hears PostStop, once', async () => {
+  it('sends PostStop once to the previous behavior if a handler returns a setup that yields Behaviors.stopped', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(
@@ -77,7 +77,7 @@ describe('a behavior that is made by setup', () => {
     expect(notes).toEqual(['first: go', 'first: PostStop'])
   })
 
-  it('fails the actor as it is when a handler returns it and its factory throws', async () => {
+  it('keeps the previous behavior under a resume strategy if a handler returns a setup whose factory throws', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const broken = Behaviors.setup<string>(() => {
@@ -97,7 +97,7 @@ describe('a behavior that is made by setup', () => {
     expect(kit.system.metrics.failures).toBe(1)
   })
 
-  it('hears what was told before it was there', async () => {
+  it('delivers messages that were sent before the factory ran', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(Behaviors.setup<string>(() => heard(notes, 'late')))
@@ -108,7 +108,7 @@ describe('a behavior that is made by setup', () => {
     expect(notes).toEqual(['late: early'])
   })
 
-  it('begins when a signal handler returns it', async () => {
+  it('runs its factory when a signal handler returns it', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const target = kit.spawn<never>(Behaviors.empty)
@@ -130,7 +130,7 @@ describe('a behavior that is made by setup', () => {
     expect(notes).toEqual(['second: hello'])
   })
 
-  it('gives each of its actors a state and a context of their own', async () => {
+  it('gives each spawned actor its own state and context', async () => {
     await using kit = ActorTestKit.create()
     const contexts: ActorContext<string>[] = []
     const counting = Behaviors.setup<string>((context) => {
@@ -158,7 +158,7 @@ describe('a behavior that is made by setup', () => {
 })
 
 describe('a signal handler', () => {
-  it('may change the behavior, or end the actor', async () => {
+  it('can change the behavior or stop the actor', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const probe = kit.createProbe<never>()
@@ -187,7 +187,7 @@ describe('a signal handler', () => {
     await probe.expectTerminated(ref)
   })
 
-  it('that throws fails the actor, and supervision decides', async () => {
+  it('fails the actor if it throws, and the supervisor strategy applies', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const target = kit.spawn<never>(Behaviors.empty)
@@ -211,7 +211,7 @@ describe('a signal handler', () => {
     expect(notes).toEqual(['start', 'PreRestart', 'start'])
   })
 
-  it('of the last behavior hears PostStop, and of the failing one PreRestart', async () => {
+  it('receives PreRestart and PostStop in the current behavior, not in the initial behavior', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const second = heard(notes, 'second', (message) => {
@@ -237,7 +237,7 @@ describe('a signal handler', () => {
     ])
   })
 
-  it('is not missed where there is none: PostStop and PreRestart may go unheard', async () => {
+  it('is optional, and an actor without it restarts and stops without additional failures', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(
       Behaviors.supervise(

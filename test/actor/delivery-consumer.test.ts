@@ -67,8 +67,8 @@ async function consumerFixture(settings?: Partial<ConsumerControllerSettings>) {
   }
 }
 
-describe("a consumer's controller", () => {
-  it('registers again until messages come, after 2 s, then 4 s and so on', async () => {
+describe('ConsumerController', () => {
+  it('repeats its registration with the producer after 2 s and then 4 s while no message arrives', async () => {
     await using f = await consumerFixture()
     f.controller.tell({ type: 'RegisterToProducer', producer: f.producer.ref })
 
@@ -85,7 +85,7 @@ describe("a consumer's controller", () => {
     expect(await f.consume()).toBe('m1')
   })
 
-  it('answers the first message at once, and again when it comes again, and delivers it once', async () => {
+  it('sends a Request for each copy of a duplicated first message, but delivers the message once', async () => {
     await using f = await consumerFixture()
 
     f.arrives(1)
@@ -99,7 +99,7 @@ describe("a consumer's controller", () => {
     await f.consumer.expectNoMessage()
   })
 
-  it('asks for more when half of its window is used up', async () => {
+  it('requests more messages when half of its flow control window is consumed', async () => {
     await using f = await consumerFixture({ flowControlWindow: 20 })
     for (let n = 1; n <= 20; n++) f.arrives(n)
     await f.asks()
@@ -111,7 +111,7 @@ describe("a consumer's controller", () => {
     expect(await f.asks()).toEqual([10, 30, 0])
   })
 
-  it('asks once for what is missing, and delivers nothing behind it before', async () => {
+  it('requests a resend once for a missing message, and holds back later messages until it arrives', async () => {
     await using f = await consumerFixture()
     f.arrives(1)
     await f.asks()
@@ -127,7 +127,7 @@ describe("a consumer's controller", () => {
     expect(await f.consume()).toBe('m3')
   })
 
-  it('asks again when nothing comes, after 2 s, then 4 s, up to 30 s, and after 2 s when it went on', async () => {
+  it('repeats its request while no message arrives, backing off from 2 s to 30 s, and resets the backoff on progress', async () => {
     await using f = await consumerFixture()
     f.arrives(1)
     await f.asks()
@@ -146,7 +146,7 @@ describe("a consumer's controller", () => {
     expect(await f.asks()).toEqual([2, 52, 3])
   })
 
-  it('says what is confirmed when it asks again', async () => {
+  it('includes the confirmed sequence number when it repeats a request', async () => {
     await using f = await consumerFixture()
     f.arrives(1)
     await f.asks()
@@ -157,7 +157,7 @@ describe("a consumer's controller", () => {
     expect(await f.asks()).toEqual([1, 51, 2])
   })
 
-  it('does not ask again while the consumer works and nothing is missing', async () => {
+  it('does not repeat its request while the consumer is busy and no message is missing', async () => {
     await using f = await consumerFixture()
     f.arrives(1)
     f.arrives(2)
@@ -168,7 +168,7 @@ describe("a consumer's controller", () => {
     await f.producer.expectNoMessage()
   })
 
-  it('tells at once that a message is confirmed for which somebody waits', async () => {
+  it('reports a confirmation at once if the message was sent with ack: true', async () => {
     await using f = await consumerFixture()
     f.arrives(1)
     await f.asks()
@@ -181,7 +181,7 @@ describe("a consumer's controller", () => {
     expect(await f.asks()).toEqual([2, 52, 0])
   })
 
-  it('begins where the first message of its producer is', async () => {
+  it('starts at the sequence number of the message that the producer marks as first', async () => {
     await using f = await consumerFixture()
 
     f.arrives(7, { isFirst: true })
@@ -192,7 +192,7 @@ describe("a consumer's controller", () => {
     expect(await f.consume()).toBe('m8')
   })
 
-  it('registers when a producer takes it for its predecessor, and not for each message', async () => {
+  it('registers once, and delivers nothing, when it receives messages from the middle of a stream', async () => {
     await using f = await consumerFixture()
 
     f.arrives(7)
@@ -203,7 +203,7 @@ describe("a consumer's controller", () => {
     await f.consumer.expectNoMessage()
   })
 
-  it('takes messages of a successor, drops what waits of its predecessor, and is not called back by late messages', async () => {
+  it('switches to a new producer incarnation, and drops buffered and late messages of the previous incarnation', async () => {
     await using f = await consumerFixture()
     f.arrives(1)
     f.arrives(2)
@@ -222,7 +222,7 @@ describe("a consumer's controller", () => {
     ])
   })
 
-  it('does not listen to strangers while it has a producer, unless it was told to', async () => {
+  it('ignores messages from a second producer until it receives RegisterToProducer for that producer', async () => {
     await using f = await consumerFixture()
     const stranger = f.kit.createProbe<FromConsumer>('stranger')
     const other = { producerId: 'q', incarnation: 'j1', producer: stranger.ref }
@@ -238,7 +238,7 @@ describe("a consumer's controller", () => {
     expect(await f.consume()).toBe('from q')
   })
 
-  it('goes on with any producer when its own has stopped, and still delivers what it has', async () => {
+  it('accepts another producer after its producer stops, and delivers the buffered messages first', async () => {
     await using f = await consumerFixture()
     const next = f.kit.createProbe<FromConsumer>('next')
     f.arrives(1)
@@ -254,7 +254,7 @@ describe("a consumer's controller", () => {
     ])
   })
 
-  it('with flow control only delivers what comes, in order, and asks for nothing again', async () => {
+  it('with onlyFlowControl, skips missing, late and duplicate messages, and requests no resend', async () => {
     await using f = await consumerFixture({ onlyFlowControl: true })
 
     for (const n of [1, 2, 5, 3, 6, 6]) f.arrives(n)
@@ -267,7 +267,7 @@ describe("a consumer's controller", () => {
     await f.producer.expectNoMessage()
   })
 
-  it('keeps no more than its bound, whatever a producer sends', async () => {
+  it('drops messages beyond bufferMax, and later requests a resend of them', async () => {
     await using f = await consumerFixture({ flowControlWindow: 5, bufferMax: 10 })
 
     for (let n = 1; n <= 50; n++) f.arrives(n)
@@ -283,7 +283,7 @@ describe("a consumer's controller", () => {
   })
 })
 
-describe("a consumer's controller that gets large messages in parts", () => {
+describe('ConsumerController with chunked messages', () => {
   const cut = (message: string, size: number): Uint8Array[] => {
     const bytes = Buffer.from(JSON.stringify(message))
     return Array.from({ length: Math.ceil(bytes.length / size) }, (_, i) =>
@@ -291,7 +291,7 @@ describe("a consumer's controller that gets large messages in parts", () => {
     )
   }
 
-  it('delivers the whole, once, with the number of its last part', async () => {
+  it('delivers the reassembled message once, with the sequence number of its last chunk', async () => {
     await using f = await consumerFixture()
     const parts = cut('a text of some length', 10)
 
@@ -304,7 +304,7 @@ describe("a consumer's controller that gets large messages in parts", () => {
     await f.consumer.expectNoMessage()
   })
 
-  it('opens the window for a message that is larger than it, and confirms none of its parts', async () => {
+  it('extends the window for a message with more chunks than the window, without confirming any chunk', async () => {
     await using f = await consumerFixture({ flowControlWindow: 4 })
     const parts = cut('a text of some length', 2)
 
@@ -317,7 +317,7 @@ describe("a consumer's controller that gets large messages in parts", () => {
     await f.producer.expectNoMessage()
   })
 
-  it('drops a message that cannot be decoded, and goes on with the next one', async () => {
+  it('drops a message that cannot be decoded, and delivers the next message', async () => {
     await using f = await consumerFixture()
 
     f.partArrives(1, { index: 0, isLast: true, bytes: Uint8Array.of(1, 2, 3) })
@@ -327,7 +327,7 @@ describe("a consumer's controller that gets large messages in parts", () => {
     expect(f.kit.deadLetters.map(({ reason }) => reason)).toEqual(['Undecodable'])
   })
 
-  it('drops a message with more parts than its bound, once, and goes on with the next one', async () => {
+  it('drops a message with more chunks than bufferMax as a single dead letter, and delivers the next message', async () => {
     await using f = await consumerFixture({ flowControlWindow: 2, bufferMax: 3 })
 
     for (let i = 0; i < 6; i++) {
@@ -339,7 +339,7 @@ describe("a consumer's controller that gets large messages in parts", () => {
     expect(f.kit.deadLetters.map(({ reason }) => reason)).toEqual(['MessageTooLarge'])
   })
 
-  it('with flow control only drops a message of which a part was lost', async () => {
+  it('with onlyFlowControl, drops a message that has lost a chunk', async () => {
     await using f = await consumerFixture({ onlyFlowControl: true })
     const bytes = Uint8Array.of(34)
 

@@ -93,8 +93,8 @@ class MortalDisk implements Disk {
   }
 }
 
-describe('a durable queue on a disk', () => {
-  it('has what was sent and not confirmed, in order, when it is loaded again', async () => {
+describe('DiskProducerQueue', () => {
+  it('loads the unconfirmed messages in order when it is reopened', async () => {
     const disk = new MemoryDisk()
     const queue = queueOn(disk)
     expect(await queue.load()).toEqual({ currentSeqNr: 0, unconfirmed: [] })
@@ -105,7 +105,7 @@ describe('a durable queue on a disk', () => {
     expect(await queueOn(disk).load()).toEqual({ currentSeqNr: 4, unconfirmed: entries(3, 4) })
   })
 
-  it('never gives a number twice, also when all is confirmed and the log was written anew', async () => {
+  it('preserves the current sequence number when all messages are confirmed and the log is compacted', async () => {
     const disk = new MemoryDisk()
     const queue = queueOn(disk)
     await queue.load()
@@ -119,7 +119,7 @@ describe('a durable queue on a disk', () => {
     expect((await disk.read(FILE))?.length).toBeLessThan(600)
   })
 
-  it('writes what waits meanwhile together', async () => {
+  it('batches concurrent writes into at most two appends', async () => {
     const disk = new FickleDisk()
     const queue = queueOn(disk)
     await queue.load()
@@ -130,7 +130,7 @@ describe('a durable queue on a disk', () => {
     expect((await queueOn(disk.memory).load()).unconfirmed).toEqual(entries(1, 9))
   })
 
-  it('is not written anew while most of it is of use, however long it is', async () => {
+  it('rarely compacts a long log whose entries are all unconfirmed', async () => {
     const disk = new FickleDisk()
     const queue = queueOn(disk)
     await queue.load()
@@ -141,7 +141,7 @@ describe('a durable queue on a disk', () => {
     expect((await queueOn(disk.memory).load()).unconfirmed).toEqual(entries(1, 100))
   })
 
-  it('goes on after a write that failed in the middle, and can be read', async () => {
+  it('accepts new entries and stays readable after a write that failed halfway', async () => {
     const disk = new FickleDisk()
     const queue = queueOn(disk)
     await queue.load()
@@ -158,7 +158,7 @@ describe('a durable queue on a disk', () => {
   })
 
   it(
-    'has lost nothing that was acknowledged after a crash at any moment, over 300 seeds',
+    'loses no acknowledged write after crashes at random points, over 300 seeds',
     PATIENT,
     async () => {
       const violations: string[] = []
@@ -210,7 +210,7 @@ describe('a durable queue on a disk', () => {
     },
   )
 
-  it('refuses a file that is damaged, and one of another codec, and leaves them as they are', async () => {
+  it('rejects a corrupt file, or a file that its codec cannot decode, and leaves the file unchanged', async () => {
     const disk = new MemoryDisk()
     const queue = queueOn(disk)
     await queue.load()
@@ -239,7 +239,7 @@ describe('a durable queue on a disk', () => {
       'returns a DataView',
       { encode: (m: string) => new DataView(new TextEncoder().encode(`x"${m}"`).buffer, 1) },
     ],
-  ])('stores whole messages, and warns once, if its codec %s', async (_, codec) => {
+  ])('warns once but still stores complete messages if its codec %s', async (_, codec) => {
     const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     onTestFinished(() => warn.mockRestore())
     const disk = new MemoryDisk()
@@ -255,7 +255,7 @@ describe('a durable queue on a disk', () => {
     expect(unconfirmed).toEqual([entry(1), entry(2)])
   })
 
-  it('refuses a message for which its codec returns no content', async () => {
+  it('rejects a message if its codec returns a plain object instead of bytes', async () => {
     const codec = { encode: () => ({}) }
     const queue = new DiskProducerQueue<string>(new MemoryDisk(), FILE, codec as never)
     await queue.load()
@@ -307,8 +307,8 @@ async function ask(
   askNextTo.tell({ type: 'MessageWithConfirmation', message, replyTo })
 }
 
-describe('a producer with a durable queue', () => {
-  it('sends again in its next life what was not confirmed, before anything new', async () => {
+describe('ProducerController with a durable queue', () => {
+  it('resends unconfirmed messages after a process restart, before any new message', async () => {
     const disk = new MemoryDisk()
     {
       await using first = await life(disk)
@@ -328,7 +328,7 @@ describe('a producer with a durable queue', () => {
     ])
   })
 
-  it('gives the receipt when the message is stored, also while there is nobody to send it to', async () => {
+  it('replies to askNextTo once the message is stored, before the consumer confirms it', async () => {
     const disk = new MemoryDisk()
     await using f = await life(disk)
     const receipts = f.kit.createProbe<number>()
@@ -339,7 +339,7 @@ describe('a producer with a durable queue', () => {
     expect((await queueOn(disk).load()).unconfirmed.map(({ seqNr }) => seqNr)).toEqual([1])
   })
 
-  it('sends nothing that is not stored', async () => {
+  it('does not send a message until it is stored', async () => {
     const disk = new FickleDisk()
     await using f = await life(disk)
     await f.kit.settle()
@@ -353,7 +353,7 @@ describe('a producer with a durable queue', () => {
     await f.consumer.expectNoMessage()
   })
 
-  it('asks a queue again that fails, and goes on when it works again', async () => {
+  it('retries a failed write, and delivers the message once the disk recovers', async () => {
     const disk = new FickleDisk()
     await using f = await life(disk)
     await f.kit.settle()
@@ -368,7 +368,7 @@ describe('a producer with a durable queue', () => {
     expect(await f.consume()).toBe('a')
   })
 
-  it('stops when the queue has failed ten times in a row, or is silent for half a minute', async () => {
+  it('stops with QUEUE_FAILED when writes keep failing or hanging for about 30 seconds', async () => {
     for (const how of ['isFailing', 'isSilent'] as const) {
       const disk = new FickleDisk()
       await using f = await life(disk)
@@ -387,7 +387,7 @@ describe('a producer with a durable queue', () => {
     }
   })
 
-  it('drops a message that its codec cannot preserve, and delivers the next one', async () => {
+  it('drops a message that its codec cannot preserve, and delivers the next message', async () => {
     await using f = await life(new MemoryDisk())
 
     await f.send(new Map() as unknown as string)
@@ -396,7 +396,7 @@ describe('a producer with a durable queue', () => {
     expect(await f.consume()).toBe('next')
   })
 
-  it('keeps large messages with all their parts', async () => {
+  it('resends a chunked message completely after a process restart', async () => {
     const disk = new MemoryDisk()
     const chunking = { bytesMax: 10, codec: jsonCodec<string>() }
     const text = 'a text that is longer than one part of it'
@@ -410,7 +410,7 @@ describe('a producer with a durable queue', () => {
     expect(await next.consume()).toBe(text)
   })
 
-  it('stores confirmations one write at a time, so that none overtakes another', async () => {
+  it('stores confirmations one write at a time, so that they cannot be reordered', async () => {
     const writes: { readonly seqNrs: readonly number[]; readonly done: () => void }[] = []
     const durableQueue: DurableProducerQueue<string> = {
       load: () => Promise.resolve({ currentSeqNr: 0, unconfirmed: [] }),
@@ -434,7 +434,7 @@ describe('a producer with a durable queue', () => {
     expect(writes.at(-1)?.seqNrs).toEqual([2, 3])
   })
 
-  it('refuses a queue with gaps', async () => {
+  it('stops if the loaded queue has a gap in its sequence numbers', async () => {
     const gaps: DurableProducerQueue<string> = {
       load: () => Promise.resolve({ currentSeqNr: 3, unconfirmed: [entry(1), entry(3)] }),
       storeSent: () => Promise.resolve(),
@@ -445,7 +445,7 @@ describe('a producer with a durable queue', () => {
     await f.kit.createProbe().expectTerminated(f.controller)
   })
 
-  it('is not reported to have lost anything when it stops', async () => {
+  it('does not report unconfirmed messages as dead letters when it stops', async () => {
     await using f = await life(new MemoryDisk())
     await f.send('a')
     await f.kit.settle()

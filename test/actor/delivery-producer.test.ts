@@ -51,8 +51,8 @@ async function producerFixture(options?: ProducerControllerOptions<string>) {
   }
 }
 
-describe("a producer's controller", () => {
-  it('sends the first message again every second until the consumer is heard of', async () => {
+describe('ProducerController', () => {
+  it('resends the first message every second until the consumer sends a Request', async () => {
     await using f = await producerFixture()
     await f.send('a')
 
@@ -67,7 +67,7 @@ describe("a producer's controller", () => {
     await f.consumer.expectNoMessage()
   })
 
-  it('sends nothing behind the first message until the consumer has asked for it', async () => {
+  it('requests no second message from the producer until the consumer signals demand, and stays within that demand', async () => {
     await using f = await producerFixture()
     await f.send('a')
     const first = await f.next()
@@ -81,7 +81,7 @@ describe("a producer's controller", () => {
     await f.producer.expectNoMessage()
   })
 
-  it('sends again from where the consumer lacks something, in order', async () => {
+  it('resends messages in order, starting at the sequence number that the consumer is missing', async () => {
     await using f = await producerFixture()
     await f.send('a')
     const first = await f.next()
@@ -99,7 +99,7 @@ describe("a producer's controller", () => {
     await f.consumer.expectNoMessage()
   })
 
-  it('begins with the first unconfirmed message for another consumer, whatever the old one still says', async () => {
+  it('starts a new consumer at the first unconfirmed message, and ignores requests from the previous consumer', async () => {
     await using f = await producerFixture()
     await f.send('a')
     const first = await f.next()
@@ -124,7 +124,7 @@ describe("a producer's controller", () => {
     await f.consumer.expectNoMessage()
   })
 
-  it('keeps everything while there is no consumer, and asks for no more', async () => {
+  it('retains unconfirmed messages, and requests no new messages, while there is no consumer', async () => {
     await using f = await producerFixture()
     await f.send('a')
     f.request(await f.next())
@@ -145,7 +145,7 @@ describe("a producer's controller", () => {
     expect(f.kit.deadLetters).toEqual([])
   })
 
-  it('ignores what makes no sense: other incarnations, other sessions, numbers that are none', async () => {
+  it('ignores a Request with a wrong incarnation, a wrong session or invalid sequence numbers', async () => {
     await using f = await producerFixture()
     await f.send('a')
     const first = await f.next()
@@ -166,7 +166,7 @@ describe("a producer's controller", () => {
     await f.producer.expectMessageType('RequestNext')
   })
 
-  it('keeps no more than its bound, whatever window the consumer asks for', async () => {
+  it("stops requesting messages at bufferMax, even if the consumer's window is larger", async () => {
     await using f = await producerFixture({ settings: { bufferMax: 5 } })
     await f.send('a')
     f.request(await f.next(), { requestUpToSeqNr: 1_000_000 })
@@ -176,7 +176,7 @@ describe("a producer's controller", () => {
     await f.producer.expectNoMessage()
   })
 
-  it('keeps nothing for a consumer that wants flow control only', async () => {
+  it('resends nothing to a consumer that uses onlyFlowControl', async () => {
     await using f = await producerFixture()
     await f.send('a')
     const first = await f.next()
@@ -192,7 +192,7 @@ describe("a producer's controller", () => {
     expect(await f.next()).toMatchObject({ message: 'd', seqNr: 4 })
   })
 
-  it('gives no receipt for messages that may have been lost', async () => {
+  it('does not reply to askNextTo for messages that may have been lost under onlyFlowControl', async () => {
     await using f = await producerFixture()
     const receipts = f.kit.createProbe<number>()
     const ask = async (message: string): Promise<void> =>
@@ -213,7 +213,7 @@ describe("a producer's controller", () => {
     await receipts.expectNoMessage()
   })
 
-  it('tells the consumer which messages somebody waits for', async () => {
+  it('sets ack: true only on messages that were sent through askNextTo', async () => {
     await using f = await producerFixture()
     const { askNextTo } = await f.producer.expectMessageType('RequestNext')
 
@@ -230,10 +230,10 @@ describe("a producer's controller", () => {
   })
 })
 
-describe("a producer's controller that cuts large messages", () => {
+describe('ProducerController with chunking', () => {
   const chunking = { bytesMax: 10, codec: jsonCodec<string>() }
 
-  it('gives each part a number, and asks for one message as ever', async () => {
+  it('numbers each chunk, sends chunks on demand, and requests the next message only after the last chunk', async () => {
     await using f = await producerFixture({ chunking })
     await f.send('a text of some length')
 
@@ -259,7 +259,7 @@ describe("a producer's controller that cuts large messages", () => {
     await f.producer.expectNoMessage()
   })
 
-  it('reports a large message that is lost with it once', async () => {
+  it('reports an unconfirmed chunked message as a single dead letter when it stops', async () => {
     await using f = await producerFixture({ chunking })
     await f.send('a text of some length')
 
@@ -268,7 +268,7 @@ describe("a producer's controller that cuts large messages", () => {
     expect(f.kit.deadLetters.map(({ reason }) => reason)).toEqual(['Unconfirmed'])
   })
 
-  it('leaves small messages as they are', async () => {
+  it('does not split a message that fits in one chunk', async () => {
     await using f = await producerFixture({ chunking })
 
     await f.send('short')
@@ -276,7 +276,7 @@ describe("a producer's controller that cuts large messages", () => {
     expect((await f.next()).message).toBe('short')
   })
 
-  it('drops a message with too many parts, and one that cannot be encoded, and asks for another one', async () => {
+  it('drops messages that have too many chunks or cannot be encoded, and requests the next message', async () => {
     const codec = jsonCodec<string>()
     await using f = await producerFixture({
       chunking: {

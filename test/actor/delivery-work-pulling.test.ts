@@ -81,8 +81,8 @@ function fixture(options: ProducerControllerOptions<string> = {}) {
   }
 }
 
-describe('a producer whose workers pull', () => {
-  it('is asked for nothing while there are no workers', async () => {
+describe('WorkPullingProducerController', () => {
+  it('requests no messages from the producer until a worker registers', async () => {
     await using f = fixture()
 
     await f.producer.expectNoMessage('10m')
@@ -91,7 +91,7 @@ describe('a producer whose workers pull', () => {
     await f.producer.expectMessageType('RequestNext')
   })
 
-  it('gives each message to one worker, and to whoever is not busy', async () => {
+  it('sends each message to a single worker, and skips a worker that is busy', async () => {
     await using f = fixture()
     const [slow, fast] = [f.worker({ flowControlWindow: 1 }), f.worker({ flowControlWindow: 1 })]
     await f.send('a')
@@ -108,7 +108,7 @@ describe('a producer whose workers pull', () => {
     await slow.probe.expectNoMessage()
   })
 
-  it('hears when a worker has confirmed', async () => {
+  it('replies to askNextTo only after a worker has confirmed the message', async () => {
     await using f = fixture()
     const worker = f.worker()
     const receipts = f.kit.createProbe<number>()
@@ -121,7 +121,7 @@ describe('a producer whose workers pull', () => {
     await receipts.expectMessage(1)
   })
 
-  it('loses nothing when a worker stops: what it had not confirmed goes to others, in order', async () => {
+  it('resends the unconfirmed messages of a stopped worker to another worker, in order', async () => {
     await using f = fixture()
     const lost = f.worker()
     for (const message of ['a', 'b', 'c', 'd']) await f.send(message)
@@ -138,7 +138,7 @@ describe('a producer whose workers pull', () => {
     expect(await f.stats()).toMatchObject({ workers: 1, waiting: 0, unconfirmed: 0 })
   })
 
-  it('gives nothing more to a worker that was deregistered, and what it had to others', async () => {
+  it('sends nothing more to a deregistered worker, and resends its unconfirmed message to another worker', async () => {
     await using f = fixture()
     const [leaving, other] = [
       f.worker({ flowControlWindow: 2 }),
@@ -157,7 +157,7 @@ describe('a producer whose workers pull', () => {
     await leaving.probe.expectNoMessage()
   })
 
-  it('leaves the others alone when a worker comes', async () => {
+  it('resends nothing to an existing worker when more workers register', async () => {
     await using f = fixture()
     const first = f.worker()
     await f.send('a')
@@ -170,7 +170,7 @@ describe('a producer whose workers pull', () => {
     await first.probe.expectNoMessage()
   })
 
-  it('takes a worker up again that has forgotten everything', async () => {
+  it('resumes delivery to a worker whose controller has restarted and lost its state', async () => {
     await using f = fixture()
     const probe = f.kit.createProbe<Delivery<string>>('worker')
     const worker = f.kit.spawn(
@@ -194,7 +194,7 @@ describe('a producer whose workers pull', () => {
     expect((await probe.expectMessageType('Delivery')).message).toBe('b')
   })
 
-  it('takes workers from whoever knows some, and hears by itself when one stops', async () => {
+  it('accepts workers from a custom discovery function, and reassigns the message of a worker that stops', async () => {
     await using kit = ActorTestKit.create()
     const producer = kit.createProbe<RequestNext<string>>('producer')
     const [a, b] = [kit.createProbe<Delivery<string>>('a'), kit.createProbe<Delivery<string>>('b')]
@@ -223,7 +223,7 @@ describe('a producer whose workers pull', () => {
     expect((await b.expectMessageType('Delivery')).message).toBe(first.message)
   })
 
-  it('keeps the one message it was asked for before the last worker stopped', async () => {
+  it('buffers a message that it requested before the last worker stopped, and drops a message that it did not request', async () => {
     await using f = fixture()
     const lost = f.worker()
     const { sendNextTo } = await f.producer.expectMessageType('RequestNext')
@@ -239,7 +239,7 @@ describe('a producer whose workers pull', () => {
     ])
   })
 
-  it('stops with its producer, and reports what nobody has confirmed, each message once', async () => {
+  it('stops when its producer stops, and reports each unconfirmed message once as a dead letter', async () => {
     await using f = fixture()
     const worker = f.worker()
     for (const message of ['a', 'b', 'c']) await f.send(message)
@@ -253,7 +253,7 @@ describe('a producer whose workers pull', () => {
     expect(lost.map(({ message }) => message)).toEqual(['b', 'c'])
   })
 
-  it('may be followed by another one with the same id, to which the workers go over', async () => {
+  it('can be replaced by a new controller with the same producer ID, which takes over the workers', async () => {
     await using f = fixture()
     const worker = f.worker()
     await f.send('a')
@@ -267,7 +267,7 @@ describe('a producer whose workers pull', () => {
     expect(await worker.consume()).toBe('b')
   })
 
-  it('sends large messages in parts, to one worker each', async () => {
+  it('sends all chunks of a large message to the same worker', async () => {
     await using f = fixture({ chunking: { bytesMax: 5, codec: jsonCodec<string>() } })
     const [a, b] = [f.worker({ flowControlWindow: 1 }), f.worker({ flowControlWindow: 1 })]
     const texts = ['the first of two long texts', 'the second one']
@@ -278,12 +278,12 @@ describe('a producer whose workers pull', () => {
   })
 })
 
-describe('a producer whose workers pull, with a durable queue', () => {
+describe('WorkPullingProducerController with a durable queue', () => {
   const durable = (disk: MemoryDisk) => ({
     durableQueue: new DiskProducerQueue<string>(disk, 'works', jsonCodec()),
   })
 
-  it('gives in its next life to workers what was not confirmed, whoever had it', async () => {
+  it('resends the unconfirmed messages of all workers after a process restart, before any new message', async () => {
     const disk = new MemoryDisk()
     {
       await using first = fixture(durable(disk))
@@ -301,7 +301,7 @@ describe('a producer whose workers pull, with a durable queue', () => {
     expect([...messages, await worker.consume()]).toEqual(['b', 'c', 'd', 'e'])
   })
 
-  it('gives the receipt when the message is stored', async () => {
+  it('replies to askNextTo once the message is stored, before a worker confirms it', async () => {
     await using f = fixture(durable(new MemoryDisk()))
     f.worker()
     const receipts = f.kit.createProbe<number>()
@@ -312,7 +312,7 @@ describe('a producer whose workers pull, with a durable queue', () => {
     await receipts.expectMessage(1)
   })
 
-  it('keeps no more than what is not confirmed', async () => {
+  it('removes confirmed messages from the queue', async () => {
     const disk = new MemoryDisk()
     await using f = fixture(durable(disk))
     const worker = f.worker()

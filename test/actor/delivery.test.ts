@@ -54,8 +54,8 @@ function eagerProducer(total: number) {
   })
 }
 
-describe('a producer and a consumer with their controllers', () => {
-  it('deliver everything once and in order, whoever comes first', async () => {
+describe('ProducerController and ConsumerController together', () => {
+  it('deliver all messages once and in order when the consumer starts after the producer', async () => {
     await using f = fixture()
     const seen: number[] = []
     const consumer = f.kit.spawn(
@@ -78,7 +78,7 @@ describe('a producer and a consumer with their controllers', () => {
     expect(f.kit.deadLetters).toEqual([])
   })
 
-  it('ask the producer for one message at a time, and deliver the next one only after Confirmed', async () => {
+  it('request one message at a time from the producer, and deliver the next message only after Confirmed', async () => {
     await using f = fixture()
     const [producer, consumer] = [f.producer(), f.consumer()]
     const [from, to] = [f.producerController(), f.consumerController()]
@@ -103,7 +103,7 @@ describe('a producer and a consumer with their controllers', () => {
     await producer.expectNoMessage()
   })
 
-  it('take a confirmation of another number, and a second one, for nothing', async () => {
+  it('ignore a duplicate confirmation and a confirmation with the wrong sequence number', async () => {
     await using f = fixture()
     const [producer, consumer] = [f.producer(), f.consumer()]
     const [from, to] = [f.producerController(), f.consumerController()]
@@ -122,7 +122,7 @@ describe('a producer and a consumer with their controllers', () => {
     await consumer.expectNoMessage()
   })
 
-  it('turn a message that was not asked for into a dead letter', async () => {
+  it('turn a message that the producer sends without a RequestNext into a dead letter', async () => {
     await using f = fixture()
     const producer = f.producer()
     const from = f.producerController()
@@ -138,7 +138,7 @@ describe('a producer and a consumer with their controllers', () => {
     expect(refused.map(({ message }) => (message as Job).n)).toContain(60)
   })
 
-  it('give a receipt when the consumer has confirmed, and not before', async () => {
+  it('reply to askNextTo only after the consumer has confirmed the message', async () => {
     await using f = fixture()
     const [producer, consumer] = [f.producer(), f.consumer()]
     const receipts = f.kit.createProbe<number>()
@@ -162,7 +162,7 @@ describe('a producer and a consumer with their controllers', () => {
     await receipts.expectMessage(2)
   })
 
-  it('stop when the actor they serve stops, and only then', async () => {
+  it('stop independently, each when the producer or consumer actor that it serves stops', async () => {
     await using f = fixture()
     const [producer, consumer] = [f.kit.spawn(eagerProducer(0)), f.kit.spawn(Behaviors.ignore)]
     const [from, to] = [f.producerController(), f.consumerController()]
@@ -179,7 +179,7 @@ describe('a producer and a consumer with their controllers', () => {
     await watcher.expectTerminated(from)
   })
 
-  it('report what was not confirmed when the producer stops, each message once', async () => {
+  it('report each unconfirmed message once as a dead letter when the producer stops', async () => {
     await using f = fixture()
     const consumer = f.consumer()
     const producer = f.kit.spawn(eagerProducer(20))
@@ -199,8 +199,8 @@ describe('a producer and a consumer with their controllers', () => {
   })
 })
 
-describe('a consumer that starts again', () => {
-  it('gets again what it had not confirmed, and then the rest', async () => {
+describe('a restarted consumer', () => {
+  it('receives the unconfirmed message again, and then the following messages', async () => {
     await using f = fixture()
     const [producer, first, second] = [f.producer(), f.consumer(), f.consumer()]
     const [from, to] = [f.producerController(), f.consumerController()]
@@ -219,7 +219,7 @@ describe('a consumer that starts again', () => {
     expect((await second.expectMessageType('Delivery')).message).toEqual({ n: 2 })
   })
 
-  it('with a new controller gets what its predecessor had not confirmed, and nothing else', async () => {
+  it('with a new controller receives only the messages that were not confirmed before', async () => {
     await using f = fixture()
     const [producer, first, second] = [f.producer(), f.consumer(), f.consumer()]
     const from = f.producerController()
@@ -243,7 +243,7 @@ describe('a consumer that starts again', () => {
     expect((await second.expectMessageType('Delivery')).message).toEqual({ n: 4 })
   })
 
-  it('under the same ref, and has forgotten everything, is taken up again by its producer', async () => {
+  it('receives messages again after its controller has restarted under the same ref and lost its state', async () => {
     await using f = fixture()
     const [producer, consumer] = [f.producer(), f.consumer()]
     const from = f.producerController()
@@ -271,8 +271,8 @@ describe('a consumer that starts again', () => {
   })
 })
 
-describe('a producer that starts again', () => {
-  it('with a new controller counts from 1 again, and the consumer goes on with it', async () => {
+describe('a restarted producer', () => {
+  it('with a new controller starts again at sequence number 1, and the consumer accepts its messages', async () => {
     await using f = fixture()
     const consumer = f.consumer()
     const [producer, next] = [f.producer(), f.producer()]
@@ -296,7 +296,7 @@ describe('a producer that starts again', () => {
     })
   })
 
-  it('is asked again, and nothing that is on its way is lost', async () => {
+  it('receives a new RequestNext, and messages in flight are still delivered', async () => {
     await using f = fixture()
     const [producer, again, consumer] = [f.producer(), f.producer(), f.consumer()]
     const [from, to] = [f.producerController(), f.consumerController()]

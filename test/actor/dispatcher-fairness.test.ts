@@ -31,7 +31,7 @@ function busySystem(count: number) {
 }
 
 describe('actors that are always busy', { timeout: 30_000 }, () => {
-  it('get equal shares, to within one turn', async () => {
+  it('each handle the same number of messages, to within 64 out of 50,000', async () => {
     await using kit = ActorTestKit.create({ settings: { throughput: 16 } })
     const counts = Array.from({ length: 10 }, () => 0)
     let left = 50_000
@@ -54,7 +54,7 @@ describe('actors that are always busy', { timeout: 30_000 }, () => {
     expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(2 * 32)
   })
 
-  it('do not starve an actor that asks and waits', async () => {
+  it('do not starve another actor that serves asks', async () => {
     await using f = busySystem(64)
     const answering = f.kit.spawn(
       Behaviors.receive<ActorRef<string>>((replyTo) => {
@@ -72,7 +72,7 @@ describe('actors that are always busy', { timeout: 30_000 }, () => {
     expect(f.turns()).toBeGreaterThan(100)
   })
 
-  it('do not starve timers of the host', async () => {
+  it('do not starve Node.js timers', async () => {
     await using f = busySystem(1_000)
     let ticks = 0
 
@@ -88,7 +88,7 @@ describe('actors that are always busy', { timeout: 30_000 }, () => {
     expect(f.turns()).toBeGreaterThan(1_000)
   })
 
-  it('do not starve the timers of actors', async () => {
+  it('do not starve actor timers', async () => {
     await using f = busySystem(64)
     let ticks = 0
 
@@ -107,7 +107,7 @@ describe('actors that are always busy', { timeout: 30_000 }, () => {
     expect(ticks).toBe(10)
   })
 
-  it('do not starve sockets', async () => {
+  it('do not starve socket I/O', async () => {
     await using f = busySystem(64)
     const server = createServer((socket) => socket.pipe(socket))
     server.listen(0, '127.0.0.1')
@@ -126,7 +126,7 @@ describe('actors that are always busy', { timeout: 30_000 }, () => {
     expect(f.turns()).toBeGreaterThan(50)
   })
 
-  it('do not starve another system of the same process', async () => {
+  it('do not starve another actor system in the same process', async () => {
     await using f = busySystem(64)
     const other = ActorSystem.create(
       Behaviors.receive<ActorRef<string>>((replyTo) => {

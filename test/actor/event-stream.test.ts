@@ -12,7 +12,7 @@ const Bangs: EventKind<Bang> = eventKind('bang', Sounds)
 const bang: Bang = { type: 'Bang', loudness: 9 }
 
 describe('the event stream', () => {
-  it('sends every event to each subscriber once, until it unsubscribes', async () => {
+  it('delivers each event once to an actor that subscribed twice, until the actor unsubscribes', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const { eventStream } = kit.system
@@ -27,7 +27,7 @@ describe('the event stream', () => {
     await probe.expectNoMessage()
   })
 
-  it('sends events in the order in which they were published', async () => {
+  it('delivers events to each subscriber in publication order', async () => {
     await using kit = ActorTestKit.create()
     const probes = [kit.createProbe<string>(), kit.createProbe<string>()]
     for (const { ref } of probes) kit.system.eventStream.subscribe(Door, ref)
@@ -38,7 +38,7 @@ describe('the event stream', () => {
     for (const probe of probes) expect(await probe.receiveMessages(100)).toEqual(expected)
   })
 
-  it('sends events of other kinds to others', async () => {
+  it('does not deliver events of a kind that the actor did not subscribe to', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     kit.system.eventStream.subscribe(Door, probe.ref)
@@ -48,7 +48,7 @@ describe('the event stream', () => {
     await probe.expectNoMessage()
   })
 
-  it('sends only what a filter lets through; subscribing again replaces it', async () => {
+  it("delivers only events that pass the subscriber's filter, and subscribing again replaces the filter", async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<Sound>()
     const { eventStream } = kit.system
@@ -65,7 +65,7 @@ describe('the event stream', () => {
     await probe.expectNoMessage()
   })
 
-  it('lets neither the publisher nor others suffer from a filter that throws', async () => {
+  it('logs a filter that throws, and still delivers the event to other subscribers', async () => {
     await using kit = ActorTestKit.create()
     const bad = kit.createProbe<string>('bad')
     const good = kit.createProbe<string>()
@@ -83,7 +83,7 @@ describe('the event stream', () => {
     ).toMatchObject({ kind: 'door', subscriber: bad.ref.path, err: { message: 'bad filter' } })
   })
 
-  it('sends events of a kind to subscribers of its parent, too, once to those of both', async () => {
+  it('also delivers an event to subscribers of its parent kind, and only once to a subscriber of both kinds', async () => {
     await using kit = ActorTestKit.create()
     const ofBoth = kit.createProbe<Sound>()
     const ofParent = kit.createProbe<Sound>()
@@ -103,7 +103,7 @@ describe('the event stream', () => {
     for (const probe of [ofBoth, ofParent, ofChild]) await probe.expectNoMessage()
   })
 
-  it('knows what a subscriber understands', async () => {
+  it('checks the types of subscribers, events and parent kinds at compile time', async () => {
     await using kit = ActorTestKit.create()
     const ofBangs: ActorRef<Bang> = kit.createProbe<Bang>().ref
     const { eventStream } = kit.system
@@ -121,10 +121,10 @@ describe('the event stream', () => {
   })
 })
 
-describe('a subscriber that stops', () => {
+describe('a subscriber of the event stream', () => {
   const stopping = (): Behavior<string> => Behaviors.receive(() => Behaviors.stopped)
 
-  it('is forgotten at once, for all kinds, also when nothing is published', async () => {
+  it('is unsubscribed from all event kinds when it stops, even if nothing is published', async () => {
     await using kit = ActorTestKit.create()
     const { eventStream } = kit.system
     for (let i = 0; i < 100; i++) {
@@ -142,7 +142,7 @@ describe('a subscriber that stops', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it('cannot subscribe any more', async () => {
+  it('is not added if it has already stopped', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(stopping())
     await kit.stop(ref)
@@ -152,7 +152,7 @@ describe('a subscriber that stops', () => {
     expect(kit.system.eventStream.subscriberCount(Door)).toBe(0)
   })
 
-  it('is watched once while it subscribes to anything, and not any more after that', async () => {
+  it('is watched once while it has any subscription, and unwatched after its last unsubscribe', async () => {
     await using kit = ActorTestKit.create()
     const { eventStream } = kit.system
     const Window = eventKind<string>('window')
@@ -179,7 +179,7 @@ describe('a subscriber that stops', () => {
     expect(eventStream.subscriberCount(Door)).toBe(0)
   })
 
-  it('bounds by the capacity of its mailbox what it may cost', async () => {
+  it('loses the events that exceed its mailbox capacity as dead letters', async () => {
     await using kit = ActorTestKit.create()
     const slow = kit.spawn(
       Behaviors.receive<string>(() => new Promise(() => {})),
@@ -193,7 +193,7 @@ describe('a subscriber that stops', () => {
     expect(kit.system.deadLetters.counts.get('MailboxFull')).toBeGreaterThanOrEqual(989)
   })
 
-  it('may be the guardian of the system', async () => {
+  it('can be the guardian of the system', async () => {
     const heard: string[] = []
     await using kit = ActorTestKit.create()
     const guardian = kit.system as unknown as ActorRef<string>

@@ -7,7 +7,7 @@ interface Clock {
 }
 
 describe('an extension', () => {
-  it('has one instance per system, whoever asks first', async () => {
+  it('has one instance per system, shared by actors and outside callers', async () => {
     await using a = ActorTestKit.create()
     await using b = ActorTestKit.create()
     let made = 0
@@ -27,7 +27,7 @@ describe('an extension', () => {
     expectTypeOf(a.system.extension(extension)).toEqualTypeOf<Clock>()
   })
 
-  it('is found by its name, from two copies of the package that defines it, too', async () => {
+  it('is identified by its name, so that two definitions with the same name share an instance', async () => {
     await using kit = ActorTestKit.create()
 
     const first = kit.system.extension({ name: 'clock', create: () => ({ hour: 1 }) })
@@ -35,7 +35,7 @@ describe('an extension', () => {
     expect(kit.system.extension({ name: 'clock', create: () => ({ hour: 2 }) })).toBe(first)
   })
 
-  it('may be nothing', async () => {
+  it('is created only once even if its value is undefined', async () => {
     await using kit = ActorTestKit.create()
     let made = 0
     const extension: Extension<undefined> = {
@@ -49,7 +49,7 @@ describe('an extension', () => {
     expect(made).toBe(1)
   })
 
-  it('cannot ask for itself while it is made, not even by way of another one', async () => {
+  it('throws EXTENSION_RECURSION if it depends on itself through another extension', async () => {
     await using kit = ActorTestKit.create()
     const chicken: Extension<unknown> = { name: 'chicken', create: (each) => each.extension(egg) }
     const egg: Extension<unknown> = { name: 'egg', create: (each) => each.extension(chicken) }
@@ -63,7 +63,7 @@ describe('an extension', () => {
     )
   })
 
-  it('that could not be made is tried again', async () => {
+  it('is created again on the next access if its create function threw', async () => {
     await using kit = ActorTestKit.create()
     let tries = 0
     const extension: Extension<number> = {
@@ -79,7 +79,7 @@ describe('an extension', () => {
     expect(kit.system.extension(extension)).toBe(3)
   })
 
-  it('may be replaced by a stand-in for a test, before any actor runs', async () => {
+  it('can be replaced with a test double through registerExtension before any actor runs', async () => {
     const platform = manualPlatform()
     const extension: Extension<Clock> = {
       name: 'clock',
@@ -102,7 +102,7 @@ describe('an extension', () => {
     await system.terminate()
   })
 
-  it('may register itself while it is made; everybody gets that instance', async () => {
+  it('can register an instance from its create function, which then takes precedence over the return value', async () => {
     await using kit = ActorTestKit.create()
     const inner: Clock = { hour: 1 }
     const extension: Extension<Clock> = {

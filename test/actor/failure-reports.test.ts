@@ -30,7 +30,7 @@ function fixture(strategy: SupervisorStrategy | undefined) {
   return { kit, probe, ref, levels, [Symbol.asyncDispose]: () => kit.shutdown() }
 }
 
-describe('a failure', () => {
+describe('an actor failure', () => {
   it.each([
     ['Stop', undefined],
     ['Stop', SupervisorStrategy.stop],
@@ -38,7 +38,7 @@ describe('a failure', () => {
     ['Restart', SupervisorStrategy.restart()],
     ['Restart', SupervisorStrategy.restartWithBackoff({ minMs: 10, maxMs: 10 })],
   ] as const)(
-    'is published with its cause, and the decision to %s (akka #30836)',
+    "is published and logged with its cause and the supervisor's decision: %s (akka #30836)",
     async (decision, strategy) => {
       await using f = fixture(strategy)
 
@@ -62,7 +62,7 @@ describe('a failure', () => {
   )
 
   it.each(['error', 'warn', 'info', 'debug'] as const)(
-    'is logged at %s where the strategy says so',
+    'is logged at level %s if the strategy sets that level',
     async (level) => {
       await using f = fixture(SupervisorStrategy.withLogLevel(SupervisorStrategy.resume, level))
 
@@ -73,7 +73,7 @@ describe('a failure', () => {
     },
   )
 
-  it('may be kept out of the log; it is counted and published all the same', async () => {
+  it("is counted and published but not logged if the strategy's log level is off", async () => {
     await using f = fixture(SupervisorStrategy.withLogLevel(SupervisorStrategy.restart(), 'off'))
 
     f.ref.tell('fail')
@@ -83,7 +83,7 @@ describe('a failure', () => {
     expect(f.kit.system.metrics).toMatchObject({ failures: 1, restarts: 1 })
   })
 
-  it('is logged louder from so many in a row on, and softly again after a quiet period', async () => {
+  it('is logged at criticalLogLevel after criticalAfter consecutive failures, until a quiet period resets the count', async () => {
     await using f = fixture(
       SupervisorStrategy.withLogLevel(
         SupervisorStrategy.restartWithBackoff({
@@ -109,7 +109,7 @@ describe('a failure', () => {
     expect(f.levels()).toEqual(['warn', 'warn', 'error', 'error', 'warn'])
   })
 
-  it('is of a message that was processed, as the counters see it', async () => {
+  it('still counts the failing message in messagesProcessed', async () => {
     await using f = fixture(SupervisorStrategy.resume)
     const before = f.kit.system.metrics.messagesProcessed
 
@@ -120,7 +120,7 @@ describe('a failure', () => {
     expect(f.kit.system.metrics.messagesProcessed - before).toBe(4 + 2)
   })
 
-  it('when the restarts are used up says so: the last decision is to stop', async () => {
+  it('is published with the decision Stop once the restart limit is reached', async () => {
     await using f = fixture(SupervisorStrategy.restart({ limit: 1 }))
 
     f.ref.tell('fail')
@@ -130,7 +130,7 @@ describe('a failure', () => {
     expect(events.map(({ decision }) => decision)).toEqual(['Restart', 'Stop'])
   })
 
-  it('names what a timer, an adapter or a promise brought as the message that it became', async () => {
+  it('is logged with the user-level message type if the message came from a timer or from pipeToSelf', async () => {
     await using kit = ActorTestKit.create()
     type Message = { readonly type: 'Tick' | 'Piped' | 'Slow' }
     kit.spawn(
@@ -165,7 +165,7 @@ describe('a failure', () => {
     ])
   })
 
-  it('is not decided upon by those who look on: subscribers may fail, stop or be full', async () => {
+  it('still restarts the actor when subscribers to failure events throw, stop or have a full mailbox', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     const subscribers = [

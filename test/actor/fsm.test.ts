@@ -74,7 +74,7 @@ describe('a state machine made of behaviors', () => {
     return { fsm, batches, queue }
   }
 
-  it('keeps its data from state to state, and leaves a state on an event', async () => {
+  it('carries its data from state to state, and changes state on an event', async () => {
     await using kit = ActorTestKit.create()
     const { fsm, batches, queue } = fixture(kit)
     fsm.tell({ type: 'SetTarget', target: batches.ref })
@@ -88,7 +88,7 @@ describe('a state machine made of behaviors', () => {
     await batches.expectMessage({ type: 'Batch', items: ['c'] })
   })
 
-  it('leaves a state when its time is up, counted from the last entry', async () => {
+  it('leaves a state on a timeout that is measured from the most recent entry into that state', async () => {
     await using kit = ActorTestKit.create()
     const { fsm, batches, queue } = fixture(kit)
     fsm.tell({ type: 'SetTarget', target: batches.ref })
@@ -103,7 +103,7 @@ describe('a state machine made of behaviors', () => {
     await batches.expectMessage({ type: 'Batch', items: ['a', 'b'] })
   })
 
-  it('hears nothing of the timeout of a state that it has left, even if that was due', async () => {
+  it('does not receive the timeout of a state that it has left', async () => {
     await using kit = ActorTestKit.create()
     const { fsm, batches, queue } = fixture(kit)
     fsm.tell({ type: 'SetTarget', target: batches.ref })
@@ -118,7 +118,7 @@ describe('a state machine made of behaviors', () => {
     expect(kit.unhandled).toEqual([])
   })
 
-  it('does in each state only what that state knows; the rest is reported', async () => {
+  it('reports events as unhandled if the current state does not accept them', async () => {
     await using kit = ActorTestKit.create()
     const { fsm, batches, queue } = fixture(kit)
 
@@ -134,7 +134,7 @@ describe('a state machine made of behaviors', () => {
     ])
   })
 
-  it('cleans up in the state in which it is stopped', async () => {
+  it('runs the PostStop handler of its current state when it is stopped', async () => {
     await using kit = ActorTestKit.create()
     const { fsm, batches, queue } = fixture(kit)
     fsm.tell({ type: 'SetTarget', target: batches.ref })
@@ -146,7 +146,7 @@ describe('a state machine made of behaviors', () => {
     await batches.expectMessage({ type: 'Batch', items: ['a'] })
   })
 
-  it('changes state as often as it likes without growing', async () => {
+  it('handles more than 100,000 state changes', async () => {
     await using kit = ActorTestKit.create()
     type Toggle =
       | { readonly type: 'Toggle' }

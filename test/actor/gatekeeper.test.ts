@@ -30,8 +30,8 @@ function counting(notes: string[], before = 0): Behavior<string> {
   })
 }
 
-describe('a gatekeeper', () => {
-  it('lets messages through to whatever the behavior is by then, and keeps the others in order', async () => {
+describe('a Gatekeeper', () => {
+  it('holds messages back while it is closed, and passes them in order to the current behavior when it opens', async () => {
     await using kit = ActorTestKit.create()
     const [door, notes] = [new Door(), [] as string[]]
     const ref = kit.spawn(gated(counting(notes), door))
@@ -48,7 +48,7 @@ describe('a gatekeeper', () => {
     expect(notes).toEqual(['a 0', 'b 1', 'c 2', 'd 3'])
   })
 
-  it('stands outside of restarts, other interceptors and receive timeouts', async () => {
+  it('survives restarts, and also holds back receive timeout messages while it is closed', async () => {
     await using kit = ActorTestKit.create()
     const [door, notes] = [new Door(), [] as string[]]
     const watched = Behaviors.setup<string>((context) => {
@@ -71,7 +71,7 @@ describe('a gatekeeper', () => {
     expect(notes).toEqual(['A 0', 'B 0', 'SILENCE 1', 'C 2'])
   })
 
-  it('stays in front of a behavior that sets and ends its receive timeout while it runs', async () => {
+  it('still holds messages back after the behavior has set and cancelled a receive timeout', async () => {
     await using kit = ActorTestKit.create()
     const [door, notes] = [new Door(), [] as string[]]
     const patient = Behaviors.receive<string>((message, context) => {

@@ -27,7 +27,7 @@ describe('a group router', () => {
     return { heard, workers }
   }
 
-  it('gives messages to whoever is registered under its key', async () => {
+  it('routes messages to the actors that are registered under its service key', async () => {
     await using kit = ActorTestKit.create()
     const { heard } = await withWorkers(kit, 'c', 'a', 'b')
     const group = kit.spawn(Routers.group(jobs, roundRobin))
@@ -37,7 +37,7 @@ describe('a group router', () => {
     expect(await received(heard, 4)).toBe('a b c a')
   })
 
-  it('chooses at random unless told otherwise', async () => {
+  it('chooses routees at random by default', async () => {
     await using kit = ActorTestKit.create()
     const { heard } = await withWorkers(kit, 'a', 'b')
     const group = kit.spawn(Routers.group(jobs))
@@ -50,7 +50,7 @@ describe('a group router', () => {
     expect(names).toContain('a b')
   })
 
-  it('follows those who come and go', async () => {
+  it('adds routees that register, and removes routees that stop', async () => {
     await using kit = ActorTestKit.create()
     const { heard, workers } = await withWorkers(kit, 'a', 'b')
     const group = kit.spawn(Routers.group(jobs, roundRobin))
@@ -67,7 +67,7 @@ describe('a group router', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it('keeps what comes before the first listing, in order', async () => {
+  it('buffers messages until the first receptionist listing arrives, and keeps their order', async () => {
     await using kit = ActorTestKit.create()
     const { heard } = await withWorkers(kit, 'a')
     const group = kit.spawn(Routers.group(jobs))
@@ -78,7 +78,7 @@ describe('a group router', () => {
     expect(await heard.receiveMessages(100)).toEqual(expected)
   })
 
-  it('keeps 10,000 of them, and drops and counts the others', async () => {
+  it('buffers up to 10,000 messages before the first receptionist listing, and drops the rest as dead letters', async () => {
     await using kit = ActorTestKit.create()
     const { heard } = await withWorkers(kit, 'a')
     // What is in the mailbox before the router starts comes before any listing.
@@ -98,7 +98,7 @@ describe('a group router', () => {
     expect(kit.system.deadLetters.counts.get('StashFull')).toBe(3)
   })
 
-  it('ends an ask at once when those who wait for that are too many', async () => {
+  it('fails an ask at once when its buffer is full before the first receptionist listing', async () => {
     await using kit = ActorTestKit.create()
     let asked: Promise<unknown> | undefined
     kit.spawn(
@@ -118,7 +118,7 @@ describe('a group router', () => {
     expect(kit.clock.timers.size).toBe(0)
   })
 
-  it('makes dead letters of messages while nobody is registered', async () => {
+  it('turns messages into dead letters while no routee is registered', async () => {
     await using kit = ActorTestKit.create()
     const { heard, workers } = await withWorkers(kit, 'a')
     const group = kit.spawn(Routers.group(jobs), 'group')
@@ -134,7 +134,7 @@ describe('a group router', () => {
     ).toEqual([[work('lost'), 'NoRoutees', '/user/group']])
   })
 
-  it('ends an ask at once while nobody is registered, and says so', async () => {
+  it('fails an ask at once with NO_ROUTEES while no routee is registered', async () => {
     await using kit = ActorTestKit.create()
     type Ping = { readonly type: 'Ping'; readonly replyTo: ActorRef<string> }
     const group = kit.spawn(Routers.group(ServiceKey.create<Ping>('pings')), 'group')
@@ -148,7 +148,7 @@ describe('a group router', () => {
     expect(kit.clock.timers.size).toBe(0)
   })
 
-  it('gives messages that its predicate picks to all', async () => {
+  it('sends a message to all routees if it matches the broadcast predicate', async () => {
     await using kit = ActorTestKit.create()
     const { heard } = await withWorkers(kit, 'a', 'b')
     const broadcast = (message: Job): boolean => message.type === 'Work' && message.key === '!'
@@ -159,7 +159,7 @@ describe('a group router', () => {
     expect(await received(heard, 4)).toBe('a1 a! b! b2')
   })
 
-  it('tells its strategy of a change once, when a message needs to know', async () => {
+  it('updates its routing strategy lazily, once for several routee changes between two messages', async () => {
     await using kit = ActorTestKit.create()
     const { heard, workers } = await withWorkers(kit, 'a', 'b', 'c')
     const updates: string[] = []
@@ -179,7 +179,7 @@ describe('a group router', () => {
     expect(updates).toEqual(['abc', 'a'])
   })
 
-  it('does not listen twice after restarts', async () => {
+  it('has only one receptionist subscription after several restarts', async () => {
     const platform = manualPlatform()
     let listings = 0
     const told = (message: unknown): void => {
@@ -240,7 +240,7 @@ describe('a group router with routees on other nodes', () => {
       equals: (other: unknown) => (other as { identity?: string }).identity === address,
     }) as unknown as ActorRef<Job>
 
-  it('uses reachable ones only, as long as there are any', async () => {
+  it('routes only to reachable routees as long as there are any', async () => {
     await using kit = ActorTestKit.create()
     const { elsewhere } = await clustered(kit)
     const heard = kit.createProbe<string>()
@@ -262,7 +262,7 @@ describe('a group router with routees on other nodes', () => {
     expect(await received(heard, 3)).toBe('c:1 a:1 c:1')
   })
 
-  it('uses unreachable ones when there is no other', async () => {
+  it('routes to unreachable routees when no routee is reachable', async () => {
     await using kit = ActorTestKit.create()
     const { elsewhere } = await clustered(kit)
     const heard = kit.createProbe<string>()
@@ -275,7 +275,7 @@ describe('a group router with routees on other nodes', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it('prefers those of its own node if told so, as long as there are any', async () => {
+  it('with preferLocalRoutees, routes to local routees, and to remote routees only when no local routee is left', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, elsewhere } = await clustered(kit)
     const heard = kit.createProbe<string>()
@@ -294,7 +294,7 @@ describe('a group router with routees on other nodes', () => {
     expect(await heard.expectMessage()).toBe('a:1')
   })
 
-  it('orders them by path and address, its own node among the others', async () => {
+  it('orders local and remote routees together by path and address', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, elsewhere } = await clustered(kit)
     const heard = kit.createProbe<string>()

@@ -39,8 +39,8 @@ const noting = (notes: string[]): Behavior<string> =>
     },
   )
 
-describe('a guardian', () => {
-  it('gets what was told before it has started, in order', async () => {
+describe('the guardian actor', () => {
+  it('receives messages that were sent before it started, in order', async () => {
     const notes: string[] = []
     await using f = systemOf(
       Behaviors.setup<string>(() => {
@@ -56,7 +56,7 @@ describe('a guardian', () => {
     expect(notes).toEqual(['start', 'early 0', 'early 1', 'early 2'])
   })
 
-  it('that cannot start takes the system down, and what waited becomes dead letters', async () => {
+  it('terminates the system if it fails to start, and its queued messages become dead letters', async () => {
     await using f = systemOf(
       Behaviors.setup<string>(() => {
         throw new Error('cannot start')
@@ -72,7 +72,7 @@ describe('a guardian', () => {
     expect(f.logs.withPhrase('actor failed')).toHaveLength(1)
   })
 
-  it('that begins as stopped is a system that ends at once', async () => {
+  it('terminates the system if its initial behavior is Behaviors.stopped', async () => {
     await using f = systemOf(Behaviors.stopped)
 
     await f.clock.advance('1m')
@@ -81,7 +81,7 @@ describe('a guardian', () => {
     expect(f.system.coordinatedShutdown.reason).toBe('guardian stopped')
   })
 
-  it('may be supervised: a failure is then no end of the system', async () => {
+  it('can be supervised, so that a failure restarts it instead of terminating the system', async () => {
     const notes: string[] = []
     await using f = systemOf(
       Behaviors.supervise(noting(notes)).onFailure(SupervisorStrategy.restart()),
@@ -95,7 +95,7 @@ describe('a guardian', () => {
     expect(f.system.coordinatedShutdown.reason).toBeUndefined()
   })
 
-  it('stops after its children, and the actors of packages after it', async () => {
+  it('stops after its children and before the system actors', async () => {
     const notes: string[] = []
     const child = (name: string): Behavior<never> =>
       Behaviors.receiveSignal((signal) => {
@@ -117,7 +117,7 @@ describe('a guardian', () => {
     expect(notes).toEqual(['stop', 'child PostStop', 'PostStop', 'package PostStop'])
   })
 
-  it('is not outlived by what it was told: afterwards tells are dead letters, and asks refused', async () => {
+  it('accepts no messages after the system has terminated: tells become dead letters and asks fail', async () => {
     await using f = systemOf<ActorRef<string> | string>(Behaviors.ignore)
     const end = f.system.terminate()
     await f.clock.advance('1m')
@@ -132,7 +132,7 @@ describe('a guardian', () => {
     expect([...f.system.deadLetters.counts]).toEqual([['ActorStopped', 1]])
   })
 
-  it('of one system knows nothing of another one’s in the same process', async () => {
+  it('is independent of the guardian of another system in the same process', async () => {
     const notes: string[][] = [[], []]
     await using first = systemOf(noting(notes[0] as string[]))
     await using second = systemOf(noting(notes[1] as string[]))
@@ -148,8 +148,8 @@ describe('a guardian', () => {
   })
 })
 
-describe('a system that terminates', () => {
-  it('does so once: who asks again waits for the same end, and the first reason stands', async () => {
+describe('ActorSystem.terminate', () => {
+  it('resolves for both callers when it is called twice, and keeps the first reason', async () => {
     await using f = systemOf(Behaviors.empty)
 
     const ends = [f.system.terminate('first'), f.system.terminate('second')]
@@ -159,7 +159,7 @@ describe('a system that terminates', () => {
     expect(f.system.coordinatedShutdown.reason).toBe('first')
   })
 
-  it('stops thousands of actors, wherever they are, each once', async () => {
+  it('stops every actor of a tree of 1,111 actors once', async () => {
     let stopped = 0
     const family = (depth: number): Behavior<never> =>
       Behaviors.setup((context) => {
@@ -181,7 +181,7 @@ describe('a system that terminates', () => {
     expect(f.system.metrics.actorsStopped).toBeGreaterThanOrEqual(1_112)
   })
 
-  it('takes down actors whose promises are open and whose pauses are long', async () => {
+  it('does not wait for pending async handlers or for restart backoff delays', async () => {
     await using f = systemOf(
       Behaviors.setup<never>((context) => {
         const waiting = context.spawn(Behaviors.receive<string>(() => new Promise<never>(() => {})))
@@ -208,7 +208,7 @@ describe('a system that terminates', () => {
     expect(f.clock.monotonicMs()).toBe(0)
   })
 
-  it('leaves no timer behind', async () => {
+  it('leaves no timer running', async () => {
     await using f = systemOf(
       Behaviors.setup<string>((context) => {
         context.timers.startTimerWithFixedDelay('a', 'tick', 1_000)
@@ -232,8 +232,8 @@ describe('a system that terminates', () => {
   })
 })
 
-describe('the ref that ignores', () => {
-  it('drops what it is told, without a dead letter', async () => {
+describe('system.ignoreRef', () => {
+  it('discards messages without creating dead letters', async () => {
     await using f = systemOf(Behaviors.empty)
     const ref: ActorRef<string> = f.system.ignoreRef
 
@@ -245,7 +245,7 @@ describe('the ref that ignores', () => {
     expect(ref.equals(f.system)).toBe(false)
   })
 
-  it('answers nothing, and never ends', async () => {
+  it('never replies to an ask, and never signals Terminated to a watcher', async () => {
     const signals: string[] = []
     await using f = systemOf<never>(
       Behaviors.setup((context) => {

@@ -46,7 +46,7 @@ const watching = (notes: string[], name: string): Interceptor<string> => ({
   },
 })
 
-describe('an interceptor and supervision', () => {
+describe('an interceptor with supervision', () => {
   const failing = (notes: string[], name: string): Interceptor<string> => ({
     aroundReceive: (message, _, receive) => {
       notes.push(`${name} ${message}`)
@@ -55,7 +55,7 @@ describe('an interceptor and supervision', () => {
     },
   })
 
-  it('of a behavior that fails sees its messages after the restart as before, and once', async () => {
+  it('sees each message once before and after a restart, whether it is inside or outside the supervisor', async () => {
     await using kit = ActorTestKit.create()
     for (const [name, wrap] of [
       [
@@ -97,7 +97,7 @@ describe('an interceptor and supervision', () => {
     }
   })
 
-  it('stands around each start after a restart, wherever the strategy is', async () => {
+  it('runs aroundStart again on a restart, whether it is inside or outside the supervisor', async () => {
     await using kit = ActorTestKit.create()
     const starts: string[] = []
     const interceptor = (name: string): Interceptor<string> => ({
@@ -127,7 +127,7 @@ describe('an interceptor and supervision', () => {
     expect(starts).toEqual(['outside', 'inside', 'start', 'outside', 'inside', 'start'])
   })
 
-  it('stands around it once, also when the behavior wraps itself in both again and again', async () => {
+  it('is applied only once, even if the behavior wraps itself in the interceptor and supervisor on every message', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const interceptor: Interceptor<string> = {
@@ -162,7 +162,7 @@ describe('an interceptor and supervision', () => {
     expect(notes).toEqual(['fail', 'start', 'd', 'start'])
   })
 
-  it('that throws fails the actor; the strategy around it decides', async () => {
+  it('fails the actor if it throws, and the enclosing supervisor strategy applies', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(
@@ -180,7 +180,7 @@ describe('an interceptor and supervision', () => {
     expect(kit.system.metrics.failures).toBe(1)
   })
 
-  it('knows the context: it may spawn, log and watch as the behavior may', async () => {
+  it('receives the actor context, and can spawn children with it', async () => {
     await using kit = ActorTestKit.create()
     const children: string[] = []
     const ref = kit.spawn(

@@ -41,7 +41,7 @@ const watching = (notes: string[], name: string): Interceptor<string> => ({
 })
 
 describe('an interceptor', () => {
-  it('stands around start, messages and signals', async () => {
+  it('wraps the start of the behavior, each message and each signal', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(
@@ -70,7 +70,7 @@ describe('an interceptor', () => {
     ])
   })
 
-  it('stands around all behaviors that follow', async () => {
+  it('stays in place when the behavior changes', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(Behaviors.intercept(noting(notes), watching(notes, 'i')))
@@ -82,7 +82,7 @@ describe('an interceptor', () => {
     expect(notes.slice(-3)).toEqual(['i before hello', 'changed: hello', 'i after hello'])
   })
 
-  it('stands outside of those that were put around the behavior before', async () => {
+  it('runs outside the interceptors that were applied to the behavior earlier', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(
@@ -106,7 +106,7 @@ describe('an interceptor', () => {
     ])
   })
 
-  it('may swallow messages and signals, and change them', async () => {
+  it('can suppress messages and signals, and can modify messages', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(
@@ -126,7 +126,7 @@ describe('an interceptor', () => {
     expect(kit.unhandled).toEqual([])
   })
 
-  it('may end the actor, or put another behavior in place', async () => {
+  it('can stop the actor or replace the behavior', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(
@@ -145,7 +145,7 @@ describe('an interceptor', () => {
     expect(kit.deadLetters.map(({ message }) => message)).toEqual(['late'])
   })
 
-  it('may hand the context to the behavior’s start, and end the actor instead of starting it', async () => {
+  it('receives the context in aroundStart, and can stop the actor without starting the behavior', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
     const paths: string[] = []
@@ -172,7 +172,7 @@ describe('an interceptor', () => {
     expect(starts).toBe(0)
   })
 
-  it('sees what a timer, an adapter, a promise or a watch brings, as the message that it became', async () => {
+  it('sees the user-level messages that result from timers, adapters, pipeToSelf and watchWith', async () => {
     await using kit = ActorTestKit.create()
     const seen: string[] = []
     const target = kit.spawn<never>(Behaviors.empty)
@@ -207,7 +207,7 @@ describe('an interceptor', () => {
     expect(seen).toEqual(['piped', 'adapted 1', 'timer', 'gone'])
   })
 
-  it('hands through what the behavior does not know, and what it only gets to know later', async () => {
+  it('passes on Behaviors.unhandled from both synchronous and async handlers', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(
       Behaviors.intercept(
@@ -225,7 +225,7 @@ describe('an interceptor', () => {
     expect(kit.unhandled.map(({ message }) => message)).toEqual(['now', 'late'])
   })
 
-  it('may be async: the actor takes no message until it has passed one on', async () => {
+  it('can be async, and the actor handles no other message until it completes', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     let open: () => void = () => {}
@@ -249,7 +249,7 @@ describe('an interceptor', () => {
     expect(notes).toEqual(['behavior: slow', 'behavior: next'])
   })
 
-  it('does not make an unhandled end of a watched actor a handled one', async () => {
+  it('does not prevent a DEATH_PACT failure when the behavior does not handle Terminated', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
     const seen: string[] = []
@@ -280,8 +280,8 @@ describe('an interceptor', () => {
   })
 })
 
-describe('an interceptor that a behavior puts around itself again', () => {
-  it('does not nest when it is the same object', async () => {
+describe('an interceptor that is applied again by a running behavior', () => {
+  it('is not nested if it is the same object', async () => {
     await using kit = ActorTestKit.create()
     let passes = 0
     const counting: Interceptor<string> = {
@@ -303,7 +303,7 @@ describe('an interceptor that a behavior puts around itself again', () => {
     expect(passes).toBe(1_000)
   })
 
-  it('does not nest when it says that it is the same, and the newer one stands', async () => {
+  it('replaces the existing interceptor if isSame returns true', async () => {
     await using kit = ActorTestKit.create()
     const passes: number[] = []
     const numbered = (number: number): Interceptor<string> & { readonly kind: string } => ({
@@ -327,7 +327,7 @@ describe('an interceptor that a behavior puts around itself again', () => {
     expect(passes).toEqual([0, 1, 2, 3, 4])
   })
 
-  it('nests when it is another one', async () => {
+  it('is nested if it is a different interceptor', async () => {
     await using kit = ActorTestKit.create()
     let passes = 0
     const fresh = (): Interceptor<string> => ({

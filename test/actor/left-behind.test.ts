@@ -3,8 +3,8 @@ import { ActorCell } from '@troupe/actor/spi'
 import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
 
-describe('what an actor leaves behind', () => {
-  it('is no adapter per restart: only those that somebody watches or another node may know', async () => {
+describe('cleanup of actor resources', () => {
+  it('an actor that restarts 1,000 times retains only the one message adapter that is being watched', async () => {
     await using kit = ActorTestKit.create()
     const handed: ActorRef<string>[] = []
     const actor = kit.spawn<string>(
@@ -30,7 +30,7 @@ describe('what an actor leaves behind', () => {
     await probe.expectTerminated(handed[0] as ActorRef<string>)
   })
 
-  it('is no log field of a handler whose time was up', async () => {
+  it('per-message log fields are cleared even after an async handler has timed out', async () => {
     await using kit = ActorTestKit.create()
     const finish: (() => void)[] = []
     const actor = kit.spawn<{ readonly request: string; readonly hangs: boolean }>(
@@ -66,7 +66,7 @@ describe('what an actor leaves behind', () => {
     expect((actor as unknown as ActorCell).extras?.logFields).toBeUndefined()
   })
 
-  it('is no message that waits for its time after the system has terminated', async () => {
+  it('a message pending in scheduleOnce becomes a dead letter, and its timer is cancelled, when the system terminates', async () => {
     const kit = ActorTestKit.create()
     kit.spawn(
       Behaviors.setup<string>((context) => {

@@ -15,8 +15,8 @@ const willing = (note: (what: string) => void = () => {}): Behavior<Do> =>
     },
   )
 
-describe('children', () => {
-  it('live under the path of their parent, each incarnation with a ref of its own', async () => {
+describe('child actors', () => {
+  it('have paths under their parent, and are returned by context.children and context.child', async () => {
     await using kit = ActorTestKit.create()
     const children: ActorRef<never>[] = []
     const parent = kit.spawn(willing(), 'parent')
@@ -35,7 +35,7 @@ describe('children', () => {
     expect(children[0]?.equals(children[1] as ActorRef<never>)).toBe(false)
   })
 
-  it('have names of their own, also while one is still stopping', async () => {
+  it('need a valid, unique name, which is free again only after the child has stopped', async () => {
     await using kit = ActorTestKit.create()
     const codes: unknown[] = []
     const parent = kit.spawn(willing(), 'parent')
@@ -66,7 +66,7 @@ describe('children', () => {
     expect(codes.at(-1)).toBe('/user/parent/a')
   })
 
-  it('keep their names while they wait for children of their own to stop', async () => {
+  it('keep their name reserved while they wait for their own children to stop', async () => {
     // One message per turn: the parent speaks while the child is in the middle of its end.
     await using kit = ActorTestKit.create({ settings: { throughput: 1 } })
     const seen: string[] = []
@@ -102,7 +102,7 @@ describe('children', () => {
     expect(seen).not.toContain('two of one name')
   })
 
-  it('are the only ones an actor can stop, and stopping one again does nothing', async () => {
+  it('are the only actors that context.stop accepts, and stopping a child twice has no effect', async () => {
     await using kit = ActorTestKit.create()
     const stranger = kit.spawn<never>(Behaviors.empty, 'stranger')
     const failures: string[] = []
@@ -126,7 +126,7 @@ describe('children', () => {
     expect(failures).toEqual(['NOT_A_CHILD', 'NOT_A_CHILD'])
   })
 
-  it('that cannot start leave their name free', async () => {
+  it('release their name if they fail to start', async () => {
     await using kit = ActorTestKit.create()
     const parent = kit.spawn(willing(), 'parent')
     parent.tell(({ context }) => {
@@ -150,7 +150,7 @@ describe('children', () => {
     expect(kit.system.metrics.failures).toBe(1)
   })
 
-  it('refuse options that cannot work', async () => {
+  it('cannot be spawned with invalid or misspelled options', async () => {
     await using kit = ActorTestKit.create()
     const codes: string[] = []
     kit.spawn(willing()).tell(({ context }) => {
@@ -171,7 +171,7 @@ describe('children', () => {
 })
 
 describe('an actor that stops', () => {
-  it('stops its children first, then hears PostStop', async () => {
+  it('stops its children before it receives PostStop', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const note = (what: string): void => void notes.push(what)
@@ -191,7 +191,7 @@ describe('an actor that stops', () => {
     expect(notes).toEqual(['/user/top/a/b PostStop', '/user/top/a PostStop', '/user/top PostStop'])
   })
 
-  it('never heard of a start hears nothing of an end', async () => {
+  it('counts as a failure if its setup throws, but not if its initial behavior is Behaviors.stopped', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
 
@@ -207,7 +207,7 @@ describe('an actor that stops', () => {
     expect(kit.system.metrics.failures).toBe(1)
   })
 
-  it('turns what waits in its mailbox and its stash into dead letters, each once', async () => {
+  it('turns each message in its mailbox and its stash into one dead letter', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(
       Behaviors.setup<string>((context) => {
@@ -234,7 +234,7 @@ describe('an actor that stops', () => {
     expect(kit.system.deadLetters.counts.get('ActorStopped')).toBe(4)
   })
 
-  it('reports a null that waits like every other message', async () => {
+  it('turns queued null messages into dead letters like any other message', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(Behaviors.receive<'stop' | null>(() => Behaviors.stopped))
     const idle = kit.spawn<null>(Behaviors.ignore)
@@ -249,7 +249,7 @@ describe('an actor that stops', () => {
     expect(kit.deadLetters.map(({ message }) => message)).toEqual([null, null, null])
   })
 
-  it('is told to stop before its backlog, not after it', async () => {
+  it('handles context.stop ahead of its queued messages, which become dead letters', async () => {
     await using kit = ActorTestKit.create()
     const heard: number[] = []
     const parent = kit.spawn(willing(), 'parent')
@@ -271,7 +271,7 @@ describe('an actor that stops', () => {
     expect(kit.deadLetters).toHaveLength(1_000)
   })
 
-  it('cannot start children any more, and leaves no timer behind', async () => {
+  it('cannot spawn children or leave a timer running from its PostStop handler', async () => {
     await using kit = ActorTestKit.create()
     const codes: string[] = []
     const ref = kit.spawn(
@@ -296,7 +296,7 @@ describe('an actor that stops', () => {
     expect(kit.clock.timers.size).toBe(0)
   })
 
-  it('stops all the same when its PostStop throws, and the failure is logged', async () => {
+  it('still terminates if its PostStop handler throws, and the error is logged', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
     const ref = kit.spawn(
@@ -314,7 +314,7 @@ describe('an actor that stops', () => {
     expect(kit.logs.withPhrase('signal handler failed')).toHaveLength(1)
   })
 
-  it('is not reached by refs of its successor’s name, nor the successor by old refs', async () => {
+  it('has a ref that does not reach a later actor with the same name', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     const refs: ActorRef<string>[] = []

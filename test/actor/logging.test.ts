@@ -2,8 +2,8 @@ import { ActorSystem, Behaviors, SupervisorStrategy } from '@troupe/actor'
 import { ActorTestKit, manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
 
-describe('the log of an actor', () => {
-  it('carries its path, and what was logged', async () => {
+describe('context.log', () => {
+  it("adds the actor's path to the fields of each line", async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(
       Behaviors.receive<string>((message, context) => {
@@ -23,7 +23,7 @@ describe('the log of an actor', () => {
     ])
   })
 
-  it('is there from its start to its last signal, over restarts, in async handlers and in callbacks', async () => {
+  it('works in setup, async handlers, callbacks and signal handlers, and across restarts', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(
       Behaviors.supervise(
@@ -65,7 +65,7 @@ describe('the log of an actor', () => {
     expect(new Set(own.map(({ fields }) => fields['actor']))).toEqual(new Set(['/user/talker']))
   })
 
-  it('says of a failure what failed, with which message, and what was decided', async () => {
+  it('logs a failure with the error, the message type and the decision, but not the message content', async () => {
     await using kit = ActorTestKit.create()
     const error = new Error('as planned', { cause: new Error('underneath') })
     const ref = kit.spawn(
@@ -84,7 +84,7 @@ describe('the log of an actor', () => {
     expect(JSON.stringify(kit.logs.records)).not.toContain('4111')
   })
 
-  it('makes its child logger once, and none for actors that never log', async () => {
+  it('creates one child logger for an actor that logs, and none for an actor that never logs', async () => {
     let children = 0
     const silent = { trace() {}, debug() {}, info() {}, warn() {}, error() {} }
     const platform = manualPlatform()

@@ -29,7 +29,7 @@ describe('a mailbox', () => {
     expect(heard.every((each, i) => each === i)).toBe(true)
   })
 
-  it('carries every value but undefined, which becomes a dead letter', async () => {
+  it('delivers falsy values such as null and 0, but turns undefined into a dead letter', async () => {
     await using kit = ActorTestKit.create()
     const heard: unknown[] = []
     const ref = kit.spawn(noting(heard))
@@ -44,7 +44,7 @@ describe('a mailbox', () => {
     ])
   })
 
-  it('with a capacity drops the new message when it is full, and says so', async () => {
+  it('with a capacity turns new messages into dead letters when it is full', async () => {
     await using kit = ActorTestKit.create()
     const heard: unknown[] = []
     const ref = kit.spawn(noting(heard), 'small', { mailboxCapacity: 3 })
@@ -59,7 +59,7 @@ describe('a mailbox', () => {
     ])
   })
 
-  it('with a capacity still takes timers and ends of others when it is full', async () => {
+  it('with a capacity still accepts timer messages and Terminated signals when it is full', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     let go: () => void = () => {}
@@ -98,7 +98,7 @@ describe('a mailbox', () => {
     expect(kit.deadLetters.map(({ message }) => message)).toEqual(['dropped'])
   })
 
-  it('with a capacity takes back all that was stashed', async () => {
+  it('with a capacity accepts all unstashed messages, even beyond that capacity', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     const ref = kit.spawn(
@@ -125,7 +125,7 @@ describe('a mailbox', () => {
     expect(heard).toEqual(['a', 'b', 'c'])
   })
 
-  it('puts what was stashed in front of what came in the same turn', async () => {
+  it('delivers unstashed messages before a message that the actor sent to itself in the same turn', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     const ref = kit.spawn(
@@ -153,7 +153,7 @@ describe('a mailbox', () => {
     expect(heard).toEqual(['a', 'b', 'c'])
   })
 
-  it('lets go of messages that were handled', async () => {
+  it('releases handled messages for garbage collection', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn<object>(Behaviors.ignore)
     const messages: WeakRef<object>[] = []
@@ -173,7 +173,7 @@ describe('a mailbox', () => {
     expect(messages.filter((each) => each.deref() !== undefined)).toEqual([])
   })
 
-  it('lets messages of the runtime overtake those of users, also in the middle of a turn', async () => {
+  it('lets system messages overtake user messages, even in the middle of a turn', async () => {
     await using kit = ActorTestKit.create()
     const heard: number[] = []
     const ref = kit.spawn(
@@ -191,7 +191,7 @@ describe('a mailbox', () => {
     expect(kit.deadLetters.map(({ message }) => message)).toEqual([3, 4, 5, 6, 7, 8, 9])
   })
 
-  it('keeps its order through bursts and pauses of every size', async () => {
+  it('keeps messages in order across bursts of random size', async () => {
     await using kit = ActorTestKit.create()
     const random = kit.system.platform.random.fork('bursts')
     const heard: unknown[] = []
@@ -209,21 +209,24 @@ describe('a mailbox', () => {
     expect(heard.every((each, i) => each === i)).toBe(true)
   })
 
-  it.each([1, 2, 7, 8, 9])('with room for %i takes as many and not one more', async (capacity) => {
-    await using kit = ActorTestKit.create()
-    const heard: unknown[] = []
-    const ref = kit.spawn(noting(heard), undefined, { mailboxCapacity: capacity })
+  it.each([1, 2, 7, 8, 9])(
+    'with a capacity of %i accepts exactly that many queued messages',
+    async (capacity) => {
+      await using kit = ActorTestKit.create()
+      const heard: unknown[] = []
+      const ref = kit.spawn(noting(heard), undefined, { mailboxCapacity: capacity })
 
-    for (let round = 0; round < 3; round++) {
-      for (let i = 0; i < capacity + 3; i++) ref.tell(i)
-      await kit.settle()
-    }
+      for (let round = 0; round < 3; round++) {
+        for (let i = 0; i < capacity + 3; i++) ref.tell(i)
+        await kit.settle()
+      }
 
-    expect(heard).toHaveLength(3 * capacity)
-    expect(kit.system.deadLetters.counts.get('MailboxFull')).toBe(9)
-  })
+      expect(heard).toHaveLength(3 * capacity)
+      expect(kit.system.deadLetters.counts.get('MailboxFull')).toBe(9)
+    },
+  )
 
-  it('takes what an actor tells itself, without end and without recursion', async () => {
+  it('delivers a chain of 50,000 messages that an actor sends to itself, without recursion', async () => {
     await using kit = ActorTestKit.create()
     let depth = 0
     let deepest = 0
@@ -245,7 +248,7 @@ describe('a mailbox', () => {
     expect(deepest).toBe(1)
   })
 
-  it('remembers for its system how many messages ever waited at once', async () => {
+  it("records its largest size in the system's mailboxHighWater metric", async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(noting([]))
 
@@ -258,7 +261,7 @@ describe('a mailbox', () => {
     expect(kit.system.metrics.mailboxHighWater).toBeLessThanOrEqual(500)
   })
 
-  it('of one actor does not keep another from its turn', async () => {
+  it('with a long backlog delays another actor by only one turn of `throughput` messages', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     const named = (name: string): Behavior<unknown> =>
@@ -278,8 +281,8 @@ describe('a mailbox', () => {
   })
 })
 
-describe('actors that never rest', () => {
-  it('leave sockets and timers of the host their chance', async () => {
+describe('two actors that exchange messages continuously', () => {
+  it('do not block the Node.js event loop', async () => {
     await using kit = ActorTestKit.create({ platform: nodePlatform() })
     let hops = 0
     let isOver = false
@@ -304,7 +307,7 @@ describe('actors that never rest', () => {
     expect(hops).toBeGreaterThan(1_000)
   })
 
-  it('do so also when every message is a promise of its own', async () => {
+  it('do not block the Node.js event loop if their handlers are async', async () => {
     await using kit = ActorTestKit.create({ platform: nodePlatform() })
     let hops = 0
     let isOver = false

@@ -49,8 +49,8 @@ function numbering() {
   return { observer, handled, count: () => told }
 }
 
-describe('an observer', () => {
-  it('sees each message when it is told, and what it returned then when the message is handled', async () => {
+describe('an Observer', () => {
+  it('is called when a message is sent, and the value it returns is passed to its handling hook', async () => {
     const seen: unknown[] = []
     await using f = fixture({
       told(message, recipient) {
@@ -80,7 +80,7 @@ describe('an observer', () => {
     ])
   })
 
-  it('needs no more than the hooks it has', async () => {
+  it('can implement only the told hook', async () => {
     const told: unknown[] = []
     await using f = fixture({ told: (message) => void told.push(message) })
     const heard: string[] = []
@@ -98,7 +98,7 @@ describe('an observer', () => {
     expect(heard).toEqual(['a'])
   })
 
-  it('stands around timers and messages from adapters, promises and stashes, too', async () => {
+  it('also wraps the handling of messages from timers, adapters, pipeToSelf and the stash', async () => {
     const { observer, handled } = numbering()
     await using f = fixture(observer)
     const ref = f.spawn(
@@ -142,7 +142,7 @@ describe('an observer', () => {
     ])
   })
 
-  it('stands around the message of a watch that ends, as around every other', async () => {
+  it('also wraps the handling of a watchWith message', async () => {
     const { observer, handled } = numbering()
     await using f = fixture(observer)
     const watched = f.spawn(Behaviors.receive<'end'>(() => Behaviors.stopped))
@@ -159,7 +159,7 @@ describe('an observer', () => {
     expect(handled).toEqual(['# end', '- gone'])
   })
 
-  it('leaves the stash as it is: to look at, to map, to lose', async () => {
+  it('does not change how stashed messages are inspected, mapped or turned into dead letters', async () => {
     const { observer, handled } = numbering()
     await using f = fixture(observer)
     const seen: unknown[] = []
@@ -192,7 +192,7 @@ describe('an observer', () => {
     expect([...f.system.deadLetters.counts]).toEqual([['ActorStopped', 1]])
   })
 
-  it('counts nothing twice: neither messages nor dead letters', async () => {
+  it('does not cause messages or dead letters to be counted twice', async () => {
     const { observer, count } = numbering()
     await using f = fixture(observer)
     const processed = f.system.metrics.messagesProcessed
@@ -211,7 +211,7 @@ describe('an observer', () => {
     expect(f.system.deadLetters.total).toBe(3)
   })
 
-  it('sees what async handlers return, and what handlers throw', async () => {
+  it('sees the promise that an async handler returns, and the error that a handler throws', async () => {
     const seen: unknown[] = []
     await using f = fixture({
       handling(message, _recipient, _carried, handle) {
@@ -242,7 +242,7 @@ describe('an observer', () => {
     ])
   })
 
-  it('hears of actors that start, fail and stop', async () => {
+  it('is notified when actors start, fail and stop', async () => {
     const seen: string[] = []
     const note = (what: string, ref: ActorRef<never>): void => {
       if (ref.path.startsWith('/system/t')) seen.push(`${what} ${ref.path}`)
@@ -271,7 +271,7 @@ describe('an observer', () => {
     ])
   })
 
-  it('does not make tell throw when it throws itself; the message is handled', async () => {
+  it('is logged if its told hook throws, and the message is still sent and handled', async () => {
     await using f = fixture({
       told: () => {
         throw new Error('bad observer')
@@ -296,7 +296,7 @@ describe('an observer', () => {
     })
   })
 
-  it('that swallows a message fails the actor, so that nothing is lost without a word', async () => {
+  it('fails the actor with INVALID_BEHAVIOR if its handling hook does not call the handler', async () => {
     await using f = fixture({ handling: () => undefined })
     const ref = f.spawn(Behaviors.receive<string>(() => Behaviors.same))
 

@@ -4,7 +4,7 @@ import { openTelemetryObserver } from '@troupe/actor/opentelemetry'
 import { expect, it, onTestFinished } from 'vitest'
 import { realSystem } from './real-system.ts'
 
-it('carries a context to other nodes through the global propagator, also when forwarded', () => {
+it('openTelemetryObserver converts a context to and from headers with the global propagator, even for a forwarded message', () => {
   const key = createContextKey('request')
   context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
   propagation.setGlobalPropagator({

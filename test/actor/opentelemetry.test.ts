@@ -73,8 +73,8 @@ const clerk = (): Behavior<Order> =>
     }
   })
 
-describe('the context of a message', () => {
-  it('is that of its sender, and none when the sender had none, whoever woke up the dispatcher', async () => {
+describe('the OpenTelemetry context of a message', () => {
+  it("is the sender's context, or empty if the sender had none, regardless of which sender woke the dispatcher", async () => {
     // On the real platform the turn runs in the context of whoever was first.
     const seen: unknown[] = []
     const system = ActorSystem.create(
@@ -100,7 +100,7 @@ describe('the context of a message', () => {
     await system.terminate()
   })
 
-  it('goes on with what the actor tells others, asks, pipes and stashes', async () => {
+  it('propagates through tell, context.ask, pipeToSelf and the stash', async () => {
     await using f = fixture()
     const seen: unknown[] = []
     const server = f.spawn(
@@ -151,7 +151,7 @@ describe('the context of a message', () => {
     ])
   })
 
-  it('outlasts every await of an async handler, while other actors have theirs', async () => {
+  it('is preserved across each await of an async handler while other actors run concurrently', async () => {
     await using f = fixture()
     const seen: unknown[] = []
     const slow = (): Behavior<string> =>
@@ -172,7 +172,7 @@ describe('the context of a message', () => {
     expect(seen).toEqual(Array.from({ length: 18 }, () => true))
   })
 
-  it('is none for what a timer sends', async () => {
+  it('is empty for a timer message', async () => {
     await using f = fixture()
     const seen: unknown[] = []
     const ref = f.spawn(
@@ -195,8 +195,8 @@ describe('the context of a message', () => {
   })
 })
 
-describe('the span of a message', () => {
-  it('is there only if it was asked for', async () => {
+describe('the OpenTelemetry span of a message', () => {
+  it('is not created unless the spans option is set', async () => {
     await using f = fixture()
 
     f.tracer.startActiveSpan('request', (span) => {
@@ -208,7 +208,7 @@ describe('the span of a message', () => {
     expect(f.spans().map(({ name }) => name)).toEqual(['request'])
   })
 
-  it('has the type of the message and the path of the actor, and the sender span as parent', async () => {
+  it("has the message type and the actor path, and is a child of the sender's span", async () => {
     await using f = fixture({ spans: 'Traced' })
     const second = f.spawn(clerk())
     const first = f.spawn(clerk())
@@ -235,7 +235,7 @@ describe('the span of a message', () => {
     expect(new Set(f.spans().map((span) => span.spanContext().traceId)).size).toBe(1)
   })
 
-  it('begins a trace outside of one only if all are wanted', async () => {
+  it("starts a new trace for an untraced message with spans: 'All', but not with spans: 'Traced'", async () => {
     await using traced = fixture({ spans: 'Traced' })
     await using all = fixture({ spans: 'All' })
 
@@ -249,7 +249,7 @@ describe('the span of a message', () => {
     expect(all.spans()[0]?.parentSpanContext).toBeUndefined()
   })
 
-  it('records what the handler throws, at once or later, and leaves the failure to supervision', async () => {
+  it('records an error from a synchronous or async handler, and the actor still fails', async () => {
     await using f = fixture({ spans: 'All' })
 
     f.spawn(clerk()).tell({ type: 'Fail' })
@@ -272,7 +272,7 @@ describe('the span of a message', () => {
     expect(failures).toMatchObject([{ message: 'as planned' }, { message: 'as planned, later' }])
   })
 
-  it('lasts until an async handler is done', async () => {
+  it('ends only when an async handler has completed', async () => {
     await using f = fixture({ spans: 'All' })
     let finish: () => void = () => {}
     const ref = f.spawn(
@@ -292,7 +292,7 @@ describe('the span of a message', () => {
     expect(f.spans()).toMatchObject([{ name: 'Work', events: [{ name: 'finished' }] }])
   })
 
-  it('is left out where the filter says so; the trace goes on', async () => {
+  it('is omitted if the filter rejects the message, and the trace continues with the next actor', async () => {
     await using f = fixture({
       spans: 'Traced',
       filter: (_, recipient) => recipient.path !== '/system/t2',

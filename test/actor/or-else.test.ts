@@ -31,8 +31,8 @@ function fixture(wrap: (behavior: Behavior<string>) => Behavior<string> = (behav
   return { kit, notes, ref, tell, [Symbol.asyncDispose]: () => kit.shutdown() }
 }
 
-describe('a behavior or else another', () => {
-  it('hands the second what the first leaves unhandled', async () => {
+describe('Behaviors.orElse', () => {
+  it('passes a message to the second behavior if the first does not handle it', async () => {
     await using f = fixture()
 
     await f.tell('a same', 'b same')
@@ -40,7 +40,7 @@ describe('a behavior or else another', () => {
     expect(f.notes).toEqual(['a 1: a same', 'b 1: b same'])
   })
 
-  it('leaves unhandled what neither knows', async () => {
+  it('reports a message as unhandled if neither behavior handles it', async () => {
     await using f = fixture()
 
     await f.tell('c')
@@ -48,7 +48,7 @@ describe('a behavior or else another', () => {
     expect(f.kit.unhandled.map(({ message }) => message)).toEqual(['c'])
   })
 
-  it('lets each of the two change for itself', async () => {
+  it('lets each of the two behaviors change state independently', async () => {
     await using f = fixture()
 
     await f.tell('a', 'a', 'b', 'a', 'b')
@@ -56,7 +56,7 @@ describe('a behavior or else another', () => {
     expect(f.notes).toEqual(['a 1: a', 'a 2: a', 'b 1: b', 'a 3: a', 'b 2: b'])
   })
 
-  it('goes on without growing', async () => {
+  it('keeps working after 20,000 behavior changes', async () => {
     await using f = fixture()
 
     await f.tell(...Array.from({ length: 20_000 }, (_, i) => (i % 2 === 0 ? 'a' : 'b')))
@@ -64,17 +64,20 @@ describe('a behavior or else another', () => {
     expect(f.notes.slice(-2)).toEqual(['a 10000: a', 'b 10000: b'])
   })
 
-  it.each(['a stop', 'b stop'])('ends when either says so: %s', async (message) => {
-    await using f = fixture()
-    const probe = f.kit.createProbe<never>()
+  it.each(['a stop', 'b stop'])(
+    'stops the actor, and sends PostStop to both behaviors, when either behavior stops: %s',
+    async (message) => {
+      await using f = fixture()
+      const probe = f.kit.createProbe<never>()
 
-    await f.tell(message)
+      await f.tell(message)
 
-    await probe.expectTerminated(f.ref)
-    expect(f.notes).toEqual(['a PostStop', 'b PostStop'])
-  })
+      await probe.expectTerminated(f.ref)
+      expect(f.notes).toEqual(['a PostStop', 'b PostStop'])
+    },
+  )
 
-  it('fails as a whole, and starts anew as a whole', async () => {
+  it('resets both behaviors when the actor restarts after a failure in one of them', async () => {
     await using f = fixture((behavior) =>
       Behaviors.supervise(behavior).onFailure(SupervisorStrategy.restart()),
     )
@@ -84,7 +87,7 @@ describe('a behavior or else another', () => {
     expect(f.notes).toEqual(['a 1: a', 'b 1: b', 'a 1: a', 'b 1: b'])
   })
 
-  it('may be made of behaviors that are set up, each once', async () => {
+  it('runs the Behaviors.setup factory of each behavior once', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const setUp = (name: string): Behavior<string> =>
@@ -106,7 +109,7 @@ describe('a behavior or else another', () => {
     ])
   })
 
-  it('may be async, in either half', async () => {
+  it('supports async handlers in both behaviors', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const slow = (name: string, count: number): Behavior<string> =>
@@ -125,7 +128,7 @@ describe('a behavior or else another', () => {
     expect(kit.unhandled.map(({ message }) => message)).toEqual(['c'])
   })
 
-  it('hears the end of a watched actor in the second half when the first does not know it', async () => {
+  it('passes Terminated to the second behavior if the first does not handle it', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const target = kit.spawn<never>(Behaviors.empty)
@@ -150,7 +153,7 @@ describe('a behavior or else another', () => {
     expect(notes).toEqual(['Terminated', 'a 1: a'])
   })
 
-  it('may be three: or else is a behavior too', async () => {
+  it('can be nested to combine three behaviors', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(
@@ -169,22 +172,25 @@ describe('a behavior or else another', () => {
   it.each([
     ['same', Behaviors.same],
     ['unhandled', Behaviors.unhandled],
-  ])('needs two behaviors: %s is none', async (name, none) => {
-    await using kit = ActorTestKit.create()
-    const probe = kit.createProbe<never>()
+  ])(
+    'fails the actor with INVALID_BEHAVIOR if one argument is Behaviors.%s',
+    async (name, none) => {
+      await using kit = ActorTestKit.create()
+      const probe = kit.createProbe<never>()
 
-    const ref = kit.spawn(Behaviors.orElse<string>(knowing('a', []), none))
+      const ref = kit.spawn(Behaviors.orElse<string>(knowing('a', []), none))
 
-    await probe.expectTerminated(ref)
-    expect(kit.logs.withPhrase('actor failed')[0]?.fields['err']).toMatchObject({
-      code: 'INVALID_BEHAVIOR',
-      message: expect.stringContaining(`Behaviors.${name}`),
-    })
-  })
+      await probe.expectTerminated(ref)
+      expect(kit.logs.withPhrase('actor failed')[0]?.fields['err']).toMatchObject({
+        code: 'INVALID_BEHAVIOR',
+        message: expect.stringContaining(`Behaviors.${name}`),
+      })
+    },
+  )
 })
 
-describe('a message handed to another behavior by context.delegate', () => {
-  it('is handled by it, and what it returns counts for the actor', async () => {
+describe('context.delegate', () => {
+  it("lets another behavior handle the message, and the behavior that it returns becomes the actor's behavior", async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(
@@ -205,7 +211,7 @@ describe('a message handed to another behavior by context.delegate', () => {
     expect(kit.unhandled.map(({ message }) => message)).toEqual(['c', 'x'])
   })
 
-  it('makes the other behavior that of the actor when it says same', async () => {
+  it("makes the delegate the actor's behavior if the delegate returns Behaviors.same", async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(

@@ -7,7 +7,7 @@ it.each([
   ['DropNew', 'busy piped one failed'],
   ['DropOldest', 'busy piped adapted failed'],
 ] as const)(
-  'with %s, a full mailbox keeps own results, and limits adapters',
+  'a full mailbox with %s keeps the results of pipeToSelf and context.ask, but counts adapter messages against its capacity',
   async (overflow, expected) => {
     const kit = ActorTestKit.create()
     const silent = kit.createProbe<string>().ref

@@ -18,8 +18,8 @@ async function fixture() {
   return { kit, print, [Symbol.asyncDispose]: () => kit.shutdown() }
 }
 
-describe('the printed tree', () => {
-  it('shows who is whose child, the oldest first', async () => {
+describe('printTree', () => {
+  it('prints the actor hierarchy, with the oldest child first', async () => {
     await using f = await fixture()
     const ref = f.kit.spawn(parent(2, 2), 'top')
     await f.kit.settle()
@@ -35,7 +35,7 @@ describe('the printed tree', () => {
     ])
   })
 
-  it('shows what an actor waits for, how much waits for it, and what it has put aside', async () => {
+  it('shows the pending async handler, the mailbox size and the stash size of an actor', async () => {
     await using f = await fixture()
     const ref = f.kit.spawn(
       Behaviors.setup<{ readonly type: 'Aside' | 'Deposit' | 'Fail' }>((context) =>
@@ -58,7 +58,7 @@ describe('the printed tree', () => {
     expect(f.print(ref)).toEqual(['busy  awaiting the promise of Deposit, 3 waiting, 2 stashed'])
   })
 
-  it('shows who has work, who pauses before a restart, who is stopping and who has stopped', async () => {
+  it('shows whether each actor is busy, waiting to restart, stopping or stopped', async () => {
     await using f = await fixture()
     const failing = Behaviors.receive<string>(() => {
       throw new Error('as planned')
@@ -102,7 +102,7 @@ describe('the printed tree', () => {
     expect(f.print(ref)).toEqual(['top  stopped'])
   })
 
-  it('counts the children it leaves out', async () => {
+  it('prints the first 20 children of an actor, and the number of omitted children', async () => {
     await using f = await fixture()
     const ref = f.kit.spawn(parent(1_000), 'top')
     await f.kit.settle()
@@ -114,7 +114,7 @@ describe('the printed tree', () => {
     ])
   })
 
-  it('has an end in a system of any size, and shows the actors near the root first', async () => {
+  it('prints at most 1,000 actors, and prefers actors near the root', async () => {
     await using f = await fixture()
     const ref = f.kit.spawn(parent(3, 20, 20), 'top')
     await f.kit.settle()
@@ -129,7 +129,7 @@ describe('the printed tree', () => {
     ])
   })
 
-  it('survives messages whose type cannot be read', async () => {
+  it('does not throw if the type getter of a message throws', async () => {
     await using f = await fixture()
     const hostile = {
       get type(): string {

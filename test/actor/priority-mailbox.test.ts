@@ -64,8 +64,8 @@ function fixture(options: SpawnOptions<Numbered>) {
 
 const byPriority: SpawnOptions<Numbered> = { priority: (message) => message.priority }
 
-describe('a mailbox with priorities', () => {
-  it('agrees with a stable sort over 5,000 random messages', async () => {
+describe('a priority mailbox', () => {
+  it('delivers 5,000 random messages in the order of a stable sort by priority', async () => {
     await using f = fixture(byPriority)
     const random = f.kit.system.platform.random.fork('priorities')
     const told = Array.from({ length: 5_000 }, (_, i) => numbered(random.below(20) - 10, `${i}`))
@@ -79,7 +79,7 @@ describe('a mailbox with priorities', () => {
     )
   })
 
-  it('also lets control messages overtake those that arrived while the actor was at work', async () => {
+  it('lets high-priority messages overtake messages that were queued while the actor was busy', async () => {
     await using f = fixture({ priority: ({ text }) => (text.startsWith('control') ? 0 : 1) })
     await f.hold()
 
@@ -89,7 +89,7 @@ describe('a mailbox with priorities', () => {
     expect(f.heard).toEqual(['control 1', 'control 2', 'a', 'b', 'c'])
   })
 
-  it('keeps its order through a restart', async () => {
+  it('keeps the priority order across a restart', async () => {
     await using f = fixture(byPriority)
     await f.hold()
 
@@ -102,7 +102,7 @@ describe('a mailbox with priorities', () => {
     expect(f.heard).toEqual(['a', 'PreRestart', 'b', 'c'])
   })
 
-  it('counts ends of others and adapted messages as 0, whatever the function would say of them', async () => {
+  it('gives Terminated signals and adapted messages priority 0, without calling the priority function on them', async () => {
     await using f = fixture({
       priority: (message) => {
         if (typeof message !== 'object') throw new TypeError('not one of ours')
@@ -121,7 +121,7 @@ describe('a mailbox with priorities', () => {
     expect(f.kit.logs.withPhrase('priority failed')).toEqual([])
   })
 
-  it('counts a message as 0 when the function fails on it, and the sender does not fail with it', async () => {
+  it('logs a priority function that throws or returns NaN, and gives the message priority 0', async () => {
     await using f = fixture({
       priority: ({ priority, text }) => {
         if (text === 'broken') throw new Error('cannot judge this')
@@ -142,7 +142,7 @@ describe('a mailbox with priorities', () => {
     ])
   })
 
-  it('may be bounded: the new message is dropped, however much it matters', async () => {
+  it('with a capacity drops a new message when it is full, even if that message has the highest priority', async () => {
     await using f = fixture({ ...byPriority, mailboxCapacity: 2 })
     await f.hold()
 
@@ -157,7 +157,7 @@ describe('a mailbox with priorities', () => {
     ])
   })
 
-  it('leaves what it still holds at a stop as dead letters', async () => {
+  it('turns its remaining messages into dead letters when the actor stops', async () => {
     await using f = fixture(byPriority)
     await f.hold()
     f.ref.tell(numbered(2, 'b'))
@@ -169,7 +169,7 @@ describe('a mailbox with priorities', () => {
     expect(f.kit.deadLetters.map(({ message }) => (message as Numbered).text)).toEqual(['a', 'b'])
   })
 
-  it('gives back what was stashed before everything else', async () => {
+  it('delivers unstashed messages before all queued messages', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     const ref = kit.spawn(
@@ -206,7 +206,7 @@ describe('a mailbox with priorities', () => {
     expect(heard).toEqual(['a', 'b', 'x'])
   })
 
-  it('is worked off whole by an actor that is to stop after its mailbox', async () => {
+  it('is drained completely before stopAfterMailbox stops the actor', async () => {
     await using f = fixture(byPriority)
     await f.hold()
 
@@ -220,7 +220,7 @@ describe('a mailbox with priorities', () => {
     expect(f.kit.deadLetters).toEqual([])
   })
 
-  it('cannot drop its oldest message: which one that is says nothing', async () => {
+  it('rejects the overflow strategy DropOldest as an invalid setting', async () => {
     await using kit = ActorTestKit.create()
 
     expect(() =>
@@ -233,8 +233,8 @@ describe('a mailbox with priorities', () => {
   })
 })
 
-describe('a full mailbox that drops its oldest message', () => {
-  it('keeps the newest, and reports each that had to go', async () => {
+describe('a full mailbox with DropOldest', () => {
+  it('keeps the newest messages, and reports each dropped message as a dead letter', async () => {
     await using f = fixture({ mailboxCapacity: 2, overflow: 'DropOldest' })
     await f.hold()
 
@@ -246,7 +246,7 @@ describe('a full mailbox that drops its oldest message', () => {
     expect([...f.kit.system.deadLetters.counts]).toEqual([['MailboxFull', 2]])
   })
 
-  it('with room for one keeps the newest one', async () => {
+  it('keeps only the newest message if its capacity is 1', async () => {
     await using f = fixture({ mailboxCapacity: 1, overflow: 'DropOldest' })
     await f.hold()
 
@@ -256,7 +256,7 @@ describe('a full mailbox that drops its oldest message', () => {
     expect(f.heard).toEqual(['c'])
   })
 
-  it('makes room also for a message that is the very object of the oldest one', async () => {
+  it('drops the oldest message even if the new message is the same object', async () => {
     await using f = fixture({ mailboxCapacity: 2, overflow: 'DropOldest' })
     await f.hold()
 
@@ -268,7 +268,7 @@ describe('a full mailbox that drops its oldest message', () => {
     expect([...f.kit.system.deadLetters.counts]).toEqual([['MailboxFull', 3]])
   })
 
-  it('never drops the end of a watched actor, even when nothing is older', async () => {
+  it('does not drop a Terminated signal, even if it is the oldest entry', async () => {
     await using f = fixture({ mailboxCapacity: 2, overflow: 'DropOldest' })
     await f.hold()
     await f.kit.stop(f.target)
@@ -280,7 +280,7 @@ describe('a full mailbox that drops its oldest message', () => {
     expect(f.heard.length + f.kit.deadLetters.length).toBe(4)
   })
 
-  it('counts adapted messages as messages', async () => {
+  it('treats adapted messages like other messages when it drops the oldest', async () => {
     await using f = fixture({ mailboxCapacity: 2, overflow: 'DropOldest' })
     await f.hold()
 

@@ -32,8 +32,8 @@ async function scraped(registry: Registry): Promise<Record<string, number>> {
   )
 }
 
-describe('the metrics of a system', () => {
-  it('are what it has counted when they are scraped', async () => {
+describe('registerActorMetrics', () => {
+  it("exports the system's current counts at each scrape", async () => {
     await using f = systemOf()
     const registry = new Registry()
     registerActorMetrics(registry, f.system)
@@ -68,7 +68,7 @@ describe('the metrics of a system', () => {
     expect(after['troupe_actors{system="shop"}']).toBe(before['troupe_actors{system="shop"}'])
   })
 
-  it('say what they are', async () => {
+  it('gives each metric the configured prefix and a help text', async () => {
     await using f = systemOf()
     const registry = new Registry()
     registerActorMetrics(registry, f.system, { prefix: 'my_' })
@@ -88,7 +88,7 @@ describe('the metrics of a system', () => {
     }
   })
 
-  it('are the same twice when nothing happened, and keep suppressed dead letters apart', async () => {
+  it('exports the same values on repeated scrapes, and counts suppressed dead letters separately', async () => {
     await using f = systemOf()
     const registry = new Registry()
     registerActorMetrics(registry, f.system)
@@ -107,7 +107,7 @@ describe('the metrics of a system', () => {
     )
   })
 
-  it('cost nothing until somebody scrapes', async () => {
+  it("does not read the system's metrics until the registry is scraped", async () => {
     await using f = systemOf()
     let reads = 0
     const { metrics } = f.system
@@ -123,7 +123,7 @@ describe('the metrics of a system', () => {
     expect(reads).toBeGreaterThan(0)
   })
 
-  it('of several systems go through one registry, told apart by their names', async () => {
+  it('exports several systems through one registry, labeled by system name', async () => {
     await using shop = systemOf('shop')
     await using depot = systemOf('depot')
     const registry = new Registry()
@@ -135,7 +135,7 @@ describe('the metrics of a system', () => {
     expect(samples['troupe_actors{system="depot"}']).toBeGreaterThan(0)
   })
 
-  it('include those of circuit breakers', async () => {
+  it('exports the state and call counts of circuit breakers', async () => {
     await using f = systemOf()
     const breaker = new CircuitBreaker(f.system, 'payments', {
       maxFailures: 1,
@@ -163,7 +163,7 @@ describe('the metrics of a system', () => {
     expect((await scraped(registry))['troupe_circuit_breaker_open{circuit="payments"}']).toBe(0.5)
   })
 
-  it('leave the registry as it was when they are taken out, or when a name is taken', async () => {
+  it('leaves no metrics in the registry after unregistering, or after a name conflict makes registration fail', async () => {
     await using f = systemOf()
     const registry = new Registry()
     const unregister = registerActorMetrics(registry, f.system)

@@ -18,8 +18,8 @@ async function openAsk(kit: ActorTestKit) {
   return { target, outcome, replyTo, inner: internal(replyTo) as PromiseRef }
 }
 
-describe('the address of a question', () => {
-  it('is not registered before it leaves the process, and no longer than it is waited for', async () => {
+describe('the reply ref of an ask', () => {
+  it('can be looked up by path only after it is published for remote use, and only until the reply arrives', async () => {
     await using kit = ActorTestKit.create()
     const { replyTo, inner, outcome } = await openAsk(kit)
     const system = kit.system as unknown as SystemCore
@@ -35,7 +35,7 @@ describe('the address of a question', () => {
     expect(system.find('/temp/q1')).toBeUndefined()
   })
 
-  it('is not registered any more when it is published too late', async () => {
+  it('is not registered under a path if it is published after the reply has arrived', async () => {
     await using kit = ActorTestKit.create()
     const { replyTo, inner } = await openAsk(kit)
     replyTo.tell(5)
@@ -45,34 +45,37 @@ describe('the address of a question', () => {
     expect([replyTo.path, inner.isPublished]).toEqual(['/temp/$ask', false])
   })
 
-  it.each(['reply', 'timeout'])('ends with the %s, for all who watch it', async (end) => {
-    await using kit = ActorTestKit.create()
-    const { replyTo } = await openAsk(kit)
-    const heard: string[] = []
-    const watching = (name: string, alsoUnwatch = false): Behavior<string> =>
-      Behaviors.setup((context) => {
-        context.watchWith(replyTo, `${name} saw it end`)
-        if (alsoUnwatch) context.unwatch(replyTo)
-        return Behaviors.receive((message) => {
-          heard.push(message)
-          return Behaviors.same
+  it.each(['reply', 'timeout'])(
+    'terminates on the %s, and notifies current and later watchers',
+    async (end) => {
+      await using kit = ActorTestKit.create()
+      const { replyTo } = await openAsk(kit)
+      const heard: string[] = []
+      const watching = (name: string, alsoUnwatch = false): Behavior<string> =>
+        Behaviors.setup((context) => {
+          context.watchWith(replyTo, `${name} saw it end`)
+          if (alsoUnwatch) context.unwatch(replyTo)
+          return Behaviors.receive((message) => {
+            heard.push(message)
+            return Behaviors.same
+          })
         })
-      })
-    for (const [name, alsoUnwatch] of [['a'], ['b'], ['c', true]] as const) {
-      kit.spawn(watching(name, alsoUnwatch))
-    }
-    await kit.clock.advance(99)
-    expect(heard).toEqual([])
+      for (const [name, alsoUnwatch] of [['a'], ['b'], ['c', true]] as const) {
+        kit.spawn(watching(name, alsoUnwatch))
+      }
+      await kit.clock.advance(99)
+      expect(heard).toEqual([])
 
-    if (end === 'reply') replyTo.tell(1)
-    await kit.clock.advance(1)
-    kit.spawn(watching('one who came late'))
-    await kit.clock.advance(1_000)
+      if (end === 'reply') replyTo.tell(1)
+      await kit.clock.advance(1)
+      kit.spawn(watching('one who came late'))
+      await kit.clock.advance(1_000)
 
-    expect(heard).toEqual(['a saw it end', 'b saw it end', 'one who came late saw it end'])
-  })
+      expect(heard).toEqual(['a saw it end', 'b saw it end', 'one who came late saw it end'])
+    },
+  )
 
-  it('is known to have ended then, so asking it is refused at once', async () => {
+  it('rejects an ask with TARGET_TERMINATED once it has received its reply', async () => {
     await using kit = ActorTestKit.create()
     const { replyTo } = await openAsk(kit)
     replyTo.tell(1)
@@ -82,7 +85,7 @@ describe('the address of a question', () => {
     await expect(outcome).rejects.toMatchObject({ code: 'TARGET_TERMINATED' })
   })
 
-  it('equals itself only, and prints as its path', async () => {
+  it('equals only itself, and is printed as its path', async () => {
     await using kit = ActorTestKit.create()
     const [one, other] = [await openAsk(kit), await openAsk(kit)]
 
@@ -92,7 +95,7 @@ describe('the address of a question', () => {
     expect(JSON.stringify({ to: one.replyTo })).toBe('{"to":"/temp/$ask"}')
   })
 
-  it('does not wait on when its system ends in the turn in which it was asked', async () => {
+  it('fails the ask with SYSTEM_TERMINATED if the system terminates right after the ask was made', async () => {
     const kit = ActorTestKit.create()
     const system = kit.system as unknown as SystemCore
     await kit.settle()
@@ -108,7 +111,7 @@ describe('the address of a question', () => {
     await kit.shutdown()
   })
 
-  it('takes null for an answer', async () => {
+  it('accepts null as a reply', async () => {
     await using kit = ActorTestKit.create()
     const { replyTo, outcome } = await openAsk(kit)
 
@@ -117,7 +120,7 @@ describe('the address of a question', () => {
     expect(await outcome).toBeNull()
   })
 
-  it('says how long was really waited when the host was late, with the stack of the caller', async () => {
+  it("reports the actual wait and the caller's stack trace when its timeout timer fires late", async () => {
     await using kit = ActorTestKit.create()
     const { inner } = await openAsk(kit)
     const asked = ActorSystem.create(Behaviors.ignore, 'other', { platform: kit.system.platform })

@@ -43,7 +43,7 @@ function fixture(
 const after100 = (context: ActorContext<string>): void => context.setReceiveTimeout(100, 'quiet')
 
 describe('a receive timeout', () => {
-  it('comes when nothing was heard for so long, and again and again', async () => {
+  it('fires repeatedly while no message arrives', async () => {
     await using f = fixture(after100)
 
     await f.kit.clock.advance(350)
@@ -51,7 +51,7 @@ describe('a receive timeout', () => {
     expect(f.notes).toEqual(['100 quiet', '200 quiet', '300 quiet'])
   })
 
-  it('waits anew after each message', async () => {
+  it('is reset by each message', async () => {
     await using f = fixture(after100)
 
     for (let i = 0; i < 3; i++) {
@@ -64,7 +64,7 @@ describe('a receive timeout', () => {
     expect(f.notes).toEqual(['99 hello', '198 hello', '297 hello', '397 quiet'])
   })
 
-  it('waits anew after a signal', async () => {
+  it('is reset by a signal', async () => {
     let target: ActorRef<never> | undefined
     await using f = fixture((context) => {
       context.watch(target as ActorRef<never>)
@@ -81,7 +81,7 @@ describe('a receive timeout', () => {
     expect(f.notes).toEqual(['60 Terminated', '160 quiet'])
   })
 
-  it('waits anew after messages of timers, adapters and promises', async () => {
+  it('is reset by messages from timers and adapters', async () => {
     let adapter: ActorRef<number> | undefined
     await using f = fixture((context) => {
       after100(context)
@@ -96,7 +96,7 @@ describe('a receive timeout', () => {
     expect(f.notes).toEqual(['80 timer', '150 adapted 1', '250 quiet'])
   })
 
-  it('waits anew after messages that the actor does not know what to do with', async () => {
+  it('is reset by an unhandled message', async () => {
     await using f = fixture(after100, (message) =>
       message === 'strange' ? Behaviors.unhandled : Behaviors.same,
     )
@@ -108,7 +108,7 @@ describe('a receive timeout', () => {
     expect(f.notes).toEqual(['60 strange', '160 quiet'])
   })
 
-  it('does not wait anew after messages that it was told to ignore', async () => {
+  it('is not reset by messages that match its ignoring predicate', async () => {
     await using f = fixture((context) =>
       context.setReceiveTimeout(100, 'quiet', { ignoring: (message) => message === 'tick' }),
     )
@@ -122,7 +122,7 @@ describe('a receive timeout', () => {
     expect(f.notes).toEqual(['40 tick', '80 other', '120 tick', '180 quiet'])
   })
 
-  it('comes after the promise of an async handler has settled, not while it is open', async () => {
+  it('does not fire while an async handler is pending, and restarts when the handler settles', async () => {
     let open: () => void = () => {}
     const gate = new Promise<void>((resolve) => (open = resolve))
     await using f = fixture(after100, async (message) => {
@@ -139,7 +139,7 @@ describe('a receive timeout', () => {
     expect(f.notes).toEqual(['0 slow', '350 quiet'])
   })
 
-  it('may be set anew at any time, and then only the new one counts', async () => {
+  it('is replaced when setReceiveTimeout is called again', async () => {
     await using f = fixture(after100, (message, context) => {
       if (message === 'longer') context.setReceiveTimeout(300, 'very quiet')
       return Behaviors.same
@@ -155,7 +155,7 @@ describe('a receive timeout', () => {
   it.each([
     ['for the first time', (): void => {}],
     ['anew', after100],
-  ])('that a handler sets %s waits anew after each message and signal', async (_, prepare) => {
+  ])('is reset by each message and signal after a handler has set it (%s)', async (_, prepare) => {
     let target: ActorRef<never> | undefined
     await using f = fixture(
       (context) => {
@@ -179,7 +179,7 @@ describe('a receive timeout', () => {
     expect(f.notes).toEqual(['0 set', '60 hello', '120 Terminated', '220 late'])
   })
 
-  it('may be set and cancelled at every message without anything growing around the behavior', async () => {
+  it('fires once, and passes an interceptor once, after being set and cancelled 2,000 times', async () => {
     await using kit = ActorTestKit.create()
     const seen: string[] = []
     const ref = kit.spawn(
@@ -207,7 +207,7 @@ describe('a receive timeout', () => {
     expect(kit.system.metrics.failures).toBe(0)
   })
 
-  it('goes on through changes of the behavior', async () => {
+  it('stays active when the behavior changes', async () => {
     const notes: string[] = []
     await using f = fixture(after100, () =>
       Behaviors.receive((message) => {
@@ -224,7 +224,7 @@ describe('a receive timeout', () => {
     expect(notes).toEqual(['60 second hello', '160 second quiet'])
   })
 
-  it('that is cancelled never comes', async () => {
+  it('does not fire again after it is cancelled', async () => {
     await using f = fixture(after100, (message, context) => {
       if (message === 'quiet') context.cancelReceiveTimeout()
       return Behaviors.same
@@ -236,7 +236,7 @@ describe('a receive timeout', () => {
     expect(f.kit.clock.timers.size).toBe(0)
   })
 
-  it('that is cancelled while it waits in the mailbox never comes', async () => {
+  it('is not delivered if it is cancelled after its deadline passed while the actor was busy', async () => {
     let open: () => void = () => {}
     const gate = new Promise<void>((resolve) => (open = resolve))
     await using f = fixture(after100, async (message, context) => {
@@ -255,7 +255,7 @@ describe('a receive timeout', () => {
     expect(f.notes).toEqual(['0 slow', '150 cancel'])
   })
 
-  it('that waits in the mailbox behind a message is out of date and does not come', async () => {
+  it('is not delivered if its deadline passed while another message was waiting in the mailbox', async () => {
     let open: () => void = () => {}
     const gate = new Promise<void>((resolve) => (open = resolve))
     await using f = fixture(after100, async (message) => {
@@ -274,7 +274,7 @@ describe('a receive timeout', () => {
     expect(f.notes).toEqual(['0 slow', '150 next', '250 quiet'])
   })
 
-  it('may be cancelled where none is set', async () => {
+  it('can be cancelled without effect when none is set', async () => {
     await using f = fixture((context) => context.cancelReceiveTimeout())
 
     f.ref.tell('hello')
@@ -283,7 +283,7 @@ describe('a receive timeout', () => {
     expect(f.notes).toEqual(['0 hello'])
   })
 
-  it('ends with the actor, also when its last signal is the last thing that is heard', async () => {
+  it('leaves no timer running after the actor stops', async () => {
     await using f = fixture(after100, () => Behaviors.stopped)
 
     f.ref.tell('stop')
@@ -293,7 +293,7 @@ describe('a receive timeout', () => {
     expect(f.kit.clock.timers.size).toBe(0)
   })
 
-  it('ends with the behavior that set it: after a restart the fresh one sets its own', async () => {
+  it('is cancelled by a restart', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     let starts = 0
@@ -321,7 +321,7 @@ describe('a receive timeout', () => {
     expect(kit.clock.timers.size).toBe(0)
   })
 
-  it('is kept when the strategy is to resume', async () => {
+  it('stays active when the actor resumes after a failure', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(
@@ -344,7 +344,7 @@ describe('a receive timeout', () => {
     expect(notes).toEqual(['150 quiet'])
   })
 
-  it('reaches a mailbox that is full', async () => {
+  it('is delivered even if the mailbox is full at its deadline', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     let open: () => void = () => {}
@@ -373,7 +373,7 @@ describe('a receive timeout', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it.each([0, -1, Number.NaN])('of %s ms makes no sense', async (delayMs) => {
+  it.each([0, -1, Number.NaN])('fails the actor if its delay is %s ms', async (delayMs) => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
 

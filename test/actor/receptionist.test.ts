@@ -47,8 +47,8 @@ const expectListing = async (
 const paths = (refs: readonly ActorRef<never>[]): readonly string[] =>
   refs.map(({ path }) => path).toSorted()
 
-describe('a receptionist', () => {
-  it('is there in every system, once', async () => {
+describe('Receptionist', () => {
+  it('has one instance per system, at /system/receptionist', async () => {
     await using kit = ActorTestKit.create()
 
     const { ref } = Receptionist.get(kit.system)
@@ -57,7 +57,7 @@ describe('a receptionist', () => {
     expect(Receptionist.get(kit.system)).toBe(Receptionist.get(kit.system))
   })
 
-  it('confirms a registration, and lists whoever is registered', async () => {
+  it('confirms a registration, and lists the registered actor', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, listings, start } = fixture(kit)
     const confirmed = kit.createProbe<Registered<Ping>>()
@@ -73,7 +73,7 @@ describe('a receptionist', () => {
     expect(listing.servicesWereAddedOrRemoved).toBe(true)
   })
 
-  it('finds nobody where nobody is registered', async () => {
+  it('returns an empty listing for a key without registrations', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, listings } = fixture(kit)
 
@@ -83,7 +83,7 @@ describe('a receptionist', () => {
     await listings.expectNoMessage()
   })
 
-  it('answers a find once: a later change is not told', async () => {
+  it('replies to Find once, and does not send later changes', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, listings, start } = fixture(kit)
     receptionist.ref.tell(ReceptionistCommand.find(pingKey, listings.ref))
@@ -94,7 +94,7 @@ describe('a receptionist', () => {
     await listings.expectNoMessage()
   })
 
-  it('tells a subscriber at once who is there, and then of each change', async () => {
+  it('sends a subscriber the current listing at once, and a new listing after each change', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, listings, start } = fixture(kit)
     const [first, second] = [start(), start()]
@@ -109,7 +109,7 @@ describe('a receptionist', () => {
     await expectListing(listings, [second])
   })
 
-  it('takes a second registration of the same actor for the first', async () => {
+  it('confirms a duplicate registration without changing the listing', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, listings, start } = fixture(kit)
     const confirmed = kit.createProbe<Registered<Ping>>()
@@ -127,7 +127,7 @@ describe('a receptionist', () => {
     await expectListing(listings, [])
   })
 
-  it('registers one actor under many keys, and forgets it under all when it stops', async () => {
+  it('removes an actor from all of its keys when the actor stops', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, listings, start } = fixture(kit)
     const others = kit.createProbe<Listing<Ping>>()
@@ -145,7 +145,7 @@ describe('a receptionist', () => {
     await listings.expectNoMessage()
   })
 
-  it('forgets under one key only what is deregistered there', async () => {
+  it("keeps an actor's other registrations when it is deregistered from one key", async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, start } = fixture(kit)
     const service = start()
@@ -158,7 +158,7 @@ describe('a receptionist', () => {
     expect((await receptionist.find(pingKey, { timeoutMs: 1_000 })).serviceInstances).toEqual([])
   })
 
-  it('still hears of the end of an actor that is deregistered under one of its keys', async () => {
+  it('still removes a stopped actor that was earlier deregistered from another of its keys', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, listings, start } = fixture(kit)
     const service = start()
@@ -172,7 +172,7 @@ describe('a receptionist', () => {
     await expectListing(listings, [])
   })
 
-  it('registers again an actor that was deregistered', async () => {
+  it('accepts a new registration of an actor that was deregistered', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, listings, start } = fixture(kit)
     const service = start()
@@ -187,7 +187,7 @@ describe('a receptionist', () => {
     await expectListing(listings, [])
   })
 
-  it('confirms a deregistration, also of what was never registered', async () => {
+  it('confirms a deregistration even if the actor was never registered', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, listings, start } = fixture(kit)
     const confirmed = kit.createProbe<Deregistered<Ping>>()
@@ -201,7 +201,7 @@ describe('a receptionist', () => {
     await listings.expectNoMessage()
   })
 
-  it('lists nobody who was dead when he registered', async () => {
+  it('does not list an actor that had already stopped when it was registered', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, start } = fixture(kit)
     const service = start()
@@ -214,7 +214,7 @@ describe('a receptionist', () => {
     expect(found.serviceInstances).toEqual([])
   })
 
-  it('keeps a deregistered actor reachable for those who found it before', async () => {
+  it('does not affect refs from earlier listings when an actor is deregistered', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, start } = fixture(kit)
     const service = start()
@@ -229,7 +229,7 @@ describe('a receptionist', () => {
     expect(await answer).toBe('Pong')
   })
 
-  it('tells no one who has unsubscribed or stopped', async () => {
+  it('sends no listings to subscribers that have unsubscribed or stopped', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, listings, start } = fixture(kit)
     const subscriber = kit.spawn(Behaviors.ignore)
@@ -245,7 +245,7 @@ describe('a receptionist', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it('sends one listing per change to who subscribed twice', async () => {
+  it('sends one listing per change to an actor that subscribed twice', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, listings, start } = fixture(kit)
     receptionist.subscribe(pingKey, listings.ref)
@@ -259,7 +259,7 @@ describe('a receptionist', () => {
     await listings.expectNoMessage()
   })
 
-  it('forgets the subscription of an adapter when its owner stops', async () => {
+  it('removes the subscription of a message adapter when its owner stops', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, start } = fixture(kit)
     const seen: number[] = []
@@ -289,7 +289,7 @@ describe('a receptionist', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it('keeps services of different keys apart', async () => {
+  it('does not notify a subscriber of changes to another key', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, listings, start } = fixture(kit)
     receptionist.subscribe(otherKey, listings.ref)
@@ -300,7 +300,7 @@ describe('a receptionist', () => {
     await listings.expectNoMessage()
   })
 
-  it('takes two keys of one name for the same', async () => {
+  it('treats two service keys with the same name as the same key', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, start } = fixture(kit)
     const service = start()
@@ -311,7 +311,7 @@ describe('a receptionist', () => {
     expect(found.serviceInstances).toEqual([service])
   })
 
-  it('can be asked by an actor', async () => {
+  it('can be queried by an actor with context.ask', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, start } = fixture(kit)
     const count = kit.createProbe<number>()
@@ -336,7 +336,7 @@ describe('a receptionist', () => {
     await count.expectMessage(1)
   })
 
-  it('outlives a command that is none', async () => {
+  it('keeps its registrations after it receives malformed commands', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, start } = fixture(kit)
     receptionist.register(pingKey, start())
@@ -348,13 +348,13 @@ describe('a receptionist', () => {
     expect(found.serviceInstances).toHaveLength(1)
   })
 
-  it('wants keys to have names', () => {
+  it('requires a service key to have a non-empty name', () => {
     expect(() => ServiceKey.create('')).toThrow('a service key needs a name')
   })
 })
 
-describe('the types of a receptionist', () => {
-  it('fit key, service and listing together', () => {
+describe('the types of Receptionist', () => {
+  it('require services, subscribers and listings to match the message type of the key', () => {
     const misuse = (system: ActorSystem, strings: ActorRef<string>, pings: ActorRef<Ping>) => {
       const receptionist = Receptionist.get(system)
       receptionist.register(pingKey, pings)
@@ -375,7 +375,7 @@ describe('the types of a receptionist', () => {
     expectTypeOf<ServiceKey<Ping>>().not.toExtend<ServiceKey<Ping | string>>()
   })
 
-  it('let an actor that understands more serve a key', () => {
+  it('allow an actor with a wider message type to register under a key', () => {
     const wide = (system: ActorSystem, ref: ActorRef<Ping | string>) =>
       Receptionist.get(system).register(pingKey, ref)
 
@@ -383,7 +383,7 @@ describe('the types of a receptionist', () => {
   })
 })
 
-describe('a receptionist with a cluster behind it', () => {
+describe('a receptionist linked to a cluster', () => {
   const linked = async (kit: ActorTestKit) => {
     const receptionist = ReceptionistCore.of(kit.system)
     const observer = kit.createProbe<LocalServices>()
@@ -392,7 +392,7 @@ describe('a receptionist with a cluster behind it', () => {
     return { receptionist, observer, link }
   }
 
-  it('tells it what is registered here, at once and whenever that changes', async () => {
+  it('reports its local registrations to the cluster at once and after each change', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist: before, start } = fixture(kit)
     const [first, second] = [start(), start()]
@@ -413,7 +413,7 @@ describe('a receptionist with a cluster behind it', () => {
     await observer.expectMessage({ type: 'LocalServices', name: 'ping', instances: [] })
   })
 
-  it('lists what is elsewhere, and says when only reachability has changed', async () => {
+  it('lists remote services, and indicates when only their reachability has changed', async () => {
     await using kit = ActorTestKit.create()
     const { listings, start } = fixture(kit)
     const { receptionist, link } = await linked(kit)
@@ -438,7 +438,7 @@ describe('a receptionist with a cluster behind it', () => {
     expect(unreachable.allServiceInstances).toEqual([elsewhere])
   })
 
-  it('forgets what is elsewhere when the link ends, and goes on', async () => {
+  it('removes remote services, and keeps local services, when the cluster link stops', async () => {
     await using kit = ActorTestKit.create()
     const { listings, start } = fixture(kit)
     const { receptionist } = await linked(kit)
@@ -462,7 +462,7 @@ describe('a receptionist with a cluster behind it', () => {
     await expectListing(listings, [here])
   })
 
-  it('does not register actors of other nodes', async () => {
+  it('rejects the registration of an actor from another node', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist } = await linked(kit)
     const foreign = { path: 'troupe://b:1/user/a', isLocal: false } as unknown as ActorRef<Ping>

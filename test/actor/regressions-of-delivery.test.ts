@@ -11,8 +11,8 @@ class Gate {
   readonly passed: Promise<void> = new Promise((resolve) => (this.open = resolve))
 }
 
-describe('a defect of mailboxes', () => {
-  it('actor-ts #919: a sender does not fail because its receiver is slow and full', async () => {
+describe('mailbox regressions from other actor libraries', () => {
+  it("a sender does not fail when the recipient's mailbox is full (actor-ts #919)", async () => {
     await using kit = ActorTestKit.create()
     const notes: unknown[] = []
     const slow = kit.spawn<number>(Behaviors.ignore, 'slow', { mailboxCapacity: 1 })
@@ -32,7 +32,7 @@ describe('a defect of mailboxes', () => {
     expect(kit.system.deadLetters.counts.get('MailboxFull')).toBe(99)
   })
 
-  it('actor-ts #1148: a full mailbox drops the newest message by default, and never the end of a watched actor', async () => {
+  it('a full mailbox drops the newest message by default, but not a Terminated signal (actor-ts #1148)', async () => {
     await using kit = ActorTestKit.create()
     const notes: unknown[] = []
     const gate = new Gate()
@@ -68,7 +68,7 @@ describe('a defect of mailboxes', () => {
     expect(kit.deadLetters.map(({ message }) => message)).toEqual(['c', 'd'])
   })
 
-  it('actor-ts: an actor may ask itself without waiting for itself', async () => {
+  it('an actor can ask itself with context.ask without a deadlock (actor-ts)', async () => {
     await using kit = ActorTestKit.create()
     type Message =
       | { readonly replyTo: ActorRef<string> }
@@ -97,7 +97,7 @@ describe('a defect of mailboxes', () => {
     expect(notes).toEqual(['myself'])
   })
 
-  it('actor-ts: an async handler that does wait for itself is told so in time, and the actor lives on', async () => {
+  it('an async handler that awaits an ask to its own actor gets a timeout, and the actor does not fail (actor-ts)', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(
@@ -118,7 +118,7 @@ describe('a defect of mailboxes', () => {
     expect(kit.system.metrics.failures).toBe(0)
   })
 
-  it('Effect #6516: work that never ends does not hold its actor for ever', async () => {
+  it('an actor whose async handler never settles is stopped after handlerTimeoutMs (Effect #6516)', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
     const ref = kit.spawn(Behaviors.receive<string>(() => new Promise<never>(() => {})))
@@ -130,8 +130,8 @@ describe('a defect of mailboxes', () => {
   })
 })
 
-describe('a defect of timers', () => {
-  it('actor-ts #921: ticks of a fixed delay do not pile up while a handler is slow', async () => {
+describe('timer regressions from other actor libraries', () => {
+  it('ticks of a fixed-delay timer do not accumulate while a handler is slow (actor-ts #921)', async () => {
     await using kit = ActorTestKit.create()
     const ticks: number[] = []
     const gate = new Gate()
@@ -154,7 +154,7 @@ describe('a defect of timers', () => {
     expect(ticks).toEqual([800])
   })
 
-  it('pekko #3086: a timer that is cancelled while its message waits does not deliver', async () => {
+  it('a timer message that is already in the mailbox is not delivered after the timer is cancelled (pekko #3086)', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const gate = new Gate()
@@ -182,7 +182,7 @@ describe('a defect of timers', () => {
   })
 
   it.each([1, 2, 5])(
-    'a timer that is replaced or cancelled, one of %i, does not stay behind until its time',
+    'replaced and cancelled timers are removed from the scheduler at once (timer keys: %i)',
     async (keys) => {
       await using kit = ActorTestKit.create()
       const sizes: number[] = []
@@ -207,7 +207,7 @@ describe('a defect of timers', () => {
     },
   )
 
-  it('pekko #3086: neither does a receive timeout', async () => {
+  it('a receive timeout that is cancelled after its deadline has passed is not delivered (pekko #3086)', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const gate = new Gate()
@@ -234,8 +234,8 @@ describe('a defect of timers', () => {
   })
 })
 
-describe('a defect of refs and watches', () => {
-  it('actor-ts #918: every kind of ref can be watched: actor, adapter, question, guardian', async () => {
+describe('ref and watch regressions from other actor libraries', () => {
+  it('actors, message adapters, ask reply refs and the guardian can all be watched (actor-ts #918)', async () => {
     await using kit = ActorTestKit.create()
     const ended: string[] = []
     const notingEnds = Behaviors.receive<ActorRef<never>>(
@@ -272,7 +272,7 @@ describe('a defect of refs and watches', () => {
     expect(ended).toEqual(expect.arrayContaining(['/user/actor', '/user']))
   })
 
-  it('actor-ts: refs of two incarnations with one path are not equal', async () => {
+  it('the refs of two successive actors with the same path are not equal (actor-ts)', async () => {
     await using kit = ActorTestKit.create()
     const first = kit.spawn<never>(Behaviors.empty, 'a')
     await kit.stop(first)
@@ -286,11 +286,11 @@ describe('a defect of refs and watches', () => {
 })
 
 // Nothing of this runs: the compiler is the test, and an error that no longer comes is one itself.
-describe('a defect of types', () => {
+describe('type regressions from other actor libraries', () => {
   type Question = { readonly type: 'Ask'; readonly replyTo: ActorRef<number> }
   type Other = { readonly type: 'Other' }
 
-  it('actor-ts: the reply of an ask is no free text', () => {
+  it('the reply type of an ask must match the replyTo ref of the message (actor-ts)', () => {
     const ask = (ref: ActorRef<Question>) =>
       ref.ask((replyTo: ActorRef<number>) => ({ type: 'Ask', replyTo }), { timeoutMs: 1 })
     expectTypeOf(ask).returns.toEqualTypeOf<Promise<number>>()
@@ -301,7 +301,7 @@ describe('a defect of types', () => {
     expect(wrong).toBeTypeOf('function')
   })
 
-  it('actor-ts #533: ask, adapters and pipeToSelf of a context are typed by the actor’s own messages', () => {
+  it("context.ask, messageAdapter and pipeToSelf are typed by the actor's own message type (actor-ts #533)", () => {
     const use = (context: ActorContext<Other>, ref: ActorRef<Question>): void => {
       context.pipeToSelf(
         Promise.resolve(1),
@@ -325,7 +325,7 @@ describe('a defect of types', () => {
     expect(use).toBeTypeOf('function')
   })
 
-  it('actor-ts: a probe knows what it may be sent', () => {
+  it('a probe accepts only its declared message type (actor-ts)', () => {
     const use = (probe: TestProbe<Other>): void => {
       // @ts-expect-error -- not what the probe is for
       probe.ref.tell({ type: 'Ask' })
@@ -334,7 +334,7 @@ describe('a defect of types', () => {
     expect(use).toBeTypeOf('function')
   })
 
-  it('nact #57: there is no sender whose type nobody knows', () => {
+  it('ActorContext has no untyped sender property (nact #57)', () => {
     expectTypeOf<ActorContext<Other>>().not.toHaveProperty('sender')
   })
 })

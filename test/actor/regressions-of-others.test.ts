@@ -25,8 +25,8 @@ const willing: Behavior<Work> = Behaviors.receive(
   () => Behaviors.same,
 )
 
-describe('a defect of starting', () => {
-  it('actor-ts #914: an actor whose start throws is no zombie: watchers hear, and the child is gone', async () => {
+describe('startup regressions from other actor libraries', () => {
+  it('an actor whose setup throws terminates, notifies its watchers and is removed from its parent (actor-ts #914)', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
     const seen: number[] = []
@@ -51,7 +51,7 @@ describe('a defect of starting', () => {
     expect(kit.deadLetters.map(({ message }) => message)).toEqual(['into the void'])
   })
 
-  it('xstate #4837: children live by the clock of their system, however deep', async () => {
+  it('deeply nested child actors use the clock of their system (xstate #4837)', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<number>()
     const nested = (depth: number): Behavior<never> =>
@@ -68,8 +68,8 @@ describe('a defect of starting', () => {
   })
 })
 
-describe('a defect of supervision', () => {
-  it('actor-ts #916: a crash loop is not silent: each failure is logged, once', async () => {
+describe('supervision regressions from other actor libraries', () => {
+  it('each failure of a crash loop is logged once at error level (actor-ts #916)', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(
       Behaviors.supervise(failing).onFailure(SupervisorStrategy.restart()),
@@ -85,7 +85,7 @@ describe('a defect of supervision', () => {
     expect(kit.logs.records.filter(({ level }) => level === 'error')).toHaveLength(50)
   })
 
-  it('actor-ts #917: five children that fail once each share no budget of one restart', async () => {
+  it('children that share a supervised behavior each have their own restart limit (actor-ts #917)', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const child = Behaviors.supervise(
@@ -113,7 +113,7 @@ describe('a defect of supervision', () => {
     )
   })
 
-  it('actor-ts #1241: a behavior that builds its strategy anew at each message keeps one budget', async () => {
+  it('the restart count is kept when a behavior recreates an equal strategy on every message (actor-ts #1241)', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
     const recursive = (): Behavior<'go' | 'fail'> =>
@@ -135,7 +135,7 @@ describe('a defect of supervision', () => {
     expect(kit.system.metrics.restarts).toBe(2)
   })
 
-  it('actor-ts #1244, #518: what the stash holds when its behavior restarts is handled, not dropped', async () => {
+  it('stashed messages are handled after a restart instead of being dropped (actor-ts #1244, #518)', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     let isReady = false
@@ -165,7 +165,7 @@ describe('a defect of supervision', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it('actor-ts #1098, #1319: the end of another actor that was put aside is not lost by a restart', async () => {
+  it('a stashed watchWith message is not lost in a restart (actor-ts #1098, #1319)', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     const target = kit.spawn<never>(Behaviors.empty)
@@ -194,7 +194,7 @@ describe('a defect of supervision', () => {
     expect(heard).toEqual(['target is gone'])
   })
 
-  it('Effect #2339: questions that wait when the one before breaks the actor are answered', async () => {
+  it('asks that are queued behind a failing message still get replies after the restart (Effect #2339)', async () => {
     await using kit = ActorTestKit.create()
     type Question = { readonly fail: boolean; readonly replyTo: ActorRef<string> }
     const ref = kit.spawn(
@@ -218,7 +218,7 @@ describe('a defect of supervision', () => {
     expect(await Promise.all(answers)).toEqual(['answer', 'ASK_TIMED_OUT', 'answer', 'answer'])
   })
 
-  it('akka #31814: what was stashed before a restart with backoff is there after the pause', async () => {
+  it('messages stashed before a restart with backoff are delivered after the delay (akka #31814)', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     let starts = 0

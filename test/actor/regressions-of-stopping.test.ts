@@ -24,7 +24,7 @@ const willing: Behavior<Work> = Behaviors.receive(
   () => Behaviors.same,
 )
 
-describe('a defect of stopping', () => {
+describe('stop and shutdown regressions from other actor libraries', () => {
   /** A kit whose system counts the turns of its dispatcher. */
   function countingKit() {
     const platform = manualPlatform()
@@ -46,7 +46,7 @@ describe('a defect of stopping', () => {
     return { kit, clock: platform.clock, turnsDuring, [Symbol.asyncDispose]: () => kit.shutdown() }
   }
 
-  it('actor-ts #915: an actor that waits with a full mailbox takes no turns', async () => {
+  it('an actor with queued messages uses no dispatcher turns while it awaits a promise or a restart (actor-ts #915)', async () => {
     await using f = countingKit()
     const waiting: Behavior<string> = Behaviors.receive(() => new Promise<never>(() => {}))
     const pausing = Behaviors.supervise(failing).onFailure(
@@ -60,7 +60,7 @@ describe('a defect of stopping', () => {
     expect(await f.turnsDuring(300)).toBe(0)
   })
 
-  it('actor-ts #915: a family that stops while messages wait takes a few turns, and then none', async () => {
+  it('stopping 50 levels of child actors with messages queued takes at most three dispatcher turns (actor-ts #915)', async () => {
     await using f = countingKit()
     const family = (depth: number): Behavior<string> =>
       Behaviors.setup((context) => {
@@ -79,7 +79,7 @@ describe('a defect of stopping', () => {
     expect(f.kit.deadLetters).toHaveLength(100)
   })
 
-  it('Effect #7032: a system goes down though questions are open and actors wait for it', async () => {
+  it('a system terminates even if asks are pending and an actor awaits the termination (Effect #7032)', async () => {
     const kit = ActorTestKit.create()
     const silent = kit.spawn<ActorRef<string>>(Behaviors.ignore)
     const outcomes: string[] = []
@@ -112,7 +112,7 @@ describe('a defect of stopping', () => {
     expect(kit.system.coordinatedShutdown.reason).toBe('because I say so')
   })
 
-  it('actor-ts #920: a drain that needs more than the usual time of a phase can have it', async () => {
+  it('a shutdown phase can be given a longer timeout, so that a slow drain completes (actor-ts #920)', async () => {
     const kit = ActorTestKit.create()
     let drained = 0
     const { coordinatedShutdown } = kit.system
@@ -133,7 +133,7 @@ describe('a defect of stopping', () => {
     expect(kit.logs.withPhrase('shutdown phase timed out')).toEqual([])
   })
 
-  it('xstate #5013: a message to an actor that has stopped may be anything; it is not turned into text', async () => {
+  it('a message to a stopped actor becomes a dead letter even if it cannot be serialized or inspected (xstate #5013)', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn<unknown>(Behaviors.stopped)
     await kit.settle()
@@ -160,7 +160,7 @@ describe('a defect of stopping', () => {
     expect(kit.deadLetters.map(({ message }) => message)).toHaveLength(strange.length)
   })
 
-  it('xstate #4453: 100,000 actors that came and went leave nothing behind', async () => {
+  it('starting and stopping 100,000 actors leaves no children, watches or timers behind (xstate #4453)', async () => {
     await using kit = ActorTestKit.create()
     const rounds = 100
     const sizes: number[] = []

@@ -37,7 +37,7 @@ function fixture() {
   return { kit, notes, holding, worker, run, errors }
 }
 
-it('a restart closes only the resources inside its supervisor, innermost first', async () => {
+it('a restart closes only the withResource resources inside the supervisor, innermost first', async () => {
   const { holding, worker, run } = fixture()
   const behavior = holding('a', supervised(holding('b', holding('c', worker))))
   expect(await run(behavior, 'one', 'fail', 'stop')).toBe(
@@ -45,7 +45,7 @@ it('a restart closes only the resources inside its supervisor, innermost first',
   )
 })
 
-it('a resumed actor keeps its resource, also behind an interceptor', async () => {
+it('withResource keeps the resource open when the actor resumes after a failure, even inside an interceptor', async () => {
   const { holding, worker, run } = fixture()
   const behavior = Behaviors.supervise(Behaviors.withLogFields(holding('a', worker), {}))
   expect(await run(behavior.onFailure(SupervisorStrategy.resume), 'fail', 'one')).toBe(
@@ -53,13 +53,13 @@ it('a resumed actor keeps its resource, also behind an interceptor', async () =>
   )
 })
 
-it('a handler can open a resource', async () => {
+it('withResource opens its resource when a message handler returns it, and closes the resource when the actor stops', async () => {
   const { holding, worker, run } = fixture()
   const idle = Behaviors.receive<string>(() => holding('a', worker))
   expect(await run(idle, 'connect', 'stop')).toBe('open a, stop, PostStop, close a')
 })
 
-it('a shutdown closes the child first, and waits beyond the timeout of its phase', async () => {
+it("a shutdown closes a child's resource before its parent's, and waits for it beyond the phase timeout", async () => {
   const { kit, notes, holding, run } = fixture()
   const parent = Behaviors.setup<string>((context) => {
     context.spawn(holding('child', Behaviors.ignore))
@@ -75,24 +75,27 @@ it.each([
   ['refused', () => Promise.reject(new Error('refused'))],
   ['JSON', () => JSON.parse('{')],
   ['within 30000 ms', () => new Promise(() => {})],
-])('reports an open or close that fails: %s', async (text, failing) => {
-  const { notes, worker, run, errors } = fixture()
-  const error = { message: expect.stringContaining(text) }
-  const close = () => notes.push('close')
-  expect(
-    await run(
-      Behaviors.withResource({ open: failing, close }, () => worker),
-      'one',
-    ),
-  ).toBe('')
-  expect(errors('actor failed')).toMatchObject([error])
+])(
+  'withResource logs an open or close function that rejects, throws or hangs (error text: %s)',
+  async (text, failing) => {
+    const { notes, worker, run, errors } = fixture()
+    const error = { message: expect.stringContaining(text) }
+    const close = () => notes.push('close')
+    expect(
+      await run(
+        Behaviors.withResource({ open: failing, close }, () => worker),
+        'one',
+      ),
+    ).toBe('')
+    expect(errors('actor failed')).toMatchObject([error])
 
-  const unclosable = Behaviors.withResource({ open: () => 1, close: failing }, () => worker)
-  expect(await run(supervised(unclosable), 'fail', 'one')).toBe('PreRestart, one')
-  expect(errors('resource failed to close, and may still be open')).toMatchObject([error])
-})
+    const unclosable = Behaviors.withResource({ open: () => 1, close: failing }, () => worker)
+    expect(await run(supervised(unclosable), 'fail', 'one')).toBe('PreRestart, one')
+    expect(errors('resource failed to close, and may still be open')).toMatchObject([error])
+  },
+)
 
-it('refuses a missing function, and a resource inside orElse', async () => {
+it('withResource rejects a missing close function, and cannot be used inside orElse', async () => {
   const { holding, worker, run, errors } = fixture()
   expect(() => Behaviors.withResource({ open() {} } as never, () => worker)).toThrow(
     'three functions',
@@ -101,7 +104,7 @@ it('refuses a missing function, and a resource inside orElse', async () => {
   expect(errors('actor failed')).toMatchObject([{ code: 'INVALID_BEHAVIOR' }])
 })
 
-it('a synchronous resource works in BehaviorTestKit', () => {
+it('withResource works in BehaviorTestKit if the resource opens and closes synchronously', () => {
   const lines: string[] = []
   const behavior = Behaviors.withResource(
     { open: () => lines, close: (file) => file.push('closed') },
@@ -111,7 +114,7 @@ it('a synchronous resource works in BehaviorTestKit', () => {
   expect(lines).toEqual(['one', 'closed'])
 })
 
-it('closes each resource once, and before the next open or the end, under random faults', async () => {
+it("withResource closes each resource once, before the next open or the actor's termination, under random faults", async () => {
   const LIMIT_MS = 100
   const totals = { late: 0, handled: 0 }
   for (let seed = 1; seed <= sized(300, 30); seed++) {

@@ -52,8 +52,8 @@ function fixture(
   return { kit, notes, ref, tell, [Symbol.asyncDispose]: () => kit.shutdown() }
 }
 
-describe('while an actor waits to start anew', () => {
-  it('what it is told is kept, in order, for the fresh behavior', async () => {
+describe('an actor that is waiting to restart', () => {
+  it('keeps incoming messages, and delivers them in order to the new behavior', async () => {
     await using f = fixture(backoff(100, 100))
 
     f.tell('a', 'fail', 'b')
@@ -65,7 +65,7 @@ describe('while an actor waits to start anew', () => {
     expect(f.kit.deadLetters).toEqual([])
   })
 
-  it('ends of others and adapted messages are kept with it', async () => {
+  it('keeps Terminated signals, watchWith messages and adapted messages in order with other messages', async () => {
     const refs: ActorRef<number>[] = []
     let target: ActorRef<never> | undefined
     let other: ActorRef<never> | undefined
@@ -91,7 +91,7 @@ describe('while an actor waits to start anew', () => {
     expect(f.notes).toEqual(['2 b', '2 Terminated', '2 adapted 7', '2 other is gone'])
   })
 
-  it('results of its promises and questions are kept too', async () => {
+  it('keeps the results of pipeToSelf and context.ask for the new behavior', async () => {
     const answerer: Behavior<ActorRef<string>> = Behaviors.receive((replyTo) => {
       replyTo.tell('answer')
       return Behaviors.same
@@ -123,7 +123,7 @@ describe('while an actor waits to start anew', () => {
     expect(f.notes.toSorted()).toEqual(['2 answer', '2 piped'])
   })
 
-  it('the bound of its mailbox holds, and what is too much is reported', async () => {
+  it('still enforces its mailbox capacity, and turns excess messages into dead letters', async () => {
     await using f = fixture(backoff(100, 100), () => {}, { mailboxCapacity: 2 })
     f.tell('fail')
     await f.kit.settle()
@@ -137,7 +137,7 @@ describe('while an actor waits to start anew', () => {
     ])
   })
 
-  it('each failing message is lost, and only these', async () => {
+  it('loses only the messages that caused its failures', async () => {
     await using f = fixture(SupervisorStrategy.restart())
 
     f.tell('a', 'fail', 'b', 'fail', 'fail', 'c')
@@ -147,7 +147,7 @@ describe('while an actor waits to start anew', () => {
     expect(f.kit.system.metrics.failures).toBe(3)
   })
 
-  it('it can be stopped, and neither its children nor its pause are in the way', async () => {
+  it('can be stopped during the backoff delay, and its queued messages become dead letters', async () => {
     await using f = fixture(backoff(1_000, 1_000), (context) => void context.spawn(Behaviors.empty))
     f.tell('fail', 'waiting')
     await f.kit.settle()
@@ -161,8 +161,8 @@ describe('while an actor waits to start anew', () => {
   })
 })
 
-describe('a restart that waits for children', () => {
-  it('waits for children that its PreRestart has started as well', async () => {
+describe('a restart of an actor with children', () => {
+  it('also stops and waits for children that were spawned in the PreRestart handler', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const child = Behaviors.receiveSignal<never>((signal, context) => {
@@ -193,7 +193,7 @@ describe('a restart that waits for children', () => {
     expect(notes).toEqual(['start with 0', '/user/me/last PostStop', 'start with 0'])
   })
 
-  it('waits for whole families, and for the pause: whichever is longer', async () => {
+  it('waits for all descendants to stop, and for the backoff delay', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const family = (depth: number): Behavior<never> =>
@@ -229,7 +229,7 @@ describe('a restart that waits for children', () => {
     ])
   })
 
-  it('that keeps them keeps the watches of them too', async () => {
+  it('keeps watching the children if stopChildren is false', async () => {
     await using f = fixture(SupervisorStrategy.restart({ stopChildren: false }), (context) => {
       if (context.child('a') !== undefined) return
       const child = context.spawn(
@@ -266,15 +266,15 @@ describe('a restart with backoff', () => {
     return starts
   }
 
-  it('also covers starts that fail, with pauses that double up to the longest', async () => {
+  it('also applies to startup failures, and doubles the delay up to maxMs', async () => {
     expect(await startsOf(backoff(100, 500), 5)).toEqual([0, 100, 300, 700, 1_200, 1_700])
   })
 
-  it('gives up after so many in a row', async () => {
+  it('gives up once consecutive restarts have reached the limit', async () => {
     expect(await startsOf(backoff(100, 500, { limit: 2 }), 10)).toEqual([0, 100, 300])
   })
 
-  it('adds a random share to each pause, and no more than that', async () => {
+  it('adds jitter of at most randomFactor times the delay', async () => {
     const starts = await startsOf(backoff(1_000, 1_000, { randomFactor: 0.5 }), 50)
 
     const pauses = starts.slice(1).map((at, i) => at - (starts[i] ?? 0))
@@ -284,7 +284,7 @@ describe('a restart with backoff', () => {
     expect(Math.max(...pauses) - Math.min(...pauses)).toBeGreaterThan(300)
   })
 
-  it('forgets earlier failures after (minMs + maxMs) / 2 without one, when nothing else is said', async () => {
+  it('resets the delay after (minMs + maxMs) / 2 without a failure by default', async () => {
     await using f = fixture(backoff(100, 300))
     const failAfter = async (quietMs: number): Promise<number> => {
       await f.kit.clock.advance(quietMs)
@@ -303,8 +303,8 @@ describe('a restart with backoff', () => {
   })
 })
 
-describe('a stash', () => {
-  it('survives the second failure as it did the first (pekko #669)', async () => {
+describe('the stash across restarts', () => {
+  it('keeps its messages through two consecutive restarts (pekko #669)', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     let starts = 0
@@ -330,7 +330,7 @@ describe('a stash', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it('loses only the message that fails when what was stashed is handled', async () => {
+  it('loses only the failing message if a handler throws on an unstashed message', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     const ref = kit.spawn(
@@ -358,7 +358,7 @@ describe('a stash', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it('that is full when the actor restarts is handed over whole', async () => {
+  it('passes all its messages to the new behavior if a stash overflow causes the restart', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     let starts = 0

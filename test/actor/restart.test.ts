@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 class Broken extends Error {}
 
 describe('a restart', () => {
-  it('stops the children, waits for all of them, and starts with their names free (akka #25556)', async () => {
+  it('stops all children and waits for them, so that the new behavior can reuse their names (akka #25556)', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const child: Behavior<never> = Behaviors.receiveSignal((signal, context) => {
@@ -36,7 +36,7 @@ describe('a restart', () => {
     ])
   })
 
-  it('says nothing of the children it stopped, even to a behavior that watched them', async () => {
+  it('sends no Terminated signal for the children that it stops, even if they were watched', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const ref = kit.spawn(
@@ -65,7 +65,7 @@ describe('a restart', () => {
     await probe.expectNoMessage()
   })
 
-  it('leaves the children to the fresh behavior when it should', async () => {
+  it('keeps the children for the new behavior if stopChildren is false', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<boolean>()
     const ref = kit.spawn(
@@ -86,7 +86,7 @@ describe('a restart', () => {
     expect(await probe.receiveMessages(2)).toEqual([false, true])
   })
 
-  it('keeps adapters and watches of others', async () => {
+  it('keeps message adapters, and keeps watching actors that are not children', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const friend = kit.spawn<never>(Behaviors.empty, 'friend')
@@ -120,7 +120,7 @@ describe('a restart', () => {
     await probe.expectNoMessage()
   })
 
-  it('cancels all timers, also those whose message is already in the mailbox', async () => {
+  it('cancels all timers of the failed behavior', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     let starts = 0
@@ -149,7 +149,7 @@ describe('a restart', () => {
     expect(kit.clock.timers.size).toBe(0)
   })
 
-  it('reports a failure while the fresh behavior starts as a failure like any other', async () => {
+  it('counts a failure in the setup of the new behavior against the restart limit', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
     let starts = 0
@@ -191,7 +191,7 @@ describe('a restart with backoff', () => {
       }),
     )
 
-  it('waits the shortest time again after a quiet period', async () => {
+  it('uses the minimum delay again after resetAfterMs without a failure', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(failing((what) => notes.push(`${kit.clock.monotonicMs()} ${what}`)))
@@ -204,7 +204,7 @@ describe('a restart with backoff', () => {
     expect(notes).toEqual(['0 start', '100 start', '10200 start'])
   })
 
-  it('can be stopped during the pause; what waited becomes dead letters', async () => {
+  it('is abandoned if the actor is stopped during the delay, and queued messages become dead letters', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(failing((what) => notes.push(what)))

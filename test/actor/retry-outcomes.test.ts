@@ -13,7 +13,7 @@ describe.each<[string, (target: Askable<Get>, options: Options) => Promise<strin
     (target, options) =>
       askAgain(target, (replyTo: ActorRef<string>) => ({ type: 'Get', replyTo }), options),
   ],
-])('%s', (_, ask) => {
+])('%s with several attempts', (_, ask) => {
   /** Each attempt meets the next of `fates`: a reply, silence, or a failure with that code. */
   async function run(fates: string[], options: object = {}) {
     await using kit = ActorTestKit.create()
@@ -35,7 +35,7 @@ describe.each<[string, (target: Askable<Get>, options: Options) => Promise<strin
   }
 
   it.each(['MAILBOX_FULL', 'NOT_DELIVERED', 'NO_ROUTEES', 'TARGET_TERMINATED'])(
-    'ends with %s only if no earlier attempt may have run',
+    'fails with %s only if no earlier attempt may have been handled, and otherwise with OUTCOME_UNKNOWN',
     async (code) => {
       expect((await run(['NOT_DELIVERED', code])).result).toBe(code)
       expect((await run(['silence', code])).result).toBe('OUTCOME_UNKNOWN')
@@ -49,12 +49,15 @@ describe.each<[string, (target: Askable<Get>, options: Options) => Promise<strin
     [['OUTCOME_UNKNOWN', 'NOT_DELIVERED', 'reply'], false, 'reply', [0, 1_000, 2_000]],
     [['NO_ROUTEES', 'silence', 'reply'], false, 'ASK_TIMED_OUT', [0, 1_000]],
     [['reply', 'reply'], 'false', 'INVALID_SETTING', []],
-  ])('meets %j with retryTimeouts: %j', async (fates, retryTimeouts, result, sentAt) => {
-    expect(await run(fates, { retryTimeouts })).toEqual({ result, sentAt })
-  })
+  ])(
+    'retries a timeout only if retryTimeouts is true (attempt outcomes: %j, retryTimeouts: %j)',
+    async (fates, retryTimeouts, result, sentAt) => {
+      expect(await run(fates, { retryTimeouts })).toEqual({ result, sentAt })
+    },
+  )
 
   it.each([[[0, 1, 2]], [[0, 0, 0]]])(
-    "runs each message that the app's own Askable sends to the actors %j",
+    'does not deduplicate the messages that a custom Askable fans out within one attempt (target actors: %j)',
     async (indexes) => {
       await using kit = ActorTestKit.create()
       let runs = 0
@@ -72,7 +75,7 @@ describe.each<[string, (target: Askable<Get>, options: Options) => Promise<strin
   )
 })
 
-it('retries a request that sharding has routed to a removed node, after a short pause', async () => {
+it('request retries after a short delay when sharding has routed the message to a removed node', async () => {
   await using kit = ActorTestKit.create()
   const probe = kit.createProbe<Get>()
   const { path } = probe.ref

@@ -6,7 +6,7 @@ import { blanks, type Job, received, sendOneByOne, work, worker } from './worker
 const isStop = (message: Job): boolean => message.type === 'Stop'
 
 describe('a pool router', () => {
-  it('starts its routees and gives them messages round robin', async () => {
+  it('starts its routees, and routes messages to them round-robin', async () => {
     await using kit = ActorTestKit.create()
     const heard = kit.createProbe<string>()
     const pool = kit.spawn(Routers.pool(3, worker(heard.ref)), 'pool')
@@ -16,7 +16,7 @@ describe('a pool router', () => {
     expect(await received(heard, 7)).toBe('$a $b $c $a $b $c $a')
   })
 
-  it('starts a fresh behavior for each routee when that is set up', async () => {
+  it('runs Behaviors.setup separately for each routee', async () => {
     await using kit = ActorTestKit.create()
     const heard = kit.createProbe<number>()
     const counter = Behaviors.setup<'Count'>(() => {
@@ -33,7 +33,7 @@ describe('a pool router', () => {
     expect((await heard.receiveMessages(4)).toSorted((a, b) => a - b)).toEqual([1, 1, 2, 2])
   })
 
-  it('shrinks when a routee stops, and skips nobody', async () => {
+  it('removes a routee that stops, without skipping any remaining routee', async () => {
     await using kit = ActorTestKit.create()
     const heard = kit.createProbe<string>()
     const pool = kit.spawn(Routers.pool(4, worker(heard.ref)))
@@ -59,7 +59,7 @@ describe('a pool router', () => {
     expect(await received(heard, 3)).toBe('$b $b $b')
   })
 
-  it('keeps a routee that is restarted by its own supervision', async () => {
+  it('keeps a routee that is restarted by its own supervisor', async () => {
     await using kit = ActorTestKit.create()
     const heard = kit.createProbe<string>()
     const supervised = Behaviors.supervise(worker(heard.ref)).onFailure(
@@ -105,7 +105,7 @@ describe('a pool router', () => {
     await heard.expectNoMessage()
   })
 
-  it('gives messages that its predicate picks to every routee, the others to one', async () => {
+  it('sends a message to all routees if it matches the broadcast predicate, and otherwise to one routee', async () => {
     await using kit = ActorTestKit.create()
     const heard = kit.createProbe<string>()
     const pool = kit.spawn(
@@ -119,7 +119,7 @@ describe('a pool router', () => {
     expect(await received(heard, 5)).toBe('$a1 $a! $b! $c! $b2')
   })
 
-  it('stops when a broadcast stops all of them', async () => {
+  it('stops when a broadcast message stops all routees', async () => {
     await using kit = ActorTestKit.create()
     const heard = kit.createProbe<string>()
     const pool = kit.spawn(Routers.pool(3, worker(heard.ref), { broadcast: isStop }))
@@ -129,7 +129,7 @@ describe('a pool router', () => {
     await heard.expectTerminated(pool)
   })
 
-  it('is transparent to whoever asks it', async () => {
+  it('forwards an ask to a routee, which replies directly to the caller', async () => {
     await using kit = ActorTestKit.create()
     const heard = kit.createProbe<string>()
     const pool = kit.spawn(Routers.pool(2, worker(heard.ref)))
@@ -139,7 +139,7 @@ describe('a pool router', () => {
     expect([await who(), await who(), await who()]).toEqual(['$a', '$b', '$a'])
   })
 
-  it('gives its routees the mailbox it was told to', async () => {
+  it('applies the mailbox capacity in routeeOptions to its routees', async () => {
     await using kit = ActorTestKit.create()
     const heard = kit.createProbe<string>()
     const routeeOptions = { mailboxCapacity: 2 }
@@ -151,12 +151,12 @@ describe('a pool router', () => {
     expect(kit.deadLetters.map(({ reason }) => reason)).toEqual(Array(3).fill('MailboxFull'))
   })
 
-  it('refuses a size that is none', () => {
+  it('rejects a size that is not a positive integer', () => {
     for (const size of [0, -1, 1.5, Number.NaN])
       expect(() => Routers.pool(size, Behaviors.ignore)).toThrow(`got ${size}`)
   })
 
-  it('starts again with all routees when it is restarted', async () => {
+  it('spawns new routees when it is restarted', async () => {
     await using kit = ActorTestKit.create()
     const heard = kit.createProbe<string>()
     const strategy = RoutingStrategy.consistentHashing<Job>((message) => {
@@ -175,8 +175,8 @@ describe('a pool router', () => {
   })
 })
 
-describe('routing', () => {
-  it('at random draws from the platform, so that a simulation repeats it', async () => {
+describe('RoutingStrategy', () => {
+  it("random routing uses the platform's seeded generator, so that the same seed gives the same choices", async () => {
     const run = async (seed: number): Promise<string> => {
       await using kit = ActorTestKit.create({ seed })
       const heard = kit.createProbe<string>()
@@ -192,7 +192,7 @@ describe('routing', () => {
     expect(await run(2)).not.toBe(first)
   })
 
-  it('by consistent hashing gives a key to one routee, and others to others', async () => {
+  it('consistentHashing always routes a key to the same routee, and spreads keys over all routees', async () => {
     await using kit = ActorTestKit.create()
     const heard = kit.createProbe<string>()
     const strategy = RoutingStrategy.consistentHashing<Job>(
@@ -208,7 +208,7 @@ describe('routing', () => {
     expect(new Set([...pairs].map((pair) => pair.split('/')[0])).size).toBe(4)
   })
 
-  it('by consistent hashing leaves the keys of the others alone when a routee stops', async () => {
+  it('consistentHashing moves only the keys of a routee that stops', async () => {
     await using kit = ActorTestKit.create()
     const heard = kit.createProbe<string>()
     const strategy = RoutingStrategy.consistentHashing<Job>((message) =>
@@ -231,7 +231,7 @@ describe('routing', () => {
     for (const [key, name] of before) if (!gone.includes(name)) expect(after.get(key)).toBe(name)
   })
 
-  it('at random does not depend on what other routers draw', async () => {
+  it('random routing makes choices that are independent of other random routers in the system', async () => {
     const run = async (...others: readonly string[]): Promise<string> => {
       await using kit = ActorTestKit.create({ seed: 1 })
       const heard = kit.createProbe<string>()
@@ -247,14 +247,14 @@ describe('routing', () => {
     expect(await run('one', 'another')).toBe(await run())
   })
 
-  it('refuses virtual nodes that are none', () => {
+  it('consistentHashing rejects a virtualNodes value that is not an integer from 1 to 10,000', () => {
     for (const virtualNodes of [0, 1.5, 10_001])
       expect(() => RoutingStrategy.consistentHashing(String, { virtualNodes })).toThrow(
         `got ${virtualNodes}`,
       )
   })
 
-  it('takes a strategy of your own, which always has somebody to choose', async () => {
+  it('can be a custom strategy, which is never updated with an empty list of routees', async () => {
     await using kit = ActorTestKit.create()
     const heard = kit.createProbe<string>()
     const counts: number[] = []

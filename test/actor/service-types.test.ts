@@ -48,8 +48,8 @@ function compiles(misuse: (...given: never[]) => unknown): void {
   expectTypeOf(misuse).toBeFunction()
 }
 
-describe('what stands around a behavior', () => {
-  it('is an interceptor of exactly its messages', () => {
+describe('the types of behavior wrappers', () => {
+  it('an Interceptor must have exactly the message type of its behavior', () => {
     expectTypeOf<Interceptor<Public>>().not.toExtend<Interceptor<Leave>>()
     expectTypeOf<Interceptor<Leave>>().not.toExtend<Interceptor<Public>>()
     compiles((): Interceptor<Public> => ({
@@ -81,7 +81,7 @@ describe('what stands around a behavior', () => {
     )
   })
 
-  it('translates a foreign protocol, with both sides known', () => {
+  it('transformMessages infers the outer message type, and must produce messages of the inner behavior', () => {
     const leave = Behaviors.receive<Leave>(() => Behaviors.same)
     const wanted: Behavior<string> = Behaviors.transformMessages(leave, (plate) => ({
       type: 'Leave',
@@ -94,20 +94,20 @@ describe('what stands around a behavior', () => {
     compiles(() => Behaviors.transformMessages(leave, (plate: string) => ({ type: 'Exit', plate })))
   })
 
-  it('monitors with a probe that understands all of it', () => {
+  it('monitor requires a ref that accepts all messages of the behavior', () => {
     compiles((probe: ActorRef<Public>) => Behaviors.monitor(probe, garage))
     // @ts-expect-error: the probe understands less
     compiles((probe: ActorRef<Leave>): Behavior<Public> => Behaviors.monitor(probe, garage))
   })
 
-  it('passes on what the first leaves unhandled to a second of the same messages', () => {
+  it('orElse requires both behaviors to accept the same messages', () => {
     expectTypeOf(Behaviors.orElse(garage, garage)).toEqualTypeOf<Behavior<Public>>()
     const leave = Behaviors.receive<Leave>(() => Behaviors.same)
     // @ts-expect-error: the second would get what it does not understand
     compiles((): Behavior<Public> => Behaviors.orElse(garage, leave))
   })
 
-  it('adds fields that it takes from messages of the right type', () => {
+  it('withLogFields types its perMessage argument, and logMessages rejects an unknown level', () => {
     const logged = Behaviors.withLogFields(garage, {
       perMessage: (message) => ({ plate: message.plate }),
     })
@@ -119,17 +119,17 @@ describe('what stands around a behavior', () => {
   })
 })
 
-describe('a service', () => {
+describe('the types of services and routers', () => {
   const Garage = ServiceKey.create<Public>('garage')
 
-  it('has a key of exactly its protocol, made by ServiceKey only', () => {
+  it('a ServiceKey is invariant in its message type, and a plain object is not a ServiceKey', () => {
     expectTypeOf(Garage).toEqualTypeOf<ServiceKey<Public>>()
     expectTypeOf<ServiceKey<Public>>().not.toExtend<ServiceKey<Leave>>()
     expectTypeOf<ServiceKey<Leave>>().not.toExtend<ServiceKey<Public>>()
     expectTypeOf<{ readonly name: string }>().not.toExtend<ServiceKey<Public>>()
   })
 
-  it('is registered under a key it understands, and found as what it is', () => {
+  it("register requires a ref that accepts the key's messages, and find returns a listing of that type", () => {
     compiles((receptionist: Receptionist, ref: ActorRef<Public>, less: ActorRef<Leave>) => {
       receptionist.register(Garage, ref)
       // @ts-expect-error: understands less than the key says
@@ -143,7 +143,7 @@ describe('a service', () => {
     expectTypeOf<Listing<Public>['serviceInstances']>().toEqualTypeOf<readonly ActorRef<Public>[]>()
   })
 
-  it('is found by commands whose parts fit', () => {
+  it('receptionist commands require a reply ref that matches the message type of the key', () => {
     compiles((context: ActorContext<Listing<Public>>, receptionist: Receptionist) => {
       receptionist.subscribe(Garage, context.self)
       ReceptionistCommand.subscribe(Garage, context.self)
@@ -156,7 +156,7 @@ describe('a service', () => {
     )
   })
 
-  it('may be many: routers keep the protocol', () => {
+  it('routers keep the message type of their routees, and reject a strategy for a narrower type', () => {
     const strategy = RoutingStrategy.consistentHashing((message: Public) => message.plate)
     expectTypeOf(Routers.pool(2, garage, { strategy })).toEqualTypeOf<Behavior<Public>>()
     expectTypeOf(Routers.group(Garage, { strategy })).toEqualTypeOf<Behavior<Public>>()
@@ -177,8 +177,8 @@ describe('a service', () => {
   })
 })
 
-describe('a topic', () => {
-  it('carries messages of one type to those who understand it', () => {
+describe('the types of Topic', () => {
+  it('published messages and subscribers must match the message type of the topic', () => {
     expectTypeOf(Topic.create<Leave>('left')).toEqualTypeOf<Behavior<TopicCommand<Leave>>>()
     compiles((topic: ActorRef<TopicCommand<Leave>>, ref: ActorRef<Public>, to: ActorRef<Reply>) => {
       topic.tell({ type: 'Publish', message: { type: 'Leave', plate: '' } })
@@ -191,8 +191,8 @@ describe('a topic', () => {
   })
 })
 
-describe('an actor on request', () => {
-  it('has the type of its behavior', () => {
+describe('the types of SpawnProtocol', () => {
+  it('the returned ref has the message type of the spawned behavior', () => {
     compiles((spawner: ActorRef<SpawnCommand>, replyTo: ActorRef<ActorRef<Reply>>) => {
       const spawned = SpawnProtocol.ask(spawner, garage, { timeoutMs: 1 })
       expectTypeOf(spawned).resolves.toEqualTypeOf<ActorRef<Public>>()
@@ -202,11 +202,11 @@ describe('an actor on request', () => {
   })
 })
 
-describe('an event', () => {
+describe('the types of the event stream', () => {
   type Sold = { readonly type: 'Sold'; readonly cents: number }
   const SoldEvents = eventKind<Sold>('Sold')
 
-  it('reaches those who understand its kind', () => {
+  it('subscribers and published events must match the type of the event kind', () => {
     expectTypeOf(SoldEvents).toEqualTypeOf<EventKind<Sold>>()
     expectTypeOf<{ readonly name: string }>().not.toExtend<EventKind<Sold>>()
     compiles((system: ActorSystem, ref: ActorRef<Sold | DeadLetter>, other: ActorRef<Leave>) => {
@@ -220,7 +220,7 @@ describe('an event', () => {
     })
   })
 
-  it('types the adapter that it is given to', () => {
+  it('a message adapter for ActorFailed is typed by that event, and can subscribe to ActorFailedEvents', () => {
     compiles((system: ActorSystem, context: ActorContext<Sold>) => {
       const adapter = context.messageAdapter<ActorFailed>((event) => {
         expectTypeOf(event.decision).toEqualTypeOf<'Resume' | 'Stop' | 'Restart'>()
@@ -231,8 +231,8 @@ describe('an event', () => {
   })
 })
 
-describe('the rest of a system', () => {
-  it('keeps the types of extensions, and of calls through a breaker', () => {
+describe('the types of system utilities', () => {
+  it('extensions keep their instance type, and CircuitBreaker.call keeps the result type of its work', () => {
     compiles((system: ActorSystem, extension: Extension<Map<string, number>>) => {
       expectTypeOf(system.extension(extension)).toEqualTypeOf<Map<string, number>>()
       // @ts-expect-error: another instance than the extension's
@@ -244,7 +244,7 @@ describe('the rest of a system', () => {
     })
   })
 
-  it('has a ref that takes the replies nobody waits for', () => {
+  it('ignoreRef can be used as a typed reply ref', () => {
     expectTypeOf<ActorSystem['ignoreRef']>().toExtend<ActorRef<Reply>>()
   })
 })

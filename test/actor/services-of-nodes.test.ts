@@ -94,7 +94,7 @@ const linked = async (): Promise<TestCluster> => {
 type Job = { readonly type: 'Job'; readonly key: string }
 const jobs = ServiceKey.create<Job>('jobs')
 
-describe('services of several nodes', () => {
+describe('services registered on several nodes', () => {
   /** A worker on each node, and what they did: the node and the key. */
   const fixture = async (cluster: TestCluster) => {
     const done: string[] = []
@@ -121,7 +121,7 @@ describe('services of several nodes', () => {
   }
   const keys = Array.from({ length: 30 }, (_, i) => `-${i}`)
 
-  it('get the same keys from each node by consistent hashing', async () => {
+  it("receive the same keys under consistent hashing, whichever node's group router sends them", async () => {
     await using cluster = await linked()
     const { send } = await fixture(cluster)
     const strategy = RoutingStrategy.consistentHashing<Job>(({ key }) => key)
@@ -137,7 +137,7 @@ describe('services of several nodes', () => {
     expect(placements[2]).toBe(placements[0])
   })
 
-  it('are not routed to any more when their node is removed', async () => {
+  it('are removed from group routers when their node is removed from the cluster', async () => {
     await using cluster = await linked()
     const { send } = await fixture(cluster)
     const [a, b, c] = cluster.nodes
@@ -154,7 +154,7 @@ describe('services of several nodes', () => {
     expect(await send(group, ['2', '3', '4', '5'])).toBe('b2 a3 b4 a5')
   })
 
-  it('are listed wherever they are', async () => {
+  it("all appear in one node's receptionist listing", async () => {
     await using cluster = await linked()
     await fixture(cluster)
     const [a, b, c] = cluster.nodes
@@ -172,7 +172,7 @@ describe('services of several nodes', () => {
 })
 
 describe('a topic on several nodes', () => {
-  it('publishes to the subscribers on each of them, and sends nothing where nobody listens', async () => {
+  it('publishes to the subscribers on every node, and sends nothing to a node without subscribers', async () => {
     await using cluster = await linked()
     const [a, b] = cluster.nodes
     const heard: string[] = []

@@ -19,7 +19,7 @@ const greeter = (): Behavior<Greet> =>
 
 const patience = { timeoutMs: 1_000 }
 
-describe('the spawn protocol', () => {
+describe('SpawnProtocol', () => {
   it('starts a child and replies with its ref', async () => {
     await using kit = ActorTestKit.create()
     const spawner = kit.spawn(SpawnProtocol.create(), 'spawner')
@@ -33,7 +33,7 @@ describe('the spawn protocol', () => {
     expect(await greeting).toBe('Hello you')
   })
 
-  it('is a guardian to start actors from outside', async () => {
+  it('can be the guardian, so that code outside the system can spawn actors', async () => {
     const system = ActorSystem.create(SpawnProtocol.create(), 'outside', {
       platform: manualPlatform(),
       logger: new CapturedLogs().logger,
@@ -48,7 +48,7 @@ describe('the spawn protocol', () => {
     await system.terminate()
   })
 
-  it('gives a name to those without', async () => {
+  it('generates a name if the request has none', async () => {
     await using kit = ActorTestKit.create()
     const spawner = kit.spawn(SpawnProtocol.create(), 'spawner')
 
@@ -60,7 +60,7 @@ describe('the spawn protocol', () => {
     expect(refs.map(({ path }) => path)).toEqual(['/user/spawner/$a', '/user/spawner/$b'])
   })
 
-  it('makes a name that is taken unique', async () => {
+  it('appends a numeric suffix to a name that is already taken', async () => {
     await using kit = ActorTestKit.create()
     const spawner = kit.spawn(SpawnProtocol.create(), 'spawner')
     const start = () =>
@@ -78,7 +78,7 @@ describe('the spawn protocol', () => {
     expect(again.path).toBe('/user/spawner/greeter-1')
   })
 
-  it('counts a name as taken while its actor is still stopping', async () => {
+  it('treats a name as taken while its actor is still stopping', async () => {
     await using kit = ActorTestKit.create()
     const spawner = kit.spawn(SpawnProtocol.create(), 'spawner')
     // Its child works on for a second, and it waits for its children.
@@ -103,7 +103,7 @@ describe('the spawn protocol', () => {
     finish()
   })
 
-  it('does not care when a child stops or fails', async () => {
+  it('keeps working after a child stops or fails', async () => {
     await using kit = ActorTestKit.create()
     const spawner = kit.spawn(SpawnProtocol.create(), 'spawner')
     const failing = Behaviors.setup<never>(() => {
@@ -120,7 +120,7 @@ describe('the spawn protocol', () => {
     )
   })
 
-  it('starts the child with the mailbox asked for', async () => {
+  it('applies the requested mailbox capacity to the child', async () => {
     await using kit = ActorTestKit.create()
     const spawner = kit.spawn(SpawnProtocol.create(), 'spawner')
     const ref = await SpawnProtocol.ask(spawner, greeter(), {
@@ -135,7 +135,7 @@ describe('the spawn protocol', () => {
     expect(kit.deadLetters.map(({ reason }) => reason)).toEqual(['MailboxFull'])
   })
 
-  it('refuses a bad name where it is made', async () => {
+  it('rejects an invalid name in the caller, before the request is sent', async () => {
     await using kit = ActorTestKit.create()
     const spawner = kit.spawn(SpawnProtocol.create())
     const replies = kit.createProbe<ActorRef<never>>()
@@ -146,7 +146,7 @@ describe('the spawn protocol', () => {
     ).rejects.toMatchObject({ code: 'INVALID_NAME' })
   })
 
-  it('does not fail for a bad request, but counts it and says what is wrong with it', async () => {
+  it('turns an invalid Spawn request into a SpawnRefused dead letter, and keeps working', async () => {
     await using kit = ActorTestKit.create()
     const spawner = kit.spawn(SpawnProtocol.create())
     const replies = kit.createProbe<ActorRef<unknown>>()
@@ -171,8 +171,8 @@ describe('the spawn protocol', () => {
   })
 })
 
-describe('the types of the spawn protocol', () => {
-  it('fit behavior and reply address together', () => {
+describe('the types of SpawnProtocol.spawn', () => {
+  it('require the reply ref to match the message type of the behavior', () => {
     const misuse = (replies: ActorRef<ActorRef<string>>) => {
       // @ts-expect-error: a greeter understands no strings
       SpawnProtocol.spawn(greeter(), replies)

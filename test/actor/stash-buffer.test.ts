@@ -41,8 +41,8 @@ async function stashing(
   return { kit, heard, ref, stash, tell, [Symbol.asyncDispose]: () => kit.shutdown() }
 }
 
-describe('a part of a stash', () => {
-  it('is given back oldest first, in front of what waits in the mailbox; the rest stays', async () => {
+describe('unstashing', () => {
+  it('delivers the requested number of oldest messages ahead of the mailbox, and leaves the rest stashed', async () => {
     await using f = await stashing((message, stash) =>
       message === 'two' ? stash.unstash(2, Behaviors.same) : Behaviors.same,
     )
@@ -56,7 +56,7 @@ describe('a part of a stash', () => {
     expect(f.stash.isEmpty).toBe(true)
   })
 
-  it('is all of it when it holds less, and nothing when nothing is wanted', async () => {
+  it('delivers nothing for a count of 0, and all messages for a count above the stash size', async () => {
     await using f = await stashing((message, stash) => {
       if (message === 'none') return stash.unstash(0, Behaviors.same)
       return message === 'many' ? stash.unstash(100, Behaviors.same) : Behaviors.same
@@ -69,7 +69,7 @@ describe('a part of a stash', () => {
     expect(f.heard).toEqual(['none', 'many', 'a', 'b', 'many'])
   })
 
-  it('goes to the behavior that was named, and to those that follow it', async () => {
+  it('delivers the first message to the given behavior, and follows behavior changes for the remaining messages', async () => {
     await using f = await stashing((message, stash) => {
       const report = (name: string, next: Behavior<string>): Behavior<string> =>
         Behaviors.receive((each) => {
@@ -85,7 +85,7 @@ describe('a part of a stash', () => {
     expect(f.heard).toEqual(['open', 'first a', 'second b', 'third c'])
   })
 
-  it('runs the factory of a behavior before the first message it is given', async () => {
+  it('runs the setup of the given behavior before it delivers the first message', async () => {
     await using f = await stashing((_, stash) =>
       stash.unstashAll(
         Behaviors.setup((context) => {
@@ -103,7 +103,7 @@ describe('a part of a stash', () => {
     expect(f.heard).toEqual(['open', 'set up at /user/stashing', 'a'])
   })
 
-  it('is mapped on its way, as a whole or not at all', async () => {
+  it('applies the mapping function to each message, and removes no message from the stash if that function throws', async () => {
     await using f = await stashing((message, stash) => {
       if (message !== 'open' && message !== 'break') return Behaviors.same
       return stash.unstash(2, Behaviors.same, (each) => {
@@ -121,7 +121,7 @@ describe('a part of a stash', () => {
     expect(f.kit.deadLetters.map(({ message }) => message)).toEqual(['c', 'd'])
   })
 
-  it('is refused when it cannot be counted', async () => {
+  it('throws a RangeError for a count that is not a whole number', async () => {
     await using f = await stashing((_, stash) => stash.unstash(1.5, Behaviors.same))
 
     await f.tell('-a', 'open')
@@ -133,7 +133,7 @@ describe('a part of a stash', () => {
     expect(f.kit.deadLetters.map(({ message }) => message)).toEqual(['a'])
   })
 
-  it('does not contain what is put aside while it is handled', async () => {
+  it('does not deliver messages that are stashed while the unstashed messages are being handled', async () => {
     await using f = await stashing((message, stash) => {
       if (message === 'open') return stash.unstashAll(Behaviors.same)
       stash.stash(`${message}'`)
@@ -148,8 +148,8 @@ describe('a part of a stash', () => {
   })
 })
 
-describe('a stash that is looked into', () => {
-  it('shows its oldest message, all of them in order, and whether one is there', async () => {
+describe('inspection of a stash', () => {
+  it('head, forEach, contains, exists and forall reflect the stashed messages without removing them', async () => {
     await using f = await stashing(() => Behaviors.same)
     expect(f.stash.head()).toBeUndefined()
     expect(f.stash.forall(() => false)).toBe(true)
@@ -168,7 +168,7 @@ describe('a stash that is looked into', () => {
     expect(f.stash.size).toBe(3)
   })
 
-  it('finds the very message, not one that looks like it', async () => {
+  it('contains compares messages by identity, not by value', async () => {
     await using kit = ActorTestKit.create()
     const seen: boolean[] = []
     kit.spawn(
@@ -185,7 +185,7 @@ describe('a stash that is looked into', () => {
     expect(seen).toEqual([true, false])
   })
 
-  it('may be changed by who looks, without confusion', async () => {
+  it('forEach does not visit messages that its callback stashes', async () => {
     await using f = await stashing((_, stash) => {
       const seen: string[] = []
       stash.forEach((message) => {
@@ -202,7 +202,7 @@ describe('a stash that is looked into', () => {
     expect(f.stash.size).toBe(4)
   })
 
-  it('knows the type of its messages', () => {
+  it('callbacks and results are typed by the message type of the stash', () => {
     type Order = { readonly type: 'Order'; readonly count: number }
     expectTypeOf<StashBuffer<Order>['stash']>().parameter(0).toEqualTypeOf<Order>()
     const typed = (stash: StashBuffer<Order>): void => {
@@ -225,8 +225,8 @@ describe('a stash that is looked into', () => {
   })
 })
 
-describe('what is stashed', () => {
-  it('is never undefined, which no mailbox can hold', async () => {
+describe('stashed messages', () => {
+  it('cannot be undefined', async () => {
     await using kit = ActorTestKit.create()
     kit.spawn(
       Behaviors.setup<unknown>((context) => {
@@ -241,7 +241,7 @@ describe('what is stashed', () => {
     })
   })
 
-  it('may be anything else that may be told', async () => {
+  it('can be falsy values such as null, 0 and false', async () => {
     await using kit = ActorTestKit.create()
     const heard: unknown[] = []
     const falsy = [null, 0, '', false]
@@ -264,7 +264,7 @@ describe('what is stashed', () => {
     expect(heard).toEqual(falsy)
   })
 
-  it('becomes dead letters when a behavior stops on the way, in order, with what waits behind it', async () => {
+  it('become dead letters in order, ahead of the mailbox, if the actor stops partway through unstashing', async () => {
     await using f = await stashing((message, stash) => {
       if (message === 'open') return stash.unstashAll(Behaviors.same)
       return message === 'stop' ? Behaviors.stopped : Behaviors.same
@@ -280,7 +280,7 @@ describe('what is stashed', () => {
     ])
   })
 
-  it('is reported as unhandled like any other message', async () => {
+  it('are reported as unhandled if the behavior does not handle them after unstashing', async () => {
     await using f = await stashing((message, stash) =>
       message === 'open' ? stash.unstashAll(Behaviors.same) : Behaviors.unhandled,
     )
@@ -290,7 +290,7 @@ describe('what is stashed', () => {
     expect(f.kit.unhandled.map(({ message }) => message)).toEqual(['a', 'b'])
   })
 
-  it('waits for the promise of an async handler before it goes on, in order', async () => {
+  it('keep their order after unstashing when an async handler is slow', async () => {
     let finish: () => void = () => {}
     await using f = await stashing(async (message, stash) => {
       if (message === 'open') return stash.unstashAll(Behaviors.same)
@@ -306,7 +306,7 @@ describe('what is stashed', () => {
     expect(f.heard).toEqual(['open', 'slow', 'a', 'later'])
   })
 
-  it('does not hold back signals, nor timers that are due', async () => {
+  it('do not delay watchWith messages or timer messages', async () => {
     await using f = await stashing((message, stash, context) => {
       if (message === 'begin') {
         context.timers.startSingleTimer('key', 'timer', 100)
@@ -324,7 +324,7 @@ describe('what is stashed', () => {
     expect(f.heard.at(-1)).toBe('a')
   })
 
-  it('may be used in the turn of its actor only', async () => {
+  it("can be added, unstashed or cleared only during the actor's turn", async () => {
     await using f = await stashing(() => Behaviors.same)
 
     for (const call of [

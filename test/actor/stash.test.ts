@@ -35,7 +35,7 @@ function fixture(capacity = 3) {
 }
 
 describe('a stash', () => {
-  it('gives back what was put aside, in order, before everything that came later', async () => {
+  it('delivers unstashed messages in order, before messages that arrived later', async () => {
     await using f = fixture()
 
     await f.tell('1', '2', 'open', '3')
@@ -43,7 +43,7 @@ describe('a stash', () => {
     expect(f.heard).toEqual(['1', '2', '3'])
   })
 
-  it('may be filled and emptied again and again', async () => {
+  it('can be filled and emptied repeatedly', async () => {
     await using f = fixture()
 
     await f.tell('1', 'open', 'close', '2', '3', 'open', '4')
@@ -51,7 +51,7 @@ describe('a stash', () => {
     expect(f.heard).toEqual(['1', '2', '3', '4'])
   })
 
-  it('leaves the rest for the behaviors that follow when one of them closes again', async () => {
+  it('takes the remaining messages back if an unstashed message switches to a stashing behavior', async () => {
     await using f = fixture(5)
 
     await f.tell('1', 'close', '2', 'open')
@@ -61,7 +61,7 @@ describe('a stash', () => {
     expect(f.heard).toEqual(['1', '2'])
   })
 
-  it('fails its actor when it is full; nothing of it is lost silently', async () => {
+  it('fails the actor with STASH_OVERFLOW when it overflows, and the stashed messages become dead letters', async () => {
     await using f = fixture(2)
 
     await f.tell('1', '2', '3')
@@ -73,7 +73,7 @@ describe('a stash', () => {
     expect(f.kit.deadLetters.map(({ message }) => message)).toEqual(['1', '2'])
   })
 
-  it('loses nothing but the failing message when a handler throws', async () => {
+  it('turns the remaining unstashed messages into dead letters when a handler throws and the actor stops', async () => {
     await using f = fixture()
 
     await f.tell('1', 'fail', '2', 'open')
@@ -82,7 +82,7 @@ describe('a stash', () => {
     expect(f.kit.deadLetters.map(({ message }) => message)).toEqual(['2'])
   })
 
-  it('turns what is cleared into dead letters', async () => {
+  it('turns cleared messages into dead letters', async () => {
     await using f = fixture()
 
     await f.tell('1', '2', 'clear', 'open')
@@ -94,7 +94,7 @@ describe('a stash', () => {
     ])
   })
 
-  it('tells its size, and refuses a capacity that holds nothing', async () => {
+  it('reports its size and capacity, and rejects a capacity of 0', async () => {
     await using kit = ActorTestKit.create()
     const seen: unknown[] = []
     kit.spawn(
@@ -146,7 +146,7 @@ describe('the stash of an actor that fails', () => {
     ).onFailure(strategy)
   }
 
-  it('goes on after the message that failed when the actor resumes', async () => {
+  it('continues with the next unstashed message when the actor resumes', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     const ref = kit.spawn(failing(SupervisorStrategy.resume, () => {}, heard))
@@ -161,7 +161,7 @@ describe('the stash of an actor that fails', () => {
     ['restarts', SupervisorStrategy.restart()],
     ['backs off', SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 1_000 })],
   ])(
-    'is what the fresh behavior gets first when the actor %s, also after two failures',
+    'is delivered first to the new behavior when the actor %s, even after two failures',
     async (_, strategy) => {
       await using kit = ActorTestKit.create()
       const heard: string[] = []
@@ -177,7 +177,7 @@ describe('the stash of an actor that fails', () => {
     },
   )
 
-  it('becomes dead letters when the actor stops, each once', async () => {
+  it('has each of its messages turned into one dead letter when the actor stops', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(failing(SupervisorStrategy.stop, () => {}, []))
 
@@ -187,7 +187,7 @@ describe('the stash of an actor that fails', () => {
     expect(kit.deadLetters.map(({ message }) => message)).toEqual(['a', 'b', 'later'])
   })
 
-  it('stays its stash when an inner part of its behavior restarts, and loses nothing after that', async () => {
+  it('stays usable and loses no messages if it was created outside the supervisor that restarts', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     const ref = kit.spawn(
@@ -213,7 +213,7 @@ describe('the stash of an actor that fails', () => {
     expect(kit.deadLetters.map(({ message }) => message)).toEqual(['d', 'e'])
   })
 
-  it('has the room that was asked for last', async () => {
+  it('has the capacity that was requested after the latest restart', async () => {
     await using kit = ActorTestKit.create()
     const seen: unknown[] = []
     let starts = 0

@@ -21,8 +21,8 @@ const withdraw =
   (amount: number) =>
   (replyTo: ActorRef<StatusReply<number>>): Withdraw => ({ type: 'Withdraw', amount, replyTo })
 
-describe('a status reply', () => {
-  it('is plain data, which survives any codec', () => {
+describe('StatusReply', () => {
+  it('is a plain object that survives JSON and structuredClone', () => {
     const replies = [StatusReply.success({ left: 1 }), StatusReply.error('no')]
 
     expect(JSON.parse(JSON.stringify(replies))).toEqual(replies)
@@ -33,7 +33,7 @@ describe('a status reply', () => {
     ])
   })
 
-  it('crosses a link as it is, also with an address in its value', async () => {
+  it('survives serialization between nodes, even with an actor ref in its value', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(account)
     const cross = payloadRoundTrip()
@@ -47,7 +47,7 @@ describe('a status reply', () => {
     ])
   })
 
-  it('is told apart by its type', () => {
+  it('is a union that is discriminated by its type field', () => {
     const read = (reply: StatusReply<number>): string =>
       reply.type === 'Success' ? `value ${reply.value}` : `refused: ${reply.text}`
 
@@ -55,7 +55,7 @@ describe('a status reply', () => {
     expect(read(StatusReply.error('too much'))).toBe('refused: too much')
   })
 
-  it('takes of an error its text, and nothing else', () => {
+  it('keeps only the message of an Error, without its cause or stack', () => {
     const cause = new Error('disk of 10.0.0.7 is full', { cause: new Error('secret') })
 
     expect(StatusReply.error(cause)).toEqual({ type: 'Error', text: 'disk of 10.0.0.7 is full' })
@@ -63,7 +63,7 @@ describe('a status reply', () => {
 })
 
 describe('askWithStatus', () => {
-  it('resolves with the value', async () => {
+  it('resolves with the value of a Success reply', async () => {
     await using kit = ActorTestKit.create()
 
     const left = askWithStatus(kit.spawn(account), withdraw(30), { timeoutMs: 100 })
@@ -73,7 +73,7 @@ describe('askWithStatus', () => {
     expect(kit.clock.timers.size).toBe(0)
   })
 
-  it('rejects with the text when the target refuses', async () => {
+  it('rejects with STATUS_ERROR and the text of an Error reply', async () => {
     await using kit = ActorTestKit.create()
 
     const left = askWithStatus(kit.spawn(account), withdraw(130), { timeoutMs: 100 })
@@ -85,7 +85,7 @@ describe('askWithStatus', () => {
     })
   })
 
-  it('otherwise ends as any ask: at its timeout, by its signal, or at once', async () => {
+  it('rejects like a plain ask on a timeout, a stopped target or an aborted signal', async () => {
     await using kit = ActorTestKit.create()
     const silent = kit.spawn<Withdraw>(Behaviors.ignore)
     const gone = kit.spawn(account)
@@ -105,14 +105,14 @@ describe('askWithStatus', () => {
     expect(await Promise.all(outcomes)).toEqual(['ASK_TIMED_OUT', 'TARGET_TERMINATED', 'enough'])
   })
 
-  it('refuses questions with another reply', () => {
+  it("does not compile if the target's reply type is not a StatusReply", () => {
     const misuse = (ref: ActorRef<{ readonly replyTo: ActorRef<string> }>): unknown =>
       // @ts-expect-error: the target answers with text, not with a status
       askWithStatus(ref, (replyTo: ActorRef<StatusReply<number>>) => ({ replyTo }), OPTIONS)
     expectTypeOf(misuse).toBeFunction()
   })
 
-  it('of an actor comes back as its own message, by context.ask or by pipeToSelf', async () => {
+  it('can be piped to an actor with pipeToSelf, as an alternative to context.ask with a StatusReply', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const bank = kit.spawn(account)

@@ -14,8 +14,8 @@ const noting = (
     return Behaviors.same
   })
 
-describe('an actor that ends with last words', () => {
-  it('says them when its children have ended and its behavior has heard PostStop', async () => {
+describe('the callback of Behaviors.stoppedWith', () => {
+  it('runs after the children have stopped and the behavior has received PostStop', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(
@@ -31,7 +31,7 @@ describe('an actor that ends with last words', () => {
     expect(notes).toEqual(['child PostStop', 'parent PostStop', 'last words'])
   })
 
-  it('says them once, and not when it is stopped from outside', async () => {
+  it('runs once, and does not run if the actor is stopped from outside', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ending = (): Behavior<string> =>
@@ -46,7 +46,7 @@ describe('an actor that ends with last words', () => {
     expect(notes).toEqual(['actor PostStop', 'actor PostStop', 'last words'])
   })
 
-  it('says them before its watchers hear of its end', async () => {
+  it('runs before watchers receive Terminated', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(
@@ -66,7 +66,7 @@ describe('an actor that ends with last words', () => {
     expect(notes).toEqual(['last words', 'watcher Terminated'])
   })
 
-  it('says them also when that is how it begins, or when a promise or a signal says so', async () => {
+  it('also runs if stoppedWith is the initial behavior, or the result of an async handler or a signal handler', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const end = (name: string): Behavior<unknown> =>
@@ -86,7 +86,7 @@ describe('an actor that ends with last words', () => {
     expect(notes).toEqual(['began', 'promised', 'signalled'])
   })
 
-  it('has ended although its last words failed, and the failure is logged', async () => {
+  it('is logged if it throws, and the actor still terminates', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
     const ref = kit.spawn(
@@ -105,7 +105,7 @@ describe('an actor that ends with last words', () => {
 })
 
 describe('an actor that is stopped', () => {
-  it('takes no message while it waits for its children, and no second stop', async () => {
+  it('handles no message while it waits for its children, and ignores a second stop', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const family = (depth: number): Behavior<string> =>
@@ -127,7 +127,7 @@ describe('an actor that is stopped', () => {
     expect(kit.deadLetters.map(({ message }) => message)).toEqual(['late'])
   })
 
-  it('while its strategy would restart it: what it fails with at its end is only logged', async () => {
+  it('is not restarted by its supervisor if its PostStop handler throws, and the error is logged', async () => {
     await using kit = ActorTestKit.create()
     let starts = 0
     const probe = kit.createProbe<never>()
@@ -150,7 +150,7 @@ describe('an actor that is stopped', () => {
     expect(kit.logs.withPhrase('signal handler failed')).toHaveLength(1)
   })
 
-  it('may still say something in PostStop, to others and to those it asks; to itself it is too late', async () => {
+  it('can send messages to other actors in PostStop, but a message to itself becomes a dead letter', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const ref = kit.spawn(
@@ -170,7 +170,7 @@ describe('an actor that is stopped', () => {
     ])
   })
 
-  it('is heard of by its parent before anything the parent does later can miss it', async () => {
+  it('has released its name by the time its watching parent is notified', async () => {
     await using kit = ActorTestKit.create()
     const names: string[] = []
     kit.spawn(

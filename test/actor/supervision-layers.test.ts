@@ -41,8 +41,8 @@ function fixture(wrap: (behavior: Behavior<Command>) => Behavior<Command>) {
   return { kit, probe, ref, tell, [Symbol.asyncDispose]: () => kit.shutdown() }
 }
 
-describe('a strategy', () => {
-  it('for a class of errors is for its subclasses too', async () => {
+describe('a supervisor strategy', () => {
+  it('for an error class also applies to its subclasses', async () => {
     await using f = fixture((behavior) =>
       Behaviors.supervise(behavior).onFailure(SupervisorStrategy.resume, Broken),
     )
@@ -52,7 +52,7 @@ describe('a strategy', () => {
     expect(await f.probe.receiveMessages(2)).toEqual([1, 'PostStop'])
   })
 
-  it('without a class is for everything that can be thrown', async () => {
+  it('without an error class applies to any thrown value', async () => {
     await using kit = ActorTestKit.create()
     const thrown = [undefined, null, 0, 'text', { an: 'object' }, new Error('an error')]
     let left = 0
@@ -73,7 +73,7 @@ describe('a strategy', () => {
     expect(kit.logs.withPhrase('actor failed').map(({ fields }) => fields['err'])).toEqual(thrown)
   })
 
-  it('to stop inside one to restart is a stop', async () => {
+  it('that stops the actor takes precedence over an outer restart strategy', async () => {
     await using f = fixture((behavior) =>
       Behaviors.supervise(
         Behaviors.supervise(behavior).onFailure(SupervisorStrategy.stop, Tired),
@@ -86,7 +86,7 @@ describe('a strategy', () => {
     await f.probe.expectTerminated(f.ref)
   })
 
-  it('inside is used up for itself: its end is no failure that the one outside sees', async () => {
+  it('that reaches its restart limit stops the actor, without escalating to an outer strategy', async () => {
     await using f = fixture((behavior) =>
       Behaviors.supervise(
         Behaviors.supervise(behavior).onFailure(SupervisorStrategy.restart({ limit: 1 }), Broken),
@@ -99,7 +99,7 @@ describe('a strategy', () => {
     await f.probe.expectTerminated(f.ref)
   })
 
-  it('also judges what a factory throws that a handler has returned', async () => {
+  it('also applies to an error from a Behaviors.setup that a handler returned', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(
@@ -122,7 +122,7 @@ describe('a strategy', () => {
     expect(notes).toEqual(['start', 'start'])
   })
 
-  it('to resume does not save a start: there is nothing to keep', async () => {
+  it('that resumes still stops an actor that fails during startup', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
 
@@ -137,7 +137,7 @@ describe('a strategy', () => {
     await probe.expectTerminated(ref)
   })
 
-  it('to stop makes a failed start a stop, and the parent hears why', async () => {
+  it('that stops the actor on a startup failure reports the cause to the watching parent', async () => {
     await using kit = ActorTestKit.create()
     const causes: unknown[] = []
     kit.spawn(
@@ -160,7 +160,7 @@ describe('a strategy', () => {
     expect(causes).toEqual([new Broken('cannot start')])
   })
 
-  it('knows its own kind of start: one to restart without limit lets an inner one go on', async () => {
+  it('with a restart limit retries a failed startup, even inside an unlimited restart strategy', async () => {
     await using kit = ActorTestKit.create()
     let starts = 0
 
@@ -180,7 +180,7 @@ describe('a strategy', () => {
   })
 })
 
-describe('a behavior that supervises itself again', () => {
+describe('a behavior that wraps itself in Behaviors.supervise again', () => {
   /** Wraps itself at every message, in two strategies whose classes differ. */
   const twice = (report: ActorRef<string>, count = 0): Behavior<Command> =>
     Behaviors.supervise(
@@ -194,7 +194,7 @@ describe('a behavior that supervises itself again', () => {
       ).onFailure(SupervisorStrategy.resume, Tired),
     ).onFailure(SupervisorStrategy.restart({ limit: 2 }), Broken)
 
-  it('keeps the order of its strategies', async () => {
+  it('keeps the nesting order of its strategies', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const ref = kit.spawn(twice(probe.ref))
@@ -207,7 +207,7 @@ describe('a behavior that supervises itself again', () => {
     expect(kit.system.metrics.restarts).toBe(0)
   })
 
-  it('begins again where it was wrapped last', async () => {
+  it('restarts from the most recently wrapped behavior', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const ref = kit.spawn(twice(probe.ref))
@@ -217,7 +217,7 @@ describe('a behavior that supervises itself again', () => {
     await probe.expectMessage('at 2')
   })
 
-  it('does not get its budget back, also when each failure comes after a new wrapping', async () => {
+  it('does not reset its restart count, even if it is wrapped again before each failure', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const ref = kit.spawn(twice(probe.ref))
@@ -231,7 +231,7 @@ describe('a behavior that supervises itself again', () => {
     expect(kit.system.metrics.restarts).toBe(2)
   })
 
-  it('with another strategy goes by the newer one', async () => {
+  it('uses the newer strategy if the two strategies differ', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const failing: Behavior<Command> = Behaviors.receive((message) => {
@@ -253,7 +253,7 @@ describe('a behavior that supervises itself again', () => {
   })
 })
 
-describe('a window of restarts', () => {
+describe('restart limits', () => {
   const failing = (limit: number, withinMs?: number): Behavior<'fail'> =>
     Behaviors.supervise(
       Behaviors.receive<'fail'>(() => {
@@ -271,32 +271,35 @@ describe('a window of restarts', () => {
     [2, 100, [0, 50, 100, 150, 199], 199],
     [0, 100, [0], 0],
     [2, undefined, [0, 1_000_000, 2_000_000], 2_000_000],
-  ])('of %i within %s ms, failing at %j, ends at %i', async (limit, withinMs, failures, end) => {
-    await using kit = ActorTestKit.create()
-    const probe = kit.createProbe<never>()
-    const ref = kit.spawn(failing(limit, withinMs))
-    let endedAt: number | undefined
-    kit.spawn(
-      Behaviors.setup<never>((context) => {
-        context.watch(ref)
-        return Behaviors.receiveSignal(() => {
-          endedAt ??= kit.clock.monotonicMs()
-          return Behaviors.same
-        })
-      }),
-    )
+  ])(
+    'a limit of %i within %s ms, with failures at the times %j, stops the actor at time %i',
+    async (limit, withinMs, failures, end) => {
+      await using kit = ActorTestKit.create()
+      const probe = kit.createProbe<never>()
+      const ref = kit.spawn(failing(limit, withinMs))
+      let endedAt: number | undefined
+      kit.spawn(
+        Behaviors.setup<never>((context) => {
+          context.watch(ref)
+          return Behaviors.receiveSignal(() => {
+            endedAt ??= kit.clock.monotonicMs()
+            return Behaviors.same
+          })
+        }),
+      )
 
-    for (const at of failures) {
-      await kit.clock.advance(at - kit.clock.monotonicMs())
-      ref.tell('fail')
-      await kit.settle()
-    }
+      for (const at of failures) {
+        await kit.clock.advance(at - kit.clock.monotonicMs())
+        ref.tell('fail')
+        await kit.settle()
+      }
 
-    await probe.expectTerminated(ref)
-    expect(endedAt).toBe(end)
-  })
+      await probe.expectTerminated(ref)
+      expect(endedAt).toBe(end)
+    },
+  )
 
-  it('must make sense', () => {
+  it('invalid values for limit, withinMs and the backoff options are rejected', () => {
     expect(() => SupervisorStrategy.restart({ withinMs: 100 })).toThrow('withinMs needs a limit')
     expect(() => SupervisorStrategy.restart({ limit: -1 })).toThrow('limit must be at least 0')
     expect(() => SupervisorStrategy.restart({ limit: 1, withinMs: 0 })).toThrow(
@@ -315,7 +318,7 @@ describe('a window of restarts', () => {
 })
 
 describe('a logger that throws', () => {
-  it('does not decide what becomes of an actor that fails, restarts or stops', async () => {
+  it('does not prevent actors from stopping, resuming or restarting, and causes one process warning', async () => {
     using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     const platform = manualPlatform()
     const broken = (): never => {

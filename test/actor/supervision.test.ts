@@ -55,7 +55,7 @@ const tell = (ref: ActorRef<Command>, ...messages: Command[]): void => {
 }
 
 describe('an actor that fails', () => {
-  it('stops when nobody supervises it, and the failure is logged with its path', async () => {
+  it('stops if it is not supervised, and the failure is logged with its path', async () => {
     await using f = fixture((behavior) => behavior)
 
     tell(f.ref, add, broken, read)
@@ -78,7 +78,7 @@ describe('an actor that fails', () => {
     ])
   })
 
-  it('keeps its state under resume; only the failing message is lost', async () => {
+  it('keeps its state under the resume strategy, and loses only the failing message', async () => {
     await using f = fixture((behavior) =>
       Behaviors.supervise(behavior).onFailure(SupervisorStrategy.resume),
     )
@@ -89,7 +89,7 @@ describe('an actor that fails', () => {
     expect(f.kit.deadLetters).toEqual([])
   })
 
-  it('starts anew under restart, hears PreRestart, and keeps ref and mailbox', async () => {
+  it('receives PreRestart and resets its state under the restart strategy, but keeps its ref and mailbox', async () => {
     await using f = fixture((behavior) =>
       Behaviors.supervise(behavior).onFailure(SupervisorStrategy.restart()),
     )
@@ -100,7 +100,7 @@ describe('an actor that fails', () => {
     expect(f.kit.system.metrics.restarts).toBe(1)
   })
 
-  it('goes on although its PreRestart throws', async () => {
+  it('still restarts if its PreRestart handler throws', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const ref = kit.spawn(
@@ -125,7 +125,7 @@ describe('an actor that fails', () => {
     expect(kit.logs.withPhrase('signal handler failed')).toHaveLength(1)
   })
 
-  it('stops when its restarts are used up', async () => {
+  it('stops when it exceeds its restart limit', async () => {
     await using f = fixture((behavior) =>
       Behaviors.supervise(behavior).onFailure(
         SupervisorStrategy.restart({ limit: 2, withinMs: 1_000 }),
@@ -138,7 +138,7 @@ describe('an actor that fails', () => {
     await f.probe.expectTerminated(f.ref)
   })
 
-  it('is judged by the innermost strategy that knows the error', async () => {
+  it('is handled by the innermost strategy that matches the error class', async () => {
     await using f = fixture((behavior) =>
       Behaviors.supervise(
         Behaviors.supervise(behavior).onFailure(SupervisorStrategy.resume, Tired),
@@ -151,7 +151,7 @@ describe('an actor that fails', () => {
     await f.probe.expectTerminated(f.ref)
   })
 
-  it('is left to the outer strategies only by those inside that do not know the error', async () => {
+  it('is handled by an outer strategy only if the inner strategy does not match the error class', async () => {
     await using f = fixture((behavior) =>
       Behaviors.supervise(
         Behaviors.supervise(behavior).onFailure(SupervisorStrategy.resume, Broken),
@@ -163,7 +163,7 @@ describe('an actor that fails', () => {
     expect(await f.probe.receiveMessages(3)).toEqual([1, 'PreRestart', 0])
   })
 
-  it('may wrap itself in the same strategy at every message without growing, or renewing its budget', async () => {
+  it('keeps its restart count even if it wraps itself in the same strategy on every message', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<number>()
     const strategy = SupervisorStrategy.restart({ limit: 2 })
@@ -190,7 +190,7 @@ describe('an actor that fails', () => {
     expect(kit.system.metrics.restarts).toBe(2)
   })
 
-  it('runs its setup again, with a fresh state', async () => {
+  it('runs its setup again on a restart, with new state', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<number>()
     let starts = 0
@@ -214,7 +214,7 @@ describe('an actor that fails', () => {
     expect(await probe.receiveMessages(2)).toEqual([1, 2])
   })
 
-  it('stops when it cannot start under an unlimited restart, instead of trying for ever', async () => {
+  it('during startup is stopped under an unlimited restart strategy, instead of being retried forever', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
     let starts = 0
@@ -231,7 +231,7 @@ describe('an actor that fails', () => {
     expect(starts).toBe(1)
   })
 
-  it('tries its start again as often as a limited restart allows', async () => {
+  it('during startup is retried up to the restart limit, and keeps its queued messages', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     let starts = 0
@@ -254,7 +254,7 @@ describe('an actor that fails', () => {
   })
 })
 
-describe('a parent', () => {
+describe('the parent of a failing child', () => {
   type Parent = { readonly type: 'Tell'; readonly message: Command }
   const parent = (
     report: ActorRef<string>,
@@ -280,7 +280,7 @@ describe('a parent', () => {
   const never = (): Parent => ({ type: 'Tell', message: add })
   const tellBroken: Parent = { type: 'Tell', message: broken }
 
-  it('hears the cause when a child it watches fails', async () => {
+  it('receives ChildFailed with the cause if it watches the child', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const ref = kit.spawn(
@@ -297,7 +297,7 @@ describe('a parent', () => {
     await probe.expectNoMessage()
   })
 
-  it('hears Terminated when it does not know ChildFailed', async () => {
+  it('receives Terminated if it does not handle ChildFailed', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const ref = kit.spawn(
@@ -313,7 +313,7 @@ describe('a parent', () => {
     await probe.expectMessage('Terminated')
   })
 
-  it('hears nothing when it does not watch', async () => {
+  it('receives no signal if it does not watch the child', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const ref = kit.spawn(

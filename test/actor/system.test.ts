@@ -21,7 +21,7 @@ function systemOf(guardian = Behaviors.empty, options: { readonly logger?: Logge
 }
 
 describe('an actor system', () => {
-  it('is the ref of its guardian', async () => {
+  it('acts as the ref of its guardian actor', async () => {
     const clock = new ManualClock()
     const system = ActorSystem.create(
       Behaviors.receive<{ readonly replyTo: ActorRef<string> }>(({ replyTo }, context) => {
@@ -37,7 +37,7 @@ describe('an actor system', () => {
     await system.terminate()
   })
 
-  it('goes down when its guardian stops', async () => {
+  it('terminates when its guardian stops', async () => {
     const { system, clock } = systemOf(Behaviors.receive(() => Behaviors.stopped))
 
     ;(system as ActorRef<string>).tell('stop')
@@ -47,7 +47,7 @@ describe('an actor system', () => {
     expect(system.coordinatedShutdown.reason).toBe('guardian stopped')
   })
 
-  it('goes down when its guardian fails, and says that it failed', async () => {
+  it('terminates with the reason "guardian failed" when its guardian fails', async () => {
     const { system, clock } = systemOf(
       Behaviors.receive(() => {
         throw new Error('no')
@@ -61,7 +61,7 @@ describe('an actor system', () => {
     expect(system.coordinatedShutdown.reason).toBe('guardian failed')
   })
 
-  it('stops the actors of users before those of packages', async () => {
+  it('stops user actors before system actors', async () => {
     const stopped: string[] = []
     const noting = Behaviors.receiveSignal<string>((signal, context) => {
       if (signal.type === 'PostStop') stopped.push(context.self.path)
@@ -81,7 +81,7 @@ describe('an actor system', () => {
     expect(stopped).toEqual(['/user/a', '/system/replicator'])
   })
 
-  it('starts nothing after it has terminated', async () => {
+  it('throws SYSTEM_TERMINATED when asked to spawn an actor after it has terminated', async () => {
     const { system } = systemOf()
     await system.terminate()
     await system.whenTerminated
@@ -91,13 +91,13 @@ describe('an actor system', () => {
     )
   })
 
-  it.each(['', 'a b', '$x'])('refuses the name %j', (name) => {
+  it.each(['', 'a b', '$x'])('rejects the invalid name %j', (name) => {
     expect(() => ActorSystem.create(Behaviors.empty, name)).toThrow(
       expect.objectContaining({ code: 'INVALID_NAME' }),
     )
   })
 
-  it('refuses options that do not exist', () => {
+  it('rejects an unknown option, and lists the valid options', () => {
     const misplaced = { throughput: 64 } as ActorSystemOptions
 
     expect(() => ActorSystem.create(Behaviors.ignore, 'a', misplaced)).toThrow(
@@ -105,13 +105,13 @@ describe('an actor system', () => {
     )
   })
 
-  it('refuses settings that cannot work', () => {
+  it('rejects an invalid setting such as throughput: 0', () => {
     expect(() =>
       ActorSystem.create(Behaviors.empty, 'sys', { settings: { throughput: 0 } }),
     ).toThrow('throughput must be a number > 0, got 0')
   })
 
-  it('has its own uid at every start', async () => {
+  it('gets a different uid on each start', async () => {
     const logger = new CapturedLogs().logger
     const systems = [1, 2].map(() =>
       ActorSystem.create(Behaviors.empty, 'sys', { platform: nodePlatform(), logger }),
@@ -122,7 +122,7 @@ describe('an actor system', () => {
     await Promise.all(systems.map((system) => system.terminate()))
   })
 
-  it('counts what it does', async () => {
+  it('counts started actors and processed messages in its metrics', async () => {
     const { system, clock } = systemOf()
     const before = system.metrics
     const ref = system.systemActorOf(
@@ -138,7 +138,7 @@ describe('an actor system', () => {
     await system.terminate()
   })
 
-  it('shows refs by their path, in logs, consoles and JSON', async () => {
+  it('formats actor refs as their paths in util.inspect and JSON', async () => {
     const { system } = systemOf()
     const ref = system.systemActorOf(Behaviors.empty, 'a')
 

@@ -44,8 +44,8 @@ function systemWith(options: {
 
 const handling: Observer = { handling: (_message, _recipient, _carried, handle) => handle() }
 
-describe('a message to an actor of an observed system', () => {
-  it('that is undefined becomes a dead letter, as in every other system', async () => {
+describe('a message in a system with an Observer', () => {
+  it('becomes a dead letter if it is undefined, as it does without an observer', async () => {
     await using f = systemWith({ observer: handling })
 
     f.system.tell(undefined)
@@ -68,13 +68,13 @@ describe('a message to an actor of an observed system', () => {
   })
 })
 
-describe('a message in a system that checks its messages', () => {
+describe('a message in a system with messageCheck', () => {
   const check = (message: unknown): unknown => {
     if (message === 'unspeakable') throw new Error('no codec for this')
     return message === 'nothing' ? undefined : message
   }
 
-  it('is replaced by what the check makes of it', async () => {
+  it('is replaced by the value that messageCheck returns', async () => {
     await using f = systemWith({ messageCheck: (message) => `checked ${String(message)}` })
 
     f.system.tell('a')
@@ -83,7 +83,7 @@ describe('a message in a system that checks its messages', () => {
     expect(f.heard).toEqual(['checked a'])
   })
 
-  it('that does not survive is dropped with its reason, and the sender goes on', async () => {
+  it('becomes a NotSerializable dead letter if messageCheck throws, and later messages are delivered', async () => {
     await using f = systemWith({ messageCheck: check })
 
     for (const message of ['a', 'unspeakable', 'b']) f.system.tell(message)
@@ -94,7 +94,7 @@ describe('a message in a system that checks its messages', () => {
     expect(f.logs.withPhrase('message is not serializable')).toHaveLength(1)
   })
 
-  it('of which nothing is left is reported as well', async () => {
+  it('becomes a NotSerializable dead letter if messageCheck returns undefined', async () => {
     await using f = systemWith({ messageCheck: check })
 
     f.system.tell('nothing')
@@ -104,7 +104,7 @@ describe('a message in a system that checks its messages', () => {
     expect([...f.system.deadLetters.counts]).toEqual([['NotSerializable', 1]])
   })
 
-  it('Effect #6972: is checked when it answers a question too; one that cannot be sent hangs nobody', async () => {
+  it('is also checked if it is a reply, and the ask times out if that check fails (Effect #6972)', async () => {
     await using f = systemWith({ messageCheck: check })
     const answering = f.system.systemActorOf(
       Behaviors.receive<ActorRef<string>>((replyTo) => {
@@ -125,8 +125,8 @@ describe('a message in a system that checks its messages', () => {
   })
 })
 
-describe('an event of the event stream in a system that checks its messages', () => {
-  it('is not checked, because it never leaves the process: who looks at dead letters sees all', async () => {
+describe('an event stream event in a system with messageCheck', () => {
+  it('is not checked, so that subscribers also receive dead letters whose message is not serializable', async () => {
     const noFunctions = (message: unknown): unknown => {
       if (Object.values(message as object).some((each) => typeof each === 'function')) {
         throw new Error('no codec for functions')
@@ -167,7 +167,7 @@ describe('an event of the event stream in a system that checks its messages', ()
 })
 
 describe('an observer that throws', () => {
-  it('does not decide what becomes of an actor that starts, fails, restarts or stops', async () => {
+  it('is logged, and does not prevent an actor from starting, restarting or stopping', async () => {
     const broken = (): never => {
       throw new Error('cannot look at this')
     }

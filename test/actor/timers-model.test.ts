@@ -122,7 +122,7 @@ function wheelPlatform(): ManualPlatform {
 
 describe('the timers of an actor', () => {
   it(
-    'agree with a model over 1,000,000 random starts, replacements, cancels and restarts',
+    'match a reference model over 1,000,000 random starts, replacements and cancellations, with actor restarts',
     { tags: 'long' },
     async () => {
       await using kit = ActorTestKit.create()
@@ -152,7 +152,7 @@ describe('the timers of an actor', () => {
     },
   )
 
-  it('agree with it as well while most of them are seconds away, on the wheel of a real platform', async () => {
+  it('match a reference model on the production timer wheel, with random delays of up to 5 seconds', async () => {
     await using kit = ActorTestKit.create({ platform: wheelPlatform() })
     const random = kit.system.platform.random.fork('timers')
     const model = new Model(kit, 5_000)

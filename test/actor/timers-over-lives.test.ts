@@ -47,8 +47,8 @@ function fail(): never {
   throw new Error('told to fail')
 }
 
-describe('timers of an actor that is restarted', () => {
-  it('are cancelled, and those that the fresh behavior starts run', async () => {
+describe('the timers of a supervised actor that fails', () => {
+  it('are cancelled by a restart, and timers started by the new behavior run', async () => {
     await using f = fixture(({ timers }) => timers.startTimerAtFixedRate('k', 'tick', 100))
     const ref = f.restarting()
     await f.kit.clock.advance(150)
@@ -60,7 +60,7 @@ describe('timers of an actor that is restarted', () => {
     expect(f.heard).toEqual(['100 life 1: tick', '250 life 2: tick', '350 life 2: tick'])
   })
 
-  it('deliver nothing that lay in the mailbox when it failed, under a key that is in use again or not', async () => {
+  it('deliver no messages that were queued before the restart, even if the new behavior reuses their keys', async () => {
     await using f = fixture()
     let go: () => void = () => {}
     const gate = new Promise<void>((resolve) => (go = resolve))
@@ -92,7 +92,7 @@ describe('timers of an actor that is restarted', () => {
     expect(f.heard).toEqual(['hold', 'early', 'early', 'early'])
   })
 
-  it('are cancelled at once while it waits for its pause, and nothing comes late afterwards', async () => {
+  it('are cancelled at the start of a backoff delay, and deliver nothing afterward', async () => {
     await using f = fixture()
     const ref = f.backingOff()
     ref.tell(({ timers }) => timers.startTimerWithFixedDelay('k', 'tick', 10))
@@ -108,7 +108,7 @@ describe('timers of an actor that is restarted', () => {
     expect(f.kit.clock.timers.size).toBe(0)
   })
 
-  it('run on when it is only resumed', async () => {
+  it('keep running if the actor resumes', async () => {
     await using f = fixture(({ timers }) => timers.startTimerAtFixedRate('k', 'tick', 100))
     const ref = f.resuming()
     await f.kit.clock.advance(50)
@@ -120,27 +120,30 @@ describe('timers of an actor that is restarted', () => {
   })
 })
 
-describe('timers of an actor that stops', () => {
+describe('the timers of an actor that stops', () => {
   it.each([
     ['because it wants to', 'stop' as const],
     ['because it failed', fail],
-  ])('%s end with it, queued or not, and are no dead letters', async (_, message) => {
-    await using f = fixture(({ timers }) => {
-      timers.startTimerAtFixedRate('k', 'tick', 10)
-      timers.startSingleTimer('l', 'ring', 15)
-    })
-    const ref = f.unsupervised()
-    await f.kit.clock.advance(12)
+  ])(
+    'are cancelled without dead letters, whatever the reason for the stop: %s',
+    async (_, message) => {
+      await using f = fixture(({ timers }) => {
+        timers.startTimerAtFixedRate('k', 'tick', 10)
+        timers.startSingleTimer('l', 'ring', 15)
+      })
+      const ref = f.unsupervised()
+      await f.kit.clock.advance(12)
 
-    ref.tell(message)
-    await f.kit.clock.advance(1_000)
+      ref.tell(message)
+      await f.kit.clock.advance(1_000)
 
-    expect(f.heard).toEqual(['10 life 1: tick'])
-    expect(f.kit.clock.timers.size).toBe(0)
-    expect(f.kit.deadLetters).toEqual([])
-  })
+      expect(f.heard).toEqual(['10 life 1: tick'])
+      expect(f.kit.clock.timers.size).toBe(0)
+      expect(f.kit.deadLetters).toEqual([])
+    },
+  )
 
-  it('are not left behind by its last signal', async () => {
+  it('are cancelled even if they are started in the PostStop handler', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(
       Behaviors.setup<string>(({ timers }) =>
@@ -161,7 +164,7 @@ describe('timers of an actor that stops', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it('leave scheduleOnce alone: its message becomes a dead letter', async () => {
+  it('do not include scheduleOnce, whose message is still sent and becomes a dead letter', async () => {
     await using f = fixture()
     const ref = f.unsupervised()
     ref.tell((context) => context.scheduleOnce(50, context.self, 'much later'))

@@ -21,7 +21,7 @@ function fixture() {
 }
 
 describe('a timer', () => {
-  it('delivers once, at its time, and is active until then', async () => {
+  it('delivers its message once after the delay, and is active until then', async () => {
     await using f = fixture()
     const active: boolean[] = []
     await f.act(({ timers }) => {
@@ -38,7 +38,7 @@ describe('a timer', () => {
     expect(active).toEqual([true, false])
   })
 
-  it('replaces the one before it under the same key', async () => {
+  it('replaces an earlier timer with the same key', async () => {
     await using f = fixture()
     await f.act(({ timers }) => timers.startSingleTimer('k', 'old', 100))
     await f.kit.clock.advance(50)
@@ -50,7 +50,7 @@ describe('a timer', () => {
     expect(f.heard).toEqual(['150 new'])
   })
 
-  it('never delivers after it was cancelled or replaced, even when its message is already in the mailbox', async () => {
+  it('delivers nothing after it is cancelled or replaced, even if its message is already in the mailbox', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     let go: () => void = () => {}
@@ -80,7 +80,7 @@ describe('a timer', () => {
     expect(heard).toEqual(['kept', 'replacement'])
   })
 
-  it('with a fixed delay comes again and again, never twice at once', async () => {
+  it('with a fixed delay fires after the initial delay, and then once per interval until it is cancelled', async () => {
     await using f = fixture()
     await f.act(({ timers }) => timers.startTimerWithFixedDelay('k', 'tick', 100, 10))
 
@@ -91,7 +91,7 @@ describe('a timer', () => {
     expect(f.heard).toEqual(['10 tick', '110 tick', '210 tick', '310 tick'])
   })
 
-  it('actor-ts #921: with a fixed delay does not pile up while its actor is busy; at a fixed rate it does', async () => {
+  it('with a fixed delay queues one tick while the actor is busy, whereas a fixed rate queues every tick (actor-ts #921)', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     let go: () => void = () => {}
@@ -119,7 +119,7 @@ describe('a timer', () => {
     expect(heard.filter((each) => each === 'delay')).toHaveLength(2)
   })
 
-  it('at a fixed rate comes at multiples of its interval', async () => {
+  it('with a fixed rate fires at multiples of its interval', async () => {
     await using f = fixture()
     await f.act(({ timers }) => timers.startTimerAtFixedRate('k', 'tick', 30))
 
@@ -128,7 +128,7 @@ describe('a timer', () => {
     expect(f.heard).toEqual(['30 tick', '60 tick', '90 tick'])
   })
 
-  it('is gone after cancelAll', async () => {
+  it('does not fire after cancelAll', async () => {
     await using f = fixture()
     await f.act(({ timers }) => {
       timers.startSingleTimer('a', 'a', 10)
@@ -150,22 +150,25 @@ describe('a timer', () => {
       'a negative initial delay',
       (c: ActorContext<Message>) => c.timers.startTimerWithFixedDelay('k', 'x', 10, -5),
     ],
-  ])('refuses %s and starts nothing', async (_, start) => {
-    await using f = fixture()
-    const outcome: unknown[] = []
-    await f.act((context) => {
-      try {
-        start(context)
-      } catch (error) {
-        outcome.push(error, context.timers.isTimerActive('k'))
-      }
-    })
+  ])(
+    'is not started, and a RangeError is thrown, for an invalid delay or interval: %s',
+    async (_, start) => {
+      await using f = fixture()
+      const outcome: unknown[] = []
+      await f.act((context) => {
+        try {
+          start(context)
+        } catch (error) {
+          outcome.push(error, context.timers.isTimerActive('k'))
+        }
+      })
 
-    expect(outcome).toEqual([expect.any(RangeError), false])
-    expect(f.kit.clock.timers.size).toBe(0)
-  })
+      expect(outcome).toEqual([expect.any(RangeError), false])
+      expect(f.kit.clock.timers.size).toBe(0)
+    },
+  )
 
-  it('may be started, cancelled and asked about in the handler it rings in', async () => {
+  it('can be queried, cancelled and restarted in the handler of its own message', async () => {
     await using f = fixture()
     const active: boolean[] = []
     f.kit.spawn(
@@ -187,7 +190,7 @@ describe('a timer', () => {
     expect(f.kit.system.metrics.failures).toBe(0)
   })
 
-  it('turns from one kind into another under the same key, in any order', async () => {
+  it('can be replaced by a timer of another kind (single, fixed delay or fixed rate) with the same key', async () => {
     await using f = fixture()
     await f.act(({ timers }) => {
       timers.startTimerAtFixedRate('k', 'rate', 10)
@@ -202,7 +205,7 @@ describe('a timer', () => {
     expect(f.heard).toEqual(['10 delay', '20 delay', '35 single', '175 rate', '225 rate'])
   })
 
-  it('is told from the others of its actor by its key, whatever their number', async () => {
+  it("is started, cancelled and queried by its key, independently of the actor's other timers", async () => {
     await using f = fixture()
     const active: boolean[][] = []
     const look = ({ timers }: ActorContext<Message>): number =>
@@ -231,7 +234,7 @@ describe('a timer', () => {
     ])
   })
 
-  it('runs for as long as it is asked to: a hundred years, but not a century more', async () => {
+  it('accepts a delay of 100 years, and rejects a delay of 200 years', async () => {
     await using f = fixture()
     const year = 31_557_600_000
     const outcome: unknown[] = []
@@ -254,7 +257,7 @@ describe('a timer', () => {
 })
 
 describe('a repeating timer', () => {
-  it('with a fixed delay waits anew after a pause; at a fixed rate it makes up for it in a burst', async () => {
+  it('fires once after a process pause if it has a fixed delay, but catches up in a burst if it has a fixed rate', async () => {
     const platform = manualPlatform()
     const { clock } = platform
     // Stands still and leaps, as on a laptop that is closed for a while.
@@ -303,7 +306,7 @@ describe('a repeating timer', () => {
     ])
   })
 
-  it('keeps its rhythm while the behavior changes, and stops with the actor', async () => {
+  it('keeps its schedule when the behavior changes, and is cancelled when the actor stops', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     const listening = (name: string, left: number): Behavior<string> =>
@@ -327,7 +330,7 @@ describe('a repeating timer', () => {
 })
 
 describe('scheduleOnce', () => {
-  it('sends later, whatever becomes of the actor meanwhile', async () => {
+  it('sends its message after the delay, even if the scheduling actor has stopped', async () => {
     await using f = fixture()
     const probe = f.kit.createProbe<string>()
     await f.act((context) => context.scheduleOnce(100, probe.ref, 'later'))

@@ -35,7 +35,7 @@ describe('a topic', () => {
     return { topic, one, two }
   }
 
-  it('sends what is published to all its subscribers, in order', async () => {
+  it('delivers published messages to all subscribers, in order', async () => {
     await using kit = ActorTestKit.create()
     const { topic, one, two } = fixture(kit)
     topic.tell({ type: 'Subscribe', subscriber: one.ref })
@@ -48,7 +48,7 @@ describe('a topic', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it('sends nothing of before, and nothing after an unsubscribe', async () => {
+  it('delivers no messages that were published before a subscribe or after an unsubscribe', async () => {
     await using kit = ActorTestKit.create()
     const { topic, one, two } = fixture(kit)
     topic.tell({ type: 'Subscribe', subscriber: two.ref })
@@ -65,7 +65,7 @@ describe('a topic', () => {
     await one.expectNoMessage()
   })
 
-  it('sends each message once to who subscribed twice', async () => {
+  it('delivers each message once to an actor that subscribed twice', async () => {
     await using kit = ActorTestKit.create()
     const { topic, one } = fixture(kit)
     for (let i = 0; i < 2; i++) topic.tell({ type: 'Subscribe', subscriber: one.ref })
@@ -77,7 +77,7 @@ describe('a topic', () => {
     expect(await stats(topic)).toEqual([1, 1])
   })
 
-  it('forgets a subscriber that stops or fails', async () => {
+  it('removes a subscriber that stops or fails', async () => {
     await using kit = ActorTestKit.create()
     const { topic, one } = fixture(kit)
     const failing = kit.spawn(
@@ -98,7 +98,7 @@ describe('a topic', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it('counts what nobody hears, and does not trouble the log with it', async () => {
+  it('counts a message without subscribers as a suppressed dead letter, and does not log it', async () => {
     await using kit = ActorTestKit.create()
     const { topic } = fixture(kit)
 
@@ -110,7 +110,7 @@ describe('a topic', () => {
     expect(kit.logs.withPhrase('dead letter')).toEqual([])
   })
 
-  it('keeps 10,000 messages from before it knows the other instances, and counts the rest', async () => {
+  it('buffers up to 10,000 messages until it has discovered the other topic instances, and drops the rest', async () => {
     await using kit = ActorTestKit.create()
     const one = kit.createProbe<number>()
     kit.spawn(
@@ -128,7 +128,7 @@ describe('a topic', () => {
     expect(reasons(kit)).toEqual(['StashFull', 'StashFull'])
   })
 
-  it('begins without subscribers after a restart, and hears of other instances once', async () => {
+  it('has no subscribers after a restart, and keeps only one receptionist subscription', async () => {
     const platform = manualPlatform()
     let listings = 0
     const told = (message: unknown): void => {
@@ -162,7 +162,7 @@ describe('a topic', () => {
   })
 })
 
-describe('the instances of a topic', () => {
+describe('several instances of the same topic', () => {
   const fixture = async (kit: ActorTestKit) => {
     const topics = ['a', 'b', 'c'].map((name) => kit.spawn(Topic.create<string>('fruit'), name))
     const [a, b, c] = topics as [
@@ -175,7 +175,7 @@ describe('the instances of a topic', () => {
     return { a, b, c, one, two }
   }
 
-  it('publish to the subscribers of all, once each', async () => {
+  it('deliver each published message once to the subscribers of every instance', async () => {
     await using kit = ActorTestKit.create()
     const { a, b, c, one, two } = await fixture(kit)
     a.tell({ type: 'Subscribe', subscriber: one.ref })
@@ -193,7 +193,7 @@ describe('the instances of a topic', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it('are registered only while they have subscribers of their own', async () => {
+  it('are registered with the receptionist only while they have subscribers of their own', async () => {
     await using kit = ActorTestKit.create()
     const { a, b, one, two } = await fixture(kit)
     const registered = async (): Promise<readonly string[]> => {
@@ -220,7 +220,7 @@ describe('the instances of a topic', () => {
     expect(await stats(b)).toEqual([0, 0])
   })
 
-  it('serve their own subscribers at once, whatever the others know', async () => {
+  it('deliver to their own new subscriber at once, before the other instances know of the subscription', async () => {
     await using kit = ActorTestKit.create()
     const { a, b, one, two } = await fixture(kit)
     b.tell({ type: 'Subscribe', subscriber: two.ref })
@@ -234,7 +234,7 @@ describe('the instances of a topic', () => {
     await two.expectMessage('apple')
   })
 
-  it('know each other before the first message that they are told right after they started', async () => {
+  it('receive a message that is published to a new instance right after it is spawned', async () => {
     await using kit = ActorTestKit.create()
     const { a, one } = await fixture(kit)
     a.tell({ type: 'Subscribe', subscriber: one.ref })
@@ -245,7 +245,7 @@ describe('the instances of a topic', () => {
     await one.expectMessage('apple')
   })
 
-  it('count what came for a subscriber that had just gone', async () => {
+  it('count a message as NoSubscribers if it arrives just after the last subscriber has unsubscribed', async () => {
     await using kit = ActorTestKit.create()
     const { a, b, one } = await fixture(kit)
     a.tell({ type: 'Subscribe', subscriber: one.ref })
@@ -259,7 +259,7 @@ describe('the instances of a topic', () => {
     await one.expectNoMessage()
   })
 
-  it('are forgotten when they stop', async () => {
+  it('stop counting an instance after it has stopped', async () => {
     await using kit = ActorTestKit.create()
     const { a, b, one } = await fixture(kit)
     a.tell({ type: 'Subscribe', subscriber: one.ref })
@@ -269,7 +269,7 @@ describe('the instances of a topic', () => {
     expect(await stats(b)).toEqual([0, 0])
   })
 
-  it('of another name hear nothing', async () => {
+  it('do not deliver to the subscribers of a topic with another name', async () => {
     await using kit = ActorTestKit.create()
     const { a, one, two } = await fixture(kit)
     const other = kit.spawn(Topic.create<string>('vegetables'))

@@ -95,8 +95,8 @@ function family(path: string, depth: number): string[] {
   return [path, ...below.flatMap((each) => family(each, depth - 1))]
 }
 
-describe.each([1, 2, 3, 4, 5, 6])('a family with faults in every corner, seed %i', (seed) => {
-  it('has one member at each path at a time, ends from below, and is whole again when the faults end', async () => {
+describe.each([1, 2, 3, 4, 5, 6])('an actor tree with random failures (seed %i)', (seed) => {
+  it('has at most one live actor per path, stops children before parents, and recovers fully when the failures end', async () => {
     await using kit = ActorTestKit.create({ seed })
     const random = kit.system.platform.random.fork('faults')
     const registry = new Registry()
@@ -127,70 +127,73 @@ describe.each([1, 2, 3, 4, 5, 6])('a family with faults in every corner, seed %i
   }, 30_000)
 })
 
-describe.each([1, 2, 3, 4])('watchers and watched that come and go at random, seed %i', (seed) => {
-  it('hear of each end once if they watch, and of nothing that they no longer watch', async () => {
-    await using kit = ActorTestKit.create({ seed })
-    const random = kit.system.platform.random.fork('watches')
-    type Order =
-      | { readonly type: 'Watch' | 'Unwatch'; readonly target: ActorRef<never> }
-      | { readonly type: 'Wait'; readonly work: Promise<void> }
-    const violations: string[] = []
-    /** By watcher: the targets whose end it is to hear of once. */
-    const expected: Set<ActorRef<never>>[] = Array.from({ length: 8 }, () => new Set())
-    let heard = 0
-    const watchers = expected.map((mine, index) =>
-      kit.spawn(
-        Behaviors.receive<Order>(
-          (order, context) => {
-            if (order.type === 'Wait') return order.work.then(() => Behaviors.same)
-            if (order.type === 'Watch') {
-              context.watch(order.target)
-              mine.add(order.target)
-            } else {
-              context.unwatch(order.target)
-              mine.delete(order.target)
-            }
-            return Behaviors.same
-          },
-          (signal) => {
-            if (signal.type !== 'Terminated') return Behaviors.same
-            heard++
-            if (!mine.delete(signal.ref)) violations.push(`${index} hears of ${signal.ref.path}`)
-            return Behaviors.same
-          },
+describe.each([1, 2, 3, 4])(
+  'actors that watch and unwatch at random while their targets stop (seed %i)',
+  (seed) => {
+    it('receive Terminated once for each watched actor that stops, and never for an unwatched actor', async () => {
+      await using kit = ActorTestKit.create({ seed })
+      const random = kit.system.platform.random.fork('watches')
+      type Order =
+        | { readonly type: 'Watch' | 'Unwatch'; readonly target: ActorRef<never> }
+        | { readonly type: 'Wait'; readonly work: Promise<void> }
+      const violations: string[] = []
+      /** By watcher: the targets whose end it is to hear of once. */
+      const expected: Set<ActorRef<never>>[] = Array.from({ length: 8 }, () => new Set())
+      let heard = 0
+      const watchers = expected.map((mine, index) =>
+        kit.spawn(
+          Behaviors.receive<Order>(
+            (order, context) => {
+              if (order.type === 'Wait') return order.work.then(() => Behaviors.same)
+              if (order.type === 'Watch') {
+                context.watch(order.target)
+                mine.add(order.target)
+              } else {
+                context.unwatch(order.target)
+                mine.delete(order.target)
+              }
+              return Behaviors.same
+            },
+            (signal) => {
+              if (signal.type !== 'Terminated') return Behaviors.same
+              heard++
+              if (!mine.delete(signal.ref)) violations.push(`${index} hears of ${signal.ref.path}`)
+              return Behaviors.same
+            },
+          ),
         ),
-      ),
-    )
-    const targets: ActorRef<'stop'>[] = []
-    const spawn = (): ActorRef<'stop'> =>
-      kit.spawn(Behaviors.receive<'stop'>(() => Behaviors.stopped))
-    for (let i = 0; i < 20; i++) targets.push(spawn())
-    const open: (() => void)[] = []
+      )
+      const targets: ActorRef<'stop'>[] = []
+      const spawn = (): ActorRef<'stop'> =>
+        kit.spawn(Behaviors.receive<'stop'>(() => Behaviors.stopped))
+      for (let i = 0; i < 20; i++) targets.push(spawn())
+      const open: (() => void)[] = []
 
-    for (let i = 0; i < 20_000; i++) {
-      const target = targets[random.below(targets.length)] as ActorRef<'stop'>
-      const watcher = watchers[random.below(watchers.length)] as ActorRef<Order>
-      const dice = random.below(100)
-      if (dice < 50) watcher.tell({ type: 'Watch', target })
-      else if (dice < 80) watcher.tell({ type: 'Unwatch', target })
-      else if (dice < 85) target.tell('stop')
-      else if (dice < 88) targets[random.below(targets.length)] = spawn()
-      else if (dice < 90) {
-        // While the watcher waits, orders and ends pile up in its mailbox.
-        watcher.tell({ type: 'Wait', work: new Promise((resolve) => open.push(resolve)) })
-      } else if (dice < 95) open.shift()?.()
-      else await kit.settle()
-    }
-    for (const each of open) each()
-    await kit.settle()
-    for (const each of targets) each.tell('stop')
-    await kit.settle()
+      for (let i = 0; i < 20_000; i++) {
+        const target = targets[random.below(targets.length)] as ActorRef<'stop'>
+        const watcher = watchers[random.below(watchers.length)] as ActorRef<Order>
+        const dice = random.below(100)
+        if (dice < 50) watcher.tell({ type: 'Watch', target })
+        else if (dice < 80) watcher.tell({ type: 'Unwatch', target })
+        else if (dice < 85) target.tell('stop')
+        else if (dice < 88) targets[random.below(targets.length)] = spawn()
+        else if (dice < 90) {
+          // While the watcher waits, orders and ends pile up in its mailbox.
+          watcher.tell({ type: 'Wait', work: new Promise((resolve) => open.push(resolve)) })
+        } else if (dice < 95) open.shift()?.()
+        else await kit.settle()
+      }
+      for (const each of open) each()
+      await kit.settle()
+      for (const each of targets) each.tell('stop')
+      await kit.settle()
 
-    expect(violations).toEqual([])
-    // What is still watched now was replaced before it was stopped.
-    const isAlive = (ref: ActorRef<never>): boolean =>
-      !(ref as unknown as { readonly isTerminated: boolean }).isTerminated
-    expect(expected.flatMap((mine) => [...mine]).filter((ref) => !isAlive(ref))).toEqual([])
-    expect(heard).toBeGreaterThan(1_000)
-  }, 30_000)
-})
+      expect(violations).toEqual([])
+      // What is still watched now was replaced before it was stopped.
+      const isAlive = (ref: ActorRef<never>): boolean =>
+        !(ref as unknown as { readonly isTerminated: boolean }).isTerminated
+      expect(expected.flatMap((mine) => [...mine]).filter((ref) => !isAlive(ref))).toEqual([])
+      expect(heard).toBeGreaterThan(1_000)
+    }, 30_000)
+  },
+)

@@ -35,8 +35,8 @@ function compiles(misuse: (...given: never[]) => unknown): void {
   expectTypeOf(misuse).toBeFunction()
 }
 
-describe('a behavior', () => {
-  it('that understands more may stand in for one that understands fewer, not the reverse', () => {
+describe('the Behavior type', () => {
+  it('allows a behavior for more message types where fewer are required, but not the reverse', () => {
     expectTypeOf<Behavior<Public | Private>>().toExtend<Behavior<Public>>()
     expectTypeOf<Behavior<Public>>().not.toExtend<Behavior<Public | Private>>()
     expectTypeOf<Behavior<unknown>>().toExtend<Behavior<Public>>()
@@ -44,7 +44,7 @@ describe('a behavior', () => {
     expectTypeOf<Supervise<Public>>().not.toExtend<Supervise<Public | Private>>()
   })
 
-  it('with private messages fits its public protocol without a cast', () => {
+  it('allows a behavior with private messages to be typed by its public protocol without a cast', () => {
     const garage = (): Behavior<Public> =>
       Behaviors.setup<Public | Private>((context) => {
         context.timers.startSingleTimer('t', { type: 'Tick' }, 1_000)
@@ -56,7 +56,7 @@ describe('a behavior', () => {
     expectTypeOf(garage).returns.toEqualTypeOf<Behavior<Public>>()
   })
 
-  it('of every protocol are same, unhandled, stopped, stoppedWith, empty and ignore', () => {
+  it('allows same, unhandled, stopped, stoppedWith, empty and ignore for any message type', () => {
     for (const each of ['same', 'unhandled', 'stopped', 'empty', 'ignore'] as const) {
       expectTypeOf(Behaviors[each]).toExtend<Behavior<Public>>()
       expectTypeOf(Behaviors[each]).toExtend<Behavior<never>>()
@@ -64,7 +64,7 @@ describe('a behavior', () => {
     expectTypeOf(Behaviors.stoppedWith(() => undefined)).toExtend<Behavior<Public>>()
   })
 
-  it('is made by Behaviors and by nobody else', () => {
+  it('is not satisfied by plain objects, promises, functions or refs', () => {
     expectTypeOf<object>().not.toExtend<Behavior<Public>>()
     expectTypeOf<Promise<Behavior<Public>>>().not.toExtend<Behavior<Public>>()
     expectTypeOf<() => Behavior<Public>>().not.toExtend<Behavior<Public>>()
@@ -77,7 +77,7 @@ describe('a behavior', () => {
     compiles((make: () => Behavior<Public>): Behavior<Public> => Behaviors.receive(() => make))
   })
 
-  it('takes the type of its messages from what is wanted, or from what it says itself', () => {
+  it("infers its message type from the expected type or from the handler's parameter", () => {
     const wanted: Behavior<Public> = Behaviors.receive((message, context) => {
       expectTypeOf(message).toEqualTypeOf<Public>()
       expectTypeOf(context).toEqualTypeOf<ActorContext<Public>>()
@@ -98,7 +98,7 @@ describe('a behavior', () => {
     compiles((few: Behavior<Leave>): Behavior<Public> => Behaviors.receive(() => few))
   })
 
-  it('may be promised by a handler, and by nothing else', () => {
+  it('allows an async message handler, but not an async setup or signal handler', () => {
     expectTypeOf<Promise<Behavior<Public>>>().toExtend<Next<Public>>()
     compiles((): Behavior<Public> => Behaviors.receive(async () => Behaviors.same))
     expectTypeOf<ReturnType<OnSignal<Public>>>().toEqualTypeOf<Behavior<Public>>()
@@ -110,7 +110,7 @@ describe('a behavior', () => {
     compiles((): Behavior<Public> => Behaviors.receive(async () => {}))
   })
 
-  it('that forgets a message, or to return, is refused', () => {
+  it('rejects a handler that returns nothing for some or all messages', () => {
     // @ts-expect-error: returns nothing
     compiles(() => Behaviors.receive<Private>(() => {}))
     compiles(() =>
@@ -127,7 +127,7 @@ describe('a behavior', () => {
     })
   })
 
-  it('knows all signals, and no others', () => {
+  it('passes signal handlers a closed union of five signal types', () => {
     compiles((signal: Signal): Behavior<Public> => {
       switch (signal.type) {
         case 'PostStop':
@@ -147,7 +147,7 @@ describe('a behavior', () => {
     expectTypeOf<OnMessage<Public>>().parameters.toEqualTypeOf<[Public, ActorContext<Public>]>()
   })
 
-  it('keeps its type under supervision', () => {
+  it('keeps its message type under Behaviors.supervise', () => {
     const supervised = Behaviors.supervise(Behaviors.receive<Public>(() => Behaviors.same))
     expectTypeOf(supervised.onFailure(SupervisorStrategy.resume)).toEqualTypeOf<Behavior<Public>>()
     compiles(() => supervised.onFailure(SupervisorStrategy.stop, RangeError))
@@ -158,15 +158,15 @@ describe('a behavior', () => {
   })
 })
 
-describe('a ref', () => {
-  it('that accepts more may be used where less is sent, not the reverse', () => {
+describe('the ActorRef type', () => {
+  it('allows a ref that accepts more message types where fewer are sent, but not the reverse', () => {
     expectTypeOf<ActorRef<Public | Private>>().toExtend<ActorRef<Public>>()
     expectTypeOf<ActorRef<Public>>().not.toExtend<ActorRef<Public | Private>>()
     expectTypeOf<ActorRef<Public>>().toExtend<ActorRef<never>>()
     expectTypeOf<ActorRef<unknown>>().toExtend<ActorRef<Public>>()
   })
 
-  it('keeps to that as a system, as something to ask, and inside of other types', () => {
+  it('has the same contravariance as ActorSystem, Askable and EntityRef, and keeps it inside arrays and objects', () => {
     expectTypeOf<ActorSystem<Leave>>().toExtend<ActorRef<Leave>>()
     expectTypeOf<ActorSystem<Leave>>().not.toExtend<ActorRef<Public>>()
     expectTypeOf<ActorSystem<Public>>().toExtend<ActorSystem>()
@@ -186,7 +186,7 @@ describe('a ref', () => {
     expectTypeOf<{ replyTo: ActorRef<Leave> }>().not.toExtend<{ replyTo: ActorRef<Public> }>()
   })
 
-  it('refuses what its actor would not understand', () => {
+  it("rejects messages that do not match the actor's message type", () => {
     compiles((ref: ActorRef<Public>, self: ActorRef<Private>) => {
       // @ts-expect-error: a private message
       ref.tell({ type: 'Tick' })
@@ -202,12 +202,12 @@ describe('a ref', () => {
   })
 })
 
-describe('an ask', () => {
+describe('the types of ask', () => {
   const enter =
     (plate: string) =>
     (replyTo: ActorRef<Reply>): Enter => ({ type: 'Enter', plate, replyTo })
 
-  it('infers its reply from the maker of the message, from the call, or from what is wanted', () => {
+  it('the reply type is inferred from the message factory, a type argument or the expected return type', () => {
     const fromMaker = (ref: ActorRef<Public>) => ref.ask(enter('B-TR 1'), options)
     expectTypeOf(fromMaker).returns.toEqualTypeOf<Promise<Reply>>()
 
@@ -220,7 +220,7 @@ describe('an ask', () => {
     expectTypeOf(fromWanted).returns.toEqualTypeOf<Promise<Reply>>()
   })
 
-  it('infers the same when it is repeated or may be refused, also without a type for the message', () => {
+  it('askAgain and askWithStatus infer the reply type from the message factory, and check it', () => {
     const again = { ...options, attempts: 2 }
     type Refusable = { readonly type: 'Try'; readonly replyTo: ActorRef<StatusReply<number>> }
     const repeated = (ref: ActorRef<Public>, entity: EntityRef<Public>) => [
@@ -250,7 +250,7 @@ describe('an ask', () => {
     })
   })
 
-  it('never resolves with any, or with unknown because nobody said what', () => {
+  it('an ask does not compile if its reply type cannot be inferred, and its result is not typed as any', () => {
     compiles((ref: ActorRef<Public>, entity: EntityRef<Public>) => {
       // @ts-expect-error: the reply is not named
       void ref.ask((replyTo) => ({ type: 'Enter', plate: '', replyTo }), options)
@@ -260,7 +260,7 @@ describe('an ask', () => {
     })
   })
 
-  it('refuses another reply than the one that comes, a message that lacks its address, and no timeout', () => {
+  it('a wrong reply type, a missing replyTo or a missing timeout does not compile', () => {
     compiles((ref: ActorRef<Public>) => {
       // @ts-expect-error: a number is not what comes
       void ref.ask<number>((replyTo) => ({ type: 'Enter', plate: '', replyTo }), options)

@@ -36,12 +36,12 @@ const patient = (): Behavior<Command> =>
 /** What a newer node may send, in the eyes of this one. */
 const unknown = { type: 'Reset', tag: 'new' } as unknown as Command
 
-describe('a message that the switch of a handler does not know', () => {
+describe('a message that a handler returns from its `satisfies never` default case', () => {
   it.each([
     ['a handler', counter()],
     ['an async handler', patient()],
     ['both halves of an orElse', Behaviors.orElse(counter(), patient())],
-  ])('is unhandled, and costs %s nothing', async (_, behavior) => {
+  ])('is reported as unhandled by %s, and the actor keeps its state', async (_, behavior) => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<number>()
     const ref = kit.spawn(behavior)
@@ -53,7 +53,7 @@ describe('a message that the switch of a handler does not know', () => {
     expect(kit.unhandled.map(({ message }) => message)).toEqual([unknown])
   })
 
-  it('is named in the log, once for each type', async () => {
+  it('is logged at info level the first time its type occurs, and at debug level afterward', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<number>()
     const ref = kit.spawn(counter())
@@ -66,7 +66,7 @@ describe('a message that the switch of a handler does not know', () => {
     expect(lines[0]?.fields).toMatchObject({ messageType: 'Reset' })
   })
 
-  it('is unhandled in the behavior test kit as well', () => {
+  it('is also treated as unhandled by BehaviorTestKit', () => {
     const kit = BehaviorTestKit.create(counter())
 
     kit.run(unknown)
@@ -74,7 +74,7 @@ describe('a message that the switch of a handler does not know', () => {
     expect(kit.returnedBehavior).toBe(Behaviors.unhandled)
   })
 
-  it('is still what the actor becomes if it is a behavior', async () => {
+  it("becomes the actor's next behavior if the message is itself a behavior", async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const echo = Behaviors.receive<unknown>((message) => {

@@ -15,22 +15,25 @@ describe.each([
     [[[1], [1], [1]], 'abca'],
     [[[1], [1, 1]], 'abca'],
     [[[2], [1]], 'acba'],
-  ])('with the calls %j gives %s', async (handlers, expected) => {
-    await using kit = ActorTestKit.create()
-    let seen = ''
-    const behavior = Behaviors.receive<string>((message, context) => {
-      const stash = context.stash(3)
-      if (message === 'begin') for (const each of 'abc') stash.stash(each)
-      else seen += message
-      for (const count of handlers[seen.length] ?? [])
-        if (count === 'all') stash.unstashAll(Behaviors.same)
-        else stash.unstash(count, Behaviors.same)
-      return Behaviors.same
-    })
-    const ref = kit.spawn(behavior, 'stasher', options)
-    ref.tell('begin')
-    ref.tell('a')
-    await kit.clock.advance(1)
-    expect(seen).toBe(expected)
-  })
+  ])(
+    'with the unstash counts %j per handler delivers the messages in the order %s',
+    async (handlers, expected) => {
+      await using kit = ActorTestKit.create()
+      let seen = ''
+      const behavior = Behaviors.receive<string>((message, context) => {
+        const stash = context.stash(3)
+        if (message === 'begin') for (const each of 'abc') stash.stash(each)
+        else seen += message
+        for (const count of handlers[seen.length] ?? [])
+          if (count === 'all') stash.unstashAll(Behaviors.same)
+          else stash.unstash(count, Behaviors.same)
+        return Behaviors.same
+      })
+      const ref = kit.spawn(behavior, 'stasher', options)
+      ref.tell('begin')
+      ref.tell('a')
+      await kit.clock.advance(1)
+      expect(seen).toBe(expected)
+    },
+  )
 })

@@ -5,12 +5,12 @@ import { describe, expect, it } from 'vitest'
 import { mortal, watcher, watching, type Work } from './watcher.ts'
 
 // WatchSpec, DeathWatchSpec: watches of children, of many, of each other.
-describe('a watch', () => {
+describe('watching an actor', () => {
   const failing: Behavior<'fail'> = Behaviors.receive(() => {
     throw new Error('as told')
   })
 
-  it('with a message may be repeated with the same message, and not with another one', async () => {
+  it('allows repeating watchWith with the same message, but throws for another message or a plain watch', async () => {
     await using f = watching()
     const codes: string[] = []
     f.ref.tell((context) => {
@@ -36,7 +36,7 @@ describe('a watch', () => {
     expect(codes).toEqual(['WATCHED_OTHERWISE', 'WATCHED_OTHERWISE'])
   })
 
-  it('with a Map takes no other Map for the same', async () => {
+  it('throws if watchWith is repeated with a Map that has different entries', async () => {
     await using kit = ActorTestKit.create()
     const target = kit.spawn(Behaviors.empty)
     const outcome = kit.createProbe<unknown>()
@@ -56,7 +56,7 @@ describe('a watch', () => {
     await outcome.expectMessage('WATCHED_OTHERWISE')
   })
 
-  it('with a message tells of a child that failed by that message alone', async () => {
+  it('with watchWith delivers only the custom message when a child fails', async () => {
     await using f = watching()
     f.ref.tell((context) => {
       const child = context.spawn(failing)
@@ -68,7 +68,7 @@ describe('a watch', () => {
     await f.probe.expectNoMessage()
   })
 
-  it('with a message is no death pact: who does not know the message has an unhandled one', async () => {
+  it('with watchWith does not fail the watcher if it leaves the custom message unhandled', async () => {
     await using f = watching()
     const ref = f.kit.spawn(
       Behaviors.setup<string>((context) => {
@@ -84,7 +84,7 @@ describe('a watch', () => {
     expect(f.kit.unhandled.map(({ message }) => message)).toEqual(['strange', 'still here'])
   })
 
-  it('of a child that stops by itself ends in Terminated, not in ChildFailed', async () => {
+  it('delivers Terminated, not ChildFailed, when a child stops normally', async () => {
     await using f = watching()
     f.ref.tell((context) => {
       const child = context.spawn(mortal, 'child')
@@ -95,7 +95,7 @@ describe('a watch', () => {
     await f.probe.expectMessage('Terminated /user/watcher/child')
   })
 
-  it('of somebody else’s child that fails ends in Terminated: the cause is for its parent', async () => {
+  it("delivers Terminated, not ChildFailed, when the failed actor is not the watcher's child", async () => {
     await using kit = ActorTestKit.create()
     const signals: string[] = []
     const child = kit.spawn(failing)
@@ -116,7 +116,7 @@ describe('a watch', () => {
     expect(signals).toEqual(['Terminated'])
   })
 
-  it('is heard of by all who watch, and by those whose parent took them down with it', async () => {
+  it('notifies every watcher about a stopping parent and each of its children, with the parent last', async () => {
     await using f = watching()
     const children: ActorRef<never>[] = []
     const parent = f.kit.spawn(
@@ -144,7 +144,7 @@ describe('a watch', () => {
     }
   })
 
-  it('may be mutual: two that watch each other both may end', async () => {
+  it('can be mutual, and stopping one actor fails the other if it does not handle Terminated', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
     const pact = Behaviors.receive<ActorRef<never>>((other, context) => {
@@ -163,7 +163,7 @@ describe('a watch', () => {
     expect(kit.system.metrics.failures).toBe(1)
   })
 
-  it('names one incarnation: the end of the next one under the same name is another watch', async () => {
+  it('applies to one actor only, and a later actor with the same name is watched separately', async () => {
     await using f = watching()
     const children: ActorRef<'stop'>[] = []
     const spawnAndWatch: Work = (context) => {
@@ -185,7 +185,7 @@ describe('a watch', () => {
     await f.probe.expectMessage('Terminated /user/watcher/child')
   })
 
-  it('that was never made can be ended', async () => {
+  it('can be cancelled with unwatch even if no watch exists, without any effect', async () => {
     await using f = watching()
 
     f.ref.tell((context) => context.unwatch(f.target))
@@ -195,7 +195,7 @@ describe('a watch', () => {
     await f.probe.expectNoMessage()
   })
 
-  it('that is ended leaves nothing behind at the watched actor', async () => {
+  it('leaves no watcher entry in the watched actor after unwatch', async () => {
     await using f = watching()
     const watchers = (): number | undefined =>
       (internal(f.target) as ActorCell).extras?.watchers?.size
@@ -209,7 +209,7 @@ describe('a watch', () => {
     expect(watchers()).toBe(0)
   })
 
-  it('of oneself means nothing, in whatever way it is made', async () => {
+  it('causes no failure if an actor passes its own ref to watch, watchWith or unwatch', async () => {
     await using f = watching()
 
     f.ref.tell((context) => {
@@ -222,7 +222,7 @@ describe('a watch', () => {
     expect(f.kit.system.metrics.failures).toBe(0)
   })
 
-  it('that is ended and made again is heard of once', async () => {
+  it('delivers Terminated once if the watcher unwatches and watches again while the actor stops', async () => {
     await using f = watching()
     f.ref.tell((context) => context.watch(f.target))
     await f.kit.settle()
@@ -240,8 +240,8 @@ describe('a watch', () => {
 })
 
 // TerminatedSpec: the death pact.
-describe('the unhandled end of a watched actor', () => {
-  it('is a failure like any other, which a strategy may forgive', async () => {
+describe('an unhandled Terminated signal', () => {
+  it('fails the actor with DEATH_PACT, and a resume strategy keeps the actor running', async () => {
     await using f = watching()
     const ref = f.kit.spawn(
       Behaviors.supervise(
@@ -265,7 +265,7 @@ describe('the unhandled end of a watched actor', () => {
     })
   })
 
-  it('is asked about once', async () => {
+  it('is passed to the signal handler only once', async () => {
     await using f = watching()
     const declined: string[] = []
     f.kit.spawn(
@@ -284,7 +284,7 @@ describe('the unhandled end of a watched actor', () => {
     expect(declined).toEqual(['Terminated', 'PostStop'])
   })
 
-  it('of a child that failed carries the cause, also to a handler that declines both signals', async () => {
+  it("for a failed child causes a DEATH_PACT error that has the child's error as its cause", async () => {
     await using kit = ActorTestKit.create()
     const declined: string[] = []
     const cause = new Error('as told')

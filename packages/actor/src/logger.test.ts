@@ -4,8 +4,8 @@ import { describe, expect, it } from 'vitest'
 import { ActorSystem } from './system/create-system.ts'
 import { Behaviors } from './behaviors.ts'
 
-describe('the log of a system', () => {
-  it('goes through pino as one JSON object a line, refs by their path', async () => {
+describe('logging of an actor system', () => {
+  it('writes one JSON object per line through pino, with actor refs as their paths', async () => {
     const lines: string[] = []
     const sink = new Writable({
       write(chunk: Buffer, _encoding, done) {

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import { type ActorSettings, actorSettings, defaultActorSettings } from './settings.ts'
 
-describe('the settings of a system', () => {
-  it('are the defaults where nothing else was said', () => {
+describe('actorSettings', () => {
+  it('uses the default for each setting that is not overridden', () => {
     expect(actorSettings()).toEqual(defaultActorSettings)
     expect(actorSettings({ throughput: 5 })).toEqual({ ...defaultActorSettings, throughput: 5 })
   })
 
-  it('may let no dead letter be logged, or all of them', () => {
+  it('accepts 0 and Infinity for deadLettersLoggedMax', () => {
     expect(actorSettings({ deadLettersLoggedMax: 0 }).deadLettersLoggedMax).toBe(0)
     expect(actorSettings({ deadLettersLoggedMax: Infinity }).deadLettersLoggedMax).toBe(Infinity)
   })
@@ -24,7 +24,7 @@ describe('the settings of a system', () => {
       'deadLettersLoggedInShutdown must be true or false, got 1',
     ],
     [{ troughput: 5 }, 'there is no setting troughput'],
-  ])('refuse %j', (overrides, sentence) => {
+  ])('rejects an invalid setting: %j', (overrides, sentence) => {
     expect(() => actorSettings(overrides as Partial<ActorSettings>)).toThrow(
       expect.objectContaining({
         code: 'INVALID_SETTING',

@@ -4,7 +4,7 @@ import { ChildTable } from './child-table.ts'
 
 const child = (name: string): ActorCell => ({ name }) as ActorCell
 
-it('finds children by name, in the order in which they were added', () => {
+it('ChildTable finds children by name, lists them in insertion order, and deletes them', () => {
   const table = new ChildTable()
   const children = ['b', 'a', 'c'].map(child)
   for (const each of children) table.add(each)
@@ -20,17 +20,20 @@ it('finds children by name, in the order in which they were added', () => {
 it.each([
   ['aj.xg', 'ape.e'],
   ['ape.e', 'aj.xg'],
-])('tells %s from %s, whichever is taken out first', (first, second) => {
-  const table = new ChildTable()
-  const [one, other] = [child('aj.xg'), child('ape.e')]
-  table.add(one)
-  expect(table.get('ape.e')).toBeUndefined()
-  table.add(other)
-  expect(table.get('aj.xg')).toBe(one)
-  expect(table.get('ape.e')).toBe(other)
-  table.delete(table.get(first) as ActorCell)
-  expect(table.get(first)).toBeUndefined()
-  expect(table.get(second)?.name).toBe(second)
-  table.delete(table.get(second) as ActorCell)
-  expect(table.size).toBe(0)
-})
+])(
+  'ChildTable deletes %s without losing %s, although the two names have the same hash',
+  (first, second) => {
+    const table = new ChildTable()
+    const [one, other] = [child('aj.xg'), child('ape.e')]
+    table.add(one)
+    expect(table.get('ape.e')).toBeUndefined()
+    table.add(other)
+    expect(table.get('aj.xg')).toBe(one)
+    expect(table.get('ape.e')).toBe(other)
+    table.delete(table.get(first) as ActorCell)
+    expect(table.get(first)).toBeUndefined()
+    expect(table.get(second)?.name).toBe(second)
+    table.delete(table.get(second) as ActorCell)
+    expect(table.size).toBe(0)
+  },
+)

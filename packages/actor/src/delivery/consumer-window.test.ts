@@ -55,8 +55,8 @@ function asked(effects: readonly ConsumerEffect<string>[]): number[][] {
   )
 }
 
-describe('a consumer window', () => {
-  it('keeps what comes before its consumer is there', () => {
+describe('ConsumerWindow', () => {
+  it('buffers messages until the consumer has started', () => {
     const window = new ConsumerWindow<string>(consumerControllerSettings())
     const effects = [
       ...window.received(message(1), 0, false),
@@ -67,7 +67,7 @@ describe('a consumer window', () => {
     expect(delivered(window.started())).toEqual(['m1'])
   })
 
-  it('jumps to the first message of a later session: others have had what lies before it', () => {
+  it('skips ahead to the first message of a later session, without requesting the messages in between', () => {
     const window = started()
     window.received(message(1), 0, false)
     window.confirmed(1, 0)
@@ -78,7 +78,7 @@ describe('a consumer window', () => {
     expect(asked(effects)).toEqual([[9, 59, 0]])
   })
 
-  it('does not take the first message of an earlier session for more than any other', () => {
+  it('does not skip ahead to a message that is marked as the first of an earlier session', () => {
     const window = started()
     window.received(message(1, { session: 2 }), 0, false)
 
@@ -87,7 +87,7 @@ describe('a consumer window', () => {
     ).toEqual([])
   })
 
-  it('goes back to a producer that it has left only when it is invited, and with a new session', () => {
+  it('returns to a previous producer only if the consumer is registering with it and the session is new', () => {
     const window = started()
     window.received(message(1), 0, false)
     window.confirmed(1, 0)
@@ -103,7 +103,7 @@ describe('a consumer window', () => {
     expect(delivered(window.received(message(2, again), 0, true))).toEqual(['m2'])
   })
 
-  it('asks the next producer for more when the last message of the one before is confirmed', () => {
+  it('requests more from a new producer once the consumer confirms the last message of the previous producer', () => {
     const window = started({ flowControlWindow: 2 })
     window.received(message(1), 0, false)
     window.producerLost()
@@ -114,7 +114,7 @@ describe('a consumer window', () => {
     expect(asked(window.confirmed(1, 0))).toEqual([[0, 4, 0]])
   })
 
-  it('asks again for what is missing also while its consumer works', () => {
+  it('repeats the resend request for a missing message while the consumer is busy', () => {
     const window = started()
     window.received(message(1), 0, false)
     expect(asked(window.received(message(3), 0, false))).toEqual([[0, 50, 2]])
@@ -122,7 +122,7 @@ describe('a consumer window', () => {
     expect(asked(window.tick(2_000))).toEqual([[0, 50, 2]])
   })
 
-  it('tells what is confirmed while its consumer works, once', () => {
+  it('reports a confirmed message to the producer once, on a timer tick, while the consumer is busy', () => {
     const window = started()
     for (const n of [1, 2, 3]) window.received(message(n), 0, false)
     window.confirmed(1, 0)
@@ -131,7 +131,7 @@ describe('a consumer window', () => {
     expect(asked(window.tick(4_000))).toEqual([])
   })
 
-  it('confirms a message that it drops, when its turn comes', () => {
+  it('drops a chunked message that exceeds bufferMax, and confirms it to the producer', () => {
     const window = started({ flowControlWindow: 2, bufferMax: 2 })
     window.received(part(1, 0, false), 0, false)
     window.received(part(2, 1, false), 0, false)
@@ -142,7 +142,7 @@ describe('a consumer window', () => {
     expect(asked(effects).at(-1)).toEqual([4, 6, 0])
   })
 
-  it('sends no tick after its producer is lost, and confirms nothing to nobody', () => {
+  it('sends no requests or confirmations after the producer is lost', () => {
     const window = started()
     window.received(message(1), 0, false)
 
@@ -151,7 +151,7 @@ describe('a consumer window', () => {
     expect(window.confirmed(1, 2_000)).toEqual([])
   })
 
-  it('reports the beginning of a message whose end the lost producer still had', () => {
+  it('drops a partly received message with the reason PartLost when the producer is lost', () => {
     const window = started()
     window.received(part(1, 0, false), 0, false)
 

@@ -2,8 +2,8 @@ import { runInNewContext } from 'node:vm'
 import { describe, expect, it } from 'vitest'
 import { joined, jsonCodec, payloadsOf } from './message-codec.ts'
 
-describe('the JSON codec', () => {
-  it('brings plain data back as it was', () => {
+describe('jsonCodec', () => {
+  it('round-trips plain data', () => {
     const codec = jsonCodec<unknown>()
 
     for (const message of [null, 0, 'ä€😀', [1, [2]], { a: { b: true } }]) {
@@ -11,7 +11,7 @@ describe('the JSON codec', () => {
     }
   })
 
-  it('keeps the data of class instances', () => {
+  it('encodes class instances as their public fields or their toJSON result', () => {
     class Price {
       readonly #cents = 250
       toJSON() {
@@ -29,7 +29,7 @@ describe('the JSON codec', () => {
     ])
   })
 
-  it('refuses instances that would lose their content', () => {
+  it('rejects class instances that would lose data in JSON', () => {
     class Hidden {
       readonly #cents = 250
       get cents() {
@@ -57,7 +57,7 @@ describe('the JSON codec', () => {
     expect(() => encode(Object.assign(new Error('no'), { code: 1 }))).toThrow('message is a Error')
   })
 
-  it('refuses what JSON has no text for, and bytes that are no text', () => {
+  it('rejects values that JSON cannot represent, and bytes that are not valid UTF-8', () => {
     const codec = jsonCodec<unknown>()
 
     expect(() => codec.encode(undefined)).toThrow('message is of type undefined')
@@ -67,7 +67,7 @@ describe('the JSON codec', () => {
   })
 })
 
-describe('a message', () => {
+describe('payloadsOf', () => {
   const chunking = { bytesMax: 4, codec: jsonCodec<string>() }
 
   it.each([
@@ -76,7 +76,7 @@ describe('a message', () => {
     ['abc', 2],
     ['abcdef', 2],
     ['abcdefg', 3],
-  ])('%j has %i parts of at most 4 bytes', (message, count) => {
+  ])('splits the message %j into %i parts of at most 4 bytes', (message, count) => {
     const payloads = payloadsOf(message, chunking)
 
     expect(payloads.length).toBe(count)
@@ -90,14 +90,14 @@ describe('a message', () => {
     }
   })
 
-  it('names the codec if it returns text for a message that needs parts', () => {
+  it('throws if the codec returns a string for a message that needs chunking', () => {
     const text = { bytesMax: 4, codec: { encode: JSON.stringify, decode: JSON.parse } as never }
 
     expect(payloadsOf('ab', text)).toEqual([{ type: 'Whole', message: 'ab' }])
     expect(() => payloadsOf('abc', text)).toThrow('the codec did not return bytes')
   })
 
-  it('is never cut into no parts, whatever the codec returns', () => {
+  it('accepts an ArrayBuffer from the codec, even an empty one, and throws for a DataView or a plain object', () => {
     const partsOf = (encoded: unknown) =>
       payloadsOf('m', { bytesMax: 4, codec: { encode: () => encoded } as never })
 
@@ -108,7 +108,7 @@ describe('a message', () => {
       expect(() => partsOf(encoded)).toThrow('the codec did not return bytes')
   })
 
-  it('is not harmed by a codec that uses its buffer again', () => {
+  it('copies the encoded bytes, so that the codec can reuse its buffer', () => {
     const buffer = Buffer.of(1, 2, 3, 4, 5)
     const codec = { encode: () => buffer, decode: () => '' }
     const payloads = payloadsOf('x', { bytesMax: 4, codec })

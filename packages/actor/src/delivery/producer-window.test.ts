@@ -31,8 +31,8 @@ function connected(isDurable = false): ProducerWindow<Parcel> {
   return window
 }
 
-describe('a producer window', () => {
-  it('wants nothing before both sides are there, in either order', () => {
+describe('ProducerWindow', () => {
+  it('requests the first message only after the producer has started and a consumer has registered, in either order', () => {
     const [a, b] = [new ProducerWindow<Parcel>(settings), new ProducerWindow<Parcel>(settings)]
 
     expect([a.started(), b.registered()]).toEqual([[], []])
@@ -42,7 +42,7 @@ describe('a producer window', () => {
     ])
   })
 
-  it('wants nothing while there is no consumer, though the last one had asked for more', () => {
+  it('sends and requests nothing after the consumer is lost, even if demand was left, until a consumer registers', () => {
     const window = connected()
     window.accept(partsOf(1, 1), false)
     window.request(demand(1, 0))
@@ -53,7 +53,7 @@ describe('a producer window', () => {
     expect(sent(window.registered())).toEqual(['[1]'])
   })
 
-  it('takes a request of the last consumer for nothing when that one is lost', () => {
+  it('ignores a request from a consumer that is already lost', () => {
     const window = connected()
     window.accept(partsOf(1, 1), false)
     window.consumerLost()
@@ -62,7 +62,7 @@ describe('a producer window', () => {
     expect(window.unconfirmed.length).toBe(1)
   })
 
-  it('sends a first message of which it is not known whether it is durable as little as any other', () => {
+  it('does not send or resend the first message of a new session until it is stored durably', () => {
     const window = connected(true)
     const [store] = window.accept(partsOf(1, 1), false)
     const stored = store?.type === 'Store' ? store.entries : []
@@ -75,7 +75,7 @@ describe('a producer window', () => {
     expect(window.resendFirst()).toEqual([])
   })
 
-  it('keeps the first message for a consumer of which nothing is known, though the last one wanted nothing kept', () => {
+  it('retains the first message for a new consumer, even if the previous consumer used onlyFlowControl', () => {
     const window = connected()
     window.accept(partsOf(1, 1), false)
     window.request(demand(1, 0, { onlyFlowControl: true }))
@@ -88,7 +88,7 @@ describe('a producer window', () => {
     expect(sent(window.resendFirst())).toEqual(['[3]'])
   })
 
-  it('opens the window again for a consumer that wants nothing sent again and has lost all of it', () => {
+  it('requests more messages and resends none when a consumer with onlyFlowControl has lost the whole window', () => {
     const window = connected()
     window.accept(partsOf(1, 1), false)
     const flow = { onlyFlowControl: true, requestUpToSeqNr: 3 }
@@ -102,7 +102,7 @@ describe('a producer window', () => {
     expect(sent(effects)).toEqual([])
   })
 
-  it('starts one timer for the first message at a time', () => {
+  it('runs only one resend timer for the first message, even after repeated registrations', () => {
     const window = connected()
     const timers = [window.accept(partsOf(1, 1), false), window.registered(), window.registered()]
       .flat()
@@ -112,7 +112,7 @@ describe('a producer window', () => {
     expect(window.resendFirst().at(-1)).toEqual({ type: 'ResendFirstIn', delayMs: 1_000 })
   })
 
-  it('goes on where a durable queue left off', () => {
+  it('resumes with the sequence numbers and unconfirmed messages of a durable queue', () => {
     const entries = [4, 5].map((n) => ({
       seqNr: n,
       ack: false,

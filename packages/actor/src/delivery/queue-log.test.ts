@@ -32,34 +32,30 @@ function concat(parts: readonly Uint8Array[]): Uint8Array {
 }
 
 describe('the log of a durable queue', () => {
-  it(
-    'reads as it was written, and cut anywhere as what is whole of it',
-    { timeout: 60_000 },
-    () => {
-      for (let seed = 1; seed <= 200; seed++) {
-        const records = story(new Chance(seed))
-        const encoded = records.map(encodeRecord)
-        const log = concat(encoded)
-        const cut = new Chance(seed).below(log.length + 1)
+  it('restores all complete records, wherever the log is truncated', { timeout: 60_000 }, () => {
+    for (let seed = 1; seed <= 200; seed++) {
+      const records = story(new Chance(seed))
+      const encoded = records.map(encodeRecord)
+      const log = concat(encoded)
+      const cut = new Chance(seed).below(log.length + 1)
 
-        for (const length of [log.length, cut]) {
-          const { state, tornBytes } = readLog(log.subarray(0, length), 'f')
+      for (const length of [log.length, cut]) {
+        const { state, tornBytes } = readLog(log.subarray(0, length), 'f')
 
-          const expected = new QueueState()
-          let end = 0
-          for (const [i, bytes] of encoded.entries()) {
-            if (end + bytes.length > length) break
-            end += bytes.length
-            expected.apply(records[i] as LogRecord)
-          }
-          expect(contentOf(state), `seed ${seed}`).toEqual(contentOf(expected))
-          expect(tornBytes).toBe(length - end)
+        const expected = new QueueState()
+        let end = 0
+        for (const [i, bytes] of encoded.entries()) {
+          if (end + bytes.length > length) break
+          end += bytes.length
+          expected.apply(records[i] as LogRecord)
         }
+        expect(contentOf(state), `seed ${seed}`).toEqual(contentOf(expected))
+        expect(tornBytes).toBe(length - end)
       }
-    },
-  )
+    }
+  })
 
-  it('is refused if any byte is damaged, also in the last record', () => {
+  it('is rejected if any byte is corrupt, even in the last record', () => {
     const records = [1, 2, 3].map((n) => ({
       isSnapshot: false,
       currentSeqNr: n,
@@ -79,13 +75,13 @@ describe('the log of a durable queue', () => {
   const large = (isSnapshot: boolean, n: number) =>
     encodeRecord({ isSnapshot, currentSeqNr: n, sent: [entry(n, 2_000)], confirmed: [] })
 
-  it('is refused if it is a truncated snapshot, of a newer format, or another kind of file', () => {
+  it('is rejected if it is a truncated snapshot, has a newer format, or is another kind of file', () => {
     expect(() => readLog(large(true, 1).subarray(0, 900), 'f')).toThrow('damaged at byte 0')
     expect(() => readLog(large(false, 1).with(3, 0x32), 'f')).toThrow('f has format TPQ2')
     expect(() => readLog(Buffer.from('notes'), 'f')).toThrow('damaged at byte 0')
   })
 
-  it('drops a last record whose sectors a power cut left unwritten', () => {
+  it('drops a last record whose disk sectors were left unwritten by a power failure', () => {
     const first = large(true, 1)
     for (const [from, to] of [[first.length], [first.length, 2_560], [2_560, 3_072], [3_072]]) {
       const log = concat([first, large(false, 2)]).fill(0, from, to)
@@ -96,7 +92,7 @@ describe('the log of a durable queue', () => {
     }
   })
 
-  it('knows how long a snapshot of it would be', () => {
+  it('tracks in liveBytes the size that its entries would have in a snapshot', () => {
     const state = new QueueState()
     state.apply({
       isSnapshot: false,

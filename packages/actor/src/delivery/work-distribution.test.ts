@@ -68,8 +68,8 @@ function numberOf(payloads: readonly { readonly type: string }[]): number {
   return first?.message?.n ?? -1
 }
 
-describe('works', () => {
-  it('are asked for when a worker wants one, one at a time', () => {
+describe('WorkDistribution', () => {
+  it('requests work from the producer one item at a time, and only when a worker has demand', () => {
     const town = new Town()
     expect(town.requests).toBe(0)
 
@@ -82,7 +82,7 @@ describe('works', () => {
     expect([town.to('a'), town.to('b')].map((works) => works.map(({ n }) => n))).toEqual([[1], [2]])
   })
 
-  it('go in turn to those that want more', () => {
+  it('distributes work among workers according to their demand', () => {
     const town = new Town()
     for (const worker of ['a', 'b', 'c']) town.perform(town.works.workerAdded(worker))
     town.produce()
@@ -93,7 +93,7 @@ describe('works', () => {
     expect(['a', 'b', 'c'].map((worker) => town.to(worker).length)).toEqual([3, 1, 3])
   })
 
-  it('of a lost worker that were not confirmed go to others, in order, before anything new is asked for', () => {
+  it('reassigns the unconfirmed work of a lost worker in order, ahead of new work', () => {
     const town = new Town()
     town.perform(town.works.workerAdded('a'))
     town.produce()
@@ -119,7 +119,7 @@ describe('works', () => {
     expect(town.done).toEqual([1])
   })
 
-  it('of several lost workers go to others in the order in which they came', () => {
+  it('reassigns the work of several lost workers in its original order', () => {
     const town = new Town()
     for (const worker of ['a', 'b']) {
       town.perform(town.works.workerAdded(worker))
@@ -142,7 +142,7 @@ describe('works', () => {
     expect(town.to('c').map(({ n }) => n)).toEqual([1, 2, 3, 4])
   })
 
-  it('that are confirmed by a worker that was lost are not done', () => {
+  it('ignores a confirmation from a worker that is already lost', () => {
     const town = new Town()
     town.perform(town.works.workerAdded('a'))
     town.produce()
@@ -154,7 +154,7 @@ describe('works', () => {
     expect(town.works.waiting).toBe(1)
   })
 
-  it('are given away when they are stored, and not before', () => {
+  it('sends work to a worker only after the durable queue has stored it', () => {
     const works = new WorkDistribution<Parcel>(producerControllerSettings(), true)
     const town = new Town(works)
     town.perform(works.workerAdded('a'))
@@ -167,7 +167,7 @@ describe('works', () => {
     expect(town.to('a').map(({ n }) => n)).toEqual([1])
   })
 
-  it('that were confirmed all at once by a worker that wants nothing sent again are certain for the last one only', () => {
+  it('marks only the last item as certainly processed when a worker with onlyFlowControl confirms several at once', () => {
     const town = new Town()
     town.perform(town.works.workerAdded('a'))
     town.produce()
@@ -185,7 +185,7 @@ describe('works', () => {
     expect(certain).toEqual([false, false, true])
   })
 
-  it('from a durable queue are put together again from their parts', () => {
+  it('reassembles chunked work that was restored from a durable queue', () => {
     const parts = partsOf(1, 2).map((payload, i) => ({ seqNr: 3 + i, ack: false, payload }))
     const whole = {
       seqNr: 5,
@@ -204,44 +204,48 @@ describe('works', () => {
     expect([works.confirmedSeqNr, works.waiting]).toEqual([2, 2])
   })
 
-  it('are each done once, whoever is lost when, over 500 seeds', { timeout: 60_000 }, () => {
-    for (let seed = 1; seed <= 500; seed++) {
-      const chance = new Chance(seed)
-      const town = new Town()
-      const alive = new Set<string>()
-      const confirmed = new Map<string, number>()
-      for (let step = 0; step < 120; step++) {
-        const worker = `w${chance.below(6)}-${Math.floor(step / 40)}`
-        const isLast = step >= 115
-        if (!alive.has(worker)) {
-          if (town.sent.has(worker)) continue
-          alive.add(worker)
-          town.perform(town.works.workerAdded(worker))
-        } else if (chance.isTrue(0.2) && !isLast) {
-          alive.delete(worker)
-          town.perform(town.works.workerLost(worker))
-        } else {
-          const reached = confirmed.get(worker) ?? 0
-          const held = town.to(worker).length - reached
-          confirmed.set(worker, reached + chance.below(held + 1))
-          town.says(worker, confirmed.get(worker) ?? 0, 1 + chance.below(5))
+  it(
+    'reports each work item as done exactly once while workers are lost at random, over 500 seeds',
+    { timeout: 60_000 },
+    () => {
+      for (let seed = 1; seed <= 500; seed++) {
+        const chance = new Chance(seed)
+        const town = new Town()
+        const alive = new Set<string>()
+        const confirmed = new Map<string, number>()
+        for (let step = 0; step < 120; step++) {
+          const worker = `w${chance.below(6)}-${Math.floor(step / 40)}`
+          const isLast = step >= 115
+          if (!alive.has(worker)) {
+            if (town.sent.has(worker)) continue
+            alive.add(worker)
+            town.perform(town.works.workerAdded(worker))
+          } else if (chance.isTrue(0.2) && !isLast) {
+            alive.delete(worker)
+            town.perform(town.works.workerLost(worker))
+          } else {
+            const reached = confirmed.get(worker) ?? 0
+            const held = town.to(worker).length - reached
+            confirmed.set(worker, reached + chance.below(held + 1))
+            town.says(worker, confirmed.get(worker) ?? 0, 1 + chance.below(5))
+          }
+          if (chance.isTrue(0.7)) town.produce()
         }
-        if (chance.isTrue(0.7)) town.produce()
+
+        // All that is left goes to one that takes everything.
+        for (const worker of alive) town.perform(town.works.workerLost(worker))
+        town.perform(town.works.workerAdded('last'))
+        town.says('last', 0, 1_000)
+        town.says('last', town.to('last').length, 1_000)
+
+        const total = town.works.currentSeqNr
+        expect(total).toBeGreaterThan(5)
+        expect(
+          town.done.toSorted((a, b) => a - b),
+          `seed ${seed}`,
+        ).toEqual(Array.from({ length: total }, (_, i) => i + 1))
+        expect(town.works.confirmedSeqNr).toBe(total)
       }
-
-      // All that is left goes to one that takes everything.
-      for (const worker of alive) town.perform(town.works.workerLost(worker))
-      town.perform(town.works.workerAdded('last'))
-      town.says('last', 0, 1_000)
-      town.says('last', town.to('last').length, 1_000)
-
-      const total = town.works.currentSeqNr
-      expect(total).toBeGreaterThan(5)
-      expect(
-        town.done.toSorted((a, b) => a - b),
-        `seed ${seed}`,
-      ).toEqual(Array.from({ length: total }, (_, i) => i + 1))
-      expect(town.works.confirmedSeqNr).toBe(total)
-    }
-  })
+    },
+  )
 })

@@ -22,8 +22,8 @@ function permitOf(machine: BreakerMachine, now: number): number {
   return permit
 }
 
-describe('a breaker', () => {
-  it('lets everything pass until so many in a row have failed', () => {
+describe('BreakerMachine', () => {
+  it('permits calls until maxFailures consecutive failures, and then opens', () => {
     const machine = new BreakerMachine(limits)
     machine.failed(permitOf(machine, 0), 0, 0)
     machine.failed(permitOf(machine, 0), 0, 0)
@@ -35,7 +35,7 @@ describe('a breaker', () => {
     expect(machine.failures).toBe(3)
   })
 
-  it('counts failures in a row: a success begins anew', () => {
+  it('resets the failure count after a success', () => {
     const machine = new BreakerMachine(limits)
     for (let i = 0; i < 10; i++) {
       machine.failed(machine.current, 0, 0)
@@ -46,7 +46,7 @@ describe('a breaker', () => {
     expect(machine.stateAt(0)).toBe('Closed')
   })
 
-  it('says for how long nothing passes, and opens half when that is over, not before', () => {
+  it('reports the remaining open time, and becomes half-open exactly when the reset timeout ends', () => {
     const machine = opened(500)
 
     expect(machine.remainingMs(600)).toBe(900)
@@ -56,7 +56,7 @@ describe('a breaker', () => {
     expect(machine.remainingMs(1_500)).toBe(0)
   })
 
-  it('tries one call when it is half open; the others wait for its outcome', () => {
+  it('permits a single trial call while half-open, and closes when the trial succeeds', () => {
     const machine = opened()
     const trial = permitOf(machine, 1_000)
     expect(machine.begin(1_000)).toBeUndefined()
@@ -69,7 +69,7 @@ describe('a breaker', () => {
     expect(machine.failures).toBe(0)
   })
 
-  it('opens again when the trial fails', () => {
+  it('opens again when the trial call fails', () => {
     const machine = opened()
 
     machine.failed(permitOf(machine, 1_000), 1_200, 0)
@@ -78,7 +78,7 @@ describe('a breaker', () => {
     expect(machine.stateAt(2_200)).toBe('HalfOpen')
   })
 
-  it('stays open for longer each time the trial fails, up to a limit, until it has been closed', () => {
+  it('backs off the reset timeout after each failed trial up to maxResetTimeoutMs, and resets the backoff on closing', () => {
     const machine = opened(0, { backoffFactor: 2, maxResetTimeoutMs: 5_000 })
     const pauses = [machine.remainingMs(0)]
     let now = 0
@@ -95,7 +95,7 @@ describe('a breaker', () => {
     expect(machine.remainingMs(now)).toBe(1_000)
   })
 
-  it('spreads the end of the pause by chance', () => {
+  it('adds jitter to the reset timeout according to randomFactor', () => {
     const machine = new BreakerMachine({ ...limits, maxFailures: 1, randomFactor: 0.5 })
 
     machine.failed(machine.current, 0, 0.5)
@@ -103,7 +103,7 @@ describe('a breaker', () => {
     expect(machine.remainingMs(0)).toBe(1_250)
   })
 
-  it('heeds no outcome of a call that began before it changed', () => {
+  it('ignores the outcome of a call that began before the last state change', () => {
     const machine = new BreakerMachine(limits)
     const early = [permitOf(machine, 0), permitOf(machine, 0)]
     for (let i = 0; i < 3; i++) machine.failed(machine.current, 0, 0)
@@ -121,7 +121,7 @@ describe('a breaker', () => {
     expect(machine.stateAt(1_000)).toBe('Closed')
   })
 
-  it('lets at most one call pass between opening and closing, whatever happens', () => {
+  it('permits at most one call in each half-open period, over a random sequence of calls and outcomes', () => {
     let seed = 7
     const next = (bound: number): number => (seed = (seed * 48_271) % 2_147_483_647) % bound
     const machine = new BreakerMachine({ ...limits, backoffFactor: 1.5 })

@@ -5,8 +5,8 @@ import { RestartDecision } from './restart-decision.ts'
 const at = (decision: RestartDecision, now: number, random = 0) =>
   decision.failed(now, random, false)
 
-describe('the decision about a failed actor', () => {
-  it('is to go on, or to stop, as the strategy says', () => {
+describe('RestartDecision', () => {
+  it('resumes or stops a failed actor according to the strategy', () => {
     expect(at(new RestartDecision(SupervisorStrategy.resume), 0)).toEqual({
       type: 'Resume',
       logLevel: 'error',
@@ -17,7 +17,7 @@ describe('the decision about a failed actor', () => {
     })
   })
 
-  it('is to stop when there is nothing to resume yet, or a restart would fail for ever', () => {
+  it('stops an actor that fails during startup if the strategy is resume or unlimited restart', () => {
     for (const strategy of [SupervisorStrategy.resume, SupervisorStrategy.restart()]) {
       expect(new RestartDecision(strategy).failed(0, 0, true)).toEqual({
         type: 'Stop',
@@ -26,7 +26,7 @@ describe('the decision about a failed actor', () => {
     }
   })
 
-  it('is to try again while starting when the restarts are limited or delayed', () => {
+  it('restarts an actor that fails during startup if restarts are limited or use backoff', () => {
     const limited = new RestartDecision(SupervisorStrategy.restart({ limit: 1 }))
     const delayed = new RestartDecision(
       SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 1_000 }),
@@ -43,10 +43,10 @@ describe('the decision about a failed actor', () => {
   })
 })
 
-describe('restart with a limit of three within a second', () => {
+describe('RestartDecision with a restart limit', () => {
   const fresh = () => new RestartDecision(SupervisorStrategy.restart({ limit: 3, withinMs: 1_000 }))
 
-  it('restarts three times and stops at the fourth failure', () => {
+  it('restarts three times and stops at the fourth failure when the limit is 3', () => {
     const decision = fresh()
 
     const types = [0, 1, 2, 3].map((now) => at(decision, now).type)
@@ -54,7 +54,7 @@ describe('restart with a limit of three within a second', () => {
     expect(types).toEqual(['Restart', 'Restart', 'Restart', 'Stop'])
   })
 
-  it('counts from the first failure: after the window it begins anew', () => {
+  it('resets the failure count once withinMs has passed since the first failure', () => {
     const decision = fresh()
     for (const now of [0, 500, 999]) at(decision, now)
 
@@ -64,7 +64,7 @@ describe('restart with a limit of three within a second', () => {
     expect(at(decision, 1_003).type).toBe('Stop')
   })
 
-  it('never forgets without a window', () => {
+  it('never resets the failure count if withinMs is not set', () => {
     const decision = new RestartDecision(SupervisorStrategy.restart({ limit: 1 }))
 
     expect(at(decision, 0).type).toBe('Restart')
@@ -72,7 +72,7 @@ describe('restart with a limit of three within a second', () => {
   })
 })
 
-describe('restart with backoff from 100 ms to 1 s', () => {
+describe('RestartDecision with backoff', () => {
   const strategy = SupervisorStrategy.restartWithBackoff({
     minMs: 100,
     maxMs: 1_000,
@@ -80,7 +80,7 @@ describe('restart with backoff from 100 ms to 1 s', () => {
     resetAfterMs: 5_000,
   })
 
-  it('doubles the pause up to the longest', () => {
+  it('doubles the restart delay up to maxMs', () => {
     const decision = new RestartDecision(strategy)
 
     const pauses = [0, 1, 2, 3, 4, 5].map((now) => at(decision, now))
@@ -90,14 +90,14 @@ describe('restart with backoff from 100 ms to 1 s', () => {
     ])
   })
 
-  it('adds a random share', () => {
+  it('adds jitter to the restart delay according to randomFactor', () => {
     expect(at(new RestartDecision(strategy), 0, 0.5)).toMatchObject({ delayMs: 125 })
     expect(at(new RestartDecision(strategy), 0, 0.999)).toMatchObject({
       delayMs: expect.closeTo(149.95),
     })
   })
 
-  it('begins at the shortest again after a quiet time, counted from the restart', () => {
+  it('resets the delay to minMs after resetAfterMs without a failure, measured from the restart', () => {
     const decision = new RestartDecision(strategy)
     at(decision, 0)
 
@@ -105,7 +105,7 @@ describe('restart with backoff from 100 ms to 1 s', () => {
     expect(at(decision, 5_299 + 5_000)).toMatchObject({ delayMs: 100 })
   })
 
-  it('stops after as many restarts in a row as it may', () => {
+  it('stops the actor once consecutive restarts have reached the limit', () => {
     const decision = new RestartDecision(
       SupervisorStrategy.restartWithBackoff({ minMs: 1, maxMs: 1, limit: 2 }),
     )
@@ -114,7 +114,7 @@ describe('restart with backoff from 100 ms to 1 s', () => {
   })
 })
 
-describe('the strategies', () => {
+describe('SupervisorStrategy', () => {
   it.each([
     [() => SupervisorStrategy.restart({ withinMs: 5 }), 'withinMs needs a limit'],
     [() => SupervisorStrategy.restart({ limit: -1 }), 'limit must be at least 0'],
@@ -133,7 +133,7 @@ describe('the strategies', () => {
       'maxMs must be at least 3',
     ],
     [() => SupervisorStrategy.restart({ limt: 3 } as never), 'did you mean limit?'],
-  ])('refuse what cannot work: %#', (create, text) => {
+  ])('rejects invalid options (case %#)', (create, text) => {
     expect(create).toThrow(text)
   })
 })

@@ -9,8 +9,8 @@ interface Job {
 
 const priorityOf = (job: unknown): number => (job as Job).priority
 
-describe('a priority queue', () => {
-  it('hands out the lowest number first, equal ones in the order they came', () => {
+describe('PriorityQueue', () => {
+  it('returns the lowest priority number first, and equal priorities in insertion order', () => {
     fc.assert(
       fc.property(fc.array(fc.integer({ min: 0, max: 4 })), (priorities) => {
         const queue = new PriorityQueue(priorityOf)
@@ -23,7 +23,7 @@ describe('a priority queue', () => {
     )
   })
 
-  it('agrees with a sorted list however pushes and takes are mixed', () => {
+  it('matches a sorted list for any interleaving of push and take', () => {
     fc.assert(
       fc.property(fc.array(fc.option(fc.integer({ min: 0, max: 9 }))), (steps) => {
         const queue = new PriorityQueue(priorityOf)
@@ -43,7 +43,7 @@ describe('a priority queue', () => {
     )
   })
 
-  it('hands out what was put back in front before everything else', () => {
+  it('returns items added with pushFront before all others, regardless of priority', () => {
     const queue = new PriorityQueue(priorityOf)
     const [urgent, back, earlier] = [0, 9, 9].map((priority, name): Job => ({ priority, name }))
     queue.push(urgent)

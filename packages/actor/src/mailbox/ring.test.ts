@@ -2,8 +2,8 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { Ring } from './ring.ts'
 
-describe('a ring', () => {
-  it('behaves like an array with push, unshift and shift, whatever the order of calls', () => {
+describe('Ring', () => {
+  it('behaves like an array with push, unshift and shift, for any sequence of calls', () => {
     const call = fc.oneof(
       fc.record({ type: fc.constant('push' as const), value: fc.nat() }),
       fc.record({ type: fc.constant('pushFront' as const), value: fc.nat() }),
@@ -31,7 +31,7 @@ describe('a ring', () => {
     )
   })
 
-  it('keeps the order while it grows with its end before its beginning', () => {
+  it('keeps the order of its items when it grows after wrapping around', () => {
     const ring = new Ring()
     for (let i = 0; i < 5; i++) ring.push(i)
     for (let i = 0; i < 5; i++) ring.take()
@@ -42,7 +42,7 @@ describe('a ring', () => {
     )
   })
 
-  it('grows by doubling, and never while a place is free', () => {
+  it('doubles its capacity when the last free slot is filled', () => {
     const ring = new Ring()
     expect(ring.places).toBe(8)
     for (let i = 0; i < 7; i++) ring.push(i)

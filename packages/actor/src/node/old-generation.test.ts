@@ -15,7 +15,7 @@ it.each([
   // A program can change NODE_OPTIONS for its children.
   [20, '--max-old-space-size=8192', 4_144, 4_096],
 ])(
-  'Node.js %i with "%s" and a heap of %i MB has an old generation of %i MB',
+  'oldGenerationLimit for Node.js %i with the flags "%s" and a heap limit of %i MB is %i MB',
   (nodeMajor, flags, limit, old) => {
     expect(
       oldGenerationLimit({ nodeMajor, flags, limitBytes: limit * MB, machineBytes: 1_024 * MB }),

@@ -7,13 +7,16 @@ it.each([
   ['two nodes, one behind', [1, 2, 3, 1, 2, 3, 4], [1, 2, 3, 4]],
   ['a new subscription that is ahead', [1, 4, 5, 2, 3, 4, 5, 6], [1, 4, 5, 2, 3, 6]],
   ['two nodes behind a new subscription', [1, 4, 2, 2, 3, 3, 4], [1, 4, 2, 3]],
-])('passes each publication once with %s', (_, reported, passed) => {
-  const filter = new PublicationFilter()
-  expect(reported.filter((number) => filter.passes('ann', number))).toEqual(passed)
-  expect(filter.passes('bob', 1)).toBe(true)
-})
+])(
+  'PublicationFilter passes each publication to a subscriber only once: %s',
+  (_, reported, passed) => {
+    const filter = new PublicationFilter()
+    expect(reported.filter((number) => filter.passes('ann', number))).toEqual(passed)
+    expect(filter.passes('bob', 1)).toBe(true)
+  },
+)
 
-it('forgets an idle subscriber at the second sweep, and still passes nothing twice', () => {
+it('PublicationFilter evicts an idle subscriber at the second sweep, and still filters out its duplicates', () => {
   const filter = new PublicationFilter()
   filter.passes('ann', 1)
   filter.sweep()

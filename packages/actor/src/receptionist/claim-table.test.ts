@@ -5,19 +5,22 @@ it.each([
   [10, 20, ['a']],
   [20, 10, ['b']],
   [10, 10, ['a']],
-])('after claims of a at %i and of b at %i, the subscription ends on %s', (atA, atB, expected) => {
-  const [a, b, ended] = [new ClaimTable('a'), new ClaimTable('b'), [] as string[]]
-  const ofA = a.claim('x', atA, () => ended.push('a'))
-  const ofB = b.claim('x', atB, () => ended.push('b'))
-  for (let i = 0; i < 2; i++) {
-    a.claimedBy('b', ofB)
-    b.claimedBy('a', ofA)
-  }
-  expect(ended).toEqual(expected)
-  expect(a.held.length + b.held.length).toBe(1)
-})
+])(
+  'ClaimTable keeps one of two competing claims: with node a at time %i and node b at time %i, node %s loses',
+  (atA, atB, expected) => {
+    const [a, b, ended] = [new ClaimTable('a'), new ClaimTable('b'), [] as string[]]
+    const ofA = a.claim('x', atA, () => ended.push('a'))
+    const ofB = b.claim('x', atB, () => ended.push('b'))
+    for (let i = 0; i < 2; i++) {
+      a.claimedBy('b', ofB)
+      b.claimedBy('a', ofA)
+    }
+    expect(ended).toEqual(expected)
+    expect(a.held.length + b.held.length).toBe(1)
+  },
+)
 
-it('lets a node whose clock is behind end a subscription that it knows of', () => {
+it('ClaimTable lets a node end a subscription that it has seen on another node, even if its clock is behind', () => {
   const [a, b, ended] = [new ClaimTable('a'), new ClaimTable('b'), [] as string[]]
   const now = Date.UTC(2030, 0)
   a.claimedBy(

@@ -11,8 +11,8 @@ const listed = (registry: ServiceRegistry, name: string) => {
   return { reachable: serviceInstances, all: allServiceInstances }
 }
 
-describe('a service registry', () => {
-  it('lists whoever is registered, each once', () => {
+describe('ServiceRegistry', () => {
+  it('lists each registered actor once, even if it registers twice', () => {
     const registry = new ServiceRegistry()
 
     expect(registry.register('k', a)).toBe(true)
@@ -22,7 +22,7 @@ describe('a service registry', () => {
     expect(listed(registry, 'k')).toEqual({ reachable: [a, b], all: [a, b] })
   })
 
-  it('says whether a deregistration changed anything', () => {
+  it('returns true from deregister only if the actor was registered under that key', () => {
     const registry = new ServiceRegistry()
     registry.register('k', a)
 
@@ -32,7 +32,7 @@ describe('a service registry', () => {
     expect(listed(registry, 'k').all).toEqual([])
   })
 
-  it('forgets an actor that has stopped under all its names, as a service and as a subscriber', () => {
+  it('removes all registrations and subscriptions of a stopped actor', () => {
     const registry = new ServiceRegistry()
     registry.register('k1', a)
     registry.register('k2', a)
@@ -45,7 +45,7 @@ describe('a service registry', () => {
     expect(listed(registry, 'k1').all).toEqual([b])
   })
 
-  it('keeps nothing of what is neither registered nor subscribed', () => {
+  it('retains no keys or refs after all registrations and subscriptions are removed', () => {
     const registry = new ServiceRegistry()
     for (let i = 0; i < 100; i++) {
       registry.register(`k${i}`, a)
@@ -60,7 +60,7 @@ describe('a service registry', () => {
     expect([a, b, s].map((each) => registry.isUsed(each))).toEqual([false, false, false])
   })
 
-  it('knows an actor that is service and subscriber of one name as long as it is one of them', () => {
+  it('reports an actor as used until both its registration and its subscription for a key are removed', () => {
     const registry = new ServiceRegistry()
     registry.register('k', a)
     registry.subscribe('k', a)
@@ -71,7 +71,7 @@ describe('a service registry', () => {
     expect(registry.isUsed(a)).toBe(false)
   })
 
-  it('lists services of other nodes, unreachable ones only among all', () => {
+  it('lists remote services, and includes unreachable services only in allServiceInstances', () => {
     const registry = new ServiceRegistry()
     registry.register('k', a)
 
@@ -84,7 +84,7 @@ describe('a service registry', () => {
     expect(registry.localInstances('k')).toEqual([a])
   })
 
-  it('tells a change of instances from one of reachability from none', () => {
+  it('reports from replaceRemote whether the instances changed, only their reachability changed, or nothing changed', () => {
     const registry = new ServiceRegistry()
     const reachable = (each: ActorRef<never>, isReachable = true) => ({ ref: each, isReachable })
 
@@ -97,7 +97,7 @@ describe('a service registry', () => {
     expect(registry.replaceRemote('none', [])).toBe('Nothing')
   })
 
-  it('shares one list between listings while nothing changes', () => {
+  it('reuses the same array for listings until the registrations change', () => {
     const registry = new ServiceRegistry()
     registry.register('k', a)
     const before = registry.listing('k', true)

@@ -14,12 +14,12 @@ const shares = (names: readonly string[], virtualNodes: number): number[] => {
   return counts
 }
 
-describe('a hash ring', () => {
-  it('gives everything to the only owner', () => {
+describe('HashRing', () => {
+  it('assigns every hash to the owner if there is only one', () => {
     expect(shares(['a'], 1)).toEqual([HASHES.length])
   })
 
-  it('is the same whatever the order of the names', () => {
+  it('assigns hashes to the same owners regardless of the order of their names', () => {
     const names = ['a', 'b', 'c', 'd', 'e']
     const shuffled = ['d', 'a', 'e', 'c', 'b']
     const [one, other] = [new HashRing(names, 16), new HashRing(shuffled, 16)]
@@ -29,7 +29,7 @@ describe('a hash ring', () => {
     )
   })
 
-  it('moves to a new owner what that one gains, and nothing else', () => {
+  it('moves hashes only to the new owner when an owner is added', () => {
     const before = ['a', 'b', 'c', 'd']
     const after = [...before, 'e']
     const [old, fresh] = [new HashRing(before, 64), new HashRing(after, 64)]
@@ -40,14 +40,14 @@ describe('a hash ring', () => {
     expect(moved.length / HASHES.length).toBeLessThan(0.3)
   })
 
-  it('shares evenly with enough virtual nodes: the busiest of ten has at most a third more than its part', () => {
+  it('gives each of ten owners a share within 34 percent of the mean, with 128 virtual nodes', () => {
     const names = Array.from({ length: 10 }, (_, i) => `/user/worker-${i}`)
 
     expect(Math.max(...shares(names, 128))).toBeLessThan((HASHES.length / 10) * 1.34)
     expect(Math.min(...shares(names, 128))).toBeGreaterThan((HASHES.length / 10) * 0.66)
   })
 
-  it('closes to a circle: what lies behind the last point belongs to the first', () => {
+  it('wraps around, so that the highest hash has the same owner as hash 0', () => {
     const names = ['a', 'b', 'c']
     const ring = new HashRing(names, 5)
     const owners = Array.from({ length: 4_096 }, (_, i) => ring.find((i * 2 ** 32) / 4_096))
@@ -58,7 +58,7 @@ describe('a hash ring', () => {
     expect(ring.find(2 ** 32 - 1)).toBe(ring.find(0))
   })
 
-  it('gives each owner as many points as it was told', () => {
+  it('splits the ring into at most virtualNodes ranges per owner', () => {
     for (const virtualNodes of [1, 2, 3]) {
       const ring = new HashRing(['a', 'b', 'c'], virtualNodes)
       const owners = Array.from({ length: 65_536 }, (_, i) => ring.find(i * 65_536))
@@ -69,20 +69,20 @@ describe('a hash ring', () => {
     }
   })
 
-  it('takes equal names, and no more owners than fit beside a hash', () => {
+  it('accepts duplicate owner names, and rejects an empty list of owners', () => {
     expect(new HashRing(['a', 'a'], 4).find(7)).toBe(0)
     expect(() => new HashRing([], 4)).toThrow('1 to 1048576 owners, got 0')
   })
 })
 
-describe('the hash of a text', () => {
-  it('is the same for ever: nodes of different versions share rings', () => {
+describe('hashOf', () => {
+  it('returns fixed values for known strings, because nodes of different versions share hash rings', () => {
     expect(['', 'a', 'b', '/user/worker', 'ü'].map(hashOf)).toEqual([
       2872998923, 711464985, 3892561757, 2016298095, 2144625523,
     ])
   })
 
-  it('spreads similar texts over all 32 bits', () => {
+  it('spreads similar strings evenly over the 32-bit range, with few collisions', () => {
     const counts = Array.from({ length: 16 }, () => 0)
     for (const hash of HASHES) counts[hash >>> 28] = (counts[hash >>> 28] ?? 0) + 1
 

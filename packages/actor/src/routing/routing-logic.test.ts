@@ -22,8 +22,8 @@ const routees = (...names: string[]): Routee[] =>
 const chosen = (logic: RoutingLogic<unknown>, among: readonly Routee[], count: number): string =>
   Array.from({ length: count }, () => among[logic.select('m')]?.path).join('')
 
-describe('the order of routees', () => {
-  it('goes by path first, then by address, so that neighbours live on different nodes', () => {
+describe('compareRoutees', () => {
+  it('orders routees by path and then by address, so that adjacent routees are on different nodes', () => {
     expect(routees('b@1', 'a@2', 'b@2', 'a@1')).toEqual([
       { path: 'a', address: '1' },
       { path: 'a', address: '2' },
@@ -33,7 +33,7 @@ describe('the order of routees', () => {
   })
 })
 
-describe('round robin', () => {
+describe('RoundRobinLogic', () => {
   const start = (...names: string[]) => {
     const logic = new RoundRobinLogic()
     let among = routees(...names)
@@ -47,11 +47,11 @@ describe('round robin', () => {
     }
   }
 
-  it('goes through all in order, again and again', () => {
+  it('cycles through all routees in order', () => {
     expect(start('a', 'b', 'c').next(7)).toBe('abcabca')
   })
 
-  it('skips nobody when one in front of the next is gone', () => {
+  it('skips no routee when a routee before the current position is removed', () => {
     const robin = start('a', 'b', 'c', 'd')
     expect(robin.next(2)).toBe('ab')
 
@@ -59,7 +59,7 @@ describe('round robin', () => {
     expect(robin.next(4)).toBe('cdac')
   })
 
-  it('repeats nobody when one behind the next is gone', () => {
+  it('repeats no routee when a routee after the current position is removed', () => {
     const robin = start('a', 'b', 'c', 'd')
     expect(robin.next(1)).toBe('a')
 
@@ -67,7 +67,7 @@ describe('round robin', () => {
     expect(robin.next(3)).toBe('bda')
   })
 
-  it('goes on with the successor when the next itself is gone', () => {
+  it('continues with the following routee when the routee that was next is removed', () => {
     const robin = start('a', 'b', 'c')
     expect(robin.next(1)).toBe('a')
 
@@ -75,7 +75,7 @@ describe('round robin', () => {
     expect(robin.next(3)).toBe('cac')
   })
 
-  it('starts again in front when the last one was next and is gone', () => {
+  it('wraps around to the first routee when the last routee was next and is removed', () => {
     const robin = start('a', 'b', 'c')
     expect(robin.next(2)).toBe('ab')
 
@@ -83,7 +83,7 @@ describe('round robin', () => {
     expect(robin.next(2)).toBe('ab')
   })
 
-  it('skips nobody when new ones come, in front or behind', () => {
+  it('keeps its position when routees are added before it', () => {
     const robin = start('b', 'd')
     expect(robin.next(1)).toBe('b')
 
@@ -91,7 +91,7 @@ describe('round robin', () => {
     expect(robin.next(4)).toBe('dabc')
   })
 
-  it('keeps to a sensible place when all are replaced', () => {
+  it('starts with the first new routee when all routees are replaced', () => {
     const robin = start('a', 'b', 'c')
     robin.next(1)
 
@@ -100,8 +100,8 @@ describe('round robin', () => {
   })
 })
 
-describe('random', () => {
-  it('chooses each of them about equally often', () => {
+describe('RandomLogic', () => {
+  it('chooses each routee about equally often', () => {
     const logic = new RandomLogic(new Xoshiro128(new Uint32Array([1, 2, 3, 4]), noBytes))
     logic.update(routees('a', 'b', 'c', 'd'))
     const counts = [0, 0, 0, 0]
@@ -114,7 +114,7 @@ describe('random', () => {
     for (const count of counts) expect(Math.abs(count - 2_000)).toBeLessThan(150)
   })
 
-  it('never chooses one that is gone', () => {
+  it('never chooses a removed routee', () => {
     const logic = new RandomLogic(new Xoshiro128(new Uint32Array([1, 2, 3, 4]), noBytes))
     logic.update(routees('a', 'b', 'c'))
     logic.update(routees('a', 'b'))
@@ -123,7 +123,7 @@ describe('random', () => {
   })
 })
 
-describe('consistent hashing', () => {
+describe('ConsistentHashingLogic', () => {
   const keys = Array.from({ length: 2_000 }, (_, i) => `user-${i}`)
   const placed = (among: readonly Routee[]): Map<string, string> => {
     const logic = new ConsistentHashingLogic<string>((key) => key, 64)
@@ -132,7 +132,7 @@ describe('consistent hashing', () => {
     return new Map(keys.map((key) => [key, name(logic.select(key))]))
   }
 
-  it('chooses the same routee for the same key, every time', () => {
+  it('chooses the same routee for messages with the same key', () => {
     const logic = new ConsistentHashingLogic<string>((message) => message.charAt(0), 64)
     logic.update(routees('a', 'b', 'c', 'd'))
 
@@ -140,11 +140,11 @@ describe('consistent hashing', () => {
     expect(['x2', 'x3', 'x'].map((message) => logic.select(message))).toEqual([first, first, first])
   })
 
-  it('uses all of them', () => {
+  it('spreads keys over all routees', () => {
     expect(new Set(placed(routees('a', 'b', 'c', 'd')).values()).size).toBe(4)
   })
 
-  it('moves only the keys of a routee that is gone', () => {
+  it('moves only the keys of a removed routee', () => {
     const before = placed(routees('a@1', 'b@1', 'c@1', 'c@2'))
     const after = placed(routees('a@1', 'b@1', 'c@1'))
 
@@ -153,11 +153,11 @@ describe('consistent hashing', () => {
     }
   })
 
-  it('tells routees of the same path on different nodes apart', () => {
+  it('distinguishes routees that have the same path on different nodes', () => {
     expect(new Set(placed(routees('w@1', 'w@2', 'w@3')).values()).size).toBe(3)
   })
 
-  it('follows a change of the routees with the very next message', () => {
+  it('applies a change of routees from the next message on', () => {
     const logic = new ConsistentHashingLogic<string>((key) => key, 64)
     logic.update(routees('a', 'b', 'c'))
     for (const key of keys) logic.select(key)

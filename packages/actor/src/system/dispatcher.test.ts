@@ -5,8 +5,8 @@ import type { SystemCore } from './system-core.ts'
 
 const GUARDIAN = {}
 
-describe('the dispatcher', () => {
-  it('gives an actor of the runtime full turns ahead of slow handlers, which still get theirs', () => {
+describe('Dispatcher', () => {
+  it('gives a system actor full turns ahead of slow user actors, without starving those actors', () => {
     const { dispatcher, turns, log } = world({ messageMs: 1 })
     for (let i = 0; i < 20; i++) new Busy(dispatcher, log, `a${i}`, 50)
     turns.runAll(200)
@@ -25,7 +25,7 @@ describe('the dispatcher', () => {
   })
 
   it.each([100, 256, 257, 1_000])(
-    'runs an actor of the runtime within 100 ms when %i handlers ahead of it turn out to be slow',
+    'runs a system actor within 100 ms when %i slow actors are queued ahead of it',
     (ahead) => {
       const { dispatcher, turns, log } = world({ messageMs: 5 })
       const names = Array.from({ length: ahead + 300 }, (_, i) => `a${i}`)
@@ -41,7 +41,7 @@ describe('the dispatcher', () => {
     },
   )
 
-  it('promotes an actor of the runtime from the last place of a short queue', () => {
+  it('moves a system actor from the end of a short run queue to the front after a 50 ms delay', () => {
     const { dispatcher, turns, log, world: at } = world({ messageMs: 0.1 })
     for (let i = 0; i < 256; i++) new Busy(dispatcher, log, `a${i}`, 1)
     turns.runAll(1)
@@ -54,7 +54,7 @@ describe('the dispatcher', () => {
     expect(log[0]).toBe('heartbeat 1')
   })
 
-  it('keeps the order of a short backlog, also after an idle time', () => {
+  it('keeps a short run queue in FIFO order, even for a system actor after an idle period', () => {
     const { dispatcher, turns, log, world: at } = world({ messageMs: 1 })
     at.now = 60_000
     for (let i = 0; i < 20; i++) new Busy(dispatcher, log, `a${i}`, 1)
@@ -65,7 +65,7 @@ describe('the dispatcher', () => {
     expect(log.indexOf('heartbeat 1')).toBe(20)
   })
 
-  it('gives each actor its share and sends it to the back', () => {
+  it('lets each actor handle up to `throughput` messages, and then moves it to the back of the queue', () => {
     const { dispatcher, turns, log } = world()
     new Busy(dispatcher, log, 'a', 70)
     new Busy(dispatcher, log, 'b', 40)
@@ -75,7 +75,7 @@ describe('the dispatcher', () => {
     expect(log).toEqual(['a 32', 'b 32', 'a 32', 'b 8', 'a 6'])
   })
 
-  it('lets I/O in when the budget is used up', () => {
+  it('yields to I/O when the time budget is used up', () => {
     const { dispatcher, turns, log } = world({ messageMs: 0.05 })
     for (const name of ['a', 'b', 'c', 'd']) new Busy(dispatcher, log, name, 100)
 
@@ -85,7 +85,7 @@ describe('the dispatcher', () => {
     expect(turns.longestMs).toBeLessThan(4)
   })
 
-  it('learns from slow handlers to look at the clock more often', () => {
+  it('yields to I/O at least every 2 ms once it has observed handlers that take 1 ms', () => {
     const { dispatcher, turns, log } = world({ messageMs: 1 })
     for (let i = 0; i < 20; i++) new Busy(dispatcher, log, `a${i}`, 50)
 
@@ -97,7 +97,7 @@ describe('the dispatcher', () => {
     expect(dispatcher.processed).toBe(1_000)
   })
 
-  it('lets the event loop turn several times after each slow handler, so that it accepts connections', () => {
+  it('yields several event loop iterations after each slow handler, so that the process can accept connections', () => {
     const { dispatcher, turns, log } = world({ messageMs: 3 })
     for (let i = 0; i < 100; i++) new Busy(dispatcher, log, `a${i}`, 1)
 
@@ -110,7 +110,7 @@ describe('the dispatcher', () => {
     ['runs in the same event loop iteration', {}, 0, 0],
     ['waits for I/O again after slow runs', { messageMs: 3 }, 6, 1],
     ['waits for I/O again on virtual time', { isVirtual: true }, 0, 1],
-  ])('woken after noteIo, %s', (_, settings, earlier, ioPasses) => {
+  ])('when woken after a call of noteIo, %s', (_, settings, earlier, ioPasses) => {
     const { dispatcher, turns, log, world: at } = world(settings)
     for (let i = 0; i < earlier; i++) new Busy(dispatcher, log, 'earlier', 1)
     turns.runAll()
@@ -124,7 +124,7 @@ describe('the dispatcher', () => {
     expect([log.at(-1), turns.ioPasses - before]).toEqual(['woken 1', ioPasses])
   })
 
-  it('gets only one budget from noteIo, however often it is woken', () => {
+  it('grants only one time budget per call of noteIo, even if it is woken several times', () => {
     const { dispatcher, turns, log } = world({ messageMs: 0.15 })
     dispatcher.noteIo()
     for (let i = 0; i < 3; i++) {
@@ -134,7 +134,7 @@ describe('the dispatcher', () => {
     expect(turns.ioPasses).toBe(1)
   })
 
-  it('runs a message in the next turn of the event loop after a few slow runs', () => {
+  it('yields no extra event loop iterations during a short series of slow handlers', () => {
     const { dispatcher, turns, log } = world({ messageMs: 3 })
     for (let i = 0; i < 10; i++) new Busy(dispatcher, log, `a${i}`, 1)
 
@@ -146,23 +146,26 @@ describe('the dispatcher', () => {
   it.each([
     ['as long as the I/O that it has waited for', 100, 10],
     ['no longer because the system was idle', 0, 2],
-  ])('makes the run after a slow one %s', (_, waiting, expectedMs) => {
-    const { dispatcher, turns, log, world: at } = world({ messageMs: 1 })
-    const add = (count: number) => {
-      for (let i = 0; i < count; i++) new Busy(dispatcher, log, 'a', 1)
-    }
-    add(20 + waiting)
-    turns.runAll(10)
-    at.now += 9
-    add(100)
-    const before = at.now
+  ])(
+    'sets the length of the next batch of messages after slow handlers: %s',
+    (_, waiting, expectedMs) => {
+      const { dispatcher, turns, log, world: at } = world({ messageMs: 1 })
+      const add = (count: number) => {
+        for (let i = 0; i < count; i++) new Busy(dispatcher, log, 'a', 1)
+      }
+      add(20 + waiting)
+      turns.runAll(10)
+      at.now += 9
+      add(100)
+      const before = at.now
 
-    turns.runAll(1)
+      turns.runAll(1)
 
-    expect(at.now - before).toBe(expectedMs)
-  })
+      expect(at.now - before).toBe(expectedMs)
+    },
+  )
 
-  it('forgets it again when handlers are fast', () => {
+  it('returns to full turns of 32 messages when handlers become fast again', () => {
     const { dispatcher, turns, log, world: at } = world({ messageMs: 1 })
     new Busy(dispatcher, log, 'slow', 50)
     turns.runAll()
@@ -177,27 +180,30 @@ describe('the dispatcher', () => {
   it.each([
     ['short', 0.01, 0.3],
     ['long', 10, 50],
-  ])('lets I/O in among %s turns that wake each other up for ever', (_, turnMs, longestMs) => {
-    const { dispatcher, turns, world: at } = world()
-    let hops = 0
-    const actor: Runnable = {
-      run: () => {
-        dispatcher.processed++
-        at.now += turnMs
-        // As a promise would: when the turn is over.
-        if (++hops < 1_000) turns.later.push(() => dispatcher.ready(actor))
-      },
-    }
-    dispatcher.ready(actor)
+  ])(
+    'yields to I/O during a continuous chain of %s turns, each of which schedules the next',
+    (_, turnMs, longestMs) => {
+      const { dispatcher, turns, world: at } = world()
+      let hops = 0
+      const actor: Runnable = {
+        run: () => {
+          dispatcher.processed++
+          at.now += turnMs
+          // As a promise would: when the turn is over.
+          if (++hops < 1_000) turns.later.push(() => dispatcher.ready(actor))
+        },
+      }
+      dispatcher.ready(actor)
 
-    turns.runAll()
+      turns.runAll()
 
-    expect(hops).toBe(1_000)
-    expect(turns.ioPasses).toBeGreaterThan(20)
-    expect(turns.longestMs).toBeLessThanOrEqual(longestMs)
-  })
+      expect(hops).toBe(1_000)
+      expect(turns.ioPasses).toBeGreaterThan(20)
+      expect(turns.longestMs).toBeLessThanOrEqual(longestMs)
+    },
+  )
 
-  it('hardly ever reads the clock for short turns that wake each other up, as asks do', () => {
+  it('rarely reads the clock during a chain of short turns, as in sequential asks', () => {
     const { dispatcher, turns, world: at } = world()
     let hops = 0
     const actor: Runnable = {
@@ -215,7 +221,7 @@ describe('the dispatcher', () => {
     expect(at.readings).toBeLessThan(50)
   })
 
-  it('lets I/O in among questions that are asked one after the other', () => {
+  it('yields to I/O during a long series of sequential asks', () => {
     const { dispatcher, turns, world: at } = world()
     let answers = 0
     const ask = (): void => {
@@ -239,7 +245,7 @@ describe('the dispatcher', () => {
     expect(turns.longestMs).toBeLessThanOrEqual(0.3)
   })
 
-  it('counts the turn of a question as a round like any other', () => {
+  it('increments its round counter for a round that is started by an ask', () => {
     const { dispatcher, turns, log } = world()
     new Busy(dispatcher, log, 'first', 1)
     turns.runAll()
@@ -253,7 +259,7 @@ describe('the dispatcher', () => {
     expect(dispatcher.rounds).toBe(before + 1)
   })
 
-  it('does not tell whoever asks of a fault of the runtime itself, but everybody', async () => {
+  it('throws an internal runtime error to the event loop, not to the caller of a pending ask', async () => {
     const { dispatcher, turns, log } = world()
     new Busy(dispatcher, log, 'first', 1)
     turns.runAll()
@@ -272,7 +278,7 @@ describe('the dispatcher', () => {
     expect(log).toEqual(['first 1', 'other 1'])
   })
 
-  it('goes on with the others after a fault of the runtime itself', () => {
+  it('continues with the remaining actors after an internal runtime error', () => {
     const { dispatcher, turns, log } = world()
     dispatcher.ready({
       run: () => {
@@ -288,7 +294,7 @@ describe('the dispatcher', () => {
   })
 })
 
-describe('the budget of the dispatcher', () => {
+describe('the time budget of the dispatcher', () => {
   const CHEAP_MS = 0.000_1
 
   /** A dispatcher whose last messages were cheap, and the actors that a test adds to it. */
@@ -313,15 +319,18 @@ describe('the budget of the dispatcher', () => {
     [300, 1],
     [1, 300],
     [10, 30],
-  ])('holds when %i actors get %i costly messages each after a cheap run', (actors, messages) => {
-    const { dispatcher, turns, add } = afterCheapMessages()
-    for (let i = 0; i < actors; i++) add(`a${i}`, messages, 1)
+  ])(
+    'yields to I/O within 2 ms when %i actors get %i slow messages each after a period of fast messages',
+    (actors, messages) => {
+      const { dispatcher, turns, add } = afterCheapMessages()
+      for (let i = 0; i < actors; i++) add(`a${i}`, messages, 1)
 
-    turns.runAll()
+      turns.runAll()
 
-    expect(turns.longestMs).toBeCloseTo(2)
-    expect(dispatcher.processed).toBe(1_300)
-  })
+      expect(turns.longestMs).toBeCloseTo(2)
+      expect(dispatcher.processed).toBe(1_300)
+    },
+  )
 
   it.each([
     [3, 300, 1, 4],
@@ -329,7 +338,7 @@ describe('the budget of the dispatcher', () => {
     [900, 300, 1, 32],
     [900, 1, 300, 128],
   ])(
-    'ends a run in which %i cheap messages precede %i actors with %i costly ones after at most %i of those',
+    'when %i fast messages precede %i actors with %i slow messages each, yields to I/O within %i slow messages',
     (cheap, actors, messages, most) => {
       const { dispatcher, turns, add } = afterCheapMessages()
       for (let i = 0; i < cheap; i++) add(`cheap${i}`, 1)
@@ -342,7 +351,7 @@ describe('the budget of the dispatcher', () => {
     },
   )
 
-  it('lets I/O in after at most 32 costly turns that wake each other up, after cheap ones', () => {
+  it('yields to I/O within 32 turns when a chain of fast turns becomes slow', () => {
     const { dispatcher, turns, world: at } = world()
     let hops = 0
     const actor: Runnable = {
@@ -359,7 +368,7 @@ describe('the budget of the dispatcher', () => {
     expect(Math.floor(turns.longestMs)).toBeLessThanOrEqual(32)
   })
 
-  it('interrupts no turn of a new system, whose handlers may only be cold', () => {
+  it('interrupts no turn in a new system, where handlers may be slow only because they have not warmed up', () => {
     const { dispatcher, turns, log } = world({ messageMs: 1 })
     new Busy(dispatcher, log, 'a', 10)
 
@@ -382,17 +391,20 @@ describe('the budget of the dispatcher', () => {
     [2, 30, 1],
     [8, 10, 1],
     [2, 16, 50],
-  ])('ends a burst of %i times %i messages of %i ms before a later stop', (actors, each, ms) => {
-    const { turns, log, add } = afterCheapMessages({ isNew: true })
-    for (let i = 0; i < actors; i++) add(`a${i}`, each, ms)
-    add('stop', 1)
+  ])(
+    'lets %i actors finish a burst of %i messages of %i ms each before a stop message that was queued later',
+    (actors, each, ms) => {
+      const { turns, log, add } = afterCheapMessages({ isNew: true })
+      for (let i = 0; i < actors; i++) add(`a${i}`, each, ms)
+      add('stop', 1)
 
-    turns.runAll()
+      turns.runAll()
 
-    expect(log.at(-1)).toBe('stop 1')
-  })
+      expect(log.at(-1)).toBe('stop 1')
+    },
+  )
 
-  it('does not shorten turns for a slow actor that nobody waits for', () => {
+  it('does not shorten later turns because of a slow actor that ran while no other actor was waiting', () => {
     const { turns, log, add } = afterCheapMessages()
     for (let i = 0; i < 8; i++) {
       add('alone', 30, 10)
@@ -406,7 +418,7 @@ describe('the budget of the dispatcher', () => {
     expect(log.slice(-2)).toEqual(['a 32', 'stop 1'])
   })
 
-  it('holds on a coarse clock once that has advanced during a run', () => {
+  it('is enforced with a low-resolution clock once the clock has advanced while handlers ran', () => {
     const { turns, add } = afterCheapMessages({ isVirtual: true })
     add('first', 300, 1)
     turns.runAll()
@@ -420,7 +432,7 @@ describe('the budget of the dispatcher', () => {
     expect(turns.longestMs).toBeCloseTo(2)
   })
 
-  it('shortens turns that do not fit, even if each message does', () => {
+  it('shortens turns when a full turn exceeds the budget, even if each single message is within it', () => {
     const { turns, log, add } = afterCheapMessages()
     for (const name of ['a', 'b']) add(name, 5_000, 0.04)
 
@@ -429,7 +441,7 @@ describe('the budget of the dispatcher', () => {
     expect(Math.max(...log.slice(-20, -1).map((turn) => Number(turn.slice(2))))).toBeLessThan(16)
   })
 
-  it("holds for an app's actors, which still go ahead of a backlog", () => {
+  it("is enforced for an app's top-level actors, which still run ahead of a backlog", () => {
     const { dispatcher, turns, log, add, addToApp } = afterCheapMessages()
     for (let i = 0; i < 300; i++) add(`sharded${i}`, 1, 1)
     for (const name of ['a', 'b', 'c']) addToApp(name, 100, 1)
@@ -441,7 +453,7 @@ describe('the budget of the dispatcher', () => {
     expect(dispatcher.processed).toBe(1_600)
   })
 
-  it("gives an app's cheap actor full turns between slow handlers", () => {
+  it("gives an app's fast actor full turns between the slow handlers of other actors", () => {
     const { turns, log, add, addToApp } = afterCheapMessages()
     for (let i = 0; i < 250; i++) add(`sharded${i}`, 1, 1)
     while (log.length < 220) turns.runAll(1)
@@ -453,7 +465,7 @@ describe('the budget of the dispatcher', () => {
   })
 
   it.each([0, 300])(
-    "gives a heartbeat a full turn after a few messages of each of an app's actors, beside %i others",
+    "gives a system actor a full turn within 32 messages of an app's slow actors, with %i other actors queued",
     (others) => {
       const { turns, log, add, addToApp, world: at } = afterCheapMessages()
       at.messageMs = 20
@@ -471,14 +483,17 @@ describe('the budget of the dispatcher', () => {
     },
   )
 
-  it.each([2, 3, 4, 5])('runs all of %i actors when a promotion empties the queue', (actors) => {
-    const { dispatcher, turns, addToApp } = afterCheapMessages()
-    for (let i = 0; i < actors; i++) addToApp(`a${i}`, 50, 60)
+  it.each([2, 3, 4, 5])(
+    'runs all %i actors when moving them to the urgent queue empties the regular run queue',
+    (actors) => {
+      const { dispatcher, turns, addToApp } = afterCheapMessages()
+      for (let i = 0; i < actors; i++) addToApp(`a${i}`, 50, 60)
 
-    turns.runAll()
+      turns.runAll()
 
-    expect(dispatcher.processed).toBe(1_000 + 50 * actors)
-  })
+      expect(dispatcher.processed).toBe(1_000 + 50 * actors)
+    },
+  )
 
   it('reads a virtual clock only every 128 messages, since test kits limit the readings', () => {
     const { turns, add, world: at } = afterCheapMessages({ isVirtual: true })
@@ -492,7 +507,7 @@ describe('the budget of the dispatcher', () => {
     expect(at.readings).toBeLessThan(256 + 16)
   })
 
-  it('keeps full turns and their order on virtual time', () => {
+  it('keeps full turns on virtual time, and runs app and system actors ahead of a backlog', () => {
     const { turns, log, add, addToApp } = afterCheapMessages({ isVirtual: true })
     for (let i = 0; i < 300; i++) add(`s${i}`, 1)
     addToApp('app', 40)

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { unknownName } from './unknown-name.ts'
 
-describe('a name that does not exist', () => {
+describe('unknownName', () => {
   const known = { minMs: true, maxMs: true, randomFactor: true, criticalLogLevel: true }
 
   it.each([
@@ -12,7 +12,10 @@ describe('a name that does not exist', () => {
       'jitter',
       'there is no setting jitter; there are minMs, maxMs, randomFactor, criticalLogLevel',
     ],
-  ])('%s is refused with the one that was meant, or with all', (name, text) => {
-    expect(unknownName(name, known)).toBe(text)
-  })
+  ])(
+    'suggests a similar setting for the unknown name %s, or lists all settings if none is similar',
+    (name, text) => {
+      expect(unknownName(name, known)).toBe(text)
+    },
+  )
 })

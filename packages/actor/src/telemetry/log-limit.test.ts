@@ -10,7 +10,7 @@ function sparingLog() {
   return { time, lines, log: new SparingLog(log, { monotonicMs: () => time.now }) }
 }
 
-it('writes the first ten lines of a phrase and minute and counts the others', () => {
+it('SparingLog writes a log message at most ten times per minute, and then reports the number of suppressed lines', () => {
   const { time, lines, log } = sparingLog()
   const fields = { remote: '1.2.3.4:5', reason: 'no handshake' }
 
@@ -26,7 +26,7 @@ it('writes the first ten lines of a phrase and minute and counts the others', ()
   expect(lines[11]).not.toHaveProperty('unwritten')
 })
 
-it('does not keep quiet about one thing because of another', () => {
+it('SparingLog limits each log message separately, so that a frequent message does not suppress another', () => {
   const { lines, log } = sparingLog()
 
   for (let i = 0; i < 25; i++) log.warn({ i }, 'link refused')
@@ -35,7 +35,7 @@ it('does not keep quiet about one thing because of another', () => {
   expect(lines.at(-1)).toEqual({ other: true })
 })
 
-it('cuts texts that others have made long', () => {
+it('SparingLog truncates a string field to 256 characters', () => {
   const { lines, log } = sparingLog()
 
   log.info(
@@ -46,13 +46,16 @@ it('cuts texts that others have made long', () => {
   expect(lines).toEqual([{ protocol: `${'x'.repeat(256)}…`, from: 'b:1', bytes: 7 }])
 })
 
-it.each(['error', 'warn', 'info'] as const)('limits lines at level %s', (level) => {
-  const lines: object[] = []
-  const logger = { [level]: (fields: object) => void lines.push(fields) } as unknown as Logger
-  const log = new SparingLog(logger, { monotonicMs: () => 0 })
-  const err = new Error('disk is full')
+it.each(['error', 'warn', 'info'] as const)(
+  'SparingLog limits repeated lines at level %s',
+  (level) => {
+    const lines: object[] = []
+    const logger = { [level]: (fields: object) => void lines.push(fields) } as unknown as Logger
+    const log = new SparingLog(logger, { monotonicMs: () => 0 })
+    const err = new Error('disk is full')
 
-  for (let count = 1; count <= 25; count++) log[level]({ err, count }, 'not stored')
+    for (let count = 1; count <= 25; count++) log[level]({ err, count }, 'not stored')
 
-  expect(lines.at(-1)).toEqual({ err, count: 10 })
-})
+    expect(lines.at(-1)).toEqual({ err, count: 10 })
+  },
+)

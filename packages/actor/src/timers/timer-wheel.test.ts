@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { type TimerTask, timerTask } from '../platform.ts'
 import { TimerWheel } from './timer-wheel.ts'
 
-describe('the timer wheel', () => {
-  it('never fires early, and at most one tick late, or two when it runs for 100 ms or more', () => {
+describe('TimerWheel', () => {
+  it('never fires early, and fires at most 10 ms late, or 20 ms late for delays of 100 ms or more', () => {
     const { wheel, host, task, fired } = world()
     for (const delayMs of [0, 1, 9, 10, 11, 95, 100, 101, 999, 1_000, 5_000, 41_000, 90_000]) {
       wheel.start(task(String(delayMs)), delayMs)
@@ -18,7 +18,7 @@ describe('the timer wheel', () => {
     }
   })
 
-  it('never fires early by a fraction of a millisecond either', () => {
+  it('never fires early when start times and delays have fractions of a millisecond', () => {
     const { wheel, host, task, fired } = world()
     const dueAt = new Map<string, number>()
     for (let i = 0; i < 500; i++) {
@@ -40,7 +40,7 @@ describe('the timer wheel', () => {
     expect(fired.filter(({ name, at }) => at < (dueAt.get(name) ?? Infinity))).toEqual([])
   })
 
-  it('fires after weeks and years as exactly as after a second, and forgets those cancelled', () => {
+  it('fires timers of up to 400 days within 20 ms of their deadline, and does not fire a cancelled timer', () => {
     const { wheel, host, task, fired } = world()
     const dayMs = 86_400_000
     const days = [1, 12, 13, 25, 50, 400]
@@ -67,7 +67,7 @@ describe('the timer wheel', () => {
     expect(late.filter(([, ms]) => !(ms >= 0 && ms <= 20))).toEqual([])
   })
 
-  it('does not fire one of weeks early when another throws while it is being placed anew', () => {
+  it('does not fire a timer with a delay of weeks early when the callback of another long timer throws', () => {
     const { wheel, host, task, fired } = world()
     const weeksMs = 2 ** 30
     wheel.start(
@@ -88,7 +88,7 @@ describe('the timer wheel', () => {
     expect(fired.map(({ name }) => name)).toEqual(['bad', 'later'])
   })
 
-  it('says how late it fires', () => {
+  it('passes each callback the number of milliseconds by which it is late', () => {
     const { wheel, host, task, late } = world()
     wheel.start(task('a'), 5)
     wheel.start(task('b'), 150)
@@ -99,7 +99,7 @@ describe('the timer wheel', () => {
     expect(late).toEqual([5, 840])
   })
 
-  it('stamps a thousand at once, so that a burst does not wait for the next tick', () => {
+  it('assigns deadlines to a burst of new timers after 1,024 starts, without waiting for the next tick', () => {
     const { wheel, host, task, fired } = world()
     for (let i = 0; i < 1_500; i++) wheel.start(task(String(i)), 200)
 
@@ -112,13 +112,13 @@ describe('the timer wheel', () => {
     )
   })
 
-  it.each([-1, Number.NaN])('refuses a delay of %s', (delayMs) => {
+  it.each([-1, Number.NaN])('rejects a delay of %s', (delayMs) => {
     const { wheel, task } = world()
 
     expect(() => wheel.start(task('a'), delayMs)).toThrow(RangeError)
   })
 
-  it('fires in the order of deadlines, and those of one moment in the order they were started in', () => {
+  it('fires timers in deadline order, and timers with equal deadlines in start order', () => {
     const { wheel, host, task, fired } = world()
     wheel.start(task('late'), 8)
     wheel.start(task('early'), 3)
@@ -129,7 +129,7 @@ describe('the timer wheel', () => {
     expect(fired.map(({ name }) => name)).toEqual(['early', 'a', 'b', 'c', 'late'])
   })
 
-  it('never fires what was cancelled, also when it is due already', () => {
+  it('does not fire a cancelled timer, even if it was already due', () => {
     const { wheel, host, task, fired } = world()
     const second = task('second')
     const first = task('first', () => wheel.cancel(second))
@@ -141,7 +141,7 @@ describe('the timer wheel', () => {
     expect(fired.map(({ name }) => name)).toEqual(['first'])
   })
 
-  it('starts a running task anew, also one that is due already', () => {
+  it('applies the new delay when a timer is restarted, even if it was already due', () => {
     const { wheel, host, task, fired } = world()
     const second = task('second')
     const first = task('first', () => wheel.start(second, 500))
@@ -154,7 +154,7 @@ describe('the timer wheel', () => {
     expect(fired[1]?.at).toBeGreaterThanOrEqual(505)
   })
 
-  it('lets a task start itself again without firing twice in one tick', () => {
+  it('fires a timer that restarts itself with no delay at most once per tick', () => {
     const { wheel, host, task, fired } = world()
     const again: TimerTask = task('again', () => wheel.start(again, 0))
     wheel.start(again, 0)
@@ -165,7 +165,7 @@ describe('the timer wheel', () => {
     expect(fired.length).toBeLessThanOrEqual(10)
   })
 
-  it('fires everything that fell due while the process slept', () => {
+  it('fires all timers that became due during a process pause, in order', () => {
     const { wheel, host, task, fired } = world()
     for (let i = 0; i < 100; i++) wheel.start(task(String(i)), i * 1_000)
     host.runUntil(20)
@@ -175,7 +175,7 @@ describe('the timer wheel', () => {
     expect(fired.map(({ name }) => Number(name))).toEqual(Array.from({ length: 100 }, (_, i) => i))
   })
 
-  it('forgets none while one that fires takes its time and starts others', () => {
+  it('fires all timers in order when a callback is slow and starts more timers', () => {
     const { wheel, host, task, fired } = world()
     wheel.start(task('after'), 30)
     wheel.start(
@@ -193,7 +193,7 @@ describe('the timer wheel', () => {
     expect(fired[1]?.at).toBeLessThanOrEqual(120)
   })
 
-  it('fires none later because one that fires starts another with a longer delay', () => {
+  it('fires a timer on time after a callback has started a later timer', () => {
     const { wheel, host, task, fired } = world()
     wheel.start(
       task('first', () => wheel.start(task('third'), 90)),
@@ -207,7 +207,7 @@ describe('the timer wheel', () => {
     expect(fired[1]?.at).toBeLessThanOrEqual(40)
   })
 
-  it('fires the others when one throws', () => {
+  it('fires the remaining timers when a callback throws', () => {
     const { wheel, host, task, fired } = world()
     wheel.start(
       task('bad', () => {
@@ -223,7 +223,7 @@ describe('the timer wheel', () => {
     expect(fired.map(({ name }) => name)).toEqual(['bad', 'good'])
   })
 
-  it('keeps the order of timers that were started before the tick that stamps them', () => {
+  it('keeps the start order of timers with the same delay that were started within one tick', () => {
     const { wheel, host, task, fired } = world()
     for (const name of ['a', 'b', 'c', 'd']) {
       wheel.start(task(name), 2_000)
@@ -235,7 +235,7 @@ describe('the timer wheel', () => {
     expect(fired.map(({ name }) => name)).toEqual(['a', 'b', 'c', 'd'])
   })
 
-  it('cancels and restarts timers that are not stamped yet', () => {
+  it('cancels or restarts a long timer correctly before the first tick after its start', () => {
     const { wheel, host, task, fired } = world()
     const [a, b, c] = [task('a'), task('b'), task('c')]
     wheel.start(a, 2_000)
@@ -250,7 +250,7 @@ describe('the timer wheel', () => {
     expect(fired[0]?.at).toBeLessThanOrEqual(15)
   })
 
-  it('leaves the host alone 100 ms after the last timer is gone', () => {
+  it('releases its host timer within 100 ms after the last timer is cancelled', () => {
     const { wheel, host, task } = world()
     const far = task('far')
     wheel.start(far, 60_000)
@@ -263,7 +263,7 @@ describe('the timer wheel', () => {
     expect(host.isArmed).toBe(false)
   })
 
-  it('knows which run, wherever they lie', () => {
+  it('lists all running timers, whatever their delay, and omits fired and cancelled timers', () => {
     const { wheel, host, task } = world()
     const names = (): string[] =>
       wheel.running().map((each) => (each as TimerTask & { readonly name: string }).name)
@@ -279,7 +279,7 @@ describe('the timer wheel', () => {
     expect(names().toSorted()).toEqual(['10000000000', '2000', '60000'])
   })
 
-  it('agrees with a sorted list on random starts, restarts and cancels', () => {
+  it('fires each timer within 20 ms after its deadline, over random starts, restarts and cancellations', () => {
     const { wheel, host, task, fired } = world()
     let seed = 7
     const below = (bound: number): number => {
@@ -376,7 +376,7 @@ class Host {
 }
 
 it.each([50, 5_000, 2 ** 33])(
-  'knows what remains of %i ms, also after 32 bits of uptime',
+  'TimerWheel reports the remaining time of a %i ms timer, even after 2^32 ms of uptime',
   (delayMs) => {
     let now = 7
     const ticks: (() => void)[] = []
