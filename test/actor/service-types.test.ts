@@ -249,8 +249,8 @@ describe('the types of system utilities', () => {
   })
 })
 
-describe('reliable delivery', () => {
-  it('connects ends of one type of message', () => {
+describe('the types of reliable delivery', () => {
+  it('require the producer, the consumer and their controllers to have compatible message types', () => {
     expectTypeOf(ProducerController.create<Leave>('p')).toEqualTypeOf<
       Behavior<ProducerControllerCommand<Leave>>
     >()
