@@ -3,8 +3,8 @@ import { createContext, runInContext } from 'node:vm'
 import { rolldown } from 'rolldown'
 import { describe, expect, it } from 'vitest'
 
-describe('the package in a browser', () => {
-  it('needs nothing but the language and the text encoder and decoder', async () => {
+describe('the CRDT package bundled for a browser', () => {
+  it('has no imports, and runs with only TextEncoder and TextDecoder as extra globals', async () => {
     const input = fileURLToPath(new URL('../../packages/crdt/src/index.ts', import.meta.url))
     const bundle = await rolldown({ input, platform: 'browser', logLevel: 'silent' })
     const { output } = await bundle.generate({ format: 'iife', name: 'crdt' })

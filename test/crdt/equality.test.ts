@@ -41,24 +41,27 @@ const CHECKS: Record<string, (a: object, b: object) => void> = {
   },
 }
 
-describe.each([...C.crdtTypes.map(({ typeName }) => typeName), 'ORMap<ORSet>'])('%s', (name) => {
-  const written = (id: string, n: number) => {
-    const value = C.crdtTypeNamed(name)!.create(replica(id))
-    WRITES[name]!(value, n)
-    return value
-  }
+describe.each([...C.crdtTypes.map(({ typeName }) => typeName), 'ORMap<ORSet>'])(
+  'equality of %s values',
+  (name) => {
+    const written = (id: string, n: number) => {
+      const value = C.crdtTypeNamed(name)!.create(replica(id))
+      WRITES[name]!(value, n)
+      return value
+    }
 
-  it.each(Object.entries(CHECKS))('compares by content under %s', (_, check) => {
-    const [a, b] = [written('a', 1), written('b', 2)]
-    check(a, written('c', 1))
-    expect(() => check(a, b)).toThrow(/equal|expected/)
-    C.mergeState(a, C.encodeState(b))
-    C.mergeState(b, C.encodeState(a))
-    check(a, b)
-  })
-})
+    it.each(Object.entries(CHECKS))('is decided by content when compared with %s', (_, check) => {
+      const [a, b] = [written('a', 1), written('b', 2)]
+      check(a, written('c', 1))
+      expect(() => check(a, b)).toThrow(/equal|expected/)
+      C.mergeState(a, C.encodeState(b))
+      C.mergeState(b, C.encodeState(a))
+      check(a, b)
+    })
+  },
+)
 
-it('distinguishes an unset register from null, and keeps its snapshot', () => {
+it('an LWWRegister set to null is not equal to an unset register, and its snapshot is null', () => {
   const [a, b] = [C.LWWRegister.create(replica('a')), C.LWWRegister.create(replica('b'))]
   a.set(null)
   expect(a).not.toEqual(b)

@@ -42,8 +42,8 @@ describe.each([
   ['ORSet', laws(orSet)],
   ['LWWRegister, one replica id used twice', laws({ ...lwwRegister, replicaIds: reused })],
   ['LWWMap, one replica id used twice', laws({ ...lwwMap, replicaIds: reused })],
-])('%s', (_name, allLaws) => {
-  it.each([...allLaws.keys()])('%s', { timeout: 300_000 }, (name) => {
+])('the CRDT %s', (_name, allLaws) => {
+  it.each([...allLaws.keys()])('satisfies the law: %s', { timeout: 300_000 }, (name) => {
     allLaws.get(name)?.(sized(100, 10))
   })
 })

@@ -20,7 +20,7 @@ import { deltaOf, lawParameters, mergeInto } from './laws.ts'
  * Values compared, after every step, with the plainest model that could be written of what they mean:
  * it keeps the whole history and copies it on every exchange.
  */
-describe('a value is what its history says', { timeout: 300_000 }, () => {
+describe('CRDTs compared with reference models on random histories', { timeout: 300_000 }, () => {
   const replica = fc.nat({ max: 2 })
   const exchange = fc.record({
     type: fc.constant('Exchange' as const),
@@ -30,7 +30,7 @@ describe('a value is what its history says', { timeout: 300_000 }, () => {
   })
   const name = fc.constantFrom('a', 'b', 'c')
 
-  it('an ORSet holds the additions that no remover had seen', () => {
+  it('an ORSet holds exactly the elements with an addition that no remover had seen', () => {
     const add = fc.record({ type: fc.constant('Add' as const), at: replica, name })
     const remove = fc.record({ type: fc.constant('Remove' as const), at: replica, name })
     const steps = fc.array(fc.oneof(add, remove, exchange), { maxLength: 40, size: 'max' })
@@ -73,7 +73,7 @@ describe('a value is what its history says', { timeout: 300_000 }, () => {
     )
   })
 
-  it('an LWWMap holds what was written last of all it knows, removals included', () => {
+  it('an LWWMap reflects the latest put or removal that the replica has received for each key', () => {
     const put = fc.record({ type: fc.constant('Put' as const), at: replica, name, value: fc.nat() })
     const remove = fc.record({ type: fc.constant('Remove' as const), at: replica, name })
     const steps = fc.array(fc.oneof(put, put, remove, exchange), { maxLength: 40, size: 'max' })
@@ -136,7 +136,7 @@ describe('a value is what its history says', { timeout: 300_000 }, () => {
     ['PNCounter', PNCounter, -5],
     ['ResettableCounter', ResettableCounter, -5],
   ])(
-    'a %s has counted all it knows once, whoever takes over from whom',
+    'a %s counts each received operation exactly once, whichever replicas are pruned',
     (_, type: CrdtType<GCounter | PNCounter | ResettableCounter>, min) => {
       const count = fc.record({
         type: fc.constant('Count' as const),
@@ -180,7 +180,7 @@ describe('a value is what its history says', { timeout: 300_000 }, () => {
     },
   )
 
-  it('a BoundedCounter never gives away more than there is, and all of it to who keeps asking', () => {
+  it('a BoundedCounter never allows more decrements than increments, and one replica can obtain all remaining rights', () => {
     const kind = fc.constantFrom('Add', 'Take', 'Request', 'Grant', 'Transfer')
     const change = fc.record({ type: kind, at: replica, to: replica, by: fc.nat({ max: 5 }) })
     const steps = fc.array(fc.oneof(change, change, exchange), { maxLength: 40, size: 'max' })

@@ -38,14 +38,14 @@ const NOTICED_BY: readonly (readonly [Bug, string])[] = [
   ],
 ]
 
-describe('the laws', { timeout: 300_000 }, () => {
-  it('hold for the counter without a bug', () => {
+describe('the CRDT law checks', { timeout: 300_000 }, () => {
+  it('pass for a correct counter', () => {
     for (const [name, holds] of laws(subjectWith(undefined))) {
       expect(holds, name).not.toThrow()
     }
   })
 
-  it.each(NOTICED_BY)('notice the bug %s', (bug, name) => {
+  it.each(NOTICED_BY)('detect a counter with the bug %s', (bug, name) => {
     expect(laws(subjectWith(bug)).get(name)).toThrow()
   })
 })

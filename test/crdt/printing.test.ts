@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 
 const clock = new HybridClock('here', { wallMs: () => 1 })
 
-it('a value is printed as the data that it stands for', () => {
+it('util.inspect prints an LWWMap or ORMap as its type name and content', () => {
   const prices = LWWMap.create<string, number>(clock)
   prices.put('apple', 3)
   const carts = ORMap.of<string, ORSet<string>>(ORSet).create(clock)
@@ -14,8 +14,11 @@ it('a value is printed as the data that it stands for', () => {
   expect(inspect({ carts })).toBe("{ carts: ORMap { ada: [ 'apple' ] } }")
 })
 
-it.each(crdtTypes)('so is $typeName', (type) => {
-  const value = type.create(clock)
+it.each(crdtTypes)(
+  'util.inspect prints a $typeName as its type name followed by its toJSON value',
+  (type) => {
+    const value = type.create(clock)
 
-  expect(inspect(value)).toBe(`${type.typeName} ${inspect(value.toJSON())}`)
-})
+    expect(inspect(value)).toBe(`${type.typeName} ${inspect(value.toJSON())}`)
+  },
+)

@@ -4,7 +4,7 @@ import { expectTypeOf, it } from 'vitest'
 
 const accepts = (value: Crdt): Crdt => value
 
-it("accepts an application's type with its own method `sample`", () => {
+it('the Crdt type accepts a custom type that has its own unrelated sample method', () => {
   expectTypeOf((own: Omit<Crdt, 'sample'>) => {
     accepts({ ...own, sample: (): number[] => [12, 40] })
     accepts({ ...own, sample(_ms: number, _route: string): void {} })
@@ -13,7 +13,7 @@ it("accepts an application's type with its own method `sample`", () => {
   }).toBeFunction()
 })
 
-it('gives callers of `sample` a `RecordSample`', () => {
+it('Crdt.sample is typed as returning a RecordSample', () => {
   expectTypeOf((value: Crdt) => value.sample?.()).returns.toEqualTypeOf<RecordSample | undefined>()
   expectTypeOf((value: Crdt) => value.sample?.().values.map((each) => each)).returns.toEqualTypeOf<
     unknown[] | undefined

@@ -14,8 +14,8 @@ function spread(...counters: readonly BoundedCounter[]): void {
   for (const from of counters) for (const to of counters) mergeState(to, encodeState(from))
 }
 
-describe('a counter that never goes below 0', () => {
-  it('lets a replica take away what it has the right to, and no more', () => {
+describe('BoundedCounter', () => {
+  it('lets a replica decrement only as far as its own rights allow', () => {
     const [a, b] = three()
     a.increment(10)
     spread(a, b)
@@ -28,7 +28,7 @@ describe('a counter that never goes below 0', () => {
     expect([a.value, b.value]).toEqual([0, 0])
   })
 
-  it('moves rights to who asks, from those who have most', () => {
+  it('grants requested rights from the replicas that hold the most first', () => {
     const [a, b, c] = three()
     a.increment(10)
     b.increment(3)
@@ -45,7 +45,7 @@ describe('a counter that never goes below 0', () => {
     expect(c.request(5)).toBe(2)
   })
 
-  it('gives the rights of a replica that is gone to the one who is named', () => {
+  it("transfers a departed replica's remaining rights to the heir named in prune, only once", () => {
     const [a, b] = three()
     a.increment(10)
     a.decrement(4)
@@ -56,34 +56,40 @@ describe('a counter that never goes below 0', () => {
     expect([b.value, b.rights]).toEqual([6, 6])
   })
 
-  it.each([-1, 0.5, Number.NaN, Infinity])('refuses to count by %d', (by) => {
-    const [a] = three()
-    a.increment(1)
-    const invalid = expect.objectContaining({ code: 'INVALID_INCREMENT' }) as Error
+  it.each([-1, 0.5, Number.NaN, Infinity])(
+    'throws INVALID_INCREMENT for an increment, decrement or transfer of %d',
+    (by) => {
+      const [a] = three()
+      a.increment(1)
+      const invalid = expect.objectContaining({ code: 'INVALID_INCREMENT' }) as Error
 
-    expect(() => a.increment(by)).toThrow(invalid)
-    expect(() => a.decrement(by)).toThrow(invalid)
-    expect(() => a.transfer('b', by)).toThrow(invalid)
-    expect(a.rights).toBe(1)
-  })
+      expect(() => a.increment(by)).toThrow(invalid)
+      expect(() => a.decrement(by)).toThrow(invalid)
+      expect(() => a.transfer('b', by)).toThrow(invalid)
+      expect(a.rights).toBe(1)
+    },
+  )
 })
 
 it.each([
   ['a', 'b'],
   ['b', 'a'],
-])('pruning %s and then %s undoes a takeover that was made twice', (...order) => {
-  const [a, b, c] = three()
-  a.increment(10)
-  spread(a, b, c)
-  b.prune('a', 'b')
-  c.prune('a', 'c')
-  spread(b, c)
-  for (const gone of order) c.prune(gone, 'c')
+])(
+  'BoundedCounter does not duplicate rights that two replicas both took over, after pruning %s and then %s',
+  (...order) => {
+    const [a, b, c] = three()
+    a.increment(10)
+    spread(a, b, c)
+    b.prune('a', 'b')
+    c.prune('a', 'c')
+    spread(b, c)
+    for (const gone of order) c.prune(gone, 'c')
 
-  expect([c.value, c.rights, c.activeReplicas()]).toEqual([10, 10, ['c']])
-})
+    expect([c.value, c.rights, c.activeReplicas()]).toEqual([10, 10, ['c']])
+  },
+)
 
-it('a replica stays active while it can still be granted rights', () => {
+it('BoundedCounter lists a replica as active while it has an open request for rights', () => {
   const [a, b] = three()
   a.increment(10)
   spread(a, b)

@@ -8,8 +8,8 @@ function knowing(...ranges: readonly (readonly [string, number, number])[]): Cau
   return context
 }
 
-describe('a causal context', () => {
-  it('knows changes with gaps between them, until these are filled', () => {
+describe('CausalContext', () => {
+  it('tracks ranges of changes with gaps, and joins them when a merge fills a gap', () => {
     const context = knowing(['a', 1, 2], ['a', 5, 5])
     expect([context.has('a', 2), context.has('a', 3)]).toEqual([true, false])
 
@@ -21,7 +21,7 @@ describe('a causal context', () => {
     expect(context.includes(knowing(['b', 2, 2]))).toBe(false)
   })
 
-  it('has the same bytes as any equal one, and comes back from them', () => {
+  it('encodes equal contexts to the same bytes, and decodes them again', () => {
     const one = knowing(['b', 1, 3], ['a', 1, 2], ['a', 7, 1_000])
     const other = knowing(['a', 7, 1_000], ['a', 2, 2], ['a', 1, 1], ['b', 1, 3])
     const bytes = encode(CausalContext.codec, one)
@@ -42,7 +42,7 @@ describe('a causal context', () => {
     ['half a range', [1, 1, 97, 1, 1], 'half a range'],
     ['a change before the first', [1, 1, 97, 2, 0, 1], 'touch'],
     ['ranges that touch', [1, 1, 97, 4, 1, 0, 1, 0], 'touch'],
-  ])('is not read from %s', (_, bytes, reason) => {
+  ])('throws when decoding malformed bytes: %s', (_, bytes, reason) => {
     expect(() => decode(CausalContext.codec, Uint8Array.from(bytes))).toThrow(reason)
   })
 })

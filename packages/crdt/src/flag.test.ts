@@ -7,7 +7,7 @@ describe.each([
   { type: EnableWinsFlag, winner: true },
   { type: DisableWinsFlag, winner: false },
 ])('$type.typeName', ({ type, winner }) => {
-  it('is off at first, and then as it was switched last', () => {
+  it('starts disabled, and follows the last local enable or disable', () => {
     const flag = type.create(new HybridClock('a', { wallMs: () => 1 }))
     expect(flag.isEnabled).toBe(false)
     flag.enable()
@@ -16,7 +16,7 @@ describe.each([
     expect(flag.isEnabled).toBe(false)
   })
 
-  it(`is ${winner ? 'on' : 'off'} when it is switched both ways at the same time`, () => {
+  it(`is ${winner ? 'on' : 'off'} after a concurrent enable and disable`, () => {
     const [a, b] = [type, type].map((each, index) =>
       each.create(new HybridClock(`r${index}`, { wallMs: () => 1 })),
     ) as [EnableWinsFlag, EnableWinsFlag]

@@ -8,8 +8,8 @@ import { ByteReader, ByteWriter, WireError } from './wire/index.ts'
 const counter = (id: string) => GCounter.create(new HybridClock(id, { wallMs: () => 1 }))
 const merge = (into: GCounter, from: GCounter) => into.merge(new ByteReader(encodeState(from)))
 
-describe('a counter', () => {
-  it('is the sum of what each replica added, however often it is merged', () => {
+describe('GCounter', () => {
+  it("is the sum of all replicas' increments, and a repeated merge changes nothing", () => {
     const [a, b] = [counter('a'), counter('b')]
     a.increment()
     a.increment(4)
@@ -30,14 +30,17 @@ describe('a counter', () => {
     expect(a.changes).toBe(0)
   })
 
-  it.each([-1, 0.5, Number.NaN, Infinity, 2 ** 53])('refuses an increment by %d', (by) => {
-    const a = counter('a')
+  it.each([-1, 0.5, Number.NaN, Infinity, 2 ** 53])(
+    'throws CrdtError for an increment by %d',
+    (by) => {
+      const a = counter('a')
 
-    expect(() => a.increment(by)).toThrow(CrdtError)
-    expect(a.value).toBe(0)
-  })
+      expect(() => a.increment(by)).toThrow(CrdtError)
+      expect(a.value).toBe(0)
+    },
+  )
 
-  it('writes one slot for many increments', () => {
+  it('encodes 1,000 increments of one replica as a delta of less than 8 bytes', () => {
     const a = counter('a')
     for (let i = 0; i < 1_000; i++) a.increment()
     const writer = new ByteWriter()
@@ -46,7 +49,7 @@ describe('a counter', () => {
     expect(writer.length).toBeLessThan(8)
   })
 
-  it('includes what it has merged, and nothing it has not', () => {
+  it("includes another counter's increments only after merging that counter", () => {
     const [a, b] = [counter('a'), counter('b')]
     b.increment(5)
 
@@ -56,7 +59,7 @@ describe('a counter', () => {
     expect(a.includes(b)).toBe(true)
   })
 
-  it('refuses a slot that comes twice, without having taken the first', () => {
+  it('throws WireError for a state that lists a replica twice, and merges none of it', () => {
     const a = counter('a')
     const twice = Uint8Array.of(1, 1, 98, 5, 1, 1, 98, 6, 0)
 
@@ -65,7 +68,7 @@ describe('a counter', () => {
   })
 })
 
-it('forgets a pruned replica whose last count it has seen only in the takeover', () => {
+it("GCounter can forget a pruned replica whose final count it learned only from the heir's delta", () => {
   const create = (id: string) => GCounter.create(new HybridClock(id, { wallMs: () => 1 }))
   const [gone, heir, stale] = [create('gone'), create('heir'), create('stale')]
   gone.increment()

@@ -27,20 +27,23 @@ function describeType<T extends Crdt>(
   entry?: string,
 ) {
   describe(create(replica('a')).typeName, () => {
-    it.each(['writer', 'reader', 'alone'] as const)('finds a change in place: %s', (where) => {
-      const all = {
-        writer: create(replica('a')),
-        reader: create(replica('b')),
-        alone: create(replica('c')),
-      }
-      for (const each of [all.writer, all.alone]) write(each, { sizes: [2, new Set(['b', 'a'])] })
-      mergeState(all.reader, encodeState(all.writer))
-      void all.alone.digest
-      read(all[where])!.sizes.reverse()
-      encodeState(all[where])
-      for (const [name, each] of Object.entries(all))
-        expect(changed(each)).toEqual(name === where ? [entry] : [])
-    })
+    it.each(['writer', 'reader', 'alone'] as const)(
+      'is flagged by examine only on the replica whose stored value was mutated in place: %s',
+      (where) => {
+        const all = {
+          writer: create(replica('a')),
+          reader: create(replica('b')),
+          alone: create(replica('c')),
+        }
+        for (const each of [all.writer, all.alone]) write(each, { sizes: [2, new Set(['b', 'a'])] })
+        mergeState(all.reader, encodeState(all.writer))
+        void all.alone.digest
+        read(all[where])!.sizes.reverse()
+        encodeState(all[where])
+        for (const [name, each] of Object.entries(all))
+          expect(changed(each)).toEqual(name === where ? [entry] : [])
+      },
+    )
   })
 }
 
@@ -88,7 +91,7 @@ describeType(
   'tea',
 )
 
-it('accepts an element that is removed, changed and added again', () => {
+it('examine reports no mutation for an ORSet element that is removed, modified and added again', () => {
   const set = ORSet.create<Item>(replica('a'))
   set.add({ sizes: [] })
   encodeState(set)
@@ -99,7 +102,7 @@ it('accepts an element that is removed, changed and added again', () => {
   expect(changed(set)).toEqual([])
 })
 
-it('accepts a register that is set again before it was sent', () => {
+it('examine reports no mutation for an MVRegister that is set again before it was encoded', () => {
   const register = MVRegister.create<Item>(replica('a'))
   for (const size of [1, 2]) {
     register.set({ sizes: [size] })
@@ -107,14 +110,14 @@ it('accepts a register that is set again before it was sent', () => {
   }
 })
 
-it('finds a value that can no longer be encoded', () => {
+it('examine reports a map value that was mutated so that it cannot be encoded', () => {
   const map = LWWMap.create<string, Item>(replica('a'))
   map.put('tea', { sizes: [] })
   map.get('tea')!.sizes.push(() => {})
   expect(changed(map)).toEqual(['tea'])
 })
 
-it('visits each entry once while the map is written', () => {
+it('heldValues visits each entry of an LWWMap once even if the map is written during the iteration', () => {
   const map = LWWMap.create<string, number>(replica('a'))
   for (const key of 'abc') map.put(key, 1)
   const seen = []

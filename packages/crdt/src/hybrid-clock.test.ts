@@ -8,8 +8,8 @@ function fixture(start = 1_000_000) {
   return { clock, at: (wallMs: number) => void (now = wallMs) }
 }
 
-describe('a hybrid clock', () => {
-  it('follows wall time and counts within a millisecond', () => {
+describe('HybridClock', () => {
+  it('follows the wall clock, and increments its counter within a millisecond', () => {
     const { clock, at } = fixture()
 
     expect(clock.stamp()).toEqual({ wallMs: 1_000_000, counter: 0, replica: 'a' })
@@ -20,7 +20,7 @@ describe('a hybrid clock', () => {
     expect(clock.stamp()).toMatchObject({ wallMs: 1_000_001, counter: 0 })
   })
 
-  it('never goes back when the wall clock does', () => {
+  it('keeps its timestamps increasing when the wall clock goes back', () => {
     const { clock, at } = fixture()
     const before = clock.stamp()
     at(1)
@@ -28,7 +28,7 @@ describe('a hybrid clock', () => {
     expect(compareStamps(clock.stamp(), before)).toBeGreaterThan(0)
   })
 
-  it('gives stamps later than all it has observed', () => {
+  it('issues a timestamp later than a remote timestamp that it has observed', () => {
     const { clock } = fixture()
     const seen = { wallMs: 1_000_500, counter: 7, replica: 'z' }
 
@@ -36,7 +36,7 @@ describe('a hybrid clock', () => {
     expect(compareStamps(clock.stamp(), seen)).toBeGreaterThan(0)
   })
 
-  it('refuses and counts stamps more than a minute ahead, and is not moved by them', () => {
+  it('rejects and counts a timestamp more than a minute ahead, without advancing to it', () => {
     const { clock, at } = fixture()
 
     expect(clock.observe({ wallMs: 1_060_001, counter: 0, replica: 'b' })).toBe(false)
@@ -48,14 +48,14 @@ describe('a hybrid clock', () => {
     expect(clock.refused).toBe(1)
   })
 
-  it('moves on to the next millisecond when one has no stamps left', () => {
+  it('advances to the next millisecond when its counter reaches COUNTER_MAX', () => {
     const { clock } = fixture()
     clock.observe({ wallMs: 1_000_000, counter: COUNTER_MAX, replica: 'b' })
 
     expect(clock.stamp()).toEqual({ wallMs: 1_000_001, counter: 0, replica: 'a' })
   })
 
-  it('reads the wall clock once in a turn, if it is told when that ends', () => {
+  it('reads the wall clock only once per turn when given a soon callback', () => {
     let now = 1_000_000
     let reads = 0
     const ends: (() => void)[] = []
@@ -76,7 +76,7 @@ describe('a hybrid clock', () => {
     expect(ends).toHaveLength(1)
   })
 
-  it('looks at the wall clock before it refuses a stamp, also within a turn', () => {
+  it('rereads the wall clock before rejecting a timestamp, even within a turn', () => {
     let now = 1_000_000
     const clock = new HybridClock('a', { wallMs: () => now, soon: () => {} })
     clock.stamp()
@@ -86,13 +86,16 @@ describe('a hybrid clock', () => {
     expect(clock.observe({ wallMs: 1_060_006, counter: 0, replica: 'b' })).toBe(false)
   })
 
-  it.each([Number.NaN, -5, Infinity])('refuses a wall clock that says %d', (wallMs) => {
-    const clock = new HybridClock('a', { wallMs: () => wallMs })
+  it.each([Number.NaN, -5, Infinity])(
+    'throws CrdtError when the wall clock returns %d',
+    (wallMs) => {
+      const clock = new HybridClock('a', { wallMs: () => wallMs })
 
-    expect(() => clock.stamp()).toThrow(CrdtError)
-  })
+      expect(() => clock.stamp()).toThrow(CrdtError)
+    },
+  )
 
-  it('orders stamps by time, counter and replica', () => {
+  it('issues timestamps that compareStamps orders by time, then counter, then replica id', () => {
     const stamp = { wallMs: 5, counter: 5, replica: 'b' }
 
     expect(compareStamps(stamp, { ...stamp })).toBe(0)

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest'
 import { encodeState, mergeState } from './crdt.ts'
 import { IVar } from './i-var.ts'
 
-describe('a variable that is set once', () => {
-  it('keeps its value, and can be set to the same again', () => {
+describe('IVar', () => {
+  it('accepts the same value again, and throws IVAR_ALREADY_SET for a different value', () => {
     const winner = IVar.create<{ name: string }>()
     expect(winner.value).toBeUndefined()
     winner.set({ name: 'ada' })
@@ -15,7 +15,7 @@ describe('a variable that is set once', () => {
     )
   })
 
-  it('shows everybody the conflict when two replicas set it differently', () => {
+  it('reports a conflict with both values when two replicas set it differently', () => {
     const [a, b] = [IVar.create<string>(), IVar.create<string>()]
     a.set('red')
     b.set('blue')

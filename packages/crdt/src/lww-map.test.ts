@@ -22,7 +22,7 @@ type Numbers = LWWMap<string, unknown>
 const merge = (into: Numbers, from: Numbers) => into.merge(new ByteReader(encodeState(from)))
 const sync = (a: Numbers, b: Numbers) => [merge(a, b), merge(b, a)]
 
-describe('a map of the last writers', () => {
+describe('LWWMap', () => {
   it('keeps the later of two puts on all replicas', () => {
     const { a, b, advance } = fixture()
     b.put('k', 'early')
@@ -33,7 +33,7 @@ describe('a map of the last writers', () => {
     expect([a.get('k'), b.get('k')]).toEqual(['late', 'late'])
   })
 
-  it('lets the greater replica id win within the same stamp', () => {
+  it('breaks a timestamp tie in favor of the greater replica id', () => {
     const { a, b } = fixture()
     a.put('k', 'from a')
     b.put('k', 'from b')
@@ -42,7 +42,7 @@ describe('a map of the last writers', () => {
     expect([a.get('k'), b.get('k')]).toEqual(['from b', 'from b'])
   })
 
-  it('lets a put win over what its writer has seen, even from a slow clock', () => {
+  it("lets a put win over a value that its writer has seen, even if the writer's clock is behind", () => {
     const { map, replica } = fixture()
     const fast = map(replica('fast', 5_000))
     const slow = map(replica('slow', -5_000))
@@ -54,7 +54,7 @@ describe('a map of the last writers', () => {
     expect(fast.get('k')).toBe('corrected')
   })
 
-  it('lets a removal beat an older put that arrives later', () => {
+  it('lets a removal win over an older put that arrives later', () => {
     const { a, b, advance } = fixture()
     b.put('k', 1)
     advance(1)
@@ -66,7 +66,7 @@ describe('a map of the last writers', () => {
     expect([a.size, a.tombstones]).toEqual([0, 1])
   })
 
-  it('lets a put come back after a removal', () => {
+  it('restores a removed key on a later put, and drops its tombstone', () => {
     const { a, b } = fixture()
     a.put('k', 1)
     a.remove('k')
@@ -77,7 +77,7 @@ describe('a map of the last writers', () => {
     expect(b.tombstones).toBe(0)
   })
 
-  it('forgets removals only when told to, and only old ones', () => {
+  it('drops only the tombstones older than the cutoff in forgetTombstones', () => {
     const { a, advance } = fixture()
     a.remove('old')
     advance(100)
@@ -88,7 +88,7 @@ describe('a map of the last writers', () => {
     expect([...a.changedSince(0)]).toEqual(['new'])
   })
 
-  it('refuses entries stamped more than a minute ahead and takes the others', () => {
+  it('rejects entries with a timestamp more than a minute ahead, and merges the other entries', () => {
     const { map, replica, a } = fixture()
     const astray = map(replica('astray', 60_001))
     const good = map(replica('good'))
@@ -101,7 +101,7 @@ describe('a map of the last writers', () => {
     expect(a.toJSON()).toEqual({ now: 2 })
   })
 
-  it('shows removals in its digest until they are no longer compared, and then forgotten', () => {
+  it('includes a tombstone in its digest unless compareRemovalsSince excludes it or it is forgotten', () => {
     const { a, b } = fixture()
     a.put('k', 1)
     merge(b, a)
@@ -118,7 +118,7 @@ describe('a map of the last writers', () => {
     expect(formatDigest(a.digest)).toBe(before)
   })
 
-  it('sends a hundredth of a large map for one change', () => {
+  it("encodes one change to a map of 1,000 entries in less than 1% of the full state's size", () => {
     const { a } = fixture()
     for (let i = 0; i < 1_000; i++) a.put(`key-${i}`, i)
     const { changes } = a
@@ -131,7 +131,7 @@ describe('a map of the last writers', () => {
     expect(writer.length).toBeLessThan(encodeState(a).length / 100)
   })
 
-  it('keeps to the bytes it may write, except that one entry always goes', () => {
+  it('splits its changes into deltas within bytesMax, except for a single entry that is larger', () => {
     const { a } = fixture()
     for (let i = 0; i < 100; i++) a.put(`key-${i}`, 'x'.repeat(50))
     a.put('large', 'x'.repeat(5_000))
@@ -151,7 +151,7 @@ describe('a map of the last writers', () => {
     ['a long key', 'x'.repeat(1_001)],
     ['half a surrogate pair', '\udc00'],
     ['a number', 5],
-  ])('refuses %s as a key', (_name, key) => {
+  ])('throws CrdtError for an invalid key: %s', (_name, key) => {
     const { a } = fixture()
 
     expect(() => a.put(key as string, 1)).toThrow(CrdtError)
@@ -159,7 +159,7 @@ describe('a map of the last writers', () => {
     expect(a.changes).toBe(0)
   })
 
-  it('refuses what cannot be sent, and stays as it was', () => {
+  it('throws CrdtError for a function or an oversized value, and stays unchanged', () => {
     const { a } = fixture()
     a.put('k', 1)
 
@@ -169,7 +169,7 @@ describe('a map of the last writers', () => {
     expect(a.changes).toBe(1)
   })
 
-  it('takes any name for a key', () => {
+  it('accepts __proto__ and constructor as keys without polluting the prototype', () => {
     const { a, b } = fixture()
     a.put('__proto__', { polluted: true })
     a.put('constructor', 1)
@@ -181,43 +181,46 @@ describe('a map of the last writers', () => {
   })
 })
 
-describe('a map that outgrows its small form', () => {
-  it.each([2, 6, 7, 20])('agrees with a plain Map on %i keys, in content and order', (keys) => {
-    for (let seed = 1; seed <= 20; seed++) {
-      const { a, b, advance } = fixture()
-      const model = new Map<string, number>()
-      const removed = new Set<string>()
-      let draw = seed
-      const below = (limit: number) => (draw = (draw * 48_271) % 2_147_483_647) % limit
-      for (let step = 0; step < 60; step++) {
-        const [key, action] = [`k${below(keys)}`, below(10)]
-        advance(1)
-        if (action < 6) {
-          a.put(key, step)
-          model.set(key, step)
-          removed.delete(key)
-        } else if (action < 9) {
-          a.remove(key)
-          model.delete(key)
-          removed.add(key)
-        } else {
-          merge(b, a)
-          expect(b.toJSON()).toEqual(Object.fromEntries(model))
-          expect(a.forgetTombstones(Infinity)).toBe(removed.size)
-          removed.clear()
-        }
+describe('an LWWMap of growing size', () => {
+  it.each([2, 6, 7, 20])(
+    'has the same entries in the same order as a plain Map after random operations on %i keys',
+    (keys) => {
+      for (let seed = 1; seed <= 20; seed++) {
+        const { a, b, advance } = fixture()
+        const model = new Map<string, number>()
+        const removed = new Set<string>()
+        let draw = seed
+        const below = (limit: number) => (draw = (draw * 48_271) % 2_147_483_647) % limit
+        for (let step = 0; step < 60; step++) {
+          const [key, action] = [`k${below(keys)}`, below(10)]
+          advance(1)
+          if (action < 6) {
+            a.put(key, step)
+            model.set(key, step)
+            removed.delete(key)
+          } else if (action < 9) {
+            a.remove(key)
+            model.delete(key)
+            removed.add(key)
+          } else {
+            merge(b, a)
+            expect(b.toJSON()).toEqual(Object.fromEntries(model))
+            expect(a.forgetTombstones(Infinity)).toBe(removed.size)
+            removed.clear()
+          }
 
-        expect([...a.entries()]).toEqual([...model])
-        expect([a.size, a.tombstones]).toEqual([model.size, removed.size])
-        expect([a.get(key), a.has(key)]).toEqual([model.get(key), model.has(key)])
-        merge(b, a)
+          expect([...a.entries()]).toEqual([...model])
+          expect([a.size, a.tombstones]).toEqual([model.size, removed.size])
+          expect([a.get(key), a.has(key)]).toEqual([model.get(key), model.has(key)])
+          merge(b, a)
+        }
+        expect([...a.keys()]).toEqual([...model.keys()])
       }
-      expect([...a.keys()]).toEqual([...model.keys()])
-    }
-  })
+    },
+  )
 
   it.each(['keys', 'values', 'entries'] as const)(
-    'sees changes during %s(), as a Map does',
+    'reflects puts and removals made while iterating over %s(), as a Map does',
     (method) => {
       const { a } = fixture()
       const seen = []
@@ -232,7 +235,7 @@ describe('a map that outgrows its small form', () => {
     },
   )
 
-  it('visits each entry once when it grows during the iteration', () => {
+  it('visits each entry once when entries are added during the iteration', () => {
     const { a } = fixture()
     const seen = []
     a.put('k0', 0)
@@ -241,7 +244,7 @@ describe('a map that outgrows its small form', () => {
     expect(seen).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9])
   })
 
-  it('resumes keys() after an early exit', () => {
+  it('resumes a keys() iterator after destructuring has taken its first key', () => {
     const { a } = fixture()
     for (const key of ['k0', 'k1', 'k2']) a.put(key, 1)
     const keys = a.keys()

@@ -10,7 +10,7 @@ const register = (id: string, skewMs = 0) =>
 type Register = LWWRegister<unknown>
 const merge = (into: Register, from: Register) => into.merge(new ByteReader(encodeState(from)))
 
-describe('a register of the last writer', () => {
+describe('LWWRegister', () => {
   it('is empty until it is set', () => {
     const [a, b] = [register('a'), register('b')]
 
@@ -31,7 +31,7 @@ describe('a register of the last writer', () => {
     expect(a.includes(b) && b.includes(a)).toBe(true)
   })
 
-  it('lets the greater replica id win within the same stamp', () => {
+  it('breaks a timestamp tie in favor of the greater replica id', () => {
     const [a, b] = [register('a'), register('b')]
     a.set(9)
     b.set(1)
@@ -41,7 +41,7 @@ describe('a register of the last writer', () => {
     expect([a.value, b.value]).toEqual([1, 1])
   })
 
-  it('refuses what is stamped more than a minute ahead', () => {
+  it('ignores a merged value whose timestamp is more than a minute ahead', () => {
     const [a, astray] = [register('a'), register('astray', 60_001)]
     astray.set(1)
 
@@ -49,7 +49,7 @@ describe('a register of the last writer', () => {
     expect(a.value).toBeUndefined()
   })
 
-  it('sends an object that was changed and set again as it is now', () => {
+  it('replicates the current content of an object that was mutated and set again', () => {
     const [a, b] = [register('a'), register('b')]
     const cart = { items: ['apple'.repeat(100)] }
     a.set(cart)
@@ -61,7 +61,7 @@ describe('a register of the last writer', () => {
     expect(b.value).toEqual({ items: [] })
   })
 
-  it('refuses what cannot be sent', () => {
+  it('throws CrdtError when set to undefined', () => {
     const a = register('a')
 
     expect(() => a.set(undefined)).toThrow(CrdtError)

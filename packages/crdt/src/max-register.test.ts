@@ -3,8 +3,8 @@ import { encodeState, mergeState } from './crdt.ts'
 import { MaxRegister } from './max-register.ts'
 import { ByteReader, WireError } from './wire/index.ts'
 
-describe('a register of which the largest number wins', () => {
-  it('never goes back', () => {
+describe('MaxRegister', () => {
+  it('keeps the largest value that was set or merged', () => {
     const [a, b] = [MaxRegister.create(), MaxRegister.create()]
     a.set(5)
     a.set(3)
@@ -16,7 +16,7 @@ describe('a register of which the largest number wins', () => {
     expect(a.changes).toBe(1)
   })
 
-  it('refuses what has no order', () => {
+  it('rejects NaN in set, and Infinity in a merged state', () => {
     const a = MaxRegister.create()
     const infinite = Uint8Array.of(1, 0x7f, 0xf0, 0, 0, 0, 0, 0, 0)
 

@@ -15,8 +15,8 @@ const exchange = <T extends ORMultiMap<string, string> | PNCounterMap<string>>(a
   mergeState(b, state)
 }
 
-describe('removing a key while others write to its value', () => {
-  it('leaves of a set what was added at the same time, and nothing else', () => {
+describe('the removal of a key from an ORMultiMap or PNCounterMap', () => {
+  it('keeps only the elements that another replica added concurrently', () => {
     const [a, b] = ['a', 'b'].map((id) => ORMultiMap.create<string, string>(replica(id))) as [
       ORMultiMap<string, string>,
       ORMultiMap<string, string>,
@@ -31,7 +31,7 @@ describe('removing a key while others write to its value', () => {
     expect([a.toJSON(), b.toJSON()]).toEqual([{ ada: ['pear'] }, { ada: ['pear'] }])
   })
 
-  it('leaves of a counter what its writer has counted himself since it was there', () => {
+  it("keeps the whole count of a replica that incremented the key concurrently, and drops the remover's count", () => {
     const [a, b] = ['a', 'b'].map((id) => PNCounterMap.create(replica(id))) as [
       PNCounterMap<string>,
       PNCounterMap<string>,
@@ -48,7 +48,7 @@ describe('removing a key while others write to its value', () => {
     expect([a.get('clicks'), b.get('clicks')]).toEqual([6, 6])
   })
 
-  it('starts from nothing when the key comes back', () => {
+  it('makes a later count for that key start from zero', () => {
     const a = PNCounterMap.create(replica('a'))
     a.increment('clicks', 7)
     expect(a.remove('clicks')).toBe(true)
@@ -60,13 +60,13 @@ describe('removing a key while others write to its value', () => {
   })
 })
 
-describe('a map of replicated values', () => {
+describe('ORMap', () => {
   type Tags = ORMap<string, ORMap<string, ORSet<string>>>
   const type = ORMap.of<string, ORMap<string, ORSet<string>>>(
     ORMap.of<string, ORSet<string>>(ORSet),
   )
 
-  it('holds maps of maps, and drops what is empty', () => {
+  it('holds nested maps, and removes a key whose value becomes empty', () => {
     const map = type.create(replica('a'))
     map.update('site', (pages) => pages.update('home', (tags) => tags.add('news')))
     expect(map.toJSON()).toEqual({ site: { home: ['news'] } })
@@ -78,7 +78,7 @@ describe('a map of replicated values', () => {
     expect([...map.changedSince(changes)]).toEqual(['site'])
   })
 
-  it('is found again by the name of its type', () => {
+  it('of a nested type can be recreated from its type name with crdtTypeNamed', () => {
     const map = type.create(replica('a'))
     map.update('site', (pages) => pages.update('home', (tags) => tags.add('news')))
     const copy = crdtTypeNamed(map.typeName)?.create(replica('b')) as Tags
@@ -89,7 +89,7 @@ describe('a map of replicated values', () => {
     expect(crdtTypeNamed('ORMap<GSet>')).toBeUndefined()
   })
 
-  it('lets nobody change a value but within an update', () => {
+  it('throws PART_OUTSIDE_UPDATE when a nested value is modified outside update', () => {
     const map = ORMap.of<string, ORSet<string>>(ORSet).create(replica('a'))
     const kept = map.update('a', (tags) => {
       tags.add('x')
@@ -102,7 +102,7 @@ describe('a map of replicated values', () => {
     expect(map.toJSON()).toEqual({ a: ['x'] })
   })
 
-  it('keeps what an update has done before it threw', () => {
+  it('keeps the changes that an update function made before it threw', () => {
     const map = ORMap.of<string, ORSet<string>>(ORSet).create(replica('a'))
     const failing = () =>
       map.update('a', (tags) => {
@@ -118,8 +118,8 @@ describe('a map of replicated values', () => {
   })
 })
 
-describe('a register that keeps what was set at the same time', () => {
-  it('shows all values, until one is set by somebody who sees them', () => {
+describe('MVRegister', () => {
+  it('keeps all concurrently set values until a replica that has seen them sets a new value', () => {
     const [a, b] = [
       MVRegister.create<string>(replica('a')),
       MVRegister.create<string>(replica('b')),

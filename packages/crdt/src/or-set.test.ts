@@ -17,8 +17,8 @@ function deltaOf(from: Elements, since: number, bytesMax = 1_000_000): [Uint8Arr
   return [writer.finish(), upTo]
 }
 
-describe('a set in which adding wins', () => {
-  it('keeps an element that is added while it is removed elsewhere', () => {
+describe('ORSet', () => {
+  it('keeps an element that is added concurrently with its removal on another replica', () => {
     const [a, b] = [set('a'), set('b')]
     a.add('x')
     merge(b, a)
@@ -30,7 +30,7 @@ describe('a set in which adding wins', () => {
     expect([a.has('x'), b.has('x')]).toEqual([true, true])
   })
 
-  it('removes what the remover has seen, everywhere', () => {
+  it('removes an element on another replica when the remover has seen all its additions', () => {
     const [a, b] = [set('a'), set('b')]
     a.add('x')
     b.add('x')
@@ -43,7 +43,7 @@ describe('a set in which adding wins', () => {
     expect(a.size).toBe(0)
   })
 
-  it('does not bring back an element when an old delta comes again', () => {
+  it('does not restore a removed element when an old delta arrives again', () => {
     const [a, b] = [set('a'), set('b')]
     a.add('x')
     const [added] = deltaOf(a, 0)
@@ -54,7 +54,7 @@ describe('a set in which adding wins', () => {
     expect(b.has('x')).toBe(false)
   })
 
-  it('heals a delta that was lost and came late, out of order', () => {
+  it('converges when deltas arrive out of order', () => {
     const [a, b] = [set('a'), set('b')]
     a.add('x')
     const [first, upTo] = deltaOf(a, 0)
@@ -68,7 +68,7 @@ describe('a set in which adding wins', () => {
     expect(formatDigest(b.digest)).toBe(formatDigest(a.digest))
   })
 
-  it('compares elements by content and keeps kinds apart', () => {
+  it('compares elements by content, and distinguishes values of different types', () => {
     const a = set('a')
     for (const each of [1, '1', { k: 1, l: 2 }, { l: 2, k: 1 }, [1], [1], '\u0000x', null])
       a.add(each)
@@ -78,7 +78,7 @@ describe('a set in which adding wins', () => {
     expect(a.has('\u0000y')).toBe(false)
   })
 
-  it('is small when all has been removed', () => {
+  it('encodes to less than 20 bytes after 10,000 elements were added and removed', () => {
     const a = set('a')
     for (let i = 0; i < 10_000; i++) a.add(i)
     for (let i = 0; i < 10_000; i++) a.remove((i * 7_919) % 10_000)
@@ -88,7 +88,7 @@ describe('a set in which adding wins', () => {
   })
 
   it(
-    'tells a peer that is far behind about removals it has stopped keeping apart',
+    'converges with a lagging replica through small deltas after 3,000 removals',
     { tags: 'long' },
     () => {
       const [a, behind] = [set('a'), set('behind')]
@@ -110,7 +110,7 @@ describe('a set in which adding wins', () => {
     },
   )
 
-  it('never lacks an element in between while it is added again', () => {
+  it('never drops an element on a receiving replica between the deltas that add it again', () => {
     const [a, b] = [set('a'), set('b')]
     a.add('x')
     merge(b, a)
@@ -124,7 +124,7 @@ describe('a set in which adding wins', () => {
     }
   })
 
-  it('names what was added and what was removed since', () => {
+  it('lists both added and removed elements in changedSince', () => {
     const a = set('a')
     a.add('old')
     a.add('gone')
@@ -135,7 +135,7 @@ describe('a set in which adding wins', () => {
     expect(new Set(a.changedSince(changes))).toEqual(new Set(['gone', 'new']))
   })
 
-  it('names all removals to who is going to ask, and keeps few for who is not', () => {
+  it('lists all removals in changedSince after nameRemovalsSince asks for them, and otherwise only 1,024', () => {
     const a = set('a')
     const removedOf5000 = (since: number): number => {
       a.nameRemovalsSince(since)
@@ -152,7 +152,7 @@ describe('a set in which adding wins', () => {
   })
 
   it(
-    'tells who has missed removals of all there were in two bytes for each gap, however many',
+    'resends 30,000 scattered removals in about two bytes each after renewRemovals, and replicas converge',
     { tags: 'long' },
     () => {
       const [a, b] = [set('a'), set('b')]
@@ -173,7 +173,7 @@ describe('a set in which adding wins', () => {
     },
   )
 
-  it('is empty after clear, and removing what is not there changes nothing', () => {
+  it('is empty after clear, and removing an absent element changes nothing', () => {
     const a = set('a')
     a.add('x')
     a.add('y')
@@ -185,7 +185,7 @@ describe('a set in which adding wins', () => {
     expect(a.changes).toBe(changes)
   })
 
-  it('refuses what cannot be sent', () => {
+  it('throws CrdtError when add or has is called with a function', () => {
     const a = set('a')
 
     expect(() => a.add(() => 1)).toThrow(CrdtError)
@@ -194,22 +194,25 @@ describe('a set in which adding wins', () => {
   })
 })
 
-it.each([ORSet, GSet, MVRegister])('%o takes no text that others could not read', (type) => {
-  const value = type.create<string>(new HybridClock('a', { wallMs: () => 1 }))
-  const put = (text: string) => (value instanceof MVRegister ? value.set(text) : value.add(text))
-  for (const bad of ['\udc00', 'x'.repeat(600_000)]) {
-    expect(() => put(bad)).toThrow(expect.objectContaining({ code: 'INVALID_VALUE' }) as Error)
-    expect(value.changes).toBe(0)
-  }
-  put('good')
-  put('good')
+it.each([ORSet, GSet, MVRegister])(
+  '%o throws INVALID_VALUE for a string with a lone surrogate or of excessive length',
+  (type) => {
+    const value = type.create<string>(new HybridClock('a', { wallMs: () => 1 }))
+    const put = (text: string) => (value instanceof MVRegister ? value.set(text) : value.add(text))
+    for (const bad of ['\udc00', 'x'.repeat(600_000)]) {
+      expect(() => put(bad)).toThrow(expect.objectContaining({ code: 'INVALID_VALUE' }) as Error)
+      expect(value.changes).toBe(0)
+    }
+    put('good')
+    put('good')
 
-  expect(value.toJSON()).toEqual(['good'])
-})
+    expect(value.toJSON()).toEqual(['good'])
+  },
+)
 
 const GAPS = 30_000
 
-describe('compacting removals', () => {
+describe('ORSet.compactRemovals', () => {
   function afterRemoval() {
     const [a, b] = [set('a'), set('b')]
     for (const element of ['x', 'y', 'z']) a.add(element)
@@ -219,7 +222,7 @@ describe('compacting removals', () => {
     return { a, b, since }
   }
 
-  it('releases an element at the second call, and a lagging replica still converges', () => {
+  it('drops a removed element from changedSince on the second call, and a lagging replica still converges', () => {
     const { a, b, since } = afterRemoval()
     a.compactRemovals()
     a.remove('y')
@@ -231,7 +234,7 @@ describe('compacting removals', () => {
     expect(b.digest).toEqual(a.digest)
   })
 
-  it('keeps what a subscriber has not been told', () => {
+  it('keeps a removed element in changedSince while nameRemovalsSince still asks for it', () => {
     const { a, since } = afterRemoval()
     a.nameRemovalsSince(since)
     a.compactRemovals()

@@ -8,8 +8,8 @@ import { ByteWriter } from './wire/byte-writer.ts'
 const counter = (id: string) => PNCounter.create(new HybridClock(id, { wallMs: () => 1 }))
 const merge = (into: PNCounter, from: PNCounter) => mergeState(into, encodeState(from))
 
-describe('a counter that goes up and down', () => {
-  it('is what everybody counted up, less what they counted down', () => {
+describe('PNCounter', () => {
+  it("is the sum of all replicas' increments minus their decrements", () => {
     const [a, b] = [counter('a'), counter('b')]
     a.increment(5)
     b.decrement(7)
@@ -19,15 +19,18 @@ describe('a counter that goes up and down', () => {
     expect([a.value, b.value]).toEqual([-2, -2])
   })
 
-  it.each([-1, 0.5, Number.NaN, Infinity, 2 ** 53])('refuses to count down by %d', (by) => {
-    const a = counter('a')
+  it.each([-1, 0.5, Number.NaN, Infinity, 2 ** 53])(
+    'throws CrdtError for a decrement by %d',
+    (by) => {
+      const a = counter('a')
 
-    expect(() => a.decrement(by)).toThrow(CrdtError)
-    expect(a.changes).toBe(0)
-  })
+      expect(() => a.decrement(by)).toThrow(CrdtError)
+      expect(a.changes).toBe(0)
+    },
+  )
 })
 
-describe('a replica that is gone for good', () => {
+describe('pruning a departed replica from a PNCounter', () => {
   function threeWithOneGone(): [PNCounter, PNCounter] {
     const [a, b, gone] = [counter('a'), counter('b'), counter('gone')]
     a.increment(1)
@@ -38,7 +41,7 @@ describe('a replica that is gone for good', () => {
     return [a, b]
   }
 
-  it('is taken over by the one who is named, and the others hear of it', () => {
+  it('takes effect only on the named heir and only once, and leaves the value unchanged', () => {
     const [a, b] = threeWithOneGone()
 
     expect(b.prune('gone', 'a')).toBe(false)
@@ -49,7 +52,7 @@ describe('a replica that is gone for good', () => {
     expect(b.value).toBe(8)
   })
 
-  it('can be forgotten afterwards, one replica after the other, and its name is gone', () => {
+  it('lets each replica forget the departed id in turn, after which the id is absent from the state', () => {
     const [a, b] = threeWithOneGone()
     expect(a.forget('gone')).toBe(false)
     a.prune('gone', 'a')
@@ -66,7 +69,7 @@ describe('a replica that is gone for good', () => {
     expect(encodeState(a)).toEqual(encodeState(b))
   })
 
-  it('counts once when two took it over at the same time, and so is not forgotten', () => {
+  it('counts it once if two heirs prune it concurrently, but then its id cannot be forgotten', () => {
     const [a, b] = threeWithOneGone()
     a.prune('gone', 'a')
     b.prune('gone', 'b')
@@ -75,7 +78,7 @@ describe('a replica that is gone for good', () => {
     expect([a.value, a.forget('gone'), a.value]).toEqual([8, false, 8])
   })
 
-  it('takes those along whom it had taken over', () => {
+  it('passes on the counts that it had itself taken over from an earlier departed replica', () => {
     const [a, b] = threeWithOneGone()
     a.prune('gone', 'a')
     merge(b, a)
@@ -90,7 +93,7 @@ describe('a replica that is gone for good', () => {
     expect(late.value).toBe(8)
   })
 
-  it('is forgotten again when somebody who forgot later has told of it once more', () => {
+  it('lets a replica forget the id again after a delta from a peer has reintroduced it', () => {
     const [a, b] = threeWithOneGone()
     a.prune('gone', 'a')
     merge(b, a)
@@ -103,7 +106,7 @@ describe('a replica that is gone for good', () => {
     expect([a.value, Buffer.from(encodeState(a)).includes('gone')]).toEqual([9, false])
   })
 
-  it('still counts when it was not gone after all', () => {
+  it("still counts that replica's later increments if it turns out to be alive", () => {
     const [a, b] = threeWithOneGone()
     a.prune('gone', 'a')
     const back = counter('gone')

@@ -22,8 +22,8 @@ function threeWithOneGone(): [Likes, Likes] {
   return [a, b]
 }
 
-describe('counters of a replica that is gone for good', () => {
-  it('are taken over, and then its name can be forgotten, one replica after the other', () => {
+describe('pruning a departed replica from a PNCounterMap', () => {
+  it('keeps the counts, and lets each replica forget the departed id in turn', () => {
     const [a, b] = threeWithOneGone()
     const content = { ada: 11, bob: -3 }
     expect([a.forget('gone'), b.prune('gone', 'a'), a.prune('gone', 'a')]).toEqual([
@@ -46,7 +46,7 @@ describe('counters of a replica that is gone for good', () => {
     expect(text(b)).toBe(text(a))
   })
 
-  it('count once when two took them over at the same time, also after they were forgotten', () => {
+  it('counts it once if two heirs prune it concurrently, even after they forget its id', () => {
     const [a, b] = threeWithOneGone()
     a.prune('gone', 'a')
     b.prune('gone', 'b')
@@ -61,7 +61,7 @@ describe('counters of a replica that is gone for good', () => {
     ])
   })
 
-  it('pass on with those that were taken over before', () => {
+  it('passes on the counts that it had itself taken over from an earlier departed replica', () => {
     const [a, b] = threeWithOneGone()
     a.prune('gone', 'a')
     merge(b, a)
@@ -74,7 +74,7 @@ describe('counters of a replica that is gone for good', () => {
     expect(encodeState(b).length).toBeLessThan(40)
   })
 
-  it('count the same everywhere, also when two replicas say different things of them', () => {
+  it("gives the same count in either merge order when the takeover record disagrees with the replica's own count", () => {
     const said = (replica: string, value: unknown): Uint8Array => {
       const writer = new ByteWriter()
       const dots = new DotWriter(writer)

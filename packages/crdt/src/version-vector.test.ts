@@ -4,7 +4,7 @@ import { decode, encode } from './wire/codec.ts'
 
 const of = (steps: Record<string, number>) => VersionVector.of(new Map(Object.entries(steps)))
 
-describe('a version vector', () => {
+describe('VersionVector', () => {
   it.each([
     [{}, {}, 'Same'],
     [{ a: 1 }, { a: 1 }, 'Same'],
@@ -14,11 +14,11 @@ describe('a version vector', () => {
     [{ a: 1, b: 1 }, { a: 1, b: 2 }, 'Before'],
     [{ a: 1 }, { b: 1 }, 'Concurrent'],
     [{ a: 2, b: 1 }, { a: 1, b: 2 }, 'Concurrent'],
-  ] as const)('%j to %j is %s', (a, b, ordering) => {
+  ] as const)('compares %j to %j as %s', (a, b, ordering) => {
     expect(of(a).compareTo(of(b))).toBe(ordering)
   })
 
-  it('counts the steps of each writer and is never changed', () => {
+  it('returns a new vector from increment, and leaves the original unchanged', () => {
     const one = VersionVector.empty.increment('a')
 
     expect([...one.increment('a').increment('b').entries()]).toEqual([
@@ -29,13 +29,13 @@ describe('a version vector', () => {
     expect(VersionVector.empty.size).toBe(0)
   })
 
-  it('merges to what either knows', () => {
+  it('merges to the maximum version of each writer', () => {
     const merged = of({ a: 1, b: 3 }).merge(of({ a: 2, c: 1 }))
 
     expect(merged.compareTo(of({ a: 2, b: 3, c: 1 }))).toBe('Same')
   })
 
-  it('forgets a writer, and leaves out those that made no step', () => {
+  it('drops a writer with without, and omits writers whose version is 0', () => {
     expect(
       of({ a: 1, b: 2 })
         .without('a')
@@ -44,7 +44,7 @@ describe('a version vector', () => {
     expect(of({ a: 0 }).size).toBe(0)
   })
 
-  it('has the same bytes and JSON as any equal one, and comes back from its bytes', () => {
+  it('encodes equal vectors to the same bytes and sorted JSON, and decodes them again', () => {
     const [one, other] = [of({ a: 300, b: 1 }), of({ b: 1, a: 300 })]
     const bytes = encode(VersionVector.codec, one)
 
@@ -56,7 +56,7 @@ describe('a version vector', () => {
   it.each([
     ['writers out of order', [2, 1, 98, 1, 1, 97, 1]],
     ['a writer without steps', [1, 1, 97, 0]],
-  ])('is not read from %s', (_, bytes) => {
+  ])('throws when decoding malformed bytes: %s', (_, bytes) => {
     expect(() => decode(VersionVector.codec, Uint8Array.from(bytes))).toThrow('out of order')
   })
 })

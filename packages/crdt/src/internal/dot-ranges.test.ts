@@ -2,8 +2,8 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { DotRanges } from './dot-ranges.ts'
 
-describe('ranges of dots', () => {
-  it('are one range when learnt in order, and close over a gap that is filled', () => {
+describe('DotRanges', () => {
+  it('joins consecutive numbers into one range, and joins two ranges when their gap is filled', () => {
     const dots = new DotRanges()
     for (const each of [1, 2, 3, 6, 5]) dots.add(each, each)
 
@@ -15,7 +15,7 @@ describe('ranges of dots', () => {
     expect(dots.ranges).toEqual([{ from: 1, to: 6 }])
   })
 
-  it('are the same whether ranges come one by one or all at once', () => {
+  it('gives the same result for add on each range as for one addAll', () => {
     const distances = fc.array(fc.tuple(fc.integer({ min: 1, max: 4 }), fc.nat({ max: 3 })), {
       maxLength: 60,
     })
@@ -38,7 +38,7 @@ describe('ranges of dots', () => {
     )
   })
 
-  it('say what is left without some', () => {
+  it('returns from except the ranges that remain without the given numbers', () => {
     const dots = new DotRanges()
     dots.add(1, 10)
     dots.add(20, 20)
@@ -49,7 +49,7 @@ describe('ranges of dots', () => {
     ])
   })
 
-  it('behave like a set of numbers', { tags: 'long' }, () => {
+  it('agrees with a plain Set of numbers under random additions', { tags: 'long' }, () => {
     const range = fc.tuple(fc.integer({ min: 1, max: 30 }), fc.nat({ max: 5 }))
     fc.assert(
       fc.property(

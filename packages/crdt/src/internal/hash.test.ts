@@ -7,6 +7,6 @@ it.each([
   ['a', 1392264174, 1987954618],
   ['campaign/7', 755925677, 2100786378],
   ['Köln 😀', -363264132, 995082462],
-])('hashes the text %j as earlier releases do', (text, high, low) => {
+])('EntryHash hashes the text %j to the same value as earlier releases', (text, high, low) => {
   expect(new EntryHash().reset().text(text).finish()).toEqual({ high, low })
 })

@@ -23,7 +23,7 @@ function withRetired(count: number): GCounter {
   return leader
 }
 
-it('sends as many bytes for a count after 2,000 takeovers as after 10', () => {
+it('a GCounter delta is the same size after taking over 2,000 departed replicas as after taking over 10', () => {
   const bytes = [10, 2_000].map((count) => {
     const leader = withRetired(count)
     const since = leader.changes
@@ -36,7 +36,7 @@ it('sends as many bytes for a count after 2,000 takeovers as after 10', () => {
   expect(bytes[1]).toBe(bytes[0])
 })
 
-it('reports both slots of a node under its id, and does not count them again when they are merged', () => {
+it("countsOf reports a replica's own and taken-over counts under its id, and mergeCounts does not count them twice", () => {
   const leader = PNCounter.create(new HybridClock('leader', { wallMs: () => 1 }))
   for (const id of devices(10)) {
     leader.mergeCounts(id, { up: 5, down: 2 })
@@ -55,7 +55,7 @@ it('reports both slots of a node under its id, and does not count them again whe
   expect(() => leader.mergeCounts('leader', { up: -1, down: 0 })).toThrow(/-1/)
 })
 
-it('takes over and forgets both slots of a node under its id', () => {
+it('takeOver and forget remove a replica together with the counts that it had taken over, keeping the value', () => {
   const next = counter('next')
   mergeState(next, encodeState(withRetired(10)))
   expect(next.activeReplicas()).toEqual(['leader'])
@@ -67,7 +67,7 @@ it('takes over and forgets both slots of a node under its id', () => {
   expect(new TextDecoder().decode(encodeState(next))).not.toMatch(/leader|device/)
 })
 
-it("drops both slots of a node with the key's earlier life", () => {
+it('dropEarlierLife discards the counts that a replica had taken over from departed replicas', () => {
   const leader = withRetired(10)
   for (const id of devices(10)) leader.forget(id)
 
@@ -76,35 +76,40 @@ it("drops both slots of a node with the key's earlier life", () => {
   expect([leader.value, leader.activeReplicas()]).toEqual([0, []])
 })
 
-it('counts nothing twice, whichever deltas of takeovers arrive', { tags: 'long' }, () => {
-  const [node, ids] = [fc.nat({ max: 2 }), [...devices(8), 'node-0', 'node-1', 'node-2']]
-  const step = fc.oneof(
-    fc.record({ at: node, count: fc.nat({ max: 10 }) }),
-    fc.record({ at: node, gone: fc.subarray(ids) }),
-    fc.record({ at: node, to: node, back: fc.nat({ max: 12 }), bytes: fc.nat({ max: 60 }) }),
-  )
-  const property = fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
-    const nodes = [0, 1, 2].map((i) => counter(`node-${i}`))
-    const counts = devices(8).map(() => 1)
-    let total = 8
-    for (const each of nodes) for (const id of devices(8)) each.mergeCounts(id, { up: 1, down: 0 })
-    for (const each of steps) {
-      const [at, before] = [nodes[each.at]!, nodes.map(({ value }) => value)]
-      if ('gone' in each) for (const id of each.gone) takeOver(at, id, `node-${each.at}`)
-      else if ('to' in each)
-        mergeState(nodes[each.to]!, deltaOf(at, Math.max(0, at.changes - each.back), each.bytes))
-      else if (each.count < 8)
-        at.mergeCounts(ids[each.count]!, { up: ++counts[each.count]!, down: 0 })
-      else at.increment()
-      if ('count' in each) total++
-      for (const [i, { value }] of nodes.entries()) {
-        expect(value).toBeGreaterThanOrEqual(before[i]!)
-        expect(value).toBeLessThanOrEqual(total)
+it(
+  'a GCounter never decreases or counts twice under random takeovers and partial deltas, and converges',
+  { tags: 'long' },
+  () => {
+    const [node, ids] = [fc.nat({ max: 2 }), [...devices(8), 'node-0', 'node-1', 'node-2']]
+    const step = fc.oneof(
+      fc.record({ at: node, count: fc.nat({ max: 10 }) }),
+      fc.record({ at: node, gone: fc.subarray(ids) }),
+      fc.record({ at: node, to: node, back: fc.nat({ max: 12 }), bytes: fc.nat({ max: 60 }) }),
+    )
+    const property = fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
+      const nodes = [0, 1, 2].map((i) => counter(`node-${i}`))
+      const counts = devices(8).map(() => 1)
+      let total = 8
+      for (const each of nodes)
+        for (const id of devices(8)) each.mergeCounts(id, { up: 1, down: 0 })
+      for (const each of steps) {
+        const [at, before] = [nodes[each.at]!, nodes.map(({ value }) => value)]
+        if ('gone' in each) for (const id of each.gone) takeOver(at, id, `node-${each.at}`)
+        else if ('to' in each)
+          mergeState(nodes[each.to]!, deltaOf(at, Math.max(0, at.changes - each.back), each.bytes))
+        else if (each.count < 8)
+          at.mergeCounts(ids[each.count]!, { up: ++counts[each.count]!, down: 0 })
+        else at.increment()
+        if ('count' in each) total++
+        for (const [i, { value }] of nodes.entries()) {
+          expect(value).toBeGreaterThanOrEqual(before[i]!)
+          expect(value).toBeLessThanOrEqual(total)
+        }
       }
-    }
-    for (const from of nodes) for (const to of nodes) mergeState(to, encodeState(from))
-    expect(nodes.map(({ value }) => value)).toEqual([total, total, total])
-  })
+      for (const from of nodes) for (const to of nodes) mergeState(to, encodeState(from))
+      expect(nodes.map(({ value }) => value)).toEqual([total, total, total])
+    })
 
-  fc.assert(property, { seed: 1, numRuns: 100 })
-})
+    fc.assert(property, { seed: 1, numRuns: 100 })
+  },
+)

@@ -7,7 +7,7 @@ import { checkValue, decode, encode, value, WireError } from './index.ts'
 const codec = value({ bytesMax: 10_000 })
 const bytesOf = (data: unknown) => Buffer.from(encode(codec, data)).toString('hex')
 
-describe('plain data', () => {
+describe('the value codec', () => {
   const kinds: readonly unknown[] = [
     null,
     true,
@@ -36,14 +36,17 @@ describe('plain data', () => {
       [{ k: 1 }, new Set([1, 2])],
     ]),
   ]
-  it.each(kinds.map((data) => [inspect(data), data]))('%s comes back', (_name, data) => {
-    const back = decode(codec, encode(codec, data))
+  it.each(kinds.map((data) => [inspect(data), data]))(
+    'round-trips a supported value: %s',
+    (_name, data) => {
+      const back = decode(codec, encode(codec, data))
 
-    expect(back).toStrictEqual(data)
-    expect(bytesOf(back)).toBe(bytesOf(data))
-  })
+      expect(back).toStrictEqual(data)
+      expect(bytesOf(back)).toBe(bytesOf(data))
+    },
+  )
 
-  it('has equal bytes whatever order it was put together in', () => {
+  it('encodes objects, Sets and Maps to the same bytes regardless of insertion order', () => {
     expect(bytesOf({ a: 1, b: 2 })).toBe(bytesOf({ b: 2, a: 1 }))
     expect(bytesOf({ 10: 1, 9: 2, b: 3 })).toBe(bytesOf({ b: 3, 9: 2, 10: 1 }))
     expect(bytesOf(new Set(['x', 'y']))).toBe(bytesOf(new Set(['y', 'x'])))
@@ -64,7 +67,7 @@ describe('plain data', () => {
     )
   })
 
-  it('tells different things apart', () => {
+  it('encodes similar values of different types, and 0 and -0, to different bytes', () => {
     const all = [
       1,
       '1',
@@ -83,7 +86,7 @@ describe('plain data', () => {
     expect(new Set(all.map(bytesOf)).size).toBe(all.length)
   })
 
-  it('leaves out properties that are undefined', () => {
+  it('omits properties that are undefined', () => {
     expect(bytesOf({ a: 1, b: undefined })).toBe(bytesOf({ a: 1 }))
   })
 
@@ -113,17 +116,20 @@ describe('plain data', () => {
         [[1], 2],
       ]),
     ],
-  ])('%s is refused by the check as by the writer', (_name, data) => {
-    expect(() => encode(codec, data)).toThrow(WireError)
-    expect(() => checkValue(data, { bytesMax: 10_000 })).toThrow(WireError)
-  })
+  ])(
+    'throws WireError from both encode and checkValue for an unsupported value: %s',
+    (_name, data) => {
+      expect(() => encode(codec, data)).toThrow(WireError)
+      expect(() => checkValue(data, { bytesMax: 10_000 })).toThrow(WireError)
+    },
+  )
 
-  it('passes the check when it fits, even if only just', () => {
+  it('accepts values just within the size and depth limits in checkValue', () => {
     checkValue('x'.repeat(9_997), { bytesMax: 10_000 })
     checkValue(deep(30), { bytesMax: 10_000 })
   })
 
-  it('is read back by its own bytes or not at all', () => {
+  it('either rejects random bytes with WireError or decodes a value that encodes to the same bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         let data: unknown
@@ -139,7 +145,7 @@ describe('plain data', () => {
     )
   })
 
-  it('has the names of objects once, in whatever order each of them has them', () => {
+  it('writes shared property names only once, even if the objects list them in different orders', () => {
     const list = [{ price: 1, currency: 'EUR' }, new Map([['x', { currency: 'USD', price: 2 }]])]
     const bytes = encode(codec, list)
 
@@ -148,7 +154,7 @@ describe('plain data', () => {
   })
 
   it(
-    'with objects of many kinds is read back by its own bytes or not at all',
+    'either rejects a list of varied objects with one corrupted byte or decodes a value that encodes to the same bytes',
     { tags: 'long' },
     () => {
       const kinds = Array.from({ length: 20 }, (_, i) => ({ [`a${i}`]: i, b: { c: i } }))
@@ -172,7 +178,7 @@ describe('plain data', () => {
     },
   )
 
-  it('never becomes a prototype', () => {
+  it('decodes __proto__ and constructor as own properties without polluting the prototype', () => {
     const hostile: unknown = JSON.parse(
       '{"__proto__":{"polluted":1},"constructor":{"prototype":{"polluted":1}}}',
     )
@@ -184,7 +190,7 @@ describe('plain data', () => {
   })
 })
 
-it('encodes objects from another realm like its own', () => {
+it('the value codec encodes objects from another realm like native objects', () => {
   const codec = value({ bytesMax: 100 })
   const foreign = runInNewContext(
     '[{ a: 1 }, new Map([[1, new Set()]]), new Date(5), Uint8Array.of(1)]',
@@ -197,7 +203,7 @@ it.each([
   ['an array', (items: object[]) => items],
   ['a Set', (items: object[]) => new Set(items)],
   ['a Map', (items: object[]) => new Map(items.entries())],
-])('stops encoding %s at the size limit', (_, collect) => {
+])('checkValue stops reading the items of %s once the size limit is exceeded', (_, collect) => {
   let reads = 0
   const items = Array.from({ length: 1_000 }, () => ({
     get text() {
@@ -209,7 +215,7 @@ it.each([
   expect(reads).toBeLessThan(10)
 })
 
-it('reads bytes from a Buffer into their own memory', () => {
+it('the value codec copies decoded bytes instead of sharing memory with the input Buffer', () => {
   const frame = Buffer.from(encode(codec, Uint8Array.of(7)))
   const read = decode(codec, frame)
   frame.fill(0)

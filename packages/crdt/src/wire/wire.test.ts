@@ -19,8 +19,8 @@ import {
   WireError,
 } from './index.ts'
 
-describe('bytes that nobody looks at', () => {
-  it('are passed over by their length', () => {
+describe('ByteReader', () => {
+  it('skips a length-prefixed byte string with skip', () => {
     const writer = new ByteWriter()
     writer.bytes(Uint8Array.of(1, 2, 3))
     writer.uint(7)
@@ -31,7 +31,7 @@ describe('bytes that nobody looks at', () => {
     expect(reader.uint()).toBe(7)
   })
 
-  it('are passed over when they are those that were expected, and only then', () => {
+  it('advances with skipIf only when the next bytes match the expected bytes', () => {
     const reader = new ByteReader(Uint8Array.of(1, 2, 3))
 
     expect(reader.skipIf(Uint8Array.of(1, 2, 4))).toBe(false)
@@ -41,7 +41,7 @@ describe('bytes that nobody looks at', () => {
   })
 })
 
-describe('numbers and texts', () => {
+describe('the number and string codecs', () => {
   it.each([
     0,
     1,
@@ -54,19 +54,19 @@ describe('numbers and texts', () => {
     2 ** 32,
     2 ** 49,
     Number.MAX_SAFE_INTEGER,
-  ])('%d comes back', (value) => {
+  ])('round-trip the unsigned integer %d', (value) => {
     expect(decode(uint(), encode(uint(), value))).toBe(value)
   })
 
   it.each([-1, 0.5, Number.NaN, Infinity, 2 ** 53])(
-    '%d is refused as an unsigned integer',
+    'throw WireError when encoding %d as an unsigned integer',
     (value) => {
       expect(() => encode(uint(), value)).toThrow(WireError)
     },
   )
 
   it.each([0, -1, 1, -64, 64, 2 ** 52 - 1, -(2 ** 52) + 1])(
-    '%d comes back as a signed integer',
+    'round-trip the signed integer %d',
     (value) => {
       const writer = new ByteWriter()
       writer.int(value)
@@ -84,28 +84,28 @@ describe('numbers and texts', () => {
     'x'.repeat(300),
     '\ufeffmark',
     '𝒳\u0000',
-  ])('the text %j comes back', (text) => {
+  ])('round-trip the string %j', (text) => {
     const codec = string({ maxBytes: 1_000 })
 
     expect(decode(codec, encode(codec, text))).toBe(text)
   })
 
-  it('refuses half a surrogate pair, which would come back as another text', () => {
+  it('throw WireError when encoding a lone surrogate', () => {
     expect(() => encode(string({ maxBytes: 10 }), '\ud800')).toThrow(WireError)
   })
 
-  it('refuses a number spelled longer than it must be', () => {
+  it('throw WireError when decoding a varint that is longer than necessary', () => {
     expect(() => new ByteReader(Uint8Array.of(0x80, 0x00)).uint()).toThrow(WireError)
   })
 
-  it('refuses numbers above 2^53 - 1 and numbers without end', () => {
+  it('throw WireError when decoding a varint above 2^53 - 1 or without an end', () => {
     const tooLarge = Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f)
 
     expect(() => new ByteReader(tooLarge).uint()).toThrow(WireError)
     expect(() => new ByteReader(new Uint8Array(100).fill(0xff)).uint()).toThrow(WireError)
   })
 
-  it('does not believe a length that is longer than what follows', () => {
+  it('throw WireError when a length prefix exceeds the remaining bytes', () => {
     const lying = Uint8Array.of(0xff, 0xff, 0xff, 0x7f, 1, 2, 3)
 
     expect(() => new ByteReader(lying).view()).toThrow(WireError)
@@ -114,7 +114,7 @@ describe('numbers and texts', () => {
     expect(() => new ByteReader(lying).raw(8)).toThrow(WireError)
   })
 
-  it('bounds texts and bytes when writing as when reading', () => {
+  it('enforce maxBytes when both encoding and decoding', () => {
     const long = string({ maxBytes: 100 })
 
     expect(() => encode(string({ maxBytes: 2 }), 'abc')).toThrow(WireError)
@@ -138,15 +138,15 @@ const messageCodec: Codec<Message> = union<Message>({
   Forget: record({ type: literal('Forget'), all: boolean(), why: oneOf(['Old', 'Full']) }),
 })
 
-describe('a schema', () => {
+describe('composite codecs', () => {
   it.each<Message>([
     { type: 'Put', key: 'a', counts: [1, 2, 300] },
     { type: 'Forget', all: true, why: 'Full' },
-  ])('brings back $type', (message) => {
+  ])('round-trip the union variant $type', (message) => {
     expect(decode(messageCodec, encode(messageCodec, message))).toEqual(message)
   })
 
-  it('refuses a variant it does not know, too many items, and bytes left over', () => {
+  it('throw WireError for an unknown variant, too many list items, or trailing bytes', () => {
     const put = encode(messageCodec, { type: 'Put', key: 'a', counts: [] })
 
     expect(() => decode(messageCodec, Uint8Array.of(2))).toThrow(WireError)
@@ -157,7 +157,7 @@ describe('a schema', () => {
     expect(() => decode(messageCodec, Uint8Array.of(...put, 0))).toThrow(WireError)
   })
 
-  it('refuses a key that comes twice', () => {
+  it('throw WireError when decoding a map with a duplicate key', () => {
     const codec = map(uint(), boolean(), { max: 5 })
 
     expect(decode(codec, Uint8Array.of(2, 1, 0, 2, 1))).toEqual(
@@ -169,21 +169,21 @@ describe('a schema', () => {
     expect(() => decode(codec, Uint8Array.of(2, 1, 0, 1, 1))).toThrow(WireError)
   })
 
-  it('tells nothing from something', () => {
+  it('distinguish undefined from 0 in an optional value', () => {
     const codec = optional(uint())
 
     expect(decode(codec, encode(codec, undefined))).toBeUndefined()
     expect(decode(codec, encode(codec, 0))).toBe(0)
   })
 
-  it('is usable again after a write that failed half-way', () => {
+  it('leave no stray bytes in the next encode after an encode has failed midway', () => {
     expect(() => encode(list(uint(), { max: 2 }), [1, -1])).toThrow(WireError)
 
     expect(encode(uint(), 7)).toEqual(Uint8Array.of(7))
   })
 })
 
-it('reads each string right, whichever strings were read before', () => {
+it('the string codec decodes each of 20,000 strings correctly, regardless of the strings cached from earlier reads', () => {
   const codec = string({ maxBytes: 1_000 })
   // More strings of one length than the reader shares. The characters of 'Ã©' equal the UTF-8 bytes of 'é'.
   const texts = Array.from({ length: 20_000 }, (_, i) => `id-${10_000 + i}`).concat('', 'Ã©', 'é')
