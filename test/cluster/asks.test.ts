@@ -30,8 +30,8 @@ async function outcomes(cluster: TestCluster, ref: ActorRef<Question>, count: nu
 const spawnOn = (node: SimulatedNode, mailboxCapacity: number): ActorRef<Question> =>
   node.system.systemActorOf(doubling, 'doubling', { mailboxCapacity })
 
-describe('a question to an actor of another node', () => {
-  it('ends at once when the mailbox there is full', async () => {
+describe('an ask to an actor on another node', () => {
+  it('rejects promptly with MAILBOX_FULL if the remote mailbox is full', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const ref = b.refFor(a, spawnOn(b, 2))
@@ -43,7 +43,7 @@ describe('a question to an actor of another node', () => {
   it.each([
     ['NOT_SERIALIZABLE', () => 1],
     ['MESSAGE_TOO_LARGE', 'x'.repeat(5_000_000)],
-  ])('ends at once when it cannot be sent: %s', async (code, value) => {
+  ])('rejects before its timeout if the request cannot be sent: %s', async (code, value) => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const ref = b.refFor(a, b.system.systemActorOf(Behaviors.ignore, 'silent')) as ActorRef<unknown>
@@ -55,7 +55,7 @@ describe('a question to an actor of another node', () => {
     expect(cluster.clock.now).toBeLessThan(10_000)
   })
 
-  it('ends at once when as much waits for the link as may', async () => {
+  it('rejects promptly with NOT_DELIVERED if the send queue of the link is full', async () => {
     await using cluster = await TestCluster.start({ nodes: 2, settings: { linkQueueMax: 100 } })
     const [a, b] = cluster.nodes
     const ref = b.refFor(a, spawnOn(b, 1_000))
@@ -68,7 +68,7 @@ describe('a question to an actor of another node', () => {
   })
 
   it.each(['NodeRemoved', 'NodeRestarted'])(
-    'ends when it waits for a node that is gone for good: %s',
+    'rejects with TARGET_TERMINATED if the request is still queued when the target node is gone: %s',
     async (reason) => {
       await using cluster = await TestCluster.start({ nodes: 3 })
       const [a, b] = cluster.nodes
@@ -87,7 +87,7 @@ describe('a question to an actor of another node', () => {
   )
 
   it.each(['crashes', 'loses all its links', 'leaves in order'])(
-    'ends at once when the node that has it %s: nobody knows what became of it',
+    'rejects with OUTCOME_UNKNOWN before its timeout if the node that received the request %s',
     async (fate) => {
       await using cluster = await TestCluster.start({ nodes: 3 })
       const [a, b, c] = cluster.nodes
@@ -115,7 +115,7 @@ describe('a question to an actor of another node', () => {
     },
   )
 
-  it('is still answered by a node that leaves when the asker reads its last words late', async () => {
+  it('receives the reply of a leaving node even if the asking node is paused during the leave', async () => {
     await using cluster = await TestCluster.start({ nodes: 3, seed: 3 })
     const [a, b] = cluster.nodes
     const answers: (() => void)[] = []
@@ -153,7 +153,7 @@ describe('a question to an actor of another node', () => {
     expect(await Promise.all(asked)).toEqual([0, 1])
   })
 
-  it('ends with the system of the asker when that one leaves', async () => {
+  it('rejects with SYSTEM_TERMINATED if the asking node leaves the cluster', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b] = cluster.nodes
     const ref = b.refFor(a, b.system.systemActorOf<Question>(Behaviors.ignore, 'silent'))
@@ -166,7 +166,7 @@ describe('a question to an actor of another node', () => {
     expect(await outcome).toBe('SYSTEM_TERMINATED')
   })
 
-  it('ends when its node is removed without a word', async () => {
+  it('rejects with OUTCOME_UNKNOWN when the target node is partitioned away and removed', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b, c] = cluster.nodes
     const ref = b.refFor(a, b.system.systemActorOf<Question>(Behaviors.ignore, 'silent'))
@@ -181,7 +181,7 @@ describe('a question to an actor of another node', () => {
   })
 
   it.each(['breaks', 'is closed because nobody talks'])(
-    'is still answered when its link %s, as long as the node has others',
+    'still receives its reply, as long as the node has other links, when the link of the request %s',
     async (fate) => {
       const settings = { idleStreamMs: fate === 'breaks' ? 300_000 : 10_000 }
       await using cluster = await TestCluster.start({ nodes: 2, settings })
@@ -207,7 +207,7 @@ describe('a question to an actor of another node', () => {
     },
   )
 
-  it('ends at once when the actor has stopped', async () => {
+  it('rejects promptly with TARGET_TERMINATED if the actor has stopped', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const local = b.system.systemActorOf<Question>(

@@ -5,8 +5,8 @@ import { describe, expect, it } from 'vitest'
 import { counterOn } from './counter.ts'
 import { associationOf, linkEventsOf } from './link-observer.ts'
 
-describe('what went over a link that breaks', () => {
-  it('is counted, and an event tells of it, unless the other end has confirmed it', async () => {
+describe('messages on a link that breaks or closes', () => {
+  it('are counted as LinkBroken and reported in a MessagesDropped event unless the peer confirmed them', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const { ref, numbers } = counterOn(b, a)
@@ -24,7 +24,7 @@ describe('what went over a link that breaks', () => {
     expect(events).toContainEqual({ ...dropped, messages: 7 })
   })
 
-  it('is counted when the node at its other end was removed before the link broke', async () => {
+  it('are counted as LinkBroken if the peer was removed before the link broke', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b, c] = cluster.nodes
     const { ref } = counterOn(c, a)
@@ -40,7 +40,7 @@ describe('what went over a link that breaks', () => {
     expect(a.cluster.metrics.dropped.get('LinkBroken')).toBe(1)
   })
 
-  it('has arrived or is counted when the other node leaves in order, and hardly any is both', async () => {
+  it('are either delivered or counted as dropped when the peer leaves gracefully, with fewer than 20 dropped', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const { ref, numbers } = counterOn(b, a)
@@ -61,7 +61,7 @@ describe('what went over a link that breaks', () => {
     expect(lostCount).toBeLessThan(20)
   })
 
-  it('arrives also from a node that left before its first link was open', async () => {
+  it('are delivered even if the sending node leaves before its first link has opened', async () => {
     await using cluster = await TestCluster.start({ nodes: 3, settings: localClusterSettings() })
     const [, b, c] = cluster.nodes
     await cluster.run(c.stop())
@@ -79,7 +79,7 @@ describe('what went over a link that breaks', () => {
     expect(numbers).toEqual([1])
   })
 
-  it('is counted when the sender ends before the host has taken it', async () => {
+  it('are counted as LinkBroken if the sending node stops during a partition', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const { ref } = counterOn(b, a)
@@ -94,7 +94,7 @@ describe('what went over a link that breaks', () => {
     expect(membership.metrics.dropped.get('LinkBroken')).toBe(1)
   })
 
-  it('arrives also on a link that is in its handshake when the last open one of a node that left closes', async () => {
+  it("are delivered over a link that is still in its handshake when the leaving sender's other links close", async () => {
     // The link opens after 1.2 s for c, and takes 0.3 s more to bring something.
     const settings = { shutdownFlushMs: 1_300 }
     await using cluster = await TestCluster.start({ nodes: 3, settings })

@@ -55,7 +55,7 @@ async function waitBehindReport(bytesMax: number): Promise<number> {
   return tookMs
 }
 
-it('a small message does not wait for a large one that travels in parts (ChunkLargeMessageSpec)', async () => {
+it('chunking a large message keeps it from delaying a small message on a slow link (ChunkLargeMessageSpec)', async () => {
   expect(await waitBehindReport(250_000)).toBeGreaterThan(1_500)
   expect(await waitBehindReport(4_000)).toBeLessThan(300)
 })

@@ -51,7 +51,7 @@ async function listedOn(cluster: TestCluster, node: SimulatedNode): Promise<stri
 }
 
 describe('a service registered on one node (ClusterReceptionistSpec)', () => {
-  it('is found on all within moments, and can be talked to', async () => {
+  it('is found on all nodes within 100 ms, and replies to a request from another node', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b, c] = cluster.nodes
     serveOn(a)
@@ -68,7 +68,7 @@ describe('a service registered on one node (ClusterReceptionistSpec)', () => {
     expect(await cluster.run(Promise.resolve(answer))).toBe('a')
   })
 
-  it('is told to subscribers elsewhere when it comes, and when it is deregistered or stops', async () => {
+  it('updates the listing of a remote subscriber when it registers, deregisters or stops', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const heard = listingsOn(b)
@@ -84,7 +84,7 @@ describe('a service registered on one node (ClusterReceptionistSpec)', () => {
     expect(heard).toEqual(['+', '+a', '+aa', '+a', '+'])
   })
 
-  it('is known to nodes that join later, of services that are older than they are', async () => {
+  it('is found on a node that joins after the registration', async () => {
     await using cluster = new TestCluster({ nodes: 3 })
     const [a, b, c] = cluster.nodes
     await Promise.all([a.start(), b.start()])
@@ -98,7 +98,7 @@ describe('a service registered on one node (ClusterReceptionistSpec)', () => {
     for (const node of [a, b, c]) expect(await listedOn(cluster, node)).toBe('ac')
   })
 
-  it('is found although the message about it is lost', async () => {
+  it('is found on all nodes even if a link breaks while the registration is being replicated', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b, c] = cluster.nodes
     // Longer than the message is worth sending, shorter than it takes to notice.
@@ -112,7 +112,7 @@ describe('a service registered on one node (ClusterReceptionistSpec)', () => {
     for (const node of [a, b, c]) expect(await listedOn(cluster, node)).toBe('a')
   })
 
-  it('is forgotten when its node has crashed, and found again when it has come back', async () => {
+  it('is removed when its node crashes, and listed again once it registers on the restarted node', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b, c] = cluster.nodes
     serveOn(a)
@@ -132,7 +132,7 @@ describe('a service registered on one node (ClusterReceptionistSpec)', () => {
     for (const node of [a, b, c]) expect(await listedOn(cluster, node)).toBe('ac')
   })
 
-  it('of an old incarnation does not survive its replacement at the same address', async () => {
+  it('is no longer listed after its node restarts at the same address', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b, c] = cluster.nodes
     serveOn(c, 'old')
@@ -152,7 +152,7 @@ describe('a service registered on one node (ClusterReceptionistSpec)', () => {
     }
   })
 
-  it('leaves the listings before a node that leaves is gone', async () => {
+  it('is removed from the listing of a remote subscriber when its node leaves', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, , c] = cluster.nodes
     serveOn(c)
@@ -165,7 +165,7 @@ describe('a service registered on one node (ClusterReceptionistSpec)', () => {
     expect(heard.at(-1)).toBe('+')
   })
 
-  it('stays at home when the cluster receptionist is switched off', async () => {
+  it('is listed only on its own node if clusterReceptionist is false', async () => {
     await using cluster = await TestCluster.start({
       nodes: 2,
       settings: { clusterReceptionist: false },
@@ -180,7 +180,7 @@ describe('a service registered on one node (ClusterReceptionistSpec)', () => {
 })
 
 describe('services of unreachable nodes (ClusterReceptionistUnreachabilitySpec)', () => {
-  it('are in the list of all only, and back when they can be reached again', async () => {
+  it('are listed only in allServiceInstances, and return to serviceInstances when the node is reachable again', async () => {
     await using cluster = await TestCluster.start({
       nodes: 3,
       settings: { downing: { strategy: 'KeepMajority', stableAfterMs: 600_000 } },

@@ -31,7 +31,7 @@ function copyOf(
   return { system, started: Cluster.start(system, { ...settings, tolerateUnsealedFrames: true }) }
 }
 
-it('refused a joining node with a duplicate uid. Restart that process: it says why, and ends (akka #32161)', async () => {
+it('a joining node with a duplicate uid is rejected with a logged error, and terminates (akka #32161)', async () => {
   const logs = new CapturedLogs()
   await using cluster = new TestCluster({ nodes: 3, logger: () => logs.logger })
   const [a, b, c] = cluster.nodes
@@ -51,7 +51,7 @@ it('refused a joining node with a duplicate uid. Restart that process: it says w
   await cluster.run(system.whenTerminated)
 })
 
-it('a copy that has the address as well is not told apart: links push out each other, and the log says so', async () => {
+it('a process with the address and uid of a running member cannot join, and logs that its links are replaced', async () => {
   await using cluster = await TestCluster.start({ nodes: 3 })
   const [a, , c] = cluster.nodes
   const logs = new CapturedLogs()
@@ -67,7 +67,7 @@ it('a copy that has the address as well is not told apart: links push out each o
   expect(closed).toContain('the peer has opened another link for the same stream')
 })
 
-it('a uid is too long for two nodes to draw the same one (akka #32168)', () => {
+it('node uids are distinct random strings of 21 characters (akka #32168)', () => {
   const { random } = nodePlatform()
   const uids = Array.from({ length: 1_000 }, () => random.id())
 

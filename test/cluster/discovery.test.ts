@@ -17,17 +17,17 @@ const servers: NameServers = {
 }
 
 describe('discovery by DNS (DnsServiceDiscoverySpec)', () => {
-  it('takes the addresses of a headless service, with the port that all share', async () => {
+  it('combines the A records of a headless service with the configured port', async () => {
     const found = await dnsDiscovery({ name: 'nodes.local', port: 2551, servers }).lookup()
     expect(found).toEqual(['10.0.0.2:2551', '10.0.0.1:2551'])
   })
 
-  it('takes names and ports of SRV records', async () => {
+  it('takes host names and ports from SRV records', async () => {
     const found = await dnsDiscovery({ name: '_troupe._tcp.nodes.local', servers }).lookup()
     expect(found).toEqual(['n1.nodes.local:2551'])
   })
 
-  it('finds nobody under a name that does not exist, and fails when servers do', async () => {
+  it('returns no addresses for an unknown name, and rejects if the name server fails', async () => {
     expect(await dnsDiscovery({ name: 'nobody', port: 1, servers }).lookup()).toEqual([])
     const broken = { ...servers, resolve4: () => Promise.reject(new Error('SERVFAIL')) }
     const lookup = dnsDiscovery({ name: 'nodes.local', port: 1, servers: broken }).lookup()
@@ -35,7 +35,7 @@ describe('discovery by DNS (DnsServiceDiscoverySpec)', () => {
   })
 })
 
-describe('nodes that know only a discovery (ClusterBootstrapIntegrationSpec)', () => {
+describe('nodes that get their seeds from discovery (ClusterBootstrapIntegrationSpec)', () => {
   /** Each is found from a moment after its start on, in an order of its own, and lookups fail at times. */
   function discovered(seed: number) {
     const found = new Set<string>()
@@ -58,17 +58,20 @@ describe('nodes that know only a discovery (ClusterBootstrapIntegrationSpec)', (
     return cluster
   }
 
-  it.each([1, 2, 3])('form one cluster when they start at the same time, seed %i', async (seed) => {
-    await using cluster = discovered(seed)
-    const { nodes, clock } = cluster
+  it.each([1, 2, 3])(
+    'form one cluster when they start at the same time (seed %i)',
+    async (seed) => {
+      await using cluster = discovered(seed)
+      const { nodes, clock } = cluster
 
-    await cluster.form()
+      await cluster.form()
 
-    for (const node of nodes) expect(oldestFirst(node)).toMatch(/^a/)
-    expect(clock.now).toBeLessThan(20_000)
-  })
+      for (const node of nodes) expect(oldestFirst(node)).toMatch(/^a/)
+      expect(clock.now).toBeLessThan(20_000)
+    },
+  )
 
-  it('join the cluster there is, also the one with the lowest address after a crash', async () => {
+  it('join the existing cluster, even if the node with the lowest address restarts after a crash', async () => {
     await using cluster = discovered(1)
     const [a, b, c, d, e] = cluster.nodes
     await Promise.all([a, b, c].map((node) => node.start()))
@@ -82,8 +85,8 @@ describe('nodes that know only a discovery (ClusterBootstrapIntegrationSpec)', (
   })
 })
 
-describe('bootstrap from discovery (BootstrapCoordinatorSpec)', () => {
-  it('waits until the nodes have stayed the same, whatever lookups fail or hang meanwhile', async () => {
+describe('bootstrapSeeds (BootstrapCoordinatorSpec)', () => {
+  it('returns the addresses once they are stable, despite lookups that fail or hang', async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const [a] = cluster.nodes
     const start = cluster.clock.now
@@ -102,7 +105,7 @@ describe('bootstrap from discovery (BootstrapCoordinatorSpec)', () => {
     expect(cluster.clock.now - start).toBeLessThan(10_000)
   })
 
-  it('gives up in words when there are too few', async () => {
+  it('rejects after its timeout with the found and required counts if too few nodes are discovered', async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const [a] = cluster.nodes
     const failure = bootstrapSeeds(a.system, Discovery.config(['a:1']), { timeoutMs: 10_000 })
@@ -112,7 +115,7 @@ describe('bootstrap from discovery (BootstrapCoordinatorSpec)', () => {
     )
   })
 
-  it('says which name it has looked up in vain', async () => {
+  it('includes the DNS name in its error if the lookup finds no nodes', async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const [a] = cluster.nodes
     const nobody = (): Promise<never> =>

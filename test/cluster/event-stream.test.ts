@@ -5,8 +5,8 @@ import { type Order, speakerOn, watcherOn } from './watcher.ts'
 
 const Orders = eventKind<Order>('orders')
 
-describe('a subscriber on another node', () => {
-  it('gets the events, and is forgotten when it stops', async () => {
+describe('an event stream subscriber on another node', () => {
+  it('receives published events, and is unsubscribed when it stops', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const watcher = watcherOn(a)
@@ -23,7 +23,7 @@ describe('a subscriber on another node', () => {
     expect(eventStream.subscriberCount(Orders)).toBe(0)
   })
 
-  it('is forgotten when its node is gone, and nobody else is', async () => {
+  it('is unsubscribed when its node crashes, while subscribers on other nodes remain', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b, c] = cluster.nodes
     const { eventStream } = a.system
@@ -38,8 +38,8 @@ describe('a subscriber on another node', () => {
   })
 })
 
-describe('a shutdown that waits for an actor of another node', () => {
-  it('ends when that has stopped, also next to a subscription of the same actor', async () => {
+describe('a coordinated shutdown task that waits for a remote actor', () => {
+  it('completes when the actor stops, even if the actor had been unsubscribed from the event stream', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const speaker: ActorRef<Order> = b.refFor(a, speakerOn(b))

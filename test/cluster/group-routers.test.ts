@@ -46,8 +46,8 @@ async function workers(options: { readonly downsNobody?: boolean; readonly role?
   return Object.assign(cluster, { send })
 }
 
-describe('a group router of a cluster (GroupRouterSpec)', () => {
-  it('goes round all nodes, in the same order everywhere (ClusterRoundRobinSpec)', async () => {
+describe('a group router in a cluster (GroupRouterSpec)', () => {
+  it('routes round-robin over all nodes, in the same order from every node (ClusterRoundRobinSpec)', async () => {
     await using cluster = await workers()
     const strategy = RoutingStrategy.roundRobin()
 
@@ -70,7 +70,7 @@ describe('a group router of a cluster (GroupRouterSpec)', () => {
     expect(new Set([...placements][0]?.match(/[abc]/g)).size).toBe(3)
   })
 
-  it('chooses at random among all, or the own node alone if that is preferred', async () => {
+  it('routes to all nodes by default, and only to the local node with preferLocalRoutees', async () => {
     await using cluster = await workers()
     const [, b] = cluster.nodes
     const group = b.system.systemActorOf(Routers.group(jobs), 'group')
@@ -80,7 +80,7 @@ describe('a group router of a cluster (GroupRouterSpec)', () => {
     expect(await cluster.send(near, ['1', '2', '3'])).toBe('b1 b2 b3')
   })
 
-  it('uses only nodes with a role when workers are registered only there (UseRoleIgnoredSpec)', async () => {
+  it('routes only to nodes with a role if workers are registered only on those nodes (UseRoleIgnoredSpec)', async () => {
     await using cluster = await workers({ role: 'worker' })
     const strategy = RoutingStrategy.roundRobin()
     const [a] = cluster.nodes
@@ -89,7 +89,7 @@ describe('a group router of a cluster (GroupRouterSpec)', () => {
     expect(await cluster.send(group, ['1', '2', '3', '4'])).toBe('b1 c2 b3 c4')
   })
 
-  it('leaves out workers that cannot be reached, and takes them in again', async () => {
+  it('skips the workers of an unreachable node, and uses them again once it is reachable', async () => {
     await using cluster = await workers({ downsNobody: true })
     const [a, b, c] = cluster.nodes
     const strategy = RoutingStrategy.roundRobin()
@@ -103,7 +103,7 @@ describe('a group router of a cluster (GroupRouterSpec)', () => {
     expect(await cluster.send(group, ['1', '2', '3'])).toContain('c')
   })
 
-  it('uses those that cannot be reached when there are no others: they may be there after all', async () => {
+  it('does not drop a message with NoRoutees if its only routee is unreachable', async () => {
     await using cluster = await workers({ downsNobody: true })
     const [a, b, c] = cluster.nodes
     const others = ServiceKey.create<Job>('others')

@@ -5,12 +5,12 @@ import { linkEventsOf } from './link-observer.ts'
 import { speakerOn, watcherOn } from './watcher.ts'
 
 /** A connection that one end has lost and the other still believes in, for as long as the test runs. */
-describe('a link whose other end answers no more although its socket stands', () => {
+describe('a half-open link', () => {
   it.each([
     ['', {}],
     [' (frames are sealed)', { secret: 'a secret that all nodes of this cluster know' }],
   ])(
-    'is given up on every stream, and opened again: nobody is removed for it%s',
+    'is closed and reopened on both the control and ordinary streams, and no member is removed%s',
     async (_, settings) => {
       await using cluster = await TestCluster.start({ nodes: 3, settings })
       const [a, b] = cluster.nodes
@@ -35,7 +35,7 @@ describe('a link whose other end answers no more although its socket stands', ()
     },
   )
 
-  it('does not keep out the next incarnation of the node at its other end', async () => {
+  it('does not prevent a restarted peer from rejoining and receiving messages', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b, c] = cluster.nodes
 
@@ -51,7 +51,7 @@ describe('a link whose other end answers no more although its socket stands', ()
     expect(numbers).toEqual([1])
   })
 
-  it('does not keep the end of an actor from its watcher', async () => {
+  it('does not prevent a watcher from being notified that a remote actor has stopped', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const watcher = watcherOn(a)
@@ -68,8 +68,8 @@ describe('a link whose other end answers no more although its socket stands', ()
   })
 })
 
-describe('a link that is merely slow', () => {
-  it('is kept as long as something arrives', async () => {
+describe('a link to a peer that reads slowly', () => {
+  it('stays open and delivers all messages of a two-minute backlog', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const { ref, numbers } = counterOn(b, a)

@@ -125,9 +125,9 @@ async function attack(seed: number) {
   })
 }
 
-describe('frames that are nearly good', () => {
+describe('mutated frames from an authenticated peer', () => {
   it(
-    `harm nobody: ${FRAMES} of them, and the links of others go on as if there were none`,
+    `do not affect membership or the traffic of other peers (${FRAMES} frames)`,
     { tags: 'long', timeout: 60_000 + FRAMES },
     async () => {
       await using cluster = await attack(SEED)
@@ -172,7 +172,7 @@ describe('frames that are nearly good', () => {
     },
   )
 
-  it('do the same on every run with the same seed', async () => {
+  it('give the same metrics in every run with the same seed', async () => {
     const runs: unknown[] = []
     for (const seed of [SEED, SEED, SEED + 1]) {
       await using cluster = await attack(seed)
@@ -189,7 +189,7 @@ describe('frames that are nearly good', () => {
   })
 })
 
-describe('a size that is promised and not there (memberlist #357, #361, #363; orleans #10017)', () => {
+describe('a declared length that exceeds the frame (memberlist #357, #361, #363; orleans #10017)', () => {
   const huge = [0xff, 0xff, 0xff, 0xff, 0x07]
   const target = (name: string): readonly number[] => [0, name.length, ...Buffer.from(name)]
   const actor = target('a/user/x#1')
@@ -211,7 +211,7 @@ describe('a size that is promised and not there (memberlist #357, #361, #363; or
     ['context', [4, ...huge, 0x61]],
     ['a message', [...actor, 16, ...huge, 1]],
     ['a message to a target in place', [3, 1, 0x61, ...huge, 1]],
-  ])('in %s closes the link', async (_, frame) => {
+  ])('closes the link if the length is part of the frame structure: %s', async (_, frame) => {
     expect(await outcome(frame)).toEqual({ isClosed: true, undecodable: undefined })
   })
 
@@ -222,13 +222,13 @@ describe('a size that is promised and not there (memberlist #357, #361, #363; or
     ['bytes', [...actor, 16, 5, 0xc6, 0x7f, 0xff, 0xff, 0xff]],
     ['an extension', [...actor, 16, 6, 0xc9, 0x7f, 0xff, 0xff, 0xff, 0x52]],
     ['the settings of one who wants to join', [...membership, 16, 6, 0, ...huge]],
-  ])('in %s costs the message', async (_, frame) => {
+  ])('drops only the message if the length is inside its payload: %s', async (_, frame) => {
     expect(await outcome(frame)).toEqual({ isClosed: false, undecodable: 1 })
   })
 })
 
-describe('handshakes that are nearly good', () => {
-  it('open no link with a proof that was changed, and harm nobody with a hello that was', async () => {
+describe('mutated handshake frames', () => {
+  it('open no link if the proof was changed, and do not disturb other peers if the Hello was changed', async () => {
     await using cluster = await attack(SEED)
     const { victim, ask, answers } = cluster
     const accepted = victim.cluster.metrics.linksAccepted

@@ -7,8 +7,8 @@ interface Numbered {
   readonly number: number
 }
 
-describe('a node that shuts down', () => {
-  it('sends what it still has, within a second', async () => {
+describe('remoting.shutdown', () => {
+  it('delivers all queued messages in order', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const heard: number[] = []
@@ -28,7 +28,7 @@ describe('a node that shuts down', () => {
     expect(heard).toEqual(Array.from({ length: 2_000 }, (_, i) => i))
   })
 
-  it('does not wait longer than that for a peer that takes nothing', async () => {
+  it('waits only about one second for a peer that is partitioned away', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const receiver = b.system.systemActorOf<Numbered>(Behaviors.ignore, 'receiver')

@@ -10,9 +10,9 @@ import { RawLink } from './raw-link.ts'
 import { speakerOn, watcherOn } from './watcher.ts'
 
 /** What other systems got wrong between nodes, each by the name of its report. */
-describe('between nodes', () => {
+describe('remoting regressions', () => {
   it.each([1, 2, 3])(
-    'the end of an actor does not overtake its last 10,000 messages (akka #28695, #30135; seed %i)',
+    'Terminated arrives after the last 10,000 messages of the stopped remote actor (akka #28695, #30135; seed %i)',
     async (seed) => {
       await using cluster = await TestCluster.start({ nodes: 2, seed })
       const [a, b] = cluster.nodes
@@ -34,7 +34,7 @@ describe('between nodes', () => {
     },
   )
 
-  it('watches work after a restart at the same port, also the second time (akka #24847)', async () => {
+  it('remote watches keep working after the watched node restarts repeatedly on the same port (akka #24847)', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     for (let life = 0; life < 3; life++) {
@@ -52,7 +52,7 @@ describe('between nodes', () => {
     }
   })
 
-  it('an acknowledgement of the previous incarnation clears nothing (pekko #3175, #3173)', async () => {
+  it("a late acknowledgment from a node's previous incarnation does not cancel new watches (pekko #3175, #3173)", async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     // The old incarnation has acknowledged much, and what it said last arrives late.
@@ -74,7 +74,7 @@ describe('between nodes', () => {
     expect([...watcher.heard].sort()).toEqual(speakers.map(({ path }) => `end of ${path}`))
   })
 
-  it('a question is answered after the asking node was started again (akka #29828)', async () => {
+  it('an ask receives its reply after each restart of the asking node (akka #29828)', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const echo = b.system.systemActorOf<Question>(
@@ -100,7 +100,7 @@ describe('between nodes', () => {
   })
 
   it.each([0, 2_000, 8_000])(
-    'a node that leaves under load is not told that it was removed, however long its links stay open (%i ms; akka #31095)',
+    'a node that leaves under load gets no ThisNodeQuarantined event if its links stay open for %i ms (akka #31095)',
     { tags: 'long' },
     async (lingerMs) => {
       for (let seed = 1; seed <= 4; seed++) {
@@ -135,7 +135,7 @@ describe('between nodes', () => {
     },
   )
 
-  it('a codec that throws costs one message, and no link (pekko #3166)', async () => {
+  it('a codec that throws drops only the affected message and closes no link (pekko #3166)', async () => {
     const fragile = {
       type: 'Fragile',
       codec: {
@@ -180,7 +180,7 @@ describe('between nodes', () => {
   })
 
   it(
-    'a node that is dialled for hours and never answers costs no memory (akka #28390)',
+    'more than 10,000 failed connection attempts to a crashed node do not leak links (akka #28390)',
     { tags: 'long' },
     async () => {
       await using cluster = await TestCluster.start({
@@ -205,7 +205,7 @@ describe('between nodes', () => {
   )
 
   it(
-    'nodes that come, go, and are never members leave nothing behind',
+    'associations with nodes that connect but never join are deleted after their links close',
     { tags: 'long' },
     async () => {
       await using cluster = await TestCluster.start({ nodes: 2 })
@@ -225,7 +225,7 @@ describe('between nodes', () => {
     },
   )
 
-  it('watches that are not acknowledged end in quarantine, and none is forgotten silently', async () => {
+  it('a node that does not acknowledge watches within watchGiveUpMs is quarantined, and all watches on it fire', async () => {
     await using cluster = await TestCluster.start({
       nodes: 3,
       settings: { stableAfterMs: 86_400_000, watchGiveUpMs: 20_000 },
@@ -254,7 +254,7 @@ describe('between nodes', () => {
     expect(atC.some(({ type }) => type === 'ThisNodeQuarantined')).toBe(true)
   })
 
-  it('a watch of an actor on a node that was never reached ends as well', async () => {
+  it('a watch on a node that was never reached fires after watchGiveUpMs', async () => {
     await using cluster = await TestCluster.start({ nodes: 1, settings: { watchGiveUpMs: 20_000 } })
     const [a] = cluster.nodes
     const watcher = watcherOn(a)
@@ -270,7 +270,7 @@ describe('between nodes', () => {
   })
 
   it(
-    'a node that owes more than 20,000 acknowledgements after a minute is given up, and every watch ends',
+    'a node with more than 20,000 watches unacknowledged for a minute is removed, and all the watches fire',
     { tags: 'long' },
     async () => {
       await using cluster = await TestCluster.start({
@@ -295,7 +295,7 @@ describe('between nodes', () => {
   )
 
   it(
-    'bursts of 25,000 watches, unwatches and stops down no node, and displace no message',
+    'bursts of 25,000 watches, unwatches and actor stops remove no member and drop no message',
     { tags: 'long' },
     async () => {
       await using cluster = await TestCluster.start({ nodes: 2 })
@@ -333,7 +333,7 @@ describe('between nodes', () => {
     },
   )
 
-  it('quarantine is of one incarnation: the next one at its address is welcome', async () => {
+  it('quarantining a node blocks messages to that incarnation only, not to the next one at its address', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, , c] = cluster.nodes
     const before = counterOn(c, a)

@@ -4,10 +4,10 @@ import { counterOn } from './counter.ts'
 import { associationOf, linkEventsOf, streamOf } from './link-observer.ts'
 import { speakerOn, watcherOn } from './watcher.ts'
 
-describe('messages to a path of large ones', () => {
+describe('messages to an actor listed in largeMessagePaths', () => {
   const settings = { largeMessagePaths: ['/system/counter'] }
 
-  it('go over a stream of their own, and may be larger than others', async () => {
+  it('travel on the large stream and may be 1 MB in size', async () => {
     await using cluster = await TestCluster.start({ nodes: 2, settings })
     const [a, b] = cluster.nodes
     const { ref, numbers } = counterOn(b, a)
@@ -21,7 +21,7 @@ describe('messages to a path of large ones', () => {
     expect(streamOf(a, b, 'ordinary').messagesSent).toBe(before)
   })
 
-  it('are bounded too', async () => {
+  it('are dropped with MessageTooLarge above the size limit of the large stream', async () => {
     await using cluster = await TestCluster.start({ nodes: 2, settings })
     const [a, b] = cluster.nodes
     const { ref } = counterOn(b, a)
@@ -32,7 +32,7 @@ describe('messages to a path of large ones', () => {
   })
 
   it.each([1, 2, 3, 4])(
-    'stay in order with the end of their sender, whatever the other stream does (seed %i)',
+    'arrive in order and before the Terminated signal of their sender under random delays (seed %i)',
     async (seed) => {
       const paths = { largeMessagePaths: ['/system/watcher'] }
       await using cluster = await TestCluster.start({ nodes: 2, settings: paths, seed })
@@ -58,8 +58,8 @@ describe('messages to a path of large ones', () => {
   )
 })
 
-describe('a stream that nobody uses', () => {
-  it('is closed, and opened again by the next message; the stream of control stays', async () => {
+describe('an idle ordinary stream', () => {
+  it('is closed after idleStreamMs and reopened by the next message, while the control stream stays open', async () => {
     await using cluster = await TestCluster.start({ nodes: 2, settings: { idleStreamMs: 30_000 } })
     const [a, b] = cluster.nodes
     const { ref, numbers } = counterOn(b, a)
@@ -78,8 +78,8 @@ describe('a stream that nobody uses', () => {
   })
 })
 
-describe('how a node stands with another', () => {
-  it('is seen: incarnation, streams, queues and losses by reason', async () => {
+describe('monitoring of the links to a peer', () => {
+  it("reports the peer's uid, the state and queue of its streams, and dropped messages by reason", async () => {
     await using cluster = await TestCluster.start({ nodes: 2, settings: { linkQueueMax: 10 } })
     const [a, b] = cluster.nodes
     const { ref } = counterOn(b, a)
@@ -101,7 +101,7 @@ describe('how a node stands with another', () => {
     expect(ordinary.bufferedBytes).toBe(0)
   })
 
-  it('is told: links that open and close, and losses in one event a second for each reason', async () => {
+  it('publishes LinkOpened, LinkClosed and one aggregated MessagesDropped event for a burst of drops', async () => {
     await using cluster = await TestCluster.start({ nodes: 2, settings: { linkQueueMax: 10 } })
     const [a, b] = cluster.nodes
     const { ref } = counterOn(b, a)
@@ -130,8 +130,8 @@ describe('how a node stands with another', () => {
   })
 })
 
-describe('messages of neighbours in version', () => {
-  it('cross both ways while one node knows an ability that the other has not', async () => {
+describe('nodes with different feature sets', () => {
+  it('exchange messages and watch notifications although one node has a feature disabled', async () => {
     await using cluster = await TestCluster.start({
       nodes: 3,
       settings: ({ name }) => ({ disabledFeatures: name === 'a' ? ['MessageContext'] : [] }),

@@ -6,8 +6,8 @@ import { describe, expect, it } from 'vitest'
 import { counterOn, replacementInProgress } from './counter.ts'
 import { speakerOn } from './watcher.ts'
 
-describe('messages to an actor of another node', () => {
-  it('arrive in order and at most once, however often links break; what is lost is lost in a row', async () => {
+describe('messages to an actor on another node', () => {
+  it('arrive in order and at most once when the link breaks repeatedly, with no more gaps than breaks', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const { ref, numbers } = counterOn(b, a)
@@ -26,7 +26,7 @@ describe('messages to an actor of another node', () => {
     expect(numbers.length).toBeGreaterThan(1_000)
   })
 
-  it('wait while the net is cut, up to a bound; the others are dead letters', async () => {
+  it('are queued during a partition up to linkQueueMax, and the excess become dead letters', async () => {
     await using cluster = await TestCluster.start({ nodes: 2, settings: { linkQueueMax: 100 } })
     const [a, b] = cluster.nodes
     const { ref, numbers } = counterOn(b, a)
@@ -45,7 +45,7 @@ describe('messages to an actor of another node', () => {
     expect(numbers).toEqual(Array.from({ length: 101 }, (_, number) => number))
   })
 
-  it('that nobody reads fill the link and the queue, and no more', async () => {
+  it('fill at most the link buffer and the send queue while the peer reads nothing', async () => {
     const settings = { linkBufferBytesMax: 100_000, linkQueueMax: 50 }
     await using cluster = await TestCluster.start({ nodes: 2, settings })
     const [a, b] = cluster.nodes
@@ -70,7 +70,7 @@ describe('messages to an actor of another node', () => {
     expect(numbers).toEqual(Array.from(numbers, (_, i) => i))
   })
 
-  it('do not reach the next incarnation of its node', async () => {
+  it('become dead letters if the node has restarted since the ref was obtained', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const { ref } = counterOn(b, a)
@@ -86,7 +86,7 @@ describe('messages to an actor of another node', () => {
     expect(a.system.deadLetters.total).toBe(1)
   })
 
-  it('are dead letters as soon as that incarnation has answered, even while the old one is a member', async () => {
+  it('become dead letters once the restarted node has connected, even while its old incarnation is still a member', async () => {
     await using cluster = await replacementInProgress()
     const { a, before, after } = cluster
 
@@ -98,7 +98,7 @@ describe('messages to an actor of another node', () => {
     expect([...a.system.deadLetters.counts]).toEqual([['NodeRestarted', 1]])
   })
 
-  it('are dead letters there when the actor has stopped', async () => {
+  it('become dead letters on the receiving node if the actor has stopped', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const gone = b.refFor(a, speakerOn(b, 'gone'))
@@ -112,8 +112,8 @@ describe('messages to an actor of another node', () => {
   })
 })
 
-describe('the answer to a question from another node', () => {
-  it('is reported as a late reply when nobody waits for it any more', async () => {
+describe('a reply from another node', () => {
+  it('becomes a LateReply dead letter if the ask has already timed out', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     type Question = { readonly replyTo: ActorRef<string> }
@@ -131,14 +131,14 @@ describe('the answer to a question from another node', () => {
   })
 })
 
-describe('messages of a service', () => {
+describe('messages of a protocol registered with remoting', () => {
   const protocol: Protocol<{ readonly number: number }> = {
     name: 'late',
     stream: 'ordinary',
     codec: () => record({ number: uint() }),
   }
 
-  it('are counted while the other node does not speak the protocol, and arrive from then on', async () => {
+  it('are dropped as UnknownProtocol until the receiving node registers the protocol, and delivered afterward', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const heard: number[] = []
@@ -156,7 +156,7 @@ describe('messages of a service', () => {
     expect(b.cluster.metrics.dropped.get('UnknownProtocol')).toBe(1)
   })
 
-  it('reach the service that registered last: one may stop and start again', async () => {
+  it('go to the most recently registered handler', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const heard: string[] = []
@@ -178,7 +178,7 @@ describe('messages of a service', () => {
     expect(heard).toEqual(['first 1', 'second 2'])
   })
 
-  it('that make the service fail cost nobody but themselves', async () => {
+  it('are still delivered after the handler throws for one message, which is counted as ServiceFailed', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const heard: number[] = []
@@ -194,7 +194,7 @@ describe('messages of a service', () => {
     expect(b.cluster.metrics.dropped.get('ServiceFailed')).toBe(1)
   })
 
-  it('that cannot be sent in time expire, are counted, and are no dead letters when they are said again anyway', async () => {
+  it('expire during a partition and are counted as Expired, without becoming dead letters', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
 

@@ -36,7 +36,7 @@ async function managed(options: ManagementOptions = {}) {
 }
 
 describe('the management endpoint (ClusterHttpManagementRoutesSpec)', () => {
-  it('says who the members are, and refuses to change anything unless that is enabled (MBeanSpec)', async () => {
+  it('lists the members, and rejects changes with 403 unless isWritable is set (MBeanSpec)', async () => {
     await using node = await managed()
     const { cluster, request } = node
     const { status, body } = await request('/cluster/members')
@@ -52,7 +52,7 @@ describe('the management endpoint (ClusterHttpManagementRoutesSpec)', () => {
     expect(cluster.selfMember?.status).toBe('Up')
   })
 
-  it('says where singletons run, and which ones nobody runs', async () => {
+  it('lists the node of each singleton, and null for a singleton that is not running', async () => {
     await using node = await managed()
     const { system, self } = node.cluster
     expect((await node.request('/cluster/members')).body['singletons']).toEqual({})
@@ -67,7 +67,7 @@ describe('the management endpoint (ClusterHttpManagementRoutesSpec)', () => {
     })
   })
 
-  it('tells probes whether the node is alive and ready (HealthChecksSpec)', async () => {
+  it('serves /alive, and returns 503 from /ready until its readiness check passes (HealthChecksSpec)', async () => {
     let isWarm = false
     await using node = await managed({ readyChecks: { warm: () => isWarm } })
 
@@ -80,7 +80,7 @@ describe('the management endpoint (ClusterHttpManagementRoutesSpec)', () => {
     expect((await node.request('/ready')).status).toBe(200)
   })
 
-  it('leaves no timers behind that would keep a process alive which has ended', async () => {
+  it('does not leak a timer for each request to /ready', async () => {
     await using node = await managed({ readyChecks: { warm: () => true } })
     const { timers } = node.cluster.system.platform
     const before = timers.running().length
@@ -91,7 +91,7 @@ describe('the management endpoint (ClusterHttpManagementRoutesSpec)', () => {
     expect(timers.running().length).toBeLessThan(before + 20)
   })
 
-  it('is not ready from the moment it is told to end, so that nobody sends it new work', async () => {
+  it('returns 503 from /ready as soon as the system begins to shut down', async () => {
     await using node = await managed()
     let answer: unknown
     node.cluster.system.coordinatedShutdown.addTask('before-service-unbind', 'look', async () => {
@@ -104,7 +104,7 @@ describe('the management endpoint (ClusterHttpManagementRoutesSpec)', () => {
   })
 
   it(
-    'shows what the application wants shown: the shards of its entities',
+    'serves custom reports under /reports, and returns 503 for a report that hangs',
     { tags: 'long' },
     async () => {
       const reports = {
@@ -122,7 +122,7 @@ describe('the management endpoint (ClusterHttpManagementRoutesSpec)', () => {
     },
   )
 
-  it('hands out metrics as the text that Prometheus reads', async () => {
+  it('serves /metrics as plain text for Prometheus if a metrics callback is set, and 404 otherwise', async () => {
     await using node = await managed({ metrics: async () => 'ads_served_total 7\n' })
     await using other = await managed()
 
@@ -134,7 +134,7 @@ describe('the management endpoint (ClusterHttpManagementRoutesSpec)', () => {
     expect((await node.request('/')).body['error']).toContain('/metrics')
   })
 
-  it('has members leave when that is enabled, and ends with the system', async () => {
+  it('lets a member leave through PUT if isWritable is set, and closes when the system terminates', async () => {
     await using node = await managed({ isWritable: true })
     const { address } = node.cluster.self
 
@@ -147,7 +147,7 @@ describe('the management endpoint (ClusterHttpManagementRoutesSpec)', () => {
     await expect(fetch(`http://${node.address}/alive`)).rejects.toThrow('fetch failed')
   })
 
-  it('outlives connections that its process cannot accept, for want of file descriptors', async () => {
+  it('keeps serving after its server fails to accept connections with EMFILE', async () => {
     await using node = await managed()
     const servers = new Set<Server>()
     const started = (message: unknown): void => {
@@ -165,7 +165,7 @@ describe('the management endpoint (ClusterHttpManagementRoutesSpec)', () => {
     expect((await node.request('/alive')).status).toBe(200)
   })
 
-  it('says that its port is taken, and who was given it', async () => {
+  it('fails to start with ADDRESS_IN_USE and a helpful message if its port is taken', async () => {
     await using node = await managed()
     const port = Number(node.address.split(':')[1])
 
@@ -175,7 +175,7 @@ describe('the management endpoint (ClusterHttpManagementRoutesSpec)', () => {
     })
   })
 
-  it('is not exposed beyond loopback by accident', async () => {
+  it('refuses to bind to a non-loopback host with INSECURE_BIND by default', async () => {
     await using node = await managed()
 
     await expect(startManagement(node.cluster, { host: '0.0.0.0', port: 0 })).rejects.toMatchObject(
@@ -186,8 +186,8 @@ describe('the management endpoint (ClusterHttpManagementRoutesSpec)', () => {
   })
 })
 
-describe('HTTP at the management endpoint', () => {
-  it('answers whatever a report or the metrics callback returns', async () => {
+describe('HTTP handling of the management endpoint', () => {
+  it('serializes unusual report values, and returns 500 for a circular report or non-string metrics', async () => {
     const circular: unknown[] = []
     circular.push(circular)
     const reports = { 'a b': () => [12n, new Set([1])], none: () => {}, circular: () => circular }
@@ -215,28 +215,34 @@ describe('HTTP at the management endpoint', () => {
     [{ origin: 'http://page.example' }, false, 403],
     [{ host: 'node.example' }, true, 200],
     [{ host: 'page.example', origin: 'http://page.example' }, true, 403],
-  ])('answers the headers %j (isExposed: %s) with %i', async (headers, isExposed, status) => {
-    await using node = await managed({ isExposed })
+  ])(
+    'checks the Host and Origin headers: %j with isExposed %s gets status %i',
+    async (headers, isExposed, status) => {
+      await using node = await managed({ isExposed })
 
-    const seen = await new Promise((resolve) =>
-      get(`http://${node.address}/cluster/members`, { headers }, (response) =>
-        resolve(response.resume().statusCode),
-      ),
-    )
-
-    expect(seen).toBe(status)
-  })
-
-  it.each(['/alive', '/ready'])('serves %s for any Host, but not to a web page', async (path) => {
-    await using node = await managed()
-    const statusFor = (headers: Record<string, string>) =>
-      new Promise((resolve) =>
-        get(`http://${node.address}${path}`, { headers }, (response) =>
+      const seen = await new Promise((resolve) =>
+        get(`http://${node.address}/cluster/members`, { headers }, (response) =>
           resolve(response.resume().statusCode),
         ),
       )
 
-    expect(await statusFor({ host: 'shop-1.internal' })).toBe(200)
-    expect(await statusFor({ host: 'page.example', origin: 'http://page.example' })).toBe(403)
-  })
+      expect(seen).toBe(status)
+    },
+  )
+
+  it.each(['/alive', '/ready'])(
+    'serves the probe %s for any Host header, but rejects a request with an Origin header',
+    async (path) => {
+      await using node = await managed()
+      const statusFor = (headers: Record<string, string>) =>
+        new Promise((resolve) =>
+          get(`http://${node.address}${path}`, { headers }, (response) =>
+            resolve(response.resume().statusCode),
+          ),
+        )
+
+      expect(await statusFor({ host: 'shop-1.internal' })).toBe(200)
+      expect(await statusFor({ host: 'page.example', origin: 'http://page.example' })).toBe(403)
+    },
+  )
 })

@@ -5,8 +5,8 @@ import { describe, expect, it } from 'vitest'
 const answersOf = (nodes: readonly SimulatedNode[]): boolean[] =>
   nodes.map(({ cluster }) => cluster.allReadRows)
 
-describe('allReadRows', () => {
-  it('is false while a node without the feature is a member, reachable or not', async () => {
+describe('Cluster.allReadRows', () => {
+  it('is false while a member lacks the EntityRows feature, even if that member is unreachable', async () => {
     let isOld = true
     await using cluster = await TestCluster.start({
       nodes: 3,
@@ -42,7 +42,7 @@ describe('allReadRows', () => {
     expect(answersOf(nodes)).toEqual([true, true, true])
   })
 
-  it('dials the members that this node has no link with', async () => {
+  it('connects to members that this node has no link with, and then becomes true', async () => {
     const settings = { ...localClusterSettings(), monitoredBy: 1 }
     await using cluster = await TestCluster.start({ nodes: 20, settings })
     expect(answersOf(cluster.nodes)).toContain(false)

@@ -9,8 +9,8 @@ const lettersOf = ({ cluster }: SimulatedNode): string =>
   cluster.state.members.map(({ node, status }) => `${node.address[0]}:${status}`).join(' ')
 
 /** What other systems got wrong about who is a member, each by the name of its report. */
-describe('among members', () => {
-  it('a node that starts again is let in though the net was cut while the old one was to be removed (akka #19274, #18368)', async () => {
+describe('membership regressions', () => {
+  it('a restarted node rejoins after a partition delayed the removal of its old incarnation (akka #19274, #18368)', async () => {
     const settings = { ...localClusterSettings(), stableAfterMs: 300_000 }
     await using cluster = await TestCluster.start({ nodes: 4, settings })
     const { clock, network, nodes } = cluster
@@ -29,7 +29,7 @@ describe('among members', () => {
     }
   })
 
-  it('a request to join in a shape that nobody knows is counted and logged (akka #27169)', async () => {
+  it('a membership message in an unknown format is counted as Undecodable and logged (akka #27169)', async () => {
     const logs = new CapturedLogs()
     await using cluster = await TestCluster.start({ nodes: 2, logger: () => logs.logger })
     const [a, b] = cluster.nodes
@@ -48,7 +48,7 @@ describe('among members', () => {
     ])
   })
 
-  it('nobody is kept alive by heartbeats in his name: who speaks is known from the link (actor-ts #562, #564, #572, #939)', async () => {
+  it('heartbeats forged by another node do not keep a crashed member reachable (actor-ts #562, #564, #572, #939)', async () => {
     // Who does not know its version yet joins nobody: it can only talk.
     const isStranger = (name: string): boolean => name === 'c'
     await using cluster = new TestCluster({
@@ -73,7 +73,7 @@ describe('among members', () => {
     expect.fail('a dead node counts as alive')
   })
 
-  it('who would decide otherwise about a split is not let in, and is told what differs (actor-ts)', async () => {
+  it('a node with a different downing strategy cannot join, logs the difference and shuts down (actor-ts)', async () => {
     const logs = new CapturedLogs()
     await using cluster = new TestCluster({
       nodes: 2,

@@ -2,8 +2,8 @@ import { type ActorRef, Behaviors } from '@troupe/actor'
 import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
 
-describe('a node that stood still for longer than the stall limit', () => {
-  it('works for others only after a majority has said that it is still a member', async () => {
+describe('a node that resumes after a process pause longer than the stall limit', () => {
+  it('handles a remote message only after its membership is confirmed and it is no longer fenced', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, , c] = cluster.nodes
     const handled: string[] = []
@@ -29,7 +29,7 @@ describe('a node that stood still for longer than the stall limit', () => {
     expect(c.isRunning).toBe(true)
   })
 
-  it('goes on at once when it is alone in its cluster, for nobody can have replaced it', async () => {
+  it('is not fenced if it is the only member of its cluster', async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const [a] = cluster.nodes
     const resume = a.pause()
@@ -39,7 +39,7 @@ describe('a node that stood still for longer than the stall limit', () => {
     expect(a.cluster.isFenced).toBe(false)
   })
 
-  it('lets what others had sent before wait in the mailboxes, while it goes on with its own work', async () => {
+  it('handles local messages while fenced, and holds remote messages that were already in the mailbox', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, , c] = cluster.nodes
     const handled: string[] = []
@@ -74,7 +74,7 @@ describe('a node that stood still for longer than the stall limit', () => {
     ])
   })
 
-  it('hears of the end of an actor elsewhere after what that one had said, also then', async () => {
+  it('delivers Terminated after the held messages of the remote actor that stopped', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, , c] = cluster.nodes
     const speaker = a.system.systemActorOf<ActorRef<string>>(
@@ -116,7 +116,7 @@ describe('a node that stood still for longer than the stall limit', () => {
     expect(heard).toEqual(['slow', 'second', 'third', 'Terminated'])
   })
 
-  it('makes dead letters of them when it was removed meanwhile', async () => {
+  it('turns held remote messages into NodeStalled dead letters if it was removed during the pause', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b, c] = cluster.nodes
     const handled: string[] = []

@@ -27,8 +27,8 @@ function membersOf(node: SimulatedNode): string {
   return letters.join(' ')
 }
 
-describe('joining', () => {
-  it('takes a few seconds with the settings of production', async () => {
+describe('joining a cluster', () => {
+  it('takes less than 6 seconds for five nodes with the default settings', async () => {
     await using cluster = await TestCluster.start({ nodes: 5 })
 
     expect(cluster.clock.now).toBeLessThan(6_000)
@@ -36,7 +36,7 @@ describe('joining', () => {
     expect(cluster.nodes[3].cluster.state.leader?.address).toBe('a:2551')
   })
 
-  it('waits for the first seed: nobody else starts a cluster', async () => {
+  it('waits for the first seed, because no other node starts a cluster', async () => {
     await using cluster = new TestCluster({ nodes: 3 })
     const [a, b, c] = cluster.nodes
     await Promise.all([b.start(), c.start()])
@@ -49,7 +49,7 @@ describe('joining', () => {
     expect(oldestFirst(a)).toMatch(/^a/)
   })
 
-  it('brings the first seed back into the cluster it once started', async () => {
+  it('makes a restarted first seed rejoin the existing cluster as its youngest member', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b] = cluster.nodes
 
@@ -61,7 +61,7 @@ describe('joining', () => {
     expect(oldestFirst(a)).toMatch(/a$/)
   })
 
-  it('tells who is not let in for long why', async () => {
+  it('rejects whenUp with JOIN_TIMED_OUT and the connection errors if the first seed is not running', async () => {
     await using cluster = new TestCluster({ nodes: 2 })
     const [, b] = cluster.nodes
     await b.start()
@@ -78,7 +78,7 @@ describe('joining', () => {
     })
   })
 
-  it('has the log of who is not let in say why, every ten seconds', async () => {
+  it('logs a warning with the connection errors every ten seconds until it succeeds', async () => {
     const logs = new CapturedLogs()
     await using cluster = new TestCluster({ nodes: 2, logger: () => logs.logger })
     const [, b] = cluster.nodes
@@ -99,7 +99,7 @@ describe('joining', () => {
     })
   })
 
-  it('ends for a node that is told to end meanwhile, and who waits hears why', async () => {
+  it('rejects whenUp with CLUSTER_SHUT_DOWN and the reason if the node is stopped before it has joined', async () => {
     await using cluster = new TestCluster({ nodes: 2 })
     const [, b] = cluster.nodes
     await b.start()
@@ -114,7 +114,7 @@ describe('joining', () => {
   })
 })
 
-describe('most seeds that start again while they are cut off from a cluster of few', () => {
+describe('a majority of seeds that restart while partitioned from the remaining members', () => {
   /** Two nodes are all that is left of the cluster; the other three start again where they cannot reach them. */
   async function story(downing: ClusterSettings['downing']) {
     const logs = new CapturedLogs()
@@ -137,7 +137,7 @@ describe('most seeds that start again while they are cut off from a cluster of f
   }
 
   it(
-    'found a second one, say so, and both say so once they can reach each other',
+    'form a second cluster with KeepMajority, and both clusters log the split brain after the partition heals',
     { tags: 'long' },
     async () => {
       await using cluster = await story({ strategy: 'KeepMajority' })
@@ -162,7 +162,7 @@ describe('most seeds that start again while they are cut off from a cluster of f
   )
 
   it(
-    'found the only one where a cluster needs a quorum of the same seeds',
+    'form the only cluster with StaticQuorum, because the remaining members shut down',
     { tags: 'long' },
     async () => {
       await using cluster = await story({ strategy: 'StaticQuorum', quorumSize: 3 })
@@ -174,8 +174,8 @@ describe('most seeds that start again while they are cut off from a cluster of f
   )
 })
 
-describe('a subscriber', () => {
-  it('hears the present state first and then what happens, in order', async () => {
+describe('a subscriber to cluster events', () => {
+  it('receives CurrentClusterState first, and then the membership events in order', async () => {
     await using cluster = new TestCluster({ nodes: 2 })
     const [a, b] = cluster.nodes
     await a.start()
@@ -201,7 +201,7 @@ describe('a subscriber', () => {
     ])
   })
 
-  it('that has stopped is forgotten', async () => {
+  it('is unsubscribed when it stops, so later events cause no dead letters', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const fleeting = a.system.systemActorOf<ClusterEvent>(
@@ -219,7 +219,7 @@ describe('a subscriber', () => {
 })
 
 describe('a node that crashes', () => {
-  it('is unreachable, then down, then removed; with the settings of production within 30 s', async () => {
+  it('becomes unreachable, is downed and is removed within 30 seconds with the default settings', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b, c] = cluster.nodes
     const heard = eventsOn(a)
@@ -242,7 +242,7 @@ describe('a node that crashes', () => {
     await cluster.clock.until(() => membersOf(b) === 'a:Up b:Up', '5s')
   })
 
-  it('and starts again replaces itself at once, whoever it was (actor-ts #940)', async () => {
+  it('rejoins within 6 seconds if it restarts immediately, regardless of which member it is (actor-ts #940)', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
 
     for (const node of cluster.nodes.slice(0, 3)) {
@@ -255,8 +255,8 @@ describe('a node that crashes', () => {
   })
 })
 
-describe('a node whose membership fails', () => {
-  it('ends, instead of answering heartbeats and taking part in nothing', async () => {
+describe('a node whose membership actor throws', () => {
+  it('shuts down and is removed from the cluster', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b] = cluster.nodes
 
@@ -275,7 +275,7 @@ describe('a node whose membership fails', () => {
 })
 
 describe('a node that leaves', () => {
-  it('goes within seconds, and nobody has to find it unreachable', async () => {
+  it('is removed within 8 seconds without being reported as unreachable', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, , c] = cluster.nodes
     const heard = eventsOn(a)
@@ -290,7 +290,7 @@ describe('a node that leaves', () => {
     expect(heard.at(-1)).toBe('MemberRemoved c')
   })
 
-  it('goes as fast if it is the leader, and the next one leads at once', async () => {
+  it('is removed promptly and succeeded by the next member if it is the leader', async () => {
     await using cluster = await TestCluster.start({ nodes: 3, settings: localClusterSettings() })
     const [a, b, c] = cluster.nodes
     const heard = eventsOn(b)
@@ -305,7 +305,7 @@ describe('a node that leaves', () => {
     expect(c.cluster.state.leader?.address).toBe(b.address)
   })
 
-  it('can be told to by any other node, and its system ends', async () => {
+  it('shuts down its system when another node calls leave() for it', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b] = cluster.nodes
 
@@ -315,7 +315,7 @@ describe('a node that leaves', () => {
     await cluster.clock.until(() => membersOf(a) === 'a:Up c:Up', '5s')
   })
 
-  it('is heard to the end: what it said last arrives before its end is known', async () => {
+  it('delivers its last messages before remote watchers receive Terminated', async () => {
     // Over such a net it takes longer than the usual second to open a link and send what waits.
     const settings = { shutdownFlushMs: 3_000 }
     await using cluster = await TestCluster.start({ nodes: 3, settings })
@@ -335,36 +335,43 @@ describe('a node that leaves', () => {
     expect(watcher.heard).toEqual(['good', 'bye', 'end of troupe://c:2551/system/speaker'])
   })
 
-  it.each([2, 3])('together with all %i others finds an end', async (nodes) => {
-    await using cluster = await TestCluster.start({ nodes })
-    const startedAt = cluster.clock.now
+  it.each([2, 3])(
+    'stops within 15 seconds when all %i members leave at the same time',
+    async (nodes) => {
+      await using cluster = await TestCluster.start({ nodes })
+      const startedAt = cluster.clock.now
 
-    await Promise.all(cluster.nodes.map((node) => node.stop()))
+      await Promise.all(cluster.nodes.map((node) => node.stop()))
 
-    expect(cluster.clock.now - startedAt).toBeLessThan(15_000)
-  })
+      expect(cluster.clock.now - startedAt).toBeLessThan(15_000)
+    },
+  )
 })
 
-describe('a cut through the net', () => {
-  it('that heals in time costs nobody his place', { tags: 'long' }, async () => {
-    await using cluster = await TestCluster.start({ nodes: 5 })
-    const [a, b, c, d, e] = cluster.nodes
-    const watcher = watcherOn(a)
-    watcher.watch(e.refFor(a, speakerOn(e)))
-    await cluster.clock.advance('1s')
+describe('a network partition', () => {
+  it(
+    'causes no member to be removed if it heals before the downing decision',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await TestCluster.start({ nodes: 5 })
+      const [a, b, c, d, e] = cluster.nodes
+      const watcher = watcherOn(a)
+      watcher.watch(e.refFor(a, speakerOn(e)))
+      await cluster.clock.advance('1s')
 
-    cluster.network.partition([a, b, c], [d, e])
-    await cluster.clock.advance('20s')
-    expect(a.cluster.state.unreachable).toHaveLength(2)
-    cluster.network.heal()
-    await cluster.clock.until(() => cluster.isFormed(), '10s')
-    await cluster.clock.advance('60s')
+      cluster.network.partition([a, b, c], [d, e])
+      await cluster.clock.advance('20s')
+      expect(a.cluster.state.unreachable).toHaveLength(2)
+      cluster.network.heal()
+      await cluster.clock.until(() => cluster.isFormed(), '10s')
+      await cluster.clock.advance('60s')
 
-    expect(cluster.isFormed()).toBe(true)
-    expect(watcher.heard).toEqual([])
-  })
+      expect(cluster.isFormed()).toBe(true)
+      expect(watcher.heard).toEqual([])
+    },
+  )
 
-  it('that lasts ends the smaller side, and the larger one goes on without it', async () => {
+  it('shuts down the minority side if it persists, while the majority side continues', async () => {
     await using cluster = await TestCluster.start({ nodes: 5 })
     const [a, b, c, d, e] = cluster.nodes
 
@@ -377,7 +384,7 @@ describe('a cut through the net', () => {
     expect([c, d, e].map(({ isRunning }) => isRunning)).toEqual([true, true, true])
   })
 
-  it('through one link only takes both its ends, and the others stay', async () => {
+  it('shuts down both ends if only the link between two members is cut, while the other members continue', async () => {
     await using cluster = await TestCluster.start({ nodes: 5 })
     const [a, b, c] = cluster.nodes
 
@@ -387,7 +394,7 @@ describe('a cut through the net', () => {
     await cluster.clock.until(() => membersOf(c) === 'c:Up d:Up e:Up', '60s')
   })
 
-  it('is no way back for a node that was removed meanwhile: it is told, and stops', async () => {
+  it('keeps a manually downed node from learning of its removal, so it shuts down only after the network heals', async () => {
     await using cluster = await TestCluster.start({
       nodes: 3,
       settings: { stableAfterMs: 300_000 },

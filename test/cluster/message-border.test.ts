@@ -50,7 +50,7 @@ describe('a message whose type has a schema', () => {
     },
   ]
 
-  it('is handed on as the schema returns it, and not at all when it is refused', async () => {
+  it("is delivered as the schema's output, and dropped with a log entry if validation fails", async () => {
     const logs = new CapturedLogs()
     await using cluster = await TestCluster.start({
       nodes: 2,
@@ -80,7 +80,7 @@ describe('a message whose type has a schema', () => {
     ])
   })
 
-  it('keeps its place in the order when the validator is asynchronous', async () => {
+  it('keeps its order among other messages when the validator is asynchronous', async () => {
     let calls = 0
     const schema = schemaOf(async (order) => {
       calls++
@@ -106,7 +106,7 @@ describe('a message whose type has a schema', () => {
     expect(b.cluster.metrics.dropped.get('InvalidMessage')).toBe(2)
   })
 
-  it('tells who asked that it is refused, and the log where it is wrong', async () => {
+  it('rejects the ask with INVALID_MESSAGE and logs the path of the invalid field if validation fails', async () => {
     const logs = new CapturedLogs()
     const schema = schemaOf(() => ({ issues: [{ message: 'must be above 0', path: ['amount'] }] }))
     await using cluster = await TestCluster.start({
@@ -124,7 +124,7 @@ describe('a message whose type has a schema', () => {
     expect(logs.withPhrase('message refused')[0]?.fields['detail']).toBe('amount: must be above 0')
   })
 
-  it('is logged sparingly when it is refused again and again', async () => {
+  it('is logged only 10 times when it fails validation 500 times', async () => {
     const logs = new CapturedLogs()
     await using cluster = await TestCluster.start({
       nodes: 2,
@@ -143,7 +143,7 @@ describe('a message whose type has a schema', () => {
     expect(b.cluster.metrics.dropped.get('InvalidMessage')).toBe(500)
   })
 
-  it('is not checked within its own node', async () => {
+  it('is not validated if the sender and the receiver are on the same node', async () => {
     await using cluster = await TestCluster.start({ nodes: 1, settings: { messageTypes: types } })
     const [a] = cluster.nodes
     const { heard, ref } = listenerOn(a, a)
@@ -164,7 +164,7 @@ describe('a message whose type has a codec', () => {
     },
   }
 
-  it('crosses in the bytes of its codec, and is lost on a node that does not have it (actor-ts #450)', async () => {
+  it('is serialized by that codec, and dropped on a node that has not registered it (actor-ts #450)', async () => {
     await using cluster = await TestCluster.start({
       nodes: 3,
       settings: ({ name }) => ({ messageTypes: name === 'c' ? [] : [coin] }),
@@ -184,22 +184,22 @@ describe('a message whose type has a codec', () => {
   })
 })
 
-describe('settings of message types', () => {
-  it('are refused when a type comes twice', async () => {
+describe('the messageTypes setting', () => {
+  it('is rejected with INVALID_SETTING if it lists a type twice', async () => {
     const twice = { nodes: 1, settings: { messageTypes: [{ type: 'A' }, { type: 'A' }] } }
 
     await expect(TestCluster.start(twice)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
   })
 })
 
-describe('values of the framework inside a message', () => {
+describe('CRDTs and other registered classes in a remote message', () => {
   const replica = {
     id: 'r1',
     stamp: () => ({ wallMs: 1_000, counter: 0, replica: 'r1' }),
     observe: () => true,
   }
 
-  it('arrive as what they are: replicated values, to be read and merged', async () => {
+  it('arrive as CRDT snapshots of the same class, and an LWWMap copy throws on put', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const { heard, ref } = listenerOn(b, a)
@@ -235,7 +235,7 @@ describe('values of the framework inside a message', () => {
     expect(() => copy.put('apple', 4)).toThrow(/a copy without a clock/)
   })
 
-  it('take nothing from each other when somebody writes to copies all the same', async () => {
+  it('arrive as independent copies, so increments to two copies of a GCounter both survive a merge', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const { heard, ref } = listenerOn(b, a)
@@ -252,7 +252,7 @@ describe('values of the framework inside a message', () => {
     expect(first.value).toBe(3)
   })
 
-  it('can be of any class that a package has registered (actor-ts #1386)', async () => {
+  it('arrive as instances of a custom class that was added with registerWireValue (actor-ts #1386)', async () => {
     registerWireValue<Money>({
       name: 'test-money',
       Class: Money,
@@ -271,7 +271,7 @@ describe('values of the framework inside a message', () => {
     expect(amount).toMatchObject({ cents: 250, readBy: 'test' })
   })
 
-  it('cost a message that has one of a class the other node has not, and who asked is told', async () => {
+  it('make an ask reject with NOT_DELIVERED if the receiving node has not registered the class', async () => {
     // All nodes of a test know the same classes. So it is written under a name that nobody knows.
     const names = ['test-ghost']
     registerWireValue<Ghost>({

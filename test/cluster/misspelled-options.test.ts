@@ -32,11 +32,14 @@ it.each<[name: string, call: () => unknown]>([
   ['codec', () => ConsumerController.create(said({ codecs: 1 }))],
   ['strategy', () => Routers.pool(1, Behaviors.ignore, said({ strategie: 1 }))],
   ['preferLocalRoutees', () => Routers.group(key, said({ preferLocalRoutee: true }))],
-])('a misspelled %s is refused where it is said', (name, call) => {
-  expect(call).toThrow(`did you mean ${name}?`)
-})
+])(
+  'delivery and router factories reject a misspelled option and suggest the correct name: %s',
+  (name, call) => {
+    expect(call).toThrow(`did you mean ${name}?`)
+  },
+)
 
-it('likewise by what needs a system', async () => {
+it('Cluster, ClusterSingleton, Persistence and the HTTP helpers reject a misspelled option and suggest the correct name', async () => {
   await using cluster = await TestCluster.start({ nodes: 1 })
   const [{ system, cluster: member }] = cluster.nodes
   const settings = (changes: object): Promise<Cluster> =>

@@ -34,8 +34,8 @@ async function topics() {
   return Object.assign(cluster, { tell, subscriberOn, publish })
 }
 
-describe('a topic (PubSubSpec, DistributedPubSubMediatorSpec)', () => {
-  it('publishes from each node to the subscribers on all, once each', async () => {
+describe('a cluster-wide topic (PubSubSpec, DistributedPubSubMediatorSpec)', () => {
+  it('delivers a message published on any node to each subscriber once', async () => {
     await using cluster = await topics()
     const { nodes, publish, subscriberOn } = cluster
     const [a, b, c] = nodes
@@ -48,7 +48,7 @@ describe('a topic (PubSubSpec, DistributedPubSubMediatorSpec)', () => {
     expect(await publish(c, 'plum')).toEqual(['a plum', 'b plum'])
   })
 
-  it('does not publish to those who have unsubscribed or stopped', async () => {
+  it('does not deliver to subscribers that have unsubscribed or stopped', async () => {
     await using cluster = await topics()
     const { nodes, publish, subscriberOn, tell } = cluster
     const [a, b, c] = nodes
@@ -63,7 +63,7 @@ describe('a topic (PubSubSpec, DistributedPubSubMediatorSpec)', () => {
       expect(system.deadLetters.counts.get('NoSubscribers')).toBe(undefined)
   })
 
-  it('has nobody on a node that has started again until somebody subscribes there (DistributedPubSubRestartSpec)', async () => {
+  it('drops the subscribers of a node that has restarted (DistributedPubSubRestartSpec)', async () => {
     await using cluster = await topics()
     const { nodes, publish, subscriberOn } = cluster
     const [a, b, c] = nodes
@@ -78,7 +78,7 @@ describe('a topic (PubSubSpec, DistributedPubSubMediatorSpec)', () => {
     expect(c.system.deadLetters.total).toBe(0)
   })
 
-  it('does without a node that has crashed, and with it when it is back', async () => {
+  it('keeps delivering after a node crashes, and delivers to a new subscriber on that node after it restarts', async () => {
     await using cluster = await topics()
     const { nodes, publish, subscriberOn } = cluster
     const [a, b, c] = nodes

@@ -7,8 +7,8 @@ import { speakerOn, watcherOn } from './watcher.ts'
 type Hello = { readonly type: 'Hello'; readonly who: ActorRef<never> }
 type Gone = { readonly type: 'Gone'; readonly who: ActorRef<never> }
 
-describe('watching an actor of another node', () => {
-  it('ends with its stop, after everything it said (actor-ts #918)', async () => {
+describe('watching an actor on another node', () => {
+  it('delivers Terminated after all messages that the actor sent (actor-ts #918)', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const watcher = watcherOn(a)
@@ -24,7 +24,7 @@ describe('watching an actor of another node', () => {
     expect(watcher.heard).toEqual([...texts, 'end of troupe://b:2551/system/speaker'])
   })
 
-  it('ends at once when it had stopped before', async () => {
+  it('delivers Terminated promptly if the actor has already stopped', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const watcher = watcherOn(a)
@@ -38,7 +38,7 @@ describe('watching an actor of another node', () => {
     expect(watcher.heard).toEqual(['end of troupe://b:2551/system/speaker'])
   })
 
-  it('brings nothing after it was taken back', async () => {
+  it('delivers nothing after unwatch', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const watcher = watcherOn(a)
@@ -53,7 +53,7 @@ describe('watching an actor of another node', () => {
     expect(watcher.heard).toEqual([])
   })
 
-  it('may begin twice, with a ref that has come twice and a message that is made anew', async () => {
+  it('delivers one message if watchWith is called twice with equal refs and equal messages', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const speaker = speakerOn(b)
@@ -75,7 +75,7 @@ describe('watching an actor of another node', () => {
     expect(heard).toEqual(['troupe://b:2551/system/speaker'])
   })
 
-  it('ends when its node crashes: on its removal, and not when it is merely unreachable', async () => {
+  it("delivers Terminated when the actor's crashed node is removed, not while it is only unreachable", async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, , c] = cluster.nodes
     const watcher = watcherOn(a)
@@ -92,7 +92,7 @@ describe('watching an actor of another node', () => {
     expect(watcher.heard).toEqual(['end of troupe://c:2551/system/speaker'])
   })
 
-  it('ends as soon as another incarnation has answered, even while the old one is a member', async () => {
+  it("delivers Terminated once the actor's node has restarted, even while the old incarnation is still a member", async () => {
     await using cluster = await replacementInProgress()
     const { a, before, watcher } = cluster
     expect(watcher.heard).toEqual(['end of troupe://c:2551/system/counter'])
@@ -105,7 +105,7 @@ describe('watching an actor of another node', () => {
     expect(watcher.heard).toHaveLength(1)
   })
 
-  it('begins anew with the next incarnation of the watching node', async () => {
+  it('works for new watchers after the watching node restarts', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const speakers = ['one', 'two'].map((name) => speakerOn(a, name))
@@ -125,7 +125,7 @@ describe('watching an actor of another node', () => {
     expect(first.heard).toEqual([])
   })
 
-  it('is acknowledged in the end, also when an acknowledgement is lost with its link', async () => {
+  it('leaves no watch unacknowledged, even if an acknowledgment is lost when a link breaks', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const watcher = watcherOn(a)
@@ -144,7 +144,7 @@ describe('watching an actor of another node', () => {
     }
   })
 
-  it('ends at once when its node was removed before, also for a node that never knew it', async () => {
+  it("delivers Terminated immediately if the actor's node was removed, even on a node that joined after the removal", async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b, c] = cluster.nodes
     const inC = speakerOn(c)
@@ -165,7 +165,7 @@ describe('watching an actor of another node', () => {
     expect(stranger.heard).toEqual(watcher.heard)
   })
 
-  it('leaves nothing behind at the watched actor when the node of the watcher is gone', async () => {
+  it("causes no dead letter when the actor stops after the watcher's node was removed", async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, , c] = cluster.nodes
     const speaker = speakerOn(a)

@@ -299,7 +299,7 @@ it.each<[string, string, Path]>([
   ['a snapshot', 'NOT_ENCODABLE', eventSourced(1)],
   ['a durable queue', 'NOT_ENCODABLE', queued],
 ])(
-  'through %s, a value arrives as it was sent, or the sender is told',
+  'a value passed through %s arrives unchanged, is rejected, or has its data loss reported by ValueAudit',
   { tags: 'long', timeout: 60_000 },
   async (_, code, send) => {
     await using nodes = await start()
@@ -331,7 +331,7 @@ it.each<[string, string, Path]>([
   },
 )
 
-it('as the argument, state and result of entity(), a value arrives as it was sent, or is refused', async () => {
+it('entity() either preserves a value as an argument, in state and as a result, or rejects it with INVALID_VALUE', async () => {
   const box = entity('box', {
     state: { items: [] as unknown[] },
     methods: {
@@ -356,7 +356,7 @@ it('as the argument, state and result of entity(), a value arrives as it was sen
   expect(accepted.length).toBeGreaterThan(sized(100, 15))
 }, 60_000)
 
-it('names what is lost in a limited warning, also under load', async () => {
+it('ValueAudit counts each remote message in which an object loses its class, and logs at most 10 warnings', async () => {
   await using nodes = await start(() => 'ok')
   const { incomplete } = ValueAudit.get(nodes.a.system)
   await nodes.ask(nodes.actor, [nodes.a.system, nodes.actor, nodes.sharded])
@@ -375,7 +375,7 @@ it('names what is lost in a limited warning, also under load', async () => {
   expect(incomplete).toEqual({ message: 31 })
 })
 
-it('takes a request to an entity up to 3,520 KiB, and stops encoding a larger one there', async () => {
+it('a request to a sharded entity is limited to 3,520 KiB, and encoding stops once the limit is exceeded', async () => {
   await using nodes = await start((message) => (message as string).length)
   let reads = 0
   const part = {

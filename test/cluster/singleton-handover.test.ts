@@ -86,9 +86,9 @@ const closing = (tools: Tools) =>
 
 const LONG = { tags: ['long'] }
 
-describe('a singleton that hands over', LONG, () => {
+describe('singleton handover when the host node leaves', LONG, () => {
   it.each(Object.entries({ slow, stashing, opening, backingOff, closing }))(
-    'passes on what is left, ahead of buffered messages: %s',
+    'forwards unhandled messages to the successor ahead of newer messages, for an instance that is %s',
     async (_, behavior) => {
       await using t = await start(behavior, { stopTimeoutMs: 2_000 })
       t.tell('c', range(60))
@@ -105,7 +105,7 @@ describe('a singleton that hands over', LONG, () => {
     },
   )
 
-  it('finishes its running handler and its stop message within stopTimeoutMs', async () => {
+  it('lets the instance finish its running handler and its stop message without a forced stop', async () => {
     const behavior = (tools: Tools) =>
       Behaviors.receive<Job>(async (job) => {
         if (job.n < 0) return (tools.context.log.info({}, 'obeyed'), Behaviors.stopped)
@@ -120,29 +120,32 @@ describe('a singleton that hands over', LONG, () => {
     expect(t.logs.matching({ pattern: /obeyed|by force/ })).toMatchObject([{ level: 'info' }])
   })
 
-  it.each([1, 100])('finishes piped work, and passes on the stash (unstash %i)', async (count) => {
-    const behavior = ({ context, done, sleep }: Tools) => {
-      const stash = context.stash(100)
-      let isWorking = false
-      return Behaviors.receive<Job>((job) => {
-        if (job['isResult'])
-          return (done(job), (isWorking = false), stash.unstash(count, Behaviors.same))
-        if (isWorking) return (stash.stash(job), Behaviors.same)
-        const result = () => ({ n: job.n, isResult: true })
-        context.pipeToSelf(sleep(130), result, result)
-        isWorking = true
-        return Behaviors.same
-      })
-    }
-    await using t = await start(behavior, { stopTimeoutMs: 2_000 })
-    t.tell('c', range(60))
-    await t.leave(0)
+  it.each([1, 100])(
+    'waits for pipeToSelf work and forwards the stash in order (unstashing %i at a time)',
+    async (count) => {
+      const behavior = ({ context, done, sleep }: Tools) => {
+        const stash = context.stash(100)
+        let isWorking = false
+        return Behaviors.receive<Job>((job) => {
+          if (job['isResult'])
+            return (done(job), (isWorking = false), stash.unstash(count, Behaviors.same))
+          if (isWorking) return (stash.stash(job), Behaviors.same)
+          const result = () => ({ n: job.n, isResult: true })
+          context.pipeToSelf(sleep(130), result, result)
+          isWorking = true
+          return Behaviors.same
+        })
+      }
+      await using t = await start(behavior, { stopTimeoutMs: 2_000 })
+      t.tell('c', range(60))
+      await t.leave(0)
 
-    expect(t.handled).toEqual(range(60))
-    expect(t.logs.matching({ pattern: /by force/ })).toEqual([])
-  })
+      expect(t.handled).toEqual(range(60))
+      expect(t.logs.matching({ pattern: /by force/ })).toEqual([])
+    },
+  )
 
-  it('passes on its stash and mailbox after a forced stop, while a child is slow to stop', async () => {
+  it('forwards the stash and the mailbox after a forced stop, even if a child is slow to stop', async () => {
     const behavior = (tools: Tools) => {
       tools.context.spawn(closing(tools), 'connection')
       return Behaviors.receive<Job>((job) =>
@@ -181,7 +184,7 @@ describe('a singleton that hands over', LONG, () => {
         })
       },
     }),
-  )('passes on its stash while %s is slow to close', async (_, behavior) => {
+  )('forwards the stash of the instance even if cleanup is slow: %s', async (_, behavior) => {
     await using t = await start(behavior, { stopTimeoutMs: 2_000 })
     t.tell('c', range(3))
     await t.leave(0)
@@ -189,7 +192,7 @@ describe('a singleton that hands over', LONG, () => {
     expect(t.handled).toEqual(range(3))
   })
 
-  it('passes on a stash that a late PostStop has not read, ahead of its mailbox', async () => {
+  it('forwards the stash ahead of the mailbox if a delayed PostStop handler does not read the stash', async () => {
     const behavior = (tools: Tools) => {
       tools.context.spawn(closing(tools))
       return Behaviors.receive<Job>(
@@ -212,22 +215,25 @@ describe('a singleton that hands over', LONG, () => {
   it.each([
     ['takes the stash', 0, 24_000],
     ['crashes', 3, 30_000],
-  ])('exits soon after a slow cleanup, if the successor %s', async (event, lost, withinMs) => {
-    const behavior = (tools: Tools) => (tools.context.spawn(closing(tools)), stashing(tools))
-    await using t = await start(behavior, { stopTimeoutMs: 2_000, nodes: 2 })
-    t.tell('a', range(3))
-    let hasExited = false
-    const exiting = t.nodes[0].stop().then(() => (hasExited = true))
-    await t.clock.advance(10_000)
-    if (event === 'crashes') t.nodes[1].crash()
-    await t.clock.advance(withinMs - 10_000)
+  ])(
+    'lets the node exit soon after a slow cleanup if the successor %s',
+    async (event, lost, withinMs) => {
+      const behavior = (tools: Tools) => (tools.context.spawn(closing(tools)), stashing(tools))
+      await using t = await start(behavior, { stopTimeoutMs: 2_000, nodes: 2 })
+      t.tell('a', range(3))
+      let hasExited = false
+      const exiting = t.nodes[0].stop().then(() => (hasExited = true))
+      await t.clock.advance(10_000)
+      if (event === 'crashes') t.nodes[1].crash()
+      await t.clock.advance(withinMs - 10_000)
 
-    expect(hasExited).toBe(true)
-    expect([t.handled.length, t.deadLetters.get('ActorStopped') ?? 0]).toEqual([3 - lost, lost])
-    await exiting
-  })
+      expect(hasExited).toBe(true)
+      expect([t.handled.length, t.deadLetters.get('ActorStopped') ?? 0]).toEqual([3 - lost, lost])
+      await exiting
+    },
+  )
 
-  it('lets PostStop read the stash, also if the mailbox is cut short', async () => {
+  it('lets PostStop read the stash, and forwards only the messages left in the mailbox', async () => {
     const behavior = ({ context, done, sleep }: Tools) => {
       const batch = context.stash(100)
       return Behaviors.receive<Job>(
@@ -243,7 +249,7 @@ describe('a singleton that hands over', LONG, () => {
     expect([...t.hosts]).toEqual(['a', 'b'])
   })
 
-  it('does not pass on a stash that its stop message has dealt with', async () => {
+  it('does not forward stashed messages that the handler of the stop message has processed', async () => {
     const behavior = ({ context, done }: Tools) =>
       Behaviors.receive<Job>((job) => {
         if (job.n >= 0) return (context.stash(10).stash(job), Behaviors.same)
@@ -261,40 +267,46 @@ describe('a singleton that hands over', LONG, () => {
   it.each([
     [[0, 1, -1], range(2)],
     [[0, -1, -2, 1], range(2)],
-  ])('passes on only a stash that it has not read with forEach: %j', async (sent, handled) => {
-    const behavior = ({ context, done }: Tools) =>
-      Behaviors.receive<Job>((job) => {
-        const stash = context.stash(10)
-        if (job.n === -1) stash.forEach(done)
-        else if (job.n === -2) stash.clear()
-        else stash.stash(job)
-        return Behaviors.same
+  ])(
+    'does not forward stashed messages that the instance has already read with forEach: %j',
+    async (sent, handled) => {
+      const behavior = ({ context, done }: Tools) =>
+        Behaviors.receive<Job>((job) => {
+          const stash = context.stash(10)
+          if (job.n === -1) stash.forEach(done)
+          else if (job.n === -2) stash.clear()
+          else stash.stash(job)
+          return Behaviors.same
+        })
+      await using t = await start(behavior)
+      t.tell('c', sent)
+      await t.leave(0)
+
+      expect(t.handled).toEqual(handled)
+    },
+  )
+
+  it.each([false, true])(
+    'forwards the commands that a DurableState instance has stashed (pipelining: %s)',
+    async (pipelining) => {
+      await using t = await start(({ context, done }) => {
+        Persistence.start(context.system, { store: memoryStore() })
+        return DurableState.behavior({
+          id: 'jobs|all',
+          empty: 0,
+          pipelining,
+          onCommand: (_, job: Job) =>
+            job.n >= 3 ? Effect.stash : Effect.persist(job.n, () => void done(job)),
+        })
       })
-    await using t = await start(behavior)
-    t.tell('c', sent)
-    await t.leave(0)
+      t.tell('a', range(8))
+      await t.leave(0)
 
-    expect(t.handled).toEqual(handled)
-  })
+      expect(t.handled).toEqual(range(8))
+    },
+  )
 
-  it.each([false, true])('passes on stashed commands (pipelining: %s)', async (pipelining) => {
-    await using t = await start(({ context, done }) => {
-      Persistence.start(context.system, { store: memoryStore() })
-      return DurableState.behavior({
-        id: 'jobs|all',
-        empty: 0,
-        pipelining,
-        onCommand: (_, job: Job) =>
-          job.n >= 3 ? Effect.stash : Effect.persist(job.n, () => void done(job)),
-      })
-    })
-    t.tell('a', range(8))
-    await t.leave(0)
-
-    expect(t.handled).toEqual(range(8))
-  })
-
-  it('does not pass on timers, or what was sent to its own address from any node', async () => {
+  it('does not forward timer messages or messages sent directly to the ref of the instance', async () => {
     let self: ActorRef<Job> | undefined
     const behavior = (tools: Tools) => {
       self = tools.context.self
@@ -312,7 +324,7 @@ describe('a singleton that hands over', LONG, () => {
     expect(t.deadLetters.get('ActorStopped')).toBe(3)
   })
 
-  it('keeps the messages in flight on a slow link, also from a node that has just found it', async () => {
+  it('loses no message that is in flight on a slow link during two consecutive handovers', async () => {
     await using t = await start(quick, { nodes: 4 })
     for (const host of ['a', 'b']) t.network.delay({ minMs: 400, meanExtraMs: 0 }, host, 'd')
     const stopped = t.nodes[0].stop().then(() => t.leave(1))
@@ -328,7 +340,7 @@ describe('a singleton that hands over', LONG, () => {
   })
 
   it.each([0, 2_000, 6_000])(
-    'gives the backlog to the third node if the second leaves %i ms later',
+    'forwards the backlog to the third node if the second node leaves %i ms after the first',
     async (laterMs) => {
       await using t = await start(closing, { stopTimeoutMs: 5_000 })
       t.tell('c', range(100))
@@ -341,18 +353,21 @@ describe('a singleton that hands over', LONG, () => {
     },
   )
 
-  it.each([0, 2])('gets the buffer of node %i, which leaves too', async (sender) => {
-    await using t = await start(slow, { stopTimeoutMs: 5_000 })
-    t.tell('abc'.charAt(sender), range(100))
-    const stopped = t.leave(0)
-    await t.clock.advance('2s')
-    t.tell('abc'.charAt(sender), range(2_000, 100))
-    await Promise.all([stopped, t.leave(sender)])
+  it.each([0, 2])(
+    'delivers in order the messages buffered by the proxy of a node that also leaves (node %i)',
+    async (sender) => {
+      await using t = await start(slow, { stopTimeoutMs: 5_000 })
+      t.tell('abc'.charAt(sender), range(100))
+      const stopped = t.leave(0)
+      await t.clock.advance('2s')
+      t.tell('abc'.charAt(sender), range(2_000, 100))
+      await Promise.all([stopped, t.leave(sender)])
 
-    expect(t.handled).toEqual(range(2_100))
-  })
+      expect(t.handled).toEqual(range(2_100))
+    },
+  )
 
-  it('gets the buffer of a node that does not wait for the handover', async () => {
+  it('delivers the messages buffered by the proxy of a node that leaves before the handover completes', async () => {
     await using t = await start(slow, { stopTimeoutMs: 30_000 })
     t.tell('c', range(200))
     const stopped = t.leave(0)
@@ -366,7 +381,7 @@ describe('a singleton that hands over', LONG, () => {
     expect(t.handled).toEqual(range(205))
   })
 
-  it('warns of a stash that has no successor', async () => {
+  it('logs a warning with the number of stashed messages if there is no successor', async () => {
     await using t = await start(stashing, { nodes: 1 })
     t.tell('a', range(3))
     await t.leave(0)
@@ -374,7 +389,7 @@ describe('a singleton that hands over', LONG, () => {
     expect(t.logs.matching({ pattern: NO_SUCCESSOR })).toMatchObject([{ fields: { messages: 3 } }])
   })
 
-  it('drops only the messages that are not serializable', async () => {
+  it('drops only the backlog messages that are not serializable', async () => {
     await using t = await start(stashing)
     for (const job of [{ n: 0 }, { n: 1, callback() {} }, { n: 2 }]) t.refs['a']?.tell(job)
     await t.leave(0)
@@ -389,26 +404,29 @@ describe('a singleton that hands over', LONG, () => {
       'the successor has an earlier release',
       { settings: ({ name }) => ({ disabledFeatures: name === 'a' ? [] : ['SingletonBacklog'] }) },
     ],
-  ] satisfies [string, Options][])('warns, and fails asks at once, if %s', async (_, options) => {
-    const hanging = () =>
-      Behaviors.setup<Job>(
-        ({ self }) => (self.tell({ n: -1 }), Behaviors.receive(() => new Promise(() => {}))),
-      )
-    await using t = await start(hanging, { ...options, stopTimeoutMs: 1_000 })
-    const asked = t.refs['a']?.ask((replyTo) => ({ n: 0, replyTo }), { timeoutMs: 60_000 })
-    const outcome = asked?.catch(String)
-    t.tell('a', [1])
-    await t.leave(0)
+  ] satisfies [string, Options][])(
+    'logs a warning and rejects pending asks without waiting for their timeout if %s',
+    async (_, options) => {
+      const hanging = () =>
+        Behaviors.setup<Job>(
+          ({ self }) => (self.tell({ n: -1 }), Behaviors.receive(() => new Promise(() => {}))),
+        )
+      await using t = await start(hanging, { ...options, stopTimeoutMs: 1_000 })
+      const asked = t.refs['a']?.ask((replyTo) => ({ n: 0, replyTo }), { timeoutMs: 60_000 })
+      const outcome = asked?.catch(String)
+      t.tell('a', [1])
+      await t.leave(0)
 
-    expect(await outcome).toContain('ActorStopped')
-    expect(t.logs.matching({ pattern: NO_SUCCESSOR })).toMatchObject([
-      { level: 'warn', fields: { messages: 2 } },
-    ])
-    expect(t.logs.matching({ pattern: /timed out/ })).toEqual([])
-  })
+      expect(await outcome).toContain('ActorStopped')
+      expect(t.logs.matching({ pattern: NO_SUCCESSOR })).toMatchObject([
+        { level: 'warn', fields: { messages: 2 } },
+      ])
+      expect(t.logs.matching({ pattern: /timed out/ })).toEqual([])
+    },
+  )
 })
 
-describe('a singleton with a pending long poll', LONG, () => {
+describe('a singleton whose node leaves during a long pipeToSelf call', LONG, () => {
   const polling = ({ context, done, sleep }: Tools) => {
     const pipe = (ms: number, job: Job) =>
       context.pipeToSelf(
@@ -422,7 +440,7 @@ describe('a singleton with a pending long poll', LONG, () => {
     )
   }
 
-  it('handles messages while it waits for the result', async () => {
+  it('keeps handling messages promptly until the successor takes over', async () => {
     await using t = await start(polling)
     const stopped = t.leave(0)
     for (const n of range(30)) {
@@ -435,7 +453,7 @@ describe('a singleton with a pending long poll', LONG, () => {
     expect([...t.hosts]).toEqual(['a', 'b'])
   })
 
-  it('waits for the result of work that it accepts meanwhile', async () => {
+  it('finishes a further pipeToSelf call that it starts during the handover, without a forced stop', async () => {
     await using t = await start(polling)
     const stopped = t.leave(0)
     await t.clock.advance(4_500)
@@ -447,7 +465,7 @@ describe('a singleton with a pending long poll', LONG, () => {
   })
 })
 
-describe('a singleton without a supervisor', () => {
+describe('a singleton with no supervisor for the error that it throws', () => {
   const failingBelow = (min: number, done: Tools['done']) => (job: Job) => {
     if (job.n < min) throw new Error('bad job')
     return done(job)
@@ -468,7 +486,7 @@ describe('a singleton without a supervisor', () => {
     expect(t.handled).toEqual(range(100).filter((n) => n !== 4))
   })
 
-  it('gets through a burst of bad messages as fast as an actor() does', async () => {
+  it('handles the remaining messages within 4 seconds after a burst of 30 messages that make it throw', async () => {
     await using t = await start(({ done }) => Behaviors.receive(failingBelow(30, done)))
     t.tell('c', range(40))
     await t.clock.advance('4s')
@@ -476,7 +494,7 @@ describe('a singleton without a supervisor', () => {
     expect(t.handled).toEqual(range(10, 30))
   })
 
-  it('keeps its backlog if its supervisor is for another class of errors', async () => {
+  it('keeps its backlog if it has a supervisor only for another class of errors', async () => {
     await using t = await start(({ done }) =>
       Behaviors.supervise(Behaviors.receive(failingBelow(1, done))).onFailure(
         SupervisorStrategy.resume,
@@ -489,7 +507,7 @@ describe('a singleton without a supervisor', () => {
     expect(t.handled).toEqual(range(9, 1))
   })
 
-  it('does not fail again and again on a message that it has stashed', async () => {
+  it('does not reprocess a message that it stashed before throwing', async () => {
     let failures = 0
     await using t = await start(({ context }) =>
       Behaviors.receive((job) => {

@@ -17,7 +17,7 @@ async function leased(isTaken = false, nodes = 3) {
 }
 
 describe('a singleton with a lease (ClusterSingletonManagerLeaseSpec)', () => {
-  it('is not started before its node has the lease', async () => {
+  it('does not start until its node has acquired the lease', async () => {
     await using cluster = await leased(true)
     const { watch, stranger, clock } = cluster
     await clock.advance('10s')
@@ -29,7 +29,7 @@ describe('a singleton with a lease (ClusterSingletonManagerLeaseSpec)', () => {
     expect(watch.violations).toEqual([])
   })
 
-  it('stops when the lease is lost, and comes back with it', async () => {
+  it('stops when the lease is lost, and restarts when the lease is acquired again', async () => {
     await using cluster = await leased()
     const { watch, stranger, leases, clock } = cluster
     expect(watch.live).toBe('a')
@@ -45,7 +45,7 @@ describe('a singleton with a lease (ClusterSingletonManagerLeaseSpec)', () => {
     expect(watch.violations).toEqual([])
   })
 
-  it('takes the lease along when its node leaves', async () => {
+  it('moves to the next node together with the lease when its node leaves', async () => {
     await using cluster = await leased()
     const { watch, leases, clock, nodes } = cluster
 
@@ -57,7 +57,7 @@ describe('a singleton with a lease (ClusterSingletonManagerLeaseSpec)', () => {
   })
 
   it(
-    'gives it back, and does not ask again, on a node that is cut off and has not decided yet that it goes',
+    'stops and leaves the lease free on a partitioned minority node before that node shuts down',
     { tags: 'long' },
     async () => {
       await using cluster = await leased(false, 5)
@@ -79,7 +79,7 @@ describe('a singleton with a lease (ClusterSingletonManagerLeaseSpec)', () => {
     },
   )
 
-  it('lets a node go that waits for the lease in vain', async () => {
+  it('does not delay the leave of a node that is still waiting for the lease', async () => {
     await using cluster = await leased(true)
     const { clock, nodes } = cluster
     const start = clock.now

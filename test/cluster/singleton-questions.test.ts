@@ -3,7 +3,7 @@ import { ClusterSingleton } from '@troupe/cluster'
 import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
 
-describe('a question to a singleton', () => {
+describe('an ask to a singleton', () => {
   type Question = { readonly type: 'Fail' | 'Ponder'; readonly replyTo: ActorRef<string> }
   const oracles = async () => {
     const proxies: ActorRef<Question>[] = []
@@ -26,7 +26,7 @@ describe('a question to a singleton', () => {
     return Object.assign(cluster, { proxies, ask })
   }
 
-  it('ends at once when the singleton fails at it, on every node', async () => {
+  it('rejects promptly with TARGET_TERMINATED if the singleton throws, from every node', async () => {
     await using cluster = await oracles()
     const { proxies, ask } = cluster
 
@@ -36,7 +36,7 @@ describe('a question to a singleton', () => {
     }
   })
 
-  it('ends at once when the singleton crashes with its node', async () => {
+  it('rejects promptly with OUTCOME_UNKNOWN if the node of the singleton crashes', async () => {
     await using cluster = await oracles()
     const [, ...others] = cluster.proxies
     const outcomes = others.map((proxy) => cluster.ask(proxy, 'Ponder'))

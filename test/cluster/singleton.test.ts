@@ -35,14 +35,14 @@ async function singletons(
 }
 
 describe('a singleton (ClusterSingletonManagerSpec)', () => {
-  it('runs on the oldest node, and is talked to from all', async () => {
+  it('runs on the oldest node, and replies to requests from all nodes', async () => {
     await using cluster = await singletons(4)
 
     for (const node of cluster.nodes) expect(await cluster.answers(node)).toBe('a')
     expect(cluster.watch.started).toEqual(['a'])
   })
 
-  it('is known to run there, on every node, until nobody runs it', async () => {
+  it('has its host node listed in ClusterSingleton.locations, and no entry while it is not running', async () => {
     await using cluster = await singletons(3)
     const { clock, nodes, watch } = cluster
     const [a, b, c] = nodes
@@ -58,7 +58,7 @@ describe('a singleton (ClusterSingletonManagerSpec)', () => {
     expect(places()).toEqual([b.address, b.address])
   })
 
-  it('runs on the oldest node with the role, and is talked to from those without', async () => {
+  it('runs on the oldest node with the role, and replies to requests from nodes without the role', async () => {
     await using cluster = await singletons(4, {
       role: 'worker',
       settings: ({ name }) => ({ roles: name === 'c' || name === 'd' ? ['worker'] : [] }),
@@ -68,7 +68,7 @@ describe('a singleton (ClusterSingletonManagerSpec)', () => {
     expect(cluster.watch.started).toEqual(['c'])
   })
 
-  it('moves to the next one when the oldest has crashed: after its removal and the margin', async () => {
+  it('moves to the next-oldest node after a crashed node is removed and the removal margin has passed', async () => {
     await using cluster = await singletons(3)
     const { clock, nodes, watch } = cluster
     const [a, b, c] = nodes
@@ -83,7 +83,7 @@ describe('a singleton (ClusterSingletonManagerSpec)', () => {
     expect(watch.violations).toEqual([])
   })
 
-  it('moves at once when the oldest was replaced by a new process at its address', async () => {
+  it('moves without waiting for the removal margin if its node restarts at the same address', async () => {
     await using cluster = await singletons(3)
     const { clock, nodes, watch } = cluster
     const [a, b] = nodes
@@ -97,7 +97,7 @@ describe('a singleton (ClusterSingletonManagerSpec)', () => {
     expect(await cluster.answers(b)).toBe('b')
   })
 
-  it('moves at once also when the next one hears of the new process from another node', async () => {
+  it('moves without waiting for the removal margin if the successor learns of the restart only from a third node', async () => {
     await using cluster = await singletons(3)
     const { clock, network, nodes, watch } = cluster
     const [a, b] = nodes
@@ -112,7 +112,7 @@ describe('a singleton (ClusterSingletonManagerSpec)', () => {
     expect(watch.violations).toEqual([])
   })
 
-  it('moves on when the two oldest have crashed, and down to the last two nodes', async () => {
+  it('moves to the oldest surviving node as crashed nodes are downed manually', async () => {
     await using cluster = await singletons(5, { settings: { downing: { strategy: 'Manual' } } })
     const { clock, nodes, watch } = cluster
     const [a, b, c, d] = nodes
@@ -128,7 +128,7 @@ describe('a singleton (ClusterSingletonManagerSpec)', () => {
     expect(watch.violations).toEqual([])
   })
 
-  it('is started again when it fails, with a higher epoch', async () => {
+  it('restarts on the same node with a higher epoch after it fails', async () => {
     await using cluster = await singletons(2)
     const { clock, nodes, watch } = cluster
     const [, b] = nodes
@@ -141,8 +141,8 @@ describe('a singleton (ClusterSingletonManagerSpec)', () => {
   })
 })
 
-describe('starting a singleton', () => {
-  it('twice on a node is one start, and with other options it is refused: they would be ignored', async () => {
+describe('ClusterSingleton.init', () => {
+  it('returns the same ref when called again with equal options, and throws if the options differ', async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const singletons = ClusterSingleton.get(cluster.nodes[0].system)
     const start = (others: Partial<SingletonOptions<unknown>> = {}) =>
@@ -172,7 +172,7 @@ describe('starting a singleton', () => {
 })
 
 describe('a singleton on a node that leaves (ClusterSingletonManagerLeaveSpec)', () => {
-  it('is stopped there, and started on the next one before the node is gone (actor-ts #949)', async () => {
+  it('stops, and starts on the next node within 100 ms after its node has shut down (actor-ts #949)', async () => {
     await using cluster = await singletons(3, { stopsAfterMs: 700 })
     const { clock, nodes, watch } = cluster
     const [a, b, c] = nodes
@@ -187,7 +187,7 @@ describe('a singleton on a node that leaves (ClusterSingletonManagerLeaveSpec)',
     expect(watch.violations).toEqual([])
   })
 
-  it('goes to the third one when the two oldest leave at the same time (ClusterSingletonManagerLeave2Spec)', async () => {
+  it('moves to the third node if the two oldest leave at the same time (ClusterSingletonManagerLeave2Spec)', async () => {
     await using cluster = await singletons(5, { stopsAfterMs: 700 })
     const { clock, nodes, watch } = cluster
     const [a, b, c] = nodes
@@ -199,7 +199,7 @@ describe('a singleton on a node that leaves (ClusterSingletonManagerLeaveSpec)',
     expect(watch.violations).toEqual([])
   })
 
-  it('moves to nobody when the whole cluster is shut down (ClusterSingletonManagerPreparingForShutdownSpec)', async () => {
+  it('does not move during a shutdown of the whole cluster (ClusterSingletonManagerPreparingForShutdownSpec)', async () => {
     await using cluster = await singletons(3)
     const { clock, nodes, watch } = cluster
     const [a, b, c] = nodes
@@ -212,7 +212,7 @@ describe('a singleton on a node that leaves (ClusterSingletonManagerLeaveSpec)',
     expect(watch.live).toBe('')
   })
 
-  it('loses no message that is sent meanwhile', async () => {
+  it('handles in order all messages that are sent during the handover', async () => {
     await using cluster = await singletons(3, { stopsAfterMs: 300 })
     const { clock, nodes, watch } = cluster
     const [a, , c] = nodes
@@ -230,7 +230,7 @@ describe('a singleton on a node that leaves (ClusterSingletonManagerLeaveSpec)',
 })
 
 describe('a singleton on a node that is downed (ClusterSingletonManagerDownedSpec)', () => {
-  it('stops there, and does not run on both sides of a split', async () => {
+  it('stops on the minority side of a partition before it starts on the majority side', async () => {
     await using cluster = await singletons(3)
     const { clock, network, nodes, watch } = cluster
     const [a, b, c] = nodes
@@ -246,8 +246,8 @@ describe('a singleton on a node that is downed (ClusterSingletonManagerDownedSpe
   })
 })
 
-describe('a singleton at the start (ClusterSingletonManagerStartupSpec)', () => {
-  it('runs within seconds when all nodes start at the same time', async () => {
+describe('a singleton at cluster startup (ClusterSingletonManagerStartupSpec)', () => {
+  it('starts once and replies within 7 seconds when all nodes start at the same time', async () => {
     const watch = new SingletonWatch()
     await using cluster = await TestCluster.start({ nodes: 3, start: (node) => watch.initOn(node) })
     await cluster.clock.advance('1s')
@@ -258,29 +258,33 @@ describe('a singleton at the start (ClusterSingletonManagerStartupSpec)', () => 
   })
 })
 
-describe('a singleton in a cluster that loses its oldest (ClusterSingletonManagerChaosSpec)', () => {
-  it('moves on each time, one at a time', { tags: 'long' }, async () => {
-    await using cluster = await singletons(6, { settings: { stableAfterMs: 3_000 } })
-    const { clock, nodes, watch } = cluster
-    const [a, b, c, d] = nodes
-    a.crash()
-    await clock.until(() => watch.live === 'b')
-    b.crash()
-    await clock.until(() => watch.live === 'c')
-    c.crash()
-    await clock.until(() => watch.live === 'd')
+describe('a singleton whose node crashes repeatedly (ClusterSingletonManagerChaosSpec)', () => {
+  it(
+    'moves to the next-oldest node after each crash, and never runs on two nodes at once',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await singletons(6, { settings: { stableAfterMs: 3_000 } })
+      const { clock, nodes, watch } = cluster
+      const [a, b, c, d] = nodes
+      a.crash()
+      await clock.until(() => watch.live === 'b')
+      b.crash()
+      await clock.until(() => watch.live === 'c')
+      c.crash()
+      await clock.until(() => watch.live === 'd')
 
-    await clock.advance('1s')
-    expect(await cluster.answers(d)).toBe('d')
-    expect(watch.violations).toEqual([])
-  })
+      await clock.advance('1s')
+      expect(await cluster.answers(d)).toBe('d')
+      expect(watch.violations).toEqual([])
+    },
+  )
 })
 
 describe('the epoch of a singleton', () => {
   const workers = { settings: ({ name }: SimulatedNode) => ({ roles: name === 'a' ? [] : ['w'] }) }
 
   it(
-    'rises though the clock of the next node is behind and nobody has told it of the last one',
+    'increases even if the next host has a clock that is behind and never saw the previous instance',
     { tags: 'long' },
     async () => {
       const watch = new SingletonWatch()
@@ -301,7 +305,7 @@ describe('the epoch of a singleton', () => {
   )
 
   it(
-    'rises over the end of all nodes, though clocks were set back by less than these have run',
+    'increases across a full cluster restart if clocks are set back by less than the previous uptime',
     { tags: 'long' },
     async () => {
       await using cluster = await singletons(2)
@@ -321,7 +325,7 @@ describe('the epoch of a singleton', () => {
     },
   )
 
-  it('rises when the cluster is founded anew within a moment, after the instance has moved', async () => {
+  it('increases if the whole cluster restarts immediately after the instance has moved', async () => {
     await using cluster = await singletons(3)
     const { clock, nodes, watch } = cluster
     await nodes[0].stop()
@@ -334,8 +338,8 @@ describe('the epoch of a singleton', () => {
   })
 })
 
-describe('what is sent to a singleton while nobody runs it (ClusterSingletonProxySpec)', () => {
-  it('waits within bounds; beyond, the oldest messages are dropped and counted', async () => {
+describe('the proxy of a singleton that is not running (ClusterSingletonProxySpec)', () => {
+  it('buffers up to bufferSize messages, and drops the oldest as SingletonBufferFull dead letters', async () => {
     await using cluster = await singletons(2, { role: 'nobody', bufferSize: 10 })
     const [a] = cluster.nodes
     for (let i = 0; i < 15; i++) cluster.watch.tell(a, { type: 'Note', text: `${i}` })
@@ -345,7 +349,7 @@ describe('what is sent to a singleton while nobody runs it (ClusterSingletonProx
     expect(cluster.watch.notes).toEqual([])
   })
 
-  it('is refused at once if it is a question and has no room, and asked again by askAgain', async () => {
+  it('rejects an ask with NOT_DELIVERED if its buffer is full, and askAgain retries until the singleton runs', async () => {
     await using cluster = await singletons(3, { bufferSize: 0 })
     const [a, b] = cluster.nodes
     a.crash()
@@ -362,7 +366,7 @@ describe('what is sent to a singleton while nobody runs it (ClusterSingletonProx
     expect(await cluster.run(patient)).toBe('b')
   })
 
-  it('is spoken of in the log when no member has its role', async () => {
+  it('logs a warning if it buffers messages and no member has the role of the singleton', async () => {
     const logs = new CapturedLogs()
     const logger = () => logs.logger
     await using cluster = await singletons(2, { role: 'wroker', logger })
@@ -379,7 +383,7 @@ describe('what is sent to a singleton while nobody runs it (ClusterSingletonProx
     expect(spoken()).toMatchObject([{ level: 'warn', fields: { role: 'wroker', waiting: 1 } }])
   })
 
-  it('is spoken of in the log when the oldest member has not started it, and not while one takes over', async () => {
+  it('logs a warning if the oldest member has not initialized the singleton, but not during the later takeover', async () => {
     const logs = new CapturedLogs()
     const phrase =
       'singleton not responding; its messages are buffered. Start it on every node that may run it'
@@ -398,7 +402,7 @@ describe('what is sent to a singleton while nobody runs it (ClusterSingletonProx
     expect(spoken()).toHaveLength(1)
   })
 
-  it('arrives in order when somebody does', async () => {
+  it('delivers the buffered messages in order once the singleton starts', async () => {
     const watch = new SingletonWatch()
     await using cluster = new TestCluster({ nodes: 2, start: (node) => watch.initOn(node) })
     const [a, b] = cluster.nodes

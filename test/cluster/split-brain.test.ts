@@ -20,8 +20,8 @@ function decisionsOf(node: SimulatedNode): DowningReport[] {
 const addressesOf = (node: SimulatedNode): string =>
   node.cluster.state.members.map((member) => member.node.address[0]).join('')
 
-describe('a decision about a split', () => {
-  it('is explained before it is due, made when it was said, and published', async () => {
+describe('a downing decision', () => {
+  it('is predicted by explainDowning, made at the predicted time and published as DowningDecided', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const { nodes, clock, network } = cluster
     const [a, b, c] = nodes
@@ -46,7 +46,7 @@ describe('a decision about a split', () => {
     })
   })
 
-  it('is made by the leader of each side only', async () => {
+  it('is made only by the leader of each side of a partition', async () => {
     await using cluster = await TestCluster.start({ nodes: 5 })
     const { nodes, clock, network } = cluster
     const [a, b, c, d, e] = nodes
@@ -64,7 +64,7 @@ describe('a decision about a split', () => {
     ])
   })
 
-  it('is repeated for a second split that looks like the first (actor-ts #934)', async () => {
+  it('is made again for a second, identical partition (actor-ts #934)', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const { nodes, clock, network } = cluster
     const [a, b, c] = nodes
@@ -78,7 +78,7 @@ describe('a decision about a split', () => {
     }
   })
 
-  it('is none while a cluster forms, whatever the quorum (actor-ts #933)', async () => {
+  it('is not made while a StaticQuorum cluster is still forming with fewer members than the quorum (actor-ts #933)', async () => {
     await using cluster = new TestCluster({
       nodes: 3,
       settings: { downing: { strategy: 'StaticQuorum', quorumSize: 3 } },
@@ -94,25 +94,29 @@ describe('a decision about a split', () => {
     expect(a.incarnation).toBe(1)
   })
 
-  it('is left to people with the strategy Manual', { tags: 'long' }, async () => {
-    const settings = { downing: { strategy: 'Manual' } } as const
-    await using cluster = await TestCluster.start({ nodes: 3, settings })
-    const { nodes, clock } = cluster
-    const [a, , c] = nodes
+  it(
+    'is not made with the Manual strategy, so a crashed member stays until down() is called',
+    { tags: 'long' },
+    async () => {
+      const settings = { downing: { strategy: 'Manual' } } as const
+      await using cluster = await TestCluster.start({ nodes: 3, settings })
+      const { nodes, clock } = cluster
+      const [a, , c] = nodes
 
-    c.crash()
-    await clock.advance('10m')
-    expect(addressesOf(a)).toBe('abc')
-    expect(a.cluster.explainDowning()).toMatchObject({ rule: 'Manual', there: ['c:2551'] })
+      c.crash()
+      await clock.advance('10m')
+      expect(addressesOf(a)).toBe('abc')
+      expect(a.cluster.explainDowning()).toMatchObject({ rule: 'Manual', there: ['c:2551'] })
 
-    a.cluster.down('c:2551')
-    await clock.until(() => addressesOf(a) === 'ab', '10s')
-    expect(a.cluster.removalMarginMs).toBe(0)
-  })
+      a.cluster.down('c:2551')
+      await clock.until(() => addressesOf(a) === 'ab', '10s')
+      expect(a.cluster.removalMarginMs).toBe(0)
+    },
+  )
 })
 
-describe('a third node of three', () => {
-  it('stays when one has crashed and another one left without being let go', async () => {
+describe('the last running node of a three-node cluster', () => {
+  it('keeps running if one peer crashed and the other then shut down gracefully', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const { nodes, clock } = cluster
     const [a, b, c] = nodes
@@ -125,7 +129,7 @@ describe('a third node of three', () => {
     expect(a.isRunning && addressesOf(a)).toBe('a')
   })
 
-  it('of which the other two crash at once goes: they could be the majority elsewhere', async () => {
+  it('downs itself if both peers crash at the same time, because they could be a partitioned majority', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const { nodes, clock } = cluster
     const [a, b, c] = nodes
@@ -137,8 +141,8 @@ describe('a third node of three', () => {
   })
 })
 
-describe('a node that is told by a member that it was removed (DowningWhenOtherHasQuarantinedThisActorSystemSpec)', () => {
-  it('ends, and does not decide anything about those who told it (akka #29565)', async () => {
+describe('a paused node that was removed from the cluster (DowningWhenOtherHasQuarantinedThisActorSystemSpec)', () => {
+  it('shuts down when it resumes, without downing the remaining members (akka #29565)', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const { nodes, clock, network } = cluster
     const [a, b, c] = nodes
@@ -154,8 +158,8 @@ describe('a node that is told by a member that it was removed (DowningWhenOtherH
   })
 })
 
-describe('a bug that another system had is not here:', () => {
-  it('actor-ts #929: the failure detector removes nobody past the resolver', async () => {
+describe('split brain regressions', () => {
+  it('an unreachable member is not removed before stableAfterMs has passed (actor-ts #929)', async () => {
     const settings = { downing: { stableAfterMs: 300_000 } }
     await using cluster = await TestCluster.start({ nodes: 3, settings })
     const { nodes, clock } = cluster
@@ -168,7 +172,7 @@ describe('a bug that another system had is not here:', () => {
     await clock.until(() => addressesOf(a) === 'ab', '30s')
   })
 
-  it('actor-ts #930: nodes that all lost sight of each other find together again', async () => {
+  it('nodes that are all partitioned from each other re-form the cluster if the network heals in time (actor-ts #930)', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const { nodes, clock, network } = cluster
     const [a, b, c] = nodes
@@ -182,7 +186,7 @@ describe('a bug that another system had is not here:', () => {
     expect(nodes.map(({ incarnation }) => incarnation)).toEqual([1, 1, 1])
   })
 
-  it('actor-ts #935, #1170: of two halves only one stays', async () => {
+  it('only one half survives an even partition (actor-ts #935, #1170)', async () => {
     await using cluster = await TestCluster.start({ nodes: 4 })
     const { nodes, clock, network } = cluster
     const [a, b, c, d] = nodes
@@ -193,7 +197,7 @@ describe('a bug that another system had is not here:', () => {
     expect([addressesOf(a), addressesOf(d)]).toEqual(['ad', 'ad'])
   })
 
-  it('akka #29612: the side that goes has ended before the other one may take over', async () => {
+  it('the minority side has shut down by the end of the removal margin of the majority side (akka #29612)', async () => {
     await using cluster = await TestCluster.start({ nodes: 5 })
     const { nodes, clock, network } = cluster
     const [a, b, c, d, e] = nodes

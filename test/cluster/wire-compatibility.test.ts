@@ -86,8 +86,8 @@ function linkOf(closed: string[]): {
   }
 }
 
-describe(`frames of ${VERSION}`, () => {
-  it('are read as what they were, all of them, on every stream', async () => {
+describe(`frames recorded from version ${VERSION}`, () => {
+  it('decode to the original messages on every stream', async () => {
     const node = await listening()
     const closed: string[] = []
     try {

@@ -23,21 +23,21 @@ function view(members: readonly Member[], reachability = Reachability.none): Gos
 const types = (before: Gossip, after: Gossip): readonly string[] =>
   eventsBetween(before, after, self).map((event) => event.type)
 
-describe('events', () => {
+describe('eventsBetween', () => {
   it.each([
     ['Joining', 'MemberJoined'],
     ['Up', 'MemberUp'],
     ['Leaving', 'MemberLeft'],
     ['Exiting', 'MemberExited'],
     ['Down', 'MemberDowned'],
-  ] as const)('of a member that becomes %s: %s', (status, type) => {
+  ] as const)('reports a member that becomes %s with the event %s', (status, type) => {
     const before = view([member('a', 'Up')])
     const after = view([member('a', 'Up'), member('b', status)])
 
     expect(types(before, after)).toEqual([type])
   })
 
-  it('tell of removals first, and of the leader last', () => {
+  it('lists MemberRemoved events first and LeaderChanged last', () => {
     const before = view([member('a', 'Joining'), member('b', 'Down'), member('0', 'Up')])
     const after = view([member('a', 'Up'), member('c', 'Joining')])
 
@@ -50,7 +50,7 @@ describe('events', () => {
     ])
   })
 
-  it('say of a removed member what it was, and whether another one runs in its place', () => {
+  it('sets previousStatus on MemberRemoved, and isReplaced if a new incarnation has the same address', () => {
     const before = view([member('a', 'Up'), member('b', 'Exiting'), member('c', 'Down')])
     const after = view([member('a', 'Up'), member('c', 'Joining', 'again')])
 
@@ -60,7 +60,7 @@ describe('events', () => {
     ])
   })
 
-  it('tell who cannot be reached, and who can again', () => {
+  it('emits UnreachableMember and ReachableMember only when the reachability of a member changes', () => {
     const members = [member('a', 'Up'), member('b', 'Up')]
     const away = Reachability.none.observed(nodeKey(self), nodeKey(node('b')), false)
 
@@ -69,7 +69,7 @@ describe('events', () => {
     expect(types(view(members, away), view(members, away))).toEqual([])
   })
 
-  it('do not say that others are back when this node is downed because it cannot reach them', () => {
+  it('does not emit ReachableMember for an unreachable peer when this node is downed', () => {
     const away = Reachability.none.observed(nodeKey(self), nodeKey(node('b')), false)
     const before = view([member('a', 'Up'), member('b', 'Up')], away)
     const after = view([member('a', 'Down'), member('b', 'Up')], away)
@@ -78,7 +78,7 @@ describe('events', () => {
   })
 })
 
-it('the state lists members by address, those who cannot be reached, and the leader', () => {
+it('stateOf returns the members sorted by address, the unreachable members and the leader', () => {
   const away = Reachability.none.observed(nodeKey(self), nodeKey(node('b')), false)
 
   const state = stateOf(view([member('b', 'Up'), member('a', 'Up')], away), self)

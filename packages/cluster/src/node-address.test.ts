@@ -10,13 +10,13 @@ import {
   uniqueAddressCodec,
 } from './node-address.ts'
 
-describe('an address', () => {
+describe('a node address', () => {
   it.each([
     ['localhost:7000', 'localhost', 7000],
     ['10.0.0.1:1', '10.0.0.1', 1],
     ['node-1.example.org:65535', 'node-1.example.org', 65_535],
     ['[::1]:7000', '::1', 7000],
-  ])('%s is taken apart and put together again', (address, host, port) => {
+  ])('round-trips through parseAddress and formatAddress: %s', (address, host, port) => {
     expect(parseAddress(address)).toEqual({ host, port })
     expect(formatAddress(host, port)).toBe(address)
   })
@@ -33,14 +33,14 @@ describe('an address', () => {
     '::1:7000',
     'localhost:7000x',
     `${'x'.repeat(300)}:7000`,
-  ])('%j is refused', (address) => {
+  ])('is rejected if invalid: %j', (address) => {
     expect(isAddress(address)).toBe(false)
     expect(() => parseAddress(address)).toThrow('expected host:port')
   })
 })
 
-describe('an incarnation', () => {
-  it('is the same only with the same uid at the same address', () => {
+describe('UniqueAddress', () => {
+  it('equals another only if both the address and the uid match', () => {
     const a = { address: 'a:1', uid: 'x' }
 
     expect(sameNode(a, { address: 'a:1', uid: 'x' })).toBe(true)
@@ -48,13 +48,13 @@ describe('an incarnation', () => {
     expect(sameNode(a, { address: 'b:1', uid: 'x' })).toBe(false)
   })
 
-  it('comes back from its key', () => {
+  it('round-trips through nodeKey and nodeOfKey', () => {
     const node = { address: '[::1]:7000', uid: 'ab#c' }
 
     expect(nodeOfKey(nodeKey(node))).toEqual(node)
   })
 
-  it('is read from bytes only when it can be dialled', () => {
+  it('fails to decode if the address is invalid or the uid is empty or too long', () => {
     const read = (address: string, uid: string): unknown => {
       const writer = new ByteWriter()
       writer.string(address)

@@ -16,19 +16,19 @@ const codeOf = (overrides: Partial<ClusterSettings>): string | undefined => {
   }
 }
 
-describe('settings', () => {
-  it('are those of production unless said otherwise', () => {
+describe('clusterSettings', () => {
+  it('returns the production defaults unless they are overridden', () => {
     expect(clusterSettings()).toEqual(defaultClusterSettings)
     expect(clusterSettings({ port: 7000 }).port).toBe(7000)
   })
 
-  it('that are undefined, as what the environment does not have, are those of production', () => {
+  it('uses the defaults for options that are explicitly undefined', () => {
     const unset = { port: undefined, seeds: undefined, roles: undefined } as object
 
     expect(clusterSettings(unset)).toEqual(defaultClusterSettings)
   })
 
-  it('for one machine are accepted as they are, and are quicker', () => {
+  it('accepts localClusterSettings, which detect failures and gossip faster than the defaults', () => {
     const local = clusterSettings(localClusterSettings())
 
     expect(local.acceptablePauseMs + local.stableAfterMs).toBeLessThan(6_000)
@@ -49,7 +49,7 @@ describe('settings', () => {
     ['INSECURE_BIND', { host: '10.0.0.1' }],
     ['INSECURE_BIND', { host: '::' }],
     ['INSECURE_BIND', { host: '127.evil.example' }],
-  ])('that cannot work or are unsafe are refused: %s', (code, overrides) => {
+  ])('rejects invalid or unsafe settings with the error code %s', (code, overrides) => {
     expect(codeOf(overrides)).toBe(code)
   })
 
@@ -59,11 +59,14 @@ describe('settings', () => {
     { host: '127.0.1.1' },
     { host: '0.0.0.0', advertisedHost: 'node-1', secret: 'a secret of sixteen' },
     { host: '0.0.0.0', advertisedHost: 'node-1', insecure: true },
-  ])('that are safe or were chosen knowingly are accepted: %j', (overrides) => {
-    expect(codeOf(overrides)).toBeUndefined()
-  })
+  ])(
+    'accepts a host that is loopback, protected by a secret or explicitly insecure: %j',
+    (overrides) => {
+      expect(codeOf(overrides)).toBeUndefined()
+    },
+  )
 
-  it('that leave the door open are logged at every start', () => {
+  it('logs a warning for an unauthenticated non-loopback host, but not if a secret is set', () => {
     const phrases: string[] = []
     const log = { warn: (_: object, phrase: string) => void phrases.push(phrase) }
 

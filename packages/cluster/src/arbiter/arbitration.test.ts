@@ -49,18 +49,21 @@ it.each<[string, (pair: Pair) => void, number, boolean]>([
   ['reads renew no lease', ({ round }) => round(3_500, { commits: false }), 4_000, true],
   ['a healed link delivers old beats', ({ beat }) => beat(9_000, 9_001, 9_002), 9_100, true],
   ['beats go on after those', ({ beat }) => beat(9_000, 9_001, 9_500), 9_600, false],
-])('if %s, isCutOff follows', (_, prepare, now, isCutOff) => {
-  const nodes = pair()
-  prepare(nodes)
-  expect(nodes.machine.isCutOff([member('a'), member('b')], now)).toBe(isCutOff)
-})
+])(
+  'Arbitration.isCutOff reports whether this node has lost contact with its peer and the store: %s',
+  (_, prepare, now, isCutOff) => {
+    const nodes = pair()
+    prepare(nodes)
+    expect(nodes.machine.isCutOff([member('a'), member('b')], now)).toBe(isCutOff)
+  },
+)
 
-it('is not cut off by the silence of a member without a vote', () => {
+it('Arbitration.isCutOff ignores the silence of members that are Joining, WeaklyUp, Exiting or Down', () => {
   for (const status of ['Joining', 'WeaklyUp', 'Exiting', 'Down'] as const)
     expect(pair().machine.isCutOff([member('a'), member('b', status)], 5_000)).toBe(false)
 })
 
-it('takes a member that it has not read in the roster for silent', () => {
+it('Arbitration.isCutOff treats a member that is missing from the stored roster as silent', () => {
   expect(pair().machine.isCutOff([member('a'), member('c')], 5_000)).toBe(true)
 })
 
@@ -69,8 +72,11 @@ it.each<[string, number, Partial<Entry>, string[]]>([
   ['running and silent for longer', 4_001, { refutations: 1 }, ['b']],
   ['silent, and clears no mark', 4_001, {}, []],
   ['heard, and reports this node as silent', 100, { cutFrom: ['a'] }, ['b']],
-])('if a peer is %s, toRedial follows', (_, now, changes, uids) => {
-  const { machine, round } = pair()
-  round(now, { b: entry('b', changes) })
-  expect(machine.toRedial(now).map(({ uid }) => uid)).toEqual(uids)
-})
+])(
+  'Arbitration.toRedial decides whether to reconnect to a peer that is %s',
+  (_, now, changes, uids) => {
+    const { machine, round } = pair()
+    round(now, { b: entry('b', changes) })
+    expect(machine.toRedial(now).map(({ uid }) => uid)).toEqual(uids)
+  },
+)

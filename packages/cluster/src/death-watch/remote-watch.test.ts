@@ -24,8 +24,8 @@ function actor(name: string): { readonly ref: InternalRef; readonly heard: strin
   return { ref: ref as unknown as InternalRef, heard }
 }
 
-describe('our watchers', () => {
-  it('hear once of the end of an actor, each of them', () => {
+describe('RemoteWatch with local watchers of remote actors', () => {
+  it('sends each watcher exactly one DeathNotice when the watched actor terminates', () => {
     const watch = new RemoteWatch()
     const [one, two] = [actor('one'), actor('two')]
     watch.add(one.ref, remote())
@@ -39,7 +39,7 @@ describe('our watchers', () => {
     expect(two.heard).toEqual(one.heard)
   })
 
-  it('hear nothing after they have stopped watching', () => {
+  it('sends no DeathNotice to a watcher that has unwatched', () => {
     const watch = new RemoteWatch()
     const [one, two] = [actor('one'), actor('two')]
     watch.add(one.ref, remote())
@@ -52,7 +52,7 @@ describe('our watchers', () => {
     expect(two.heard).toHaveLength(1)
   })
 
-  it('hear of all actors of a node that was removed, and of no others', () => {
+  it('sends a DeathNotice for each watched actor of a removed node, and none for other nodes', () => {
     const watch = new RemoteWatch()
     const one = actor('one')
     const elsewhere = remote({ address: 'c:1', uid: 'c' })
@@ -68,7 +68,7 @@ describe('our watchers', () => {
     ])
   })
 
-  it('hear of an incarnation when another one has started at its address', () => {
+  it('sends a DeathNotice for the actors of a node when a new incarnation starts at its address', () => {
     const watch = new RemoteWatch()
     const one = actor('one')
     watch.add(one.ref, remote(B))
@@ -82,8 +82,8 @@ describe('our watchers', () => {
   })
 })
 
-describe('watchers of other nodes', () => {
-  it('are forgotten by our actors when their node is removed', () => {
+describe('RemoteWatch with remote watchers of local actors', () => {
+  it('sends Unwatch to the local actor for each watcher on a removed node', () => {
     const watch = new RemoteWatch()
     const target = actor('target')
     watch.watchedBy(remote(B, 1), target.ref)
@@ -99,7 +99,7 @@ describe('watchers of other nodes', () => {
     ])
   })
 
-  it('are not kept after they have unwatched, or after the end', () => {
+  it('forgets a watcher after it unwatches or after the watched actor stops', () => {
     const watch = new RemoteWatch()
     const target = actor('target')
     watch.watchedBy(remote(B, 1), target.ref)

@@ -20,8 +20,8 @@ const watch = (targetPath: string): Omit<WatchMessage, 'number'> => ({
 const numbers = (messages: readonly WatchMessage[]): readonly number[] =>
   messages.map(({ number }) => number)
 
-describe('what was sent and not acknowledged', () => {
-  it('is numbered from one and kept in order', () => {
+describe('SystemOutbox', () => {
+  it('numbers messages from 1 and keeps them in order', () => {
     const outbox = new SystemOutbox()
 
     expect(outbox.add(watch('a'), 0)?.number).toBe(1)
@@ -30,7 +30,7 @@ describe('what was sent and not acknowledged', () => {
     expect(numbers(outbox.unacknowledged())).toEqual([1, 2])
   })
 
-  it('is forgotten up to the number that was acknowledged', () => {
+  it('discards messages up to the highest acknowledged number', () => {
     const outbox = new SystemOutbox()
     for (const path of 'abcd') outbox.add(watch(path), 0)
     outbox.takeSendable()
@@ -42,7 +42,7 @@ describe('what was sent and not acknowledged', () => {
     expect(outbox.size).toBe(1)
   })
 
-  it('is not forgotten because somebody acknowledges what was never sent', () => {
+  it('ignores an acknowledgment of a number that was never sent', () => {
     const outbox = new SystemOutbox()
     outbox.add(watch('a'), 0)
 
@@ -63,12 +63,16 @@ describe('what was sent and not acknowledged', () => {
     expect(outbox.add(watch('fits'), now)?.number).toBe(max + 1)
   }
 
-  it('is bounded when the oldest is a minute old: one more is refused, not forgotten', () =>
+  it('rejects messages beyond UNACKNOWLEDGED_MAX once the oldest has waited longer than BURST_MS', () =>
     expectBound(BURST_MS + 1, UNACKNOWLEDGED_MAX))
 
-  it('has a higher bound in a burst', { tags: 'long' }, () => expectBound(BURST_MS, BURST_MAX))
+  it(
+    'accepts up to BURST_MAX messages while the oldest has waited at most BURST_MS',
+    { tags: 'long' },
+    () => expectBound(BURST_MS, BURST_MAX),
+  )
 
-  it('is sent and repeated only within the window, which each acknowledgement moves', () => {
+  it('sends and resends only messages within the window, which an acknowledgment advances', () => {
     const outbox = new SystemOutbox()
     for (let i = 0; i < WINDOW + 3; i++) outbox.add(watch('a'), 0)
 
@@ -79,7 +83,7 @@ describe('what was sent and not acknowledged', () => {
     expect(numbers(outbox.takeSendable())).toEqual([WINDOW + 1, WINDOW + 2])
   })
 
-  it('knows since when the oldest waits', () => {
+  it('reports in oldestAt when the oldest unacknowledged message was added', () => {
     const outbox = new SystemOutbox()
     expect(outbox.oldestAt).toBeUndefined()
     outbox.add(watch('a'), 100)
@@ -92,7 +96,7 @@ describe('what was sent and not acknowledged', () => {
     expect(outbox.oldestAt).toBe(200)
   })
 
-  it('can be asked for up to what still waits to be sent', () => {
+  it('returns only the unacknowledged messages below a given number', () => {
     const outbox = new SystemOutbox()
     for (const path of 'abcd') outbox.add(watch(path), 0)
     outbox.takeSendable()
@@ -101,8 +105,8 @@ describe('what was sent and not acknowledged', () => {
   })
 })
 
-describe('over a link that loses, doubles and delays', () => {
-  it('every message is handed over exactly once and in order', () => {
+describe('SystemOutbox and SystemInbox over a link that loses and duplicates messages', () => {
+  it('deliver every message exactly once and in order', () => {
     const fates = fc.array(fc.constantFrom('deliver', 'lose', 'double', 'ack'), { maxLength: 60 })
 
     fc.assert(

@@ -13,8 +13,8 @@ const watch = (targetPath: string): Omit<WatchMessage, 'number'> => ({
 const paths = (channel: WatchChannel, uid: string): readonly string[] =>
   channel.takeSendable(uid).map(({ targetPath }) => targetPath)
 
-describe('watch messages to an address', () => {
-  it('are not cleared by an acknowledgement of the previous incarnation (pekko #3175)', () => {
+describe('WatchChannel', () => {
+  it('ignores an acknowledgment from the previous incarnation of the peer (pekko #3175)', () => {
     const channel = new WatchChannel('ordinary')
     channel.met(node('first'))
     for (const path of 'abc') channel.add(watch(path), 'first', 0)
@@ -28,7 +28,7 @@ describe('watch messages to an address', () => {
     expect(channel.unacknowledged).toBe(5)
   })
 
-  it('begin again with number one for another incarnation, in both directions (akka #24847)', () => {
+  it('restarts numbering at 1 in both directions for a new incarnation of the peer (akka #24847)', () => {
     const channel = new WatchChannel('ordinary')
     channel.met(node('first'))
     expect(channel.add(watch('a'), 'first', 0)?.number).toBe(1)
@@ -41,7 +41,7 @@ describe('watch messages to an address', () => {
     expect(channel.accept({ ...watch('d'), number: 1 })).toEqual({ isNext: true, upTo: 1 })
   })
 
-  it('that were meant for an incarnation before it was met are kept for it', () => {
+  it('buffers messages for an incarnation of the peer that has not connected yet, and sends them when it does', () => {
     const channel = new WatchChannel('large')
     channel.add(watch('a'), 'meant', 5)
     channel.add(watch('b'), 'another', 3)
@@ -53,7 +53,7 @@ describe('watch messages to an address', () => {
     expect([channel.overdue(5), channel.overdue(6)]).toEqual([[], ['meant']])
   })
 
-  it('go over the stream on which the watcher hears everything else', () => {
+  it('sends watch messages on the stream that it was created for, and acknowledgments on the control stream', () => {
     expect(new WatchChannel('ordinary').protocol.stream).toBe('ordinary')
     expect(new WatchChannel('large').protocol.stream).toBe('large')
     expect(new WatchChannel('large').acknowledgeProtocol.stream).toBe('control')

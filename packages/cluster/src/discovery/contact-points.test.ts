@@ -2,17 +2,17 @@ import { describe, expect, it } from 'vitest'
 import { ContactPoints } from './contact-points.ts'
 import { Discovery } from './discovery.ts'
 
-describe('contact points', () => {
+describe('ContactPoints', () => {
   const points = () => new ContactPoints({ requiredContactPoints: 2, stableMs: 5_000 })
 
-  it('are the seeds, lowest address first, when they have stayed the same for long enough', () => {
+  it('returns the discovered addresses as sorted seeds once they have been unchanged for stableMs', () => {
     const contacts = points()
     expect(contacts.found(['b:1', 'a:1'], 0)).toBe(undefined)
     expect(contacts.found(['a:1', 'b:1', 'a:1'], 4_999)).toBe(undefined)
     expect(contacts.found(['b:1', 'a:1'], 5_000)).toEqual(['a:1', 'b:1'])
   })
 
-  it('are waited for anew when they change', () => {
+  it('restarts the stableMs wait when the discovered addresses change', () => {
     const contacts = points()
     contacts.found(['a:1', 'b:1'], 0)
     expect(contacts.found(['a:1', 'b:1', 'c:1'], 4_000)).toBe(undefined)
@@ -20,7 +20,7 @@ describe('contact points', () => {
     expect(contacts.found(['a:1', 'b:1', 'c:1'], 9_000)).toEqual(['a:1', 'b:1', 'c:1'])
   })
 
-  it('are too few for as long as it takes', () => {
+  it('returns no seeds while there are fewer valid addresses than requiredContactPoints', () => {
     const contacts = points()
     for (let now = 0; now < 60_000; now += 1_000) {
       expect(contacts.found(['a:1', 'nonsense'], now)).toBe(undefined)
@@ -29,10 +29,10 @@ describe('contact points', () => {
   })
 })
 
-describe('discovery', () => {
+describe('Discovery.firstOf', () => {
   const failing: Discovery = { lookup: () => Promise.reject(new Error('no server')) }
 
-  it('takes the first answer that is not empty (AggregateServiceDiscoverySpec)', async () => {
+  it('returns the first non-empty result, and rejects only if all lookups fail (AggregateServiceDiscoverySpec)', async () => {
     const found = Discovery.firstOf(failing, Discovery.config([]), Discovery.config(['a:1']))
     expect(await found.lookup()).toEqual(['a:1'])
     expect(await Discovery.firstOf(failing, Discovery.config([])).lookup()).toEqual([])

@@ -42,13 +42,16 @@ it.each([
     {},
     '127.0.0.1:1',
   ],
-] as const)('DNS discovery finds %s', async (_, zone, options, address) => {
-  const servers = await serving(zone)
+] as const)(
+  'DNS discovery returns one address per node, from A or AAAA records: %s',
+  async (_, zone, options, address) => {
+    const servers = await serving(zone)
 
-  expect(await dnsDiscovery({ name: 'shop', port: 1, servers, ...options }).lookup()).toEqual([
-    address,
-  ])
-})
+    expect(await dnsDiscovery({ name: 'shop', port: 1, servers, ...options }).lookup()).toEqual([
+      address,
+    ])
+  },
+)
 
 it('DNS discovery tries the search domains for address and SRV records', async () => {
   vi.stubEnv('LOCALDOMAIN', 'none.test broken.test prod.test')
@@ -63,7 +66,7 @@ it('DNS discovery tries the search domains for address and SRV records', async (
   expect(await dnsDiscovery({ name: 'shop.', port: 1, servers }).lookup()).toEqual([])
 })
 
-it('the search list follows ndots and the last search line', () => {
+it('searchList orders candidate names by ndots and the last search line of resolv.conf', () => {
   const file = 'domain old.test\nsearch a.test . b.test # comment\noptions timeout:1 ndots:2\n'
 
   expect(searchList('x.y', file, {})).toEqual(['x.y.a.test', 'x.y.b.test', 'x.y'])

@@ -32,8 +32,8 @@ function downed(
   return letters(decided(here[0] ?? '', split(here, there, statuses), settings)?.nodes ?? [])
 }
 
-describe('a decision', () => {
-  it('is made when nothing has changed for long enough, and not before', () => {
+describe('Downing.tick', () => {
+  it('decides once the membership view has been unchanged for stableAfterMs, and not before', () => {
     const downing = newDowning('a')
     const gossip = split('abc', 'de')
 
@@ -49,7 +49,7 @@ describe('a decision', () => {
     ['a member comes Up', split('abcf', 'de')],
     ['a member is Exiting', split('abc', 'de', { b: 'Exiting' })],
     ['a member is downed', split('abc', 'de', { e: 'Down' })],
-  ])('waits anew when %s', (_, after) => {
+  ])('restarts the stableAfterMs wait after a change: %s', (_, after) => {
     const downing = newDowning('a', { strategy: 'DownAll' })
     downing.tick(
       after.members.has(keyOf('f'))
@@ -67,7 +67,7 @@ describe('a decision', () => {
     ['joins', view('abcfg', 'de', ['ad', 'be'], { f: 'Joining', g: 'Exiting' })],
     ['leaves', view('abcg', 'de', ['ad', 'be'], { b: 'Leaving', g: 'Exiting' })],
     ['that was Exiting is removed', view('abc', 'de', ['ad', 'be'])],
-  ])('does not wait anew because a member %s', (_, after) => {
+  ])('does not restart the stableAfterMs wait when a member %s', (_, after) => {
     const downing = newDowning('a')
     downing.tick(view('abcg', 'de', ['ad', 'be'], { g: 'Exiting' }), 0)
     downing.tick(after, 900)
@@ -75,7 +75,7 @@ describe('a decision', () => {
     expect(letters(downing.tick(after, 1_000)?.nodes ?? [])).toBe('de')
   })
 
-  it('is never made while everybody is reachable, whatever the strategy', () => {
+  it('decides nothing while all members are reachable, regardless of the strategy', () => {
     for (const settings of [
       {},
       { strategy: 'StaticQuorum', quorumSize: 9 },
@@ -93,7 +93,7 @@ describe('a decision', () => {
     }
   })
 
-  it('is made by the first member of its side that is Up, and nobody else', () => {
+  it('returns a decision only to the first Up member of the reachable side', () => {
     const deciders = 'abcde'
       .split('')
       .filter(
@@ -103,18 +103,18 @@ describe('a decision', () => {
     expect(deciders).toEqual(['c'])
   })
 
-  it('is made by a member that leaves if no other is there', () => {
+  it('lets a Leaving member make the decision if its side has no Up member', () => {
     expect(decided('b', split('ab', 'c', { a: 'Joining', b: 'Leaving' }))?.decider).toBe('b:1')
   })
 
-  it('is made by one that is WeaklyUp only if nobody else is there', () => {
+  it('lets a WeaklyUp member make the decision only if its side has no Up member', () => {
     const weak = { a: 'WeaklyUp', b: 'Joining' } as const
 
     expect(decided('a', split('ab', 'cde', weak))).toMatchObject({ verdict: 'Go', decider: 'a:1' })
     expect(decided('c', split('abc', 'de', weak))?.decider).toBe('c:1')
   })
 
-  it('is about all at once, not about one after the other (actor-ts #839, #1343)', () => {
+  it('makes one decision for members that become unreachable in quick succession (actor-ts #839, #1343)', () => {
     const downing = newDowning('c')
     for (const [at, gone] of [
       [0, 'a'],
@@ -131,18 +131,18 @@ describe('a decision', () => {
     expect(letters(report?.nodes ?? [])).toBe('ce')
   })
 
-  it('is made by nobody where all are Joining', () => {
+  it('decides nothing on a side where all members are Joining', () => {
     const gossip = split('ab', 'cde', { a: 'Joining', b: 'Joining' })
 
     expect([decided('a', gossip), decided('b', gossip)]).toEqual([undefined, undefined])
   })
 
-  it('is none about members that are Down or Exiting already', () => {
+  it('decides nothing if the only unreachable member is already Down or Exiting', () => {
     expect(decided('a', split('ab', 'c', { c: 'Down' }))).toBeUndefined()
     expect(decided('a', split('ab', 'c', { c: 'Exiting' }))).toBeUndefined()
   })
 
-  it('is made again about the next split', () => {
+  it('decides again when a second partition follows the first', () => {
     const downing = newDowning('a')
     for (const [at, gone] of [
       [0, 'd'],
@@ -154,7 +154,7 @@ describe('a decision', () => {
     }
   })
 
-  it('says why, and names ourselves last', () => {
+  it('reports the reason for downing its own side, and lists this node last', () => {
     const report = decided('a', split('ab', 'cde'))
 
     expect(report?.nodes.map(({ address }) => address)).toEqual(['b:1', 'a:1'])
@@ -162,7 +162,7 @@ describe('a decision', () => {
     expect(report).toMatchObject({ verdict: 'Go', rule: 'Majority', isSelfDowned: true })
   })
 
-  it('is never made by itself with the strategy Manual', () => {
+  it('decides nothing with the Manual strategy', () => {
     const downing = newDowning('a', { strategy: 'Manual' })
     for (let now = 0; now < 1_000_000; now += 500) {
       expect(
@@ -172,22 +172,22 @@ describe('a decision', () => {
   })
 })
 
-describe('one who has left without being let go', () => {
+describe('Downing with a Leaving member that is unreachable', () => {
   // b has crashed. c wanted to leave, could not be let go meanwhile, said so, and went.
   const gossip = split('a', 'bc', { c: 'Leaving' })
 
-  it('is no silent vote against those that are left', () => {
+  it("does not count the member's vote for the other side if its exit was confirmed", () => {
     const report = decided('a', gossip, {}, new Set([keyOf('c')]))
 
     expect(letters(report?.nodes ?? [])).toBe('b')
     expect(report?.votes).toEqual({ here: 1, there: 1 })
   })
 
-  it('counts for who did not hear of it', () => {
+  it("counts the member's vote for the other side if its exit was not confirmed", () => {
     expect(letters(decided('a', gossip)?.nodes ?? [])).toBe('a')
   })
 
-  it('leaves two halves: the last one goes, for the first would stay if it were alive', () => {
+  it("keeps the side with the lowest address when the member's exit leaves a tie of one against one", () => {
     const last = split('c', 'ab', { b: 'Leaving' })
     const first = split('a', 'bc', { b: 'Exiting' })
 
@@ -195,15 +195,15 @@ describe('one who has left without being let go', () => {
     expect(letters(decided('a', first)?.nodes ?? [])).toBe('c')
   })
 
-  it('is nothing to decide about by itself', () => {
+  it("decides nothing if the member's exit was confirmed and no other member is unreachable", () => {
     const left = split('ab', 'c', { c: 'Leaving' })
 
     expect(decided('a', left, {}, new Set([keyOf('c')]))).toBeUndefined()
   })
 })
 
-describe('a broken link', () => {
-  it('costs both ends their place, whoever looks at it', () => {
+describe('Downing with a broken link between two members', () => {
+  it('selects both ends of the link for downing, in the view of every member', () => {
     const gossip = view('abc', '', ['ab', 'ba'])
 
     for (const self of ['a', 'b', 'c']) {
@@ -216,36 +216,36 @@ describe('a broken link', () => {
     )
   })
 
-  it('is decided about by one that stays', () => {
+  it('lets a member that is not an end of the link make the decision', () => {
     expect(decided('c', view('abc', '', ['ab', 'ba']))?.decider).toBe('c:1')
   })
 
-  it('is noticed also when only one end complains', () => {
+  it('downs both ends even if only one end reports the other as unreachable', () => {
     expect(letters(decided('c', view('abc', '', ['ab']))?.nodes ?? [])).toBe('ab')
   })
 
-  it('costs a newcomer its place, and not the member it cannot reach', () => {
+  it('downs only the Joining member if the other end is Up', () => {
     for (const complaint of ['aj', 'ja']) {
       const report = decided('a', view('abcj', '', [complaint], { j: 'Joining' }))
       expect(letters(report?.nodes ?? [])).toBe('j')
     }
   })
 
-  it('counts its ends on the side they are on when there is a split besides', () => {
+  it('counts the votes of both ends for their side of a simultaneous partition, and still downs them', () => {
     const report = decided('a', view('abc', 'de', ['ad', 'be', 'bc', 'cb']))
 
     expect(report?.verdict).toBe('Stay')
     expect(letters(report?.nodes ?? [])).toBe('bcde')
   })
 
-  it('is not an old complaint from the other side', () => {
+  it('does not infer a broken link from stale unreachability reports by the other side of a partition', () => {
     const report = decided('a', view('ab', 'cde', ['ac', 'bd', 'ae', 'de', 'da']))
 
     expect(letters(report?.indirect ?? [])).toBe('')
     expect(letters(report?.nodes ?? [])).toBe('ab')
   })
 
-  it('is known by who has seen the complaint at any time since, not only by who has seen the last view', () => {
+  it('downs both ends even if no other member has seen the latest gossip yet', () => {
     const downing = newDowning('c')
     downing.tick(view('abc', '', ['ab', 'ba']), 0)
     // A newcomer: a new view, which nobody but c has seen so far.
@@ -254,7 +254,7 @@ describe('a broken link', () => {
     expect(letters(downing.tick(later, STABLE_MS)?.nodes ?? [])).toBe('ab')
   })
 
-  it('does not hide that both ends and others are cut off later', () => {
+  it('treats the link as part of a partition if one end is later cut off entirely', () => {
     const downing = newDowning('a')
     downing.tick(view('abcde', '', ['ae']), 0)
     const later = split('abc', 'de')
@@ -266,12 +266,12 @@ describe('a broken link', () => {
     expect(letters(report?.nodes ?? [])).toBe('de')
   })
 
-  it('counts for nothing when who complains is Down', () => {
+  it('ignores an unreachability report from a member that is Down', () => {
     expect(decided('b', view('abc', '', ['ab'], { a: 'Down' }))).toBeUndefined()
   })
 })
 
-describe('reachability that does not become stable', () => {
+describe('Downing with reachability that keeps changing', () => {
   /** A second of peace and a change, for so long; the last decision anybody made. */
   function flapping(self: string, forMs: number, settings: DowningSettings = {}) {
     const downing = newDowning(self, settings)
@@ -282,7 +282,7 @@ describe('reachability that does not become stable', () => {
     return undefined
   }
 
-  it('has every node down all, after stableAfterMs and the margin', () => {
+  it('downs all members after stableAfterMs plus downAllWhenUnstableMs', () => {
     for (const self of ['a', 'c']) {
       const outcome = flapping(self, 60_000)
       expect(outcome?.at).toBe(STABLE_MS + 4_000 + 500)
@@ -291,11 +291,11 @@ describe('reachability that does not become stable', () => {
     }
   })
 
-  it('has nobody down anybody when that is switched off', () => {
+  it('downs no member if downAllWhenUnstableMs is 0', () => {
     expect(flapping('a', 600_000, { downAllWhenUnstableMs: 0 })).toBeUndefined()
   })
 
-  it('begins anew when all have been reachable in between', () => {
+  it('restarts the instability timer whenever all members are reachable again', () => {
     const downing = newDowning('a')
     for (let now = 0; now < 600_000; now += 500) {
       const gossip = now % 1_000 === 0 ? split('abc', 'de') : split('abcde', '')
@@ -303,7 +303,7 @@ describe('reachability that does not become stable', () => {
     }
   })
 
-  it('is not a second failure at a bad moment', () => {
+  it('does not down all members because of a single further failure just before the decision is due', () => {
     const downing = newDowning('a', { downAllWhenUnstableMs: 750 })
     downing.tick(split('abcd', 'e'), 0)
     downing.tick(split('abc', 'de'), 900)
@@ -313,8 +313,8 @@ describe('reachability that does not become stable', () => {
   })
 })
 
-describe('what would be decided', () => {
-  it('is told before it is due, with everything that matters', () => {
+describe('Downing.explain', () => {
+  it('reports the verdict, both sides, the votes and the remaining time before the decision is due', () => {
     const downing = newDowning('d')
     const gossip = split('cde', 'ab', { e: 'Leaving' })
     downing.viewed(gossip, 0)
@@ -336,7 +336,7 @@ describe('what would be decided', () => {
     })
   })
 
-  it('can be read', () => {
+  it('formats the pending decision as readable text', () => {
     const downing = newDowning('a')
     const gossip = view('abc', 'de', ['ad', 'be', 'bc'])
     downing.viewed(gossip, 0)
@@ -354,7 +354,7 @@ describe('what would be decided', () => {
     )
   })
 
-  it('is nothing while everybody is reachable', () => {
+  it('reports the verdict Nothing while all members are reachable', () => {
     const downing = newDowning('a')
     downing.viewed(split('abc', ''), 0)
 
@@ -366,7 +366,7 @@ describe('what would be decided', () => {
     })
   })
 
-  it('is left to people with the strategy Manual, and says so', () => {
+  it('reports the unreachable members but no pending decision with the Manual strategy', () => {
     const downing = newDowning('a', { strategy: 'Manual' })
     downing.viewed(split('ab', 'c'), 0)
 
@@ -378,7 +378,7 @@ describe('what would be decided', () => {
     })
   })
 
-  it('changes nothing', () => {
+  it('does not affect the decision of a later tick', () => {
     const downing = newDowning('a')
     downing.tick(split('abc', 'de'), 0)
     downing.explain(split('ab', 'cde'), 500)
@@ -387,7 +387,7 @@ describe('what would be decided', () => {
   })
 })
 
-it('goes with who is downed also who joins on that side', () => {
+it('Downing downs the Joining members of the losing side together with its Up members', () => {
   expect(downed('abc', 'dj', { j: 'Joining' })).toBe('dj')
   expect(downed('d', 'abc')).toBe('d')
   expect(downed('dj', 'abc', { j: 'Joining' })).toBe('dj')

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { DowningDriver } from './driver.ts'
 import { node, split } from './downing.test-support.ts'
 
-it('stays only while all on this side answer, and in the end when each has answered since it was due', () => {
+it('DowningDriver delays downing the other side until all members of its own side have sent a recent heartbeat', () => {
   const STABLE_AFTER_MS = 1_000
   const decisions: unknown[] = []
   let now = 0

@@ -6,15 +6,15 @@ const TIMEOUT_MS = 5_000
 const RELEASE_MS = 40_000
 const newKeeper = (): LeaseKeeper => new LeaseKeeper(TIMEOUT_MS, RELEASE_MS)
 
-describe('a lease', () => {
-  it('is asked for at once by the larger side, and once', () => {
+describe('LeaseKeeper', () => {
+  it('requests the lease immediately if there is no delay, and only once', () => {
     const keeper = newKeeper()
 
     expect(keeper.wanted(0, 0, yes)).toBe('Acquire')
     expect(keeper.wanted(1_000, 0, yes)).toBe('Wait')
   })
 
-  it('is asked for later by the smaller side', () => {
+  it('waits for the given delay before it requests the lease', () => {
     const keeper = newKeeper()
 
     expect(keeper.wanted(0, 2_000, yes)).toBe('Wait')
@@ -22,7 +22,7 @@ describe('a lease', () => {
     expect(keeper.wanted(2_000, 2_000, yes)).toBe('Acquire')
   })
 
-  it('that we have lets us stay, that others have does not', () => {
+  it('returns Held if the lease was acquired and Refused if it was denied', () => {
     for (const [isHeld, step] of [
       [true, 'Held'],
       [false, 'Refused'],
@@ -35,7 +35,7 @@ describe('a lease', () => {
     }
   })
 
-  it('that nobody answers for in time is refused, and given back when the answer comes after all', () => {
+  it('treats a lease request that times out as refused, and releases a lease that is granted late', () => {
     const keeper = newKeeper()
     keeper.wanted(0, 0, yes)
 
@@ -45,7 +45,7 @@ describe('a lease', () => {
     expect(keeper.wanted(TIMEOUT_MS, 0, yes)).toBe('Refused')
   })
 
-  it('is asked for anew when it was lost meanwhile', () => {
+  it('requests the lease again if it was lost after being acquired', () => {
     const keeper = newKeeper()
     keeper.wanted(0, 0, yes)
     keeper.answered(keeper.question, true)
@@ -53,7 +53,7 @@ describe('a lease', () => {
     expect(keeper.wanted(10, 0, () => false)).toBe('Acquire')
   })
 
-  it('that was refused is asked for again about the next split', () => {
+  it('requests a previously refused lease again at the next partition', () => {
     const keeper = newKeeper()
     keeper.wanted(0, 0, yes)
     keeper.answered(keeper.question, false)
@@ -62,7 +62,7 @@ describe('a lease', () => {
     expect(keeper.wanted(2_000, 0, yes)).toBe('Acquire')
   })
 
-  it('is not settled by the answer to an earlier question', () => {
+  it('releases a lease granted to an earlier request, and keeps waiting for the current request', () => {
     const keeper = newKeeper()
     keeper.wanted(0, 0, yes)
     const first = keeper.question
@@ -73,7 +73,7 @@ describe('a lease', () => {
     expect(keeper.wanted(TIMEOUT_MS + 1, 0, yes)).toBe('Wait')
   })
 
-  it('is given back once, when nobody has been unreachable for long enough', () => {
+  it('releases the lease once, after all members have been reachable for the release delay', () => {
     const keeper = newKeeper()
     keeper.wanted(0, 0, yes)
     keeper.answered(keeper.question, true)

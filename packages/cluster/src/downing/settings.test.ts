@@ -7,8 +7,8 @@ import {
   removalMarginMs,
 } from './settings.ts'
 
-describe('settings of downing', () => {
-  it('keep the majority after the stable time of the cluster unless said otherwise', () => {
+describe('downing settings', () => {
+  it('default to KeepMajority and to the stableAfterMs of the cluster', () => {
     expect(downingRules({}, 20_000)).toMatchObject({
       strategy: 'KeepMajority',
       stableAfterMs: 20_000,
@@ -18,7 +18,7 @@ describe('settings of downing', () => {
     expect(downingRules({}, 3_000).downAllWhenUnstableMs).toBe(4_000)
   })
 
-  it('say for the whole cluster how long it waits', () => {
+  it('set the stableAfterMs of the cluster if they specify a value', () => {
     expect(clusterSettings({ downing: { stableAfterMs: 7_000 } }).stableAfterMs).toBe(7_000)
     expect(clusterSettings({ stableAfterMs: 9_000, downing: {} }).stableAfterMs).toBe(9_000)
   })
@@ -32,18 +32,18 @@ describe('settings of downing', () => {
     ['no time', { stableAfterMs: 0 }],
     ['a negative margin', { downAllWhenUnstableMs: -1 }],
     ['a time that is no number', { leaseTimeoutMs: NaN }],
-  ])('are refused with %s', (_, downing) => {
+  ])('are rejected with INVALID_SETTING if invalid: %s', (_, downing) => {
     expect(() => clusterSettings({ downing })).toThrow(
       expect.objectContaining({ code: 'INVALID_SETTING' }),
     )
   })
 
-  it('leave those who take over no margin where people decide', () => {
+  it('give a removal margin of stableAfterMs, or 0 with the Manual strategy', () => {
     expect(removalMarginMs(downingRules({}, 20_000))).toBe(20_000)
     expect(removalMarginMs(downingRules({ strategy: 'Manual' }, 20_000))).toBe(0)
   })
 
-  it('are compared by what decides', () => {
+  it('have a fingerprint that includes only the options used by the chosen strategy', () => {
     const text = (settings: DowningSettings): string =>
       downingFingerprint(downingRules(settings, 20_000))
 

@@ -26,7 +26,7 @@ const outcome = (here: string, there: string, settings?: DowningSettings): strin
   return `${verdict} ${rule}`
 }
 
-describe('keep the majority', () => {
+describe('the KeepMajority strategy', () => {
   it.each([
     ['a b c', 'd e', 'Stay Majority'],
     ['d e', 'a b c', 'Go Majority'],
@@ -46,9 +46,12 @@ describe('keep the majority', () => {
     ['d e f<', 'a b', 'DownAll EdgeCheck'],
     ['a< b', 'c d', 'DownAll EdgeCheck'],
     ['a b', 'c d<', 'Stay LowestAddress'],
-  ])('%s | %s: %s', (here, there, expected) => {
-    expect(outcome(here, there)).toBe(expected)
-  })
+  ])(
+    'decides a partition with "%s" reachable and "%s" unreachable as %s',
+    (here, there, expected) => {
+      expect(outcome(here, there)).toBe(expected)
+    },
+  )
 
   it.each([
     // Who is cut off may be with those who were downed, and not know it.
@@ -57,21 +60,27 @@ describe('keep the majority', () => {
     ['a b c', 'd | e f', 'Stay Majority'],
     ['d e f', 'a | b c', 'DownAll EdgeCheck'],
     ['b c', 'd | a', 'DownAll EdgeCheck'],
-  ])('counts who was downed and is not removed yet: %s | %s: %s', (here, there, expected) => {
-    expect(outcome(here, there)).toBe(expected)
-  })
+  ])(
+    'counts downed members that are not yet removed: "%s" against "%s" gives %s',
+    (here, there, expected) => {
+      expect(outcome(here, there)).toBe(expected)
+    },
+  )
 
   it.each([
     ['a@', 'b c d', 'Stay Majority'],
     ['b c d', 'a@', 'Go Majority'],
     ['a b', 'c d', 'DownAll NoVoters'],
     ['b@ x', 'a c@', 'Stay LowestAddress'],
-  ])('counts only members with the role, if one is set: %s | %s: %s', (here, there, expected) => {
-    expect(outcome(here, there, { role: 'voter' })).toBe(expected)
-  })
+  ])(
+    'counts only members with the configured role: "%s" against "%s" gives %s',
+    (here, there, expected) => {
+      expect(outcome(here, there, { role: 'voter' })).toBe(expected)
+    },
+  )
 })
 
-describe('a static quorum', () => {
+describe('the StaticQuorum strategy', () => {
   const two = { strategy: 'StaticQuorum', quorumSize: 2 } as const
 
   it.each([
@@ -85,18 +94,21 @@ describe('a static quorum', () => {
     ['a b< c', 'd', 'DownAll TooManyMembers'],
     ['a b<', 'c', 'DownAll EdgeCheck'],
     ['a b', 'c<', 'Stay Quorum'],
-  ])('of two: %s | %s: %s', (here, there, expected) => {
-    expect(outcome(here, there, two)).toBe(expected)
-  })
+  ])(
+    'with quorumSize 2, decides a partition with "%s" reachable and "%s" unreachable as %s',
+    (here, there, expected) => {
+      expect(outcome(here, there, two)).toBe(expected)
+    },
+  )
 
-  it('says what is wrong with too many members', () => {
+  it('explains in its reason that with too many members both sides could reach the quorum', () => {
     expect(ruled('a b', 'c d', two).reason).toBe(
       '4 members vote, and with more than 3 two sides could have 2',
     )
   })
 })
 
-describe('keep the oldest', () => {
+describe('the KeepOldest strategy', () => {
   const oldest = { strategy: 'KeepOldest' } as const
 
   it.each([
@@ -116,12 +128,15 @@ describe('keep the oldest', () => {
     ['a b', 'c< d', 'Stay Oldest'],
     // The oldest was downed, and who is cut off may be with it and not know it.
     ['b c', 'd | a', 'DownAll EdgeCheck'],
-  ])('%s | %s: %s', (here, there, expected) => {
-    expect(outcome(here, there, oldest)).toBe(expected)
-  })
+  ])(
+    'decides a partition with "%s" reachable and "%s" unreachable as %s',
+    (here, there, expected) => {
+      expect(outcome(here, there, oldest)).toBe(expected)
+    },
+  )
 
   it.each(['b c', 'b c d', 'b c d e'])(
-    'has %s go on when the oldest alone has crashed (actor-ts #932)',
+    'keeps the other members (%s) when only the oldest is unreachable (actor-ts #932)',
     (others) => {
       expect(outcome(others, 'a', oldest)).toBe('Stay OldestAlone')
     },
@@ -130,16 +145,19 @@ describe('keep the oldest', () => {
   it.each([
     ['a', 'b c', 'Stay Oldest'],
     ['b c', 'a', 'Go Oldest'],
-  ])('alone or not, if that is said: %s | %s: %s', (here, there, expected) => {
-    expect(outcome(here, there, { ...oldest, downIfAlone: false })).toBe(expected)
-  })
+  ])(
+    'keeps an isolated oldest member if downIfAlone is false: "%s" against "%s" gives %s',
+    (here, there, expected) => {
+      expect(outcome(here, there, { ...oldest, downIfAlone: false })).toBe(expected)
+    },
+  )
 
-  it('is about the oldest one with the role', () => {
+  it('keeps the side of the oldest member that has the configured role', () => {
     expect(outcome('c@ d@', 'a b e@', { ...oldest, role: 'voter' })).toBe('Stay Oldest')
   })
 })
 
-describe('other strategies', () => {
+describe('the DownAll and LeaseMajority strategies', () => {
   const lease = {
     strategy: 'LeaseMajority',
     lease: () => ({
@@ -150,7 +168,7 @@ describe('other strategies', () => {
     leaseMinorityDelayMs: 700,
   } as const
 
-  it('down all downs all', () => {
+  it('DownAll downs all members, even on the majority side', () => {
     expect(outcome('a b c', 'd', { strategy: 'DownAll' })).toBe('DownAll DownAll')
   })
 
@@ -159,15 +177,18 @@ describe('other strategies', () => {
     ['c', 'a b', 700],
     ['a', 'b', 0],
     ['b', 'a', 700],
-  ])('a lease decides; the smaller side asks later: %s | %s after %i ms', (here, there, delay) => {
-    expect(ruled(here, there, lease)).toMatchObject({
-      verdict: 'Stay',
-      rule: 'Lease',
-      leaseDelayMs: delay,
-    })
-  })
+  ])(
+    'LeaseMajority delays the lease request of the minority side: "%s" against "%s" waits %i ms',
+    (here, there, delay) => {
+      expect(ruled(here, there, lease)).toMatchObject({
+        verdict: 'Stay',
+        rule: 'Lease',
+        leaseDelayMs: delay,
+      })
+    },
+  )
 
-  it('a lease decides nothing among members without a vote', () => {
+  it('LeaseMajority downs all members if none has the configured role', () => {
     expect(outcome('a b', 'c', { ...lease, role: 'voter' })).toBe('DownAll NoVoters')
   })
 })

@@ -216,9 +216,9 @@ const WISHES_SIZE_MAX = IS_EXHAUSTIVE ? 7 : 5
 /** How many members join or leave at a time. */
 const changingMax = (size: number): number => (IS_EXHAUSTIVE ? size : size <= 4 ? size : 8 - size)
 
-describe.each(RULES)('$name', { timeout: 600_000 }, (rules) => {
+describe.each(RULES)('the downing strategy $name', { timeout: 600_000 }, (rules) => {
   it(
-    'lets at most one side of any cut in two stay, whatever the last change that only one of them saw',
+    'keeps at most one side of a two-way partition, even if only one side saw the last membership change',
     { tags: 'long' },
     () => {
       const failures: string[] = []
@@ -254,40 +254,44 @@ describe.each(RULES)('$name', { timeout: 600_000 }, (rules) => {
     },
   )
 
-  it('lets the side stay that a simpler reckoning expects', { tags: 'long' }, () => {
-    const failures: string[] = []
-    const verdicts = new Set<string>()
-    for (let size = 2; size <= 7; size++) {
-      const parsed = downingRules(rules.settings(size), 1_000)
-      const cuts = cutsOf(size, 2)
-      for (const before of statusesOf(size, changingMax(size))) {
-        for (const cut of cuts) {
-          for (const side of [0, 1]) {
-            const verdict = verdictOf({ rules, parsed, cut }, side, before)
-            if (verdict === undefined) continue
-            verdicts.add(verdict)
-            const expected = rules.expected(
-              sideOf(before, cut, (each) => each === side),
-              sideOf(before, cut, (each) => each !== side),
-              size,
-            )
-            if (verdict !== expected) {
-              failures.push(
-                `${describeCase(rules.name, { cut }, [before])}, side ${side}: ${verdict}, not ${expected}`,
+  it(
+    'gives the same verdict as a simple reference model for two-way partitions',
+    { tags: 'long' },
+    () => {
+      const failures: string[] = []
+      const verdicts = new Set<string>()
+      for (let size = 2; size <= 7; size++) {
+        const parsed = downingRules(rules.settings(size), 1_000)
+        const cuts = cutsOf(size, 2)
+        for (const before of statusesOf(size, changingMax(size))) {
+          for (const cut of cuts) {
+            for (const side of [0, 1]) {
+              const verdict = verdictOf({ rules, parsed, cut }, side, before)
+              if (verdict === undefined) continue
+              verdicts.add(verdict)
+              const expected = rules.expected(
+                sideOf(before, cut, (each) => each === side),
+                sideOf(before, cut, (each) => each !== side),
+                size,
               )
+              if (verdict !== expected) {
+                failures.push(
+                  `${describeCase(rules.name, { cut }, [before])}, side ${side}: ${verdict}, not ${expected}`,
+                )
+              }
             }
           }
         }
       }
-    }
 
-    expect(report(failures)).toEqual([])
-    expect(verdicts.has('Stay') && verdicts.has('Go')).toBe(
-      rules.name !== 'StaticQuorum, too small' || true,
-    )
-  })
+      expect(report(failures)).toEqual([])
+      expect(verdicts.has('Stay') && verdicts.has('Go')).toBe(
+        rules.name !== 'StaticQuorum, too small' || true,
+      )
+    },
+  )
 
-  it('lets at most one side of any cut in three stay', { tags: 'long' }, () => {
+  it('keeps at most one side of a three-way partition', { tags: 'long' }, () => {
     const failures: string[] = []
     for (let size = 3; size <= 7; size++) {
       const parsed = downingRules(rules.settings(size), 1_000)
@@ -324,8 +328,8 @@ function sideOf(view: Statuses, cut: readonly number[], isOn: (side: number) => 
   return { U: named('U'), L: named('L'), J: named('J') }
 }
 
-describe('of all cuts of up to seven members that are Up', () => {
-  it('exactly one side stays with the majority, and the others are downed by the leaders of both', () => {
+describe('KeepMajority on every two-way partition of up to seven Up members', () => {
+  it('makes one member on each side decide, and both down the same losing side', () => {
     const failures: string[] = []
     for (let size = 2; size <= 7; size++) {
       for (const cut of cutsOf(size, 2)) {

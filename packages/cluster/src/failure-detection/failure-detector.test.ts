@@ -17,8 +17,8 @@ function reactsAfter(detector: FailureDetector, from: number): number {
   return now - from
 }
 
-describe('a failure detector', () => {
-  it('trusts a peer that keeps its rhythm, for an hour', () => {
+describe('FailureDetector', () => {
+  it('keeps a peer available during an hour of regular heartbeats', () => {
     const detector = new FailureDetector(SETTINGS, 0)
 
     for (let now = 1_000; now <= 3_600_000; now += 1_000) {
@@ -27,21 +27,21 @@ describe('a failure detector', () => {
     }
   })
 
-  it('suspects a silent one after about the usual interval and the acceptable pause', () => {
+  it('suspects a silent peer after about one heartbeat interval plus acceptablePauseMs', () => {
     const silence = reactsAfter(steady(), 100_000)
 
     expect(silence).toBeGreaterThan(4_000)
     expect(silence).toBeLessThan(5_500)
   })
 
-  it('suspects one that has never said anything', () => {
+  it('suspects a peer that has never sent a heartbeat', () => {
     const silence = reactsAfter(new FailureDetector(SETTINGS, 0), 0)
 
     expect(silence).toBeGreaterThan(4_000)
     expect(silence).toBeLessThan(7_000)
   })
 
-  it('trusts it again with its next heartbeat', () => {
+  it('marks a suspected peer as available on its next heartbeat', () => {
     const detector = steady()
     expect(detector.isAvailable(110_000)).toBe(false)
 
@@ -50,7 +50,7 @@ describe('a failure detector', () => {
     expect(detector.isAvailable(110_001)).toBe(true)
   })
 
-  it('does not learn from the pause that ended a suspicion', () => {
+  it('does not lengthen its detection time after pauses that made it suspect the peer', () => {
     const detector = steady()
     const before = reactsAfter(detector, 100_000)
 
@@ -59,7 +59,7 @@ describe('a failure detector', () => {
     expect(reactsAfter(detector, 900_000)).toBe(before)
   })
 
-  it('is slower to suspect a peer whose rhythm varies', () => {
+  it('takes longer to suspect a peer whose heartbeat intervals vary', () => {
     const detector = new FailureDetector(SETTINGS, 0)
     let now = 0
     for (let i = 0; i < 100; i++) detector.heartbeat((now += i % 2 === 0 ? 200 : 2_800))
@@ -67,7 +67,7 @@ describe('a failure detector', () => {
     expect(reactsAfter(detector, now)).toBeGreaterThan(reactsAfter(steady(), 100_000) + 1_000)
   })
 
-  it('suspects everybody who has missed three heartbeats on top of the acceptable pause', () => {
+  it('suspects even a slow peer after acceptablePauseMs plus three heartbeat intervals', () => {
     const detector = new FailureDetector(SETTINGS, 0)
     let now = 0
     for (let i = 0; i < 20; i++) detector.heartbeat((now += 3_900))
@@ -75,7 +75,7 @@ describe('a failure detector', () => {
     expect(reactsAfter(detector, now)).toBe(6_010)
   })
 
-  it('grows more certain with every moment of silence', () => {
+  it('raises phi as the time since the last heartbeat grows', () => {
     const detector = steady()
     const phis = [100_500, 101_500, 104_000, 104_500, 105_000].map((now) => detector.phi(now))
 
@@ -84,7 +84,7 @@ describe('a failure detector', () => {
     expect(phis.at(-1)).toBeGreaterThan(8)
   })
 
-  it('forgets an old rhythm within some thousand heartbeats', () => {
+  it('adapts to a shorter heartbeat interval within 5,000 heartbeats', () => {
     const detector = steady(500)
     let now = 500_000
     for (let i = 0; i < 5_000; i++) detector.heartbeat((now += 100))
@@ -92,7 +92,7 @@ describe('a failure detector', () => {
     expect(reactsAfter(detector, now)).toBeLessThan(4_000)
   })
 
-  it('takes a pause of our own off the silence, but not more than there was', () => {
+  it("subtracts a pause of the local process from the peer's silence, without going below zero", () => {
     const detector = steady()
     expect(detector.isAvailable(106_000)).toBe(false)
 

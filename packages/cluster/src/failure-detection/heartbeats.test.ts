@@ -20,8 +20,8 @@ function monitor(names: readonly string[], monitoredBy = 9): Heartbeats {
 const addresses = (heartbeats: Heartbeats): readonly string[] =>
   heartbeats.watched.map(({ address }) => address).sort()
 
-describe('all have been heard of', () => {
-  it('when everybody has answered lately who is not suspected', () => {
+describe('Heartbeats.hasHeardAll', () => {
+  it('returns true only if every unsuspected peer has replied recently', () => {
     const heartbeats = monitor(['a', 'b'])
     heartbeats.answered(node('a'), 1_000)
     expect(heartbeats.hasHeardAll(1_400)).toBe(true)
@@ -35,13 +35,13 @@ describe('all have been heard of', () => {
   })
 })
 
-describe('the ring', () => {
-  it('has everybody watch everybody in a small cluster, and nobody itself', () => {
+describe('the monitoring ring of Heartbeats', () => {
+  it('makes a node monitor all other nodes of a small cluster, but not itself', () => {
     expect(addresses(monitor(['a', 'b', 'c']))).toEqual(['a:1', 'b:1', 'c:1'])
     expect(addresses(monitor([]))).toEqual([])
   })
 
-  it('has every node watched by as many as it should be, however large the cluster', () => {
+  it('gives each node of a large cluster exactly monitoredBy monitors', () => {
     const nodes = Array.from({ length: 50 }, (_, i) => node(`n${i}`))
     const watchers = new Map<string, number>()
     for (const self of nodes) {
@@ -56,7 +56,7 @@ describe('the ring', () => {
     expect(watchers.size).toBe(50)
   })
 
-  it('has the same ones watched after many have come and gone as if all had been met at once', () => {
+  it('selects the same peers after many joins and removals as a ring built from the current members', () => {
     const present = new Set(Array.from({ length: 30 }, (_, i) => i))
     const heartbeats = monitor([], 4)
     for (let step = 0; step < 300; step++) {
@@ -69,7 +69,7 @@ describe('the ring', () => {
     }
   })
 
-  it('watches unreachable nodes on the way in addition', () => {
+  it('monitors unreachable peers in addition to monitoredBy reachable peers', () => {
     const heartbeats = monitor(['a', 'b', 'c', 'd', 'e', 'f'], 2)
     const before = heartbeats.watched
 
@@ -80,7 +80,7 @@ describe('the ring', () => {
     expect(heartbeats.watched).toEqual(expect.arrayContaining([...before]))
   })
 
-  it('goes on asking one that is suspected, even when others should do it now', () => {
+  it('keeps monitoring a suspected peer after a membership update', () => {
     const heartbeats = monitor(['a', 'b', 'c', 'd'], 1)
     const [suspected] = heartbeats.watched
     if (suspected === undefined) throw new Error('somebody is watched')
@@ -94,7 +94,7 @@ describe('the ring', () => {
     expect(heartbeats.watched).toHaveLength(2)
   })
 
-  it('forgets who is no member any more', () => {
+  it('stops monitoring a node that is no longer a member', () => {
     const heartbeats = monitor(['a', 'b'])
 
     heartbeats.membersChanged([node('self'), node('b')], NOBODY, 0)
@@ -103,7 +103,7 @@ describe('the ring', () => {
   })
 })
 
-describe('heartbeats', () => {
+describe('Heartbeats.check', () => {
   /** Ticks and answers every second up to `until`. */
   function play(heartbeats: Heartbeats, until: number): void {
     for (let now = 1_000; now <= until; now += 1_000) {
@@ -112,7 +112,7 @@ describe('heartbeats', () => {
     }
   }
 
-  it('report a silent node once, and once more when it answers again', () => {
+  it('reports a silent peer as unreachable once, and as reachable once when it replies again', () => {
     const heartbeats = monitor(['a'])
     play(heartbeats, 10_000)
 
@@ -130,7 +130,7 @@ describe('heartbeats', () => {
     ])
   })
 
-  it('miss one that has never said a word, though there was nobody to listen to before', () => {
+  it('reports a node that joins a single-node cluster as unreachable if it never replies', () => {
     const heartbeats = monitor([])
     expect(heartbeats.check(1_000)).toEqual([])
     heartbeats.membersChanged([node('self'), node('a')], NOBODY, 2_000)
@@ -144,7 +144,7 @@ describe('heartbeats', () => {
     expect(reports).toEqual([{ node: node('a'), isReachable: false }])
   })
 
-  it('do not take the answer of another incarnation for an answer', () => {
+  it('reports a peer as unreachable if only another incarnation at its address replies', () => {
     const heartbeats = monitor(['a'])
     play(heartbeats, 10_000)
 
@@ -158,7 +158,7 @@ describe('heartbeats', () => {
     expect(reports).toEqual([{ node: node('a'), isReachable: false }])
   })
 
-  it('suspect nobody when it was we who stood still', () => {
+  it('suspects no peer because of a pause of the local process', () => {
     const heartbeats = monitor(['a', 'b'])
     play(heartbeats, 10_000)
 
@@ -169,7 +169,7 @@ describe('heartbeats', () => {
     expect(heartbeats.check(43_000)).toEqual([])
   })
 
-  it('suspect one that is silent after our pause as well', () => {
+  it('reports a peer as unreachable if it stays silent after a pause of the local process', () => {
     const heartbeats = monitor(['a'])
     play(heartbeats, 10_000)
     heartbeats.tick(40_000)

@@ -34,8 +34,8 @@ function actor(): {
 
 const message = (value: string): Special => new Special('Observed', undefined, value)
 
-describe('a fence', () => {
-  it('is open until its guard says otherwise at a turn', () => {
+describe('Fence', () => {
+  it('closes on the first turn() after its guard reports that the node is fenced', () => {
     const { fence: each, close } = fence()
     each.turn()
     expect(each.isClosed).toBe(false)
@@ -46,7 +46,7 @@ describe('a fence', () => {
     expect(each.isClosed).toBe(true)
   })
 
-  it('hands over what it held, in order and once, when it opens', () => {
+  it('runs held deliveries once and in order when it opens', () => {
     const { fence: each } = fence()
     const done: string[] = []
     for (const name of ['first', 'second']) {
@@ -63,7 +63,7 @@ describe('a fence', () => {
     expect(each.isClosed).toBe(false)
   })
 
-  it('drops what does not fit, and all of it when the node ends', () => {
+  it('drops deliveries beyond its capacity, and all held deliveries on discard()', () => {
     const { fence: each } = fence(1)
     const done: string[] = []
     for (const name of ['first', 'second']) {
@@ -79,7 +79,7 @@ describe('a fence', () => {
     expect(done).toEqual(['second dropped', 'first dropped'])
   })
 
-  it('keeps what lies in mailboxes when its turn comes, and gives it back before all that came later', () => {
+  it('holds messages taken from a mailbox while closed, and returns them ahead of later arrivals when it opens', () => {
     const { fence: each, close } = fence()
     const { cell, rounds, given } = actor()
     expect(each.keeps(message('free'), cell)).toBe(false)
@@ -101,28 +101,31 @@ describe('a fence', () => {
   it.each([
     ['up to 15 short messages', 0.000_1, 15],
     ['none that take a while', 0.1, 0],
-  ])('lets %s pass after a standstill in the middle of a round', (_, tookMs, most) => {
-    const { fence: each, close, clock } = fence()
-    const { cell } = actor()
-    const takeNext = (): boolean => {
-      clock.now += tookMs
-      return each.isClosedIn(cell.dispatcher)
-    }
-    const passedAfter = (messages: number): number => {
-      close(false)
-      for (let i = 0; i < messages; i++) takeNext()
-      close(true)
-      let passed = 0
-      while (!takeNext()) passed++
-      return passed
-    }
+  ])(
+    'limits the messages that still pass if the node is fenced during a dispatcher round: %s',
+    (_, tookMs, most) => {
+      const { fence: each, close, clock } = fence()
+      const { cell } = actor()
+      const takeNext = (): boolean => {
+        clock.now += tookMs
+        return each.isClosedIn(cell.dispatcher)
+      }
+      const passedAfter = (messages: number): number => {
+        close(false)
+        for (let i = 0; i < messages; i++) takeNext()
+        close(true)
+        let passed = 0
+        while (!takeNext()) passed++
+        return passed
+      }
 
-    const passed = Array.from({ length: 100 }, (_unused, messages) => passedAfter(messages))
+      const passed = Array.from({ length: 100 }, (_unused, messages) => passedAfter(messages))
 
-    expect(Math.max(...passed)).toBe(most)
-  })
+      expect(Math.max(...passed)).toBe(most)
+    },
+  )
 
-  it('lets nothing pass in the next round', () => {
+  it('closes at the start of the next dispatcher round after the node is fenced', () => {
     const { fence: each, close } = fence()
     const { cell, rounds } = actor()
     for (let i = 0; i < 100; i++) each.isClosedIn(cell.dispatcher)
@@ -132,7 +135,7 @@ describe('a fence', () => {
     expect(each.isClosedIn(cell.dispatcher)).toBe(true)
   })
 
-  it('drops what it has kept when the node ends, and all that follows', () => {
+  it('drops held mailbox messages on discard(), and also messages that arrive afterward', () => {
     const { fence: each, close, dropped } = fence()
     const { cell } = actor()
     close(true)

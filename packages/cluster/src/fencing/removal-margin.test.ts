@@ -11,8 +11,8 @@ const [a, b] = ['a', 'b'].map((uid): Member => ({
   isReplaced: false,
 })) as [Member, Member]
 
-describe('a removed member has certainly stopped', () => {
-  it('after the margin, when it was silent for as long before', () => {
+describe('RemovalMargin.stoppedAt', () => {
+  it('returns the removal time plus the margin for a member that was unreachable for at least the margin', () => {
     const margin = new RemovalMargin(MARGIN)
     margin.viewed([a, b], [b], 1_000)
     margin.viewed([a, b], [b], 9_000)
@@ -22,7 +22,7 @@ describe('a removed member has certainly stopped', () => {
     expect(margin.stoppedAt(a.node, 1_000)).toBe(1_000 + MARGIN)
   })
 
-  it('later, when it has only just fallen silent: it has to find out first that it is cut off', () => {
+  it('returns the time the member became unreachable plus twice the margin if it was removed soon afterward', () => {
     const margin = new RemovalMargin(MARGIN)
     margin.viewed([a, b], [b], 0)
     margin.viewed([a, b], [], 14_000)
@@ -32,7 +32,7 @@ describe('a removed member has certainly stopped', () => {
     expect(margin.stoppedAt(b.node, 16_100)).toBe(16_000 + 2 * MARGIN)
   })
 
-  it('at once, when nobody ever decides for a side of a split', () => {
+  it('returns the removal time if the margin is 0', () => {
     const margin = new RemovalMargin(0)
     margin.viewed([a, b], [b], 1_000)
 

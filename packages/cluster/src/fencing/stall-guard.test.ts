@@ -7,8 +7,8 @@ import { StallGuard } from './stall-guard.ts'
 const LIMIT_MS = 5_000
 const nobody = { address: '', uid: '' }
 
-describe('a node that stands still', () => {
-  it('for less than the limit goes on as if nothing had happened', () => {
+describe('StallGuard', () => {
+  it('does not fence the node after a process pause within the limit', () => {
     const { a } = three()
     const guard = new StallGuard(a, LIMIT_MS, 0)
 
@@ -17,7 +17,7 @@ describe('a node that stands still', () => {
     expect(guard.stalls).toBe(0)
   })
 
-  it('for longer does nothing for others until a majority, itself included, still counts it', () => {
+  it('fences the node after a longer pause until a majority, including itself, confirms its membership', () => {
     const { town, a, b, c } = three()
     const guard = new StallGuard(a, LIMIT_MS, 0)
     const { gossip } = town.at(a)
@@ -33,7 +33,7 @@ describe('a node that stands still', () => {
     expect(guard.stalls).toBe(1)
   })
 
-  it('does not count answers from before it stood still again, nor those of strangers', () => {
+  it('ignores confirmations from non-members and confirmations requested before the latest pause', () => {
     const { town, a, b } = three()
     const { gossip } = town.at(a)
     const guard = new StallGuard(a, LIMIT_MS, 0)
@@ -48,7 +48,7 @@ describe('a node that stands still', () => {
     expect(guard.isFenced(20_001)).toBe(true)
   })
 
-  it('alone in its cluster has nobody to ask', () => {
+  it('lifts the fence without confirmations once all other members are removed', () => {
     const { town, a, b, c } = three()
     const guard = new StallGuard(a, LIMIT_MS, 0)
     guard.isFenced(10_000)
@@ -62,7 +62,7 @@ describe('a node that stands still', () => {
     expect(guard.settle(town.at(a).gossip)).toBe(true)
   })
 
-  it('alone in its cluster goes on at once, until there are others', () => {
+  it('ignores process pauses in a single-node cluster, and fences again once another member has joined', () => {
     const { town: world, nodes } = town('a')
     const [a = nobody] = nodes
     const b = world.add('b')
@@ -80,7 +80,7 @@ describe('a node that stands still', () => {
   })
 })
 
-it('who has ended its own part does not tell others that they are no members', () => {
+it('StallDriver stops replying to membership checks after its own node has finished exiting', () => {
   const { town, a, b } = three()
   const answers: unknown[] = []
   const remoting = {

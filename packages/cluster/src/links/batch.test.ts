@@ -19,8 +19,8 @@ function reader() {
   return { delivered, resolved, learnt, read: (frame: Uint8Array) => batch.read(frame) }
 }
 
-describe('a batch', () => {
-  it('delivers its messages in order', () => {
+describe('BatchWriter and BatchReader', () => {
+  it('deliver the messages of a frame to their targets in order', () => {
     const writer = new BatchWriter()
     writer.add('x', bytes(1))
     writer.add('y', bytes(2, 3))
@@ -39,7 +39,7 @@ describe('a batch', () => {
     expect(writer.bytes).toBe(0)
   })
 
-  it('gives back the room of a large frame between frames, and forgets nothing', () => {
+  it('keep pending messages and known targets when rest() is called around a large frame', () => {
     const writer = new BatchWriter()
     const { delivered, resolved, read } = reader()
     writer.add('x', new Uint8Array(100_000))
@@ -53,7 +53,7 @@ describe('a batch', () => {
     expect(resolved).toEqual(['x'])
   })
 
-  it('names a target once per link, over all frames', () => {
+  it('send the name of a target only once per link, not in every frame', () => {
     const writer = new BatchWriter()
     const { resolved, delivered, read } = reader()
     const target = 'a/user/somebody-with-a-long-name#17'
@@ -69,7 +69,7 @@ describe('a batch', () => {
     expect(delivered).toHaveLength(2)
   })
 
-  it('names targets in place that are used only once, and keeps no number for them', () => {
+  it('resolve a target added with addOnce on every use instead of caching it', () => {
     const writer = new BatchWriter()
     const { resolved, read } = reader()
     for (let i = 0; i < 3; i++) {
@@ -80,7 +80,7 @@ describe('a batch', () => {
     expect(resolved).toHaveLength(3)
   })
 
-  it('hands over records at their place among the messages', () => {
+  it('deliver serialization records in order with the surrounding messages', () => {
     const writer = new BatchWriter()
     const { learnt, delivered, read } = reader()
     writer.add('x', bytes(1))
@@ -93,7 +93,7 @@ describe('a batch', () => {
     expect(delivered).toHaveLength(2)
   })
 
-  it('hands over the context of a message with that message and no other', () => {
+  it('deliver a message context only with the message that it was added to', () => {
     const contexts: unknown[] = []
     const batch = new BatchReader(
       () => (_frame, _start, _end, context) =>
@@ -112,7 +112,7 @@ describe('a batch', () => {
     expect(contexts).toEqual([undefined, [7, 7], undefined, [8], undefined])
   })
 
-  it('starts the numbers anew when there are too many, on both ends', () => {
+  it('keep delivering to the right targets after the table of target numbers overflows', () => {
     const writer = new BatchWriter()
     const { delivered, read } = reader()
     for (let i = 0; i < 70_000; i++) {
@@ -128,7 +128,7 @@ describe('a batch', () => {
     expect(delivered.at(-1)).toEqual(['t0', [8]])
   })
 
-  it('belongs to its receiver: the writer may go on', () => {
+  it('do not modify a frame returned by take() when more messages are added', () => {
     const writer = new BatchWriter()
     writer.add('x', bytes(1))
     const frame = writer.take()
@@ -147,14 +147,14 @@ describe('a batch', () => {
     ['a name cut off', bytes(0, 5, 0x78)],
     ['a number without end', bytes(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff)],
     ['a name that is no text', bytes(0, 2, 0xc3, 0x28)],
-  ])('with %s is refused as a whole from there on', (_, frame) => {
+  ])('throw and deliver nothing if a frame is malformed: %s', (_, frame) => {
     const { delivered, read } = reader()
 
     expect(() => read(frame)).toThrow()
     expect(delivered).toEqual([])
   })
 
-  it('does not keep numbers without end', () => {
+  it('throw if a peer defines more than 65,536 targets', () => {
     const frame = new ByteWriter()
     for (let i = 0; i < 65_537; i++) {
       frame.uint(0)

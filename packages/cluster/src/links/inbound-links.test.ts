@@ -51,8 +51,8 @@ function inboundLinks() {
   return { links, open, closed, greeted }
 }
 
-describe('links that others open', () => {
-  it('are one for each stream of a peer: a new one ends the older, which could only be late', () => {
+describe('InboundLinks', () => {
+  it('closes the older link when a peer opens a second link for the same stream', () => {
     const { open, closed, greeted } = inboundLinks()
 
     open('first', 'a:1', 'uid-a', 'ordinary')
@@ -63,7 +63,7 @@ describe('links that others open', () => {
     expect(closed).toEqual(['first'])
   })
 
-  it('are told apart by address and uid, though two nodes had drawn the same uid (akka #32161)', () => {
+  it('distinguishes two peers that have the same uid but different addresses (akka #32161)', () => {
     const { links, open, closed } = inboundLinks()
     open('a', 'a:1', 'twin', 'ordinary')
     open('c', 'c:1', 'twin', 'ordinary')

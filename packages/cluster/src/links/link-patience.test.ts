@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest'
 import { LinkPatience } from './link-patience.ts'
 
-describe('patience with a link', () => {
-  it('ends when it brings nothing but nonsense, thousands in a row', () => {
+describe('LinkPatience', () => {
+  it('throws after 5,000 consecutive undecodable messages', () => {
     const patience = new LinkPatience()
     for (let i = 1; i < 5_000; i++) patience.undecodable()
 
     expect(() => patience.undecodable()).toThrow(/5000 messages in a row/)
   })
 
-  it('is renewed by each message that makes sense', () => {
+  it('resets its count of undecodable messages whenever a message is decoded', () => {
     const patience = new LinkPatience()
 
     for (let i = 0; i < 20_000; i++) {

@@ -10,21 +10,21 @@ function looks(pulse: LinkPulse, before: (look: number) => void = () => {}): num
   return 100
 }
 
-describe('a link', () => {
+describe('LinkPulse', () => {
   const pulseOf = (): LinkPulse => new LinkPulse({ linkSilenceMs: 10_000 })
 
-  it('lives while nothing is sent', () => {
+  it('considers a link alive while nothing is sent', () => {
     expect(looks(pulseOf())).toBe(100)
   })
 
-  it('is given up when nothing of what was sent is confirmed for longer than its time', () => {
+  it('considers a link dead when sent messages go unconfirmed for linkSilenceMs', () => {
     const pulse = pulseOf()
     pulse.sent(1)
 
     expect(looks(pulse)).toBe(10)
   })
 
-  it('lives however much is unconfirmed, while something is confirmed now and then', () => {
+  it('considers a link with a large backlog alive as long as confirmations make progress', () => {
     const pulse = pulseOf()
     pulse.sent(1_000)
 
@@ -36,7 +36,7 @@ describe('a link', () => {
     ['the same again', 5],
     ['less than before', 4],
     ['more than was sent', 11],
-  ])('is not kept alive by who confirms %s', (_, messages) => {
+  ])('ignores a stale or impossible count of confirmed messages: %s', (_, messages) => {
     const pulse = pulseOf()
     pulse.sent(10)
     pulse.confirmed(5)

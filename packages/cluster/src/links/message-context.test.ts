@@ -3,8 +3,8 @@ import { decodeContext, encodeContext, encodeHeaders } from './message-context.t
 
 const trace = { traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' }
 
-describe('the context of a message', () => {
-  it('crosses as a record of texts', () => {
+describe('message context encoding', () => {
+  it('round-trips a record of strings', () => {
     const context = { ...trace, tracestate: 'congo=t61rcWkgMzE' }
 
     expect({ ...decodeContext(encodeContext(context) ?? new Uint8Array()) }).toEqual(context)
@@ -20,7 +20,7 @@ describe('the context of a message', () => {
     ['too many texts', Object.fromEntries(Array.from({ length: 9 }, (_, i) => [`k${i}`, 'v']))],
     ['too long a text', { traceparent: 'x'.repeat(513) }],
     ['half a surrogate pair', { traceparent: '\ud800' }],
-  ])('stays at home when it is %s', (_, carried) => {
+  ])('returns undefined for an empty or unsupported context: %s', (_, carried) => {
     expect(encodeContext(carried)).toBeUndefined()
   })
 
@@ -30,7 +30,7 @@ describe('the context of a message', () => {
     expect({ ...decodeContext(bytes) }).toEqual(trace)
   })
 
-  it('never becomes a prototype', () => {
+  it('decodes a __proto__ key as an own property of an object without a prototype', () => {
     const bytes = encodeContext(JSON.parse('{"__proto__":"x","a":"b"}')) ?? new Uint8Array()
     const context = decodeContext(bytes)
 
@@ -38,7 +38,7 @@ describe('the context of a message', () => {
     expect(Object.keys(context ?? {})).toEqual(['__proto__', 'a'])
   })
 
-  it('that makes no sense is none', () => {
+  it('decodes malformed bytes as undefined', () => {
     for (const bytes of [[], [1], [9, 0], [1, 1, 97], [2, 1, 97, 1, 98, 1, 97, 1, 98]]) {
       expect(decodeContext(Uint8Array.from(bytes))).toBeUndefined()
     }

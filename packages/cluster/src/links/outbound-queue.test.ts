@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest'
 import { counts, stream, target } from './outbound-stream.test-support.ts'
 import type { Post } from './post.ts'
 
-describe('what waits', () => {
+describe('the send queue of an outbound stream', () => {
   const full = 'x'.repeat(900)
 
-  it('is bounded in bytes too, together with what the host has not taken yet', () => {
+  it('drops a message when the queued bytes plus the bytes buffered by the link exceed the limit', () => {
     const { stream: out, links, drops, open, turn } = stream()
     out.tell(target(), 'one')
     open()
@@ -25,7 +25,7 @@ describe('what waits', () => {
     expect(out.snapshot.queuedBytes).toBeLessThan(1_000)
   })
 
-  it('includes a notice for each dropped reply, up to twice linkQueueMax', () => {
+  it('holds a notice for each dropped reply, up to twice linkQueueMax entries', () => {
     const { stream: out, drops } = stream(() => [], 'ordinary', true)
     for (let i = 0; i < 3; i++) out.tell(target(), 'fills the queue')
     out.tell(target(), 'no reply')
@@ -37,7 +37,7 @@ describe('what waits', () => {
     expect(drops).toEqual(Array.from({ length: 1 + 5 + 2 }, () => 'LinkQueueFull'))
   })
 
-  it('is counted out again when it is sent, expires or is dropped', () => {
+  it('resets its message and byte counts as messages are sent, expire or are dropped', () => {
     const { stream: out, links, open, turn, advance, post } = stream()
     out.tell(target(), full)
     out.post(post(1))
@@ -55,7 +55,7 @@ describe('what waits', () => {
     expect(out.snapshot).toMatchObject({ state: 'Closed', queued: 0, queuedBytes: 0 })
   })
 
-  it('may be larger than the bound when it is alone', () => {
+  it('accepts a message that exceeds the byte limit only if the queue is empty', () => {
     const { stream: out, drops } = stream(() => [], 'large')
 
     out.tell(target(), 'x'.repeat(2_900))
@@ -65,7 +65,7 @@ describe('what waits', () => {
     expect(out.queued).toBe(1)
   })
 
-  it('is what it was when it was told, whatever becomes of it', () => {
+  it('sends a message as it was at tell(), even if the object is mutated later', () => {
     const { stream: out, links, open, turn } = stream()
     const message = { text: 'told' }
     out.tell(target(), message)
@@ -77,7 +77,7 @@ describe('what waits', () => {
     expect(links[0]?.messages).toEqual([{ text: 'told' }])
   })
 
-  it('costs itself alone when it cannot be encoded or is too large, and is told so at once', () => {
+  it('immediately drops a message that is not serializable or is too large', () => {
     const { stream: out, drops } = stream()
 
     out.tell(target(), () => 1)
@@ -87,7 +87,7 @@ describe('what waits', () => {
     expect(out.queued).toBe(0)
   })
 
-  it('lets ahead what is urgent, also when there is no room for anything else', () => {
+  it('sends an urgent message first, even if the queue is full', () => {
     const { stream: out, drops, links, open, turn, post } = stream()
     for (const text of ['one', 'two', 'three']) out.tell(target(), text)
 
@@ -99,7 +99,7 @@ describe('what waits', () => {
     expect(links[0]?.messages).toEqual([9, 'one', 'two', 'three'])
   })
 
-  it('is a dead letter with its content when it is not sent after all', () => {
+  it('reports the content of queued messages that are dropped because the peer restarted', () => {
     const { stream: out, drops, dropped, open, post } = stream()
     out.tell(target('uid-before'), { text: 'old' })
     out.post(post(1, { uid: 'uid-before' }))
@@ -111,7 +111,7 @@ describe('what waits', () => {
     expect(dropped).toEqual([{ text: 'old' }, { n: 1 }])
   })
 
-  it('of large messages has a bound of its own for each', () => {
+  it('applies a higher message size limit on the large stream', () => {
     const { stream: out, drops, links, open, turn } = stream(() => [], 'large')
     const large = 'x'.repeat(2_900)
     out.tell(target(), large)
@@ -125,8 +125,8 @@ describe('what waits', () => {
   })
 })
 
-describe('a link that nobody uses', () => {
-  it('is closed after a while, silently, and opened again with the next message', () => {
+describe('an idle link of an outbound stream', () => {
+  it('is closed after 60 seconds without a failure being recorded, and reopened for the next message', () => {
     const { stream: out, links, events, open, turn, advance } = stream()
     out.tell(target(), 'one')
     open()
@@ -149,7 +149,7 @@ describe('a link that nobody uses', () => {
     ])
   })
 
-  it('stays as long as it is used, or still has something to send', () => {
+  it('stays open while it has recent traffic or buffered bytes', () => {
     const { stream: out, links, open, turn, advance } = stream()
     out.tell(target(), 'one')
     open()
@@ -171,7 +171,7 @@ describe('a link that nobody uses', () => {
     expect(link.closedWith).toBe('idle')
   })
 
-  it('stays when it is for control', () => {
+  it('stays open on the control stream', () => {
     const { stream: out, links, open, turn, advance } = stream(() => [], 'control')
     out.tell(target(), 'one')
     open()

@@ -4,8 +4,8 @@ import { FRAME_BYTES_MAX, type Protocol } from './protocol.ts'
 import { B, stream, target } from './outbound-stream.test-support.ts'
 import type { Post } from './post.ts'
 
-describe('a stream', () => {
-  it('dials when there is something to say, and not before', () => {
+describe('OutboundStream', () => {
+  it('dials once when the first message is sent, and not before', () => {
     const { stream: out, links } = stream()
     expect(links).toHaveLength(0)
 
@@ -15,7 +15,7 @@ describe('a stream', () => {
     expect(links).toHaveLength(1)
   })
 
-  it('keeps the content of each service message that waits for the link', () => {
+  it('keeps the content of each service message that is queued before the link opens', () => {
     const { stream: out, links, open, turn, post } = stream()
     out.post(post(1))
     out.post(post(2))
@@ -26,7 +26,7 @@ describe('a stream', () => {
     expect(links[0]?.messages).toEqual([1, 2])
   })
 
-  it('keeps what was said until the link is open, then sends it in order and in one frame a turn', () => {
+  it('queues messages until the link opens, then sends them in order in one frame', () => {
     const { stream: out, links, open, turn } = stream()
     out.tell(target(), 'one')
     out.tell(target(), 'two')
@@ -39,7 +39,7 @@ describe('a stream', () => {
     expect(links[0]?.messages).toEqual(['one', 'two', 'three'])
   })
 
-  it('does not wait for the end of the turn when a batch is full', () => {
+  it('sends a full batch without waiting for the end of the event loop turn', () => {
     const { stream: out, links, open } = stream()
     out.tell(target(), 'first')
     open()
@@ -49,7 +49,7 @@ describe('a stream', () => {
     expect(links[0]?.sent.length).toBeGreaterThan(1)
   })
 
-  it('sends a lonely message at once, and what follows closely at the end of the turn', () => {
+  it('sends an isolated message immediately, and batches closely following messages until the end of the turn', () => {
     const { stream: out, links, open, step, turn, advance } = stream()
     out.tell(target(), 'first')
     open()
@@ -72,7 +72,7 @@ describe('a stream', () => {
     expect(links[0]?.messages).toEqual(['first', 'lonely', 'close', 'closer'])
   })
 
-  it('waits for the end of the turn under load, until its frames carry single messages again', () => {
+  it('batches until the end of the turn under load, and sends immediately again after eight single-message frames', () => {
     const { stream: out, links, open, step, turn, advance } = stream()
     out.tell(target(), 'one')
     out.tell(target(), 'two')
@@ -90,7 +90,7 @@ describe('a stream', () => {
     expect(leftAtOnce).toEqual([...Array(8).fill(false), true, true])
   })
 
-  it('says again first what its owner wants said again', () => {
+  it('sends the messages from its resend callback before queued messages when a link opens', () => {
     const again: Post[] = []
     const { stream: out, links, open, turn, post } = stream(() => again)
     again.push(post(7))
@@ -102,7 +102,7 @@ describe('a stream', () => {
     expect(links[0]?.messages).toEqual([7, 'one'])
   })
 
-  it('teaches the other end also what it has learnt from a message that was too large', () => {
+  it('sends a decodable message after an oversized message of the same shape was dropped', () => {
     const { stream: out, links, drops, open, turn, post } = stream()
     const envelope: Protocol<unknown> = {
       name: 'envelope',
@@ -121,7 +121,7 @@ describe('a stream', () => {
     expect(links[0]?.messages).toEqual(['first', note('short')])
   })
 
-  it('drops what does not fit into its queue, except what is kept elsewhere', () => {
+  it('drops messages when its queue is full, except those marked isReliable', () => {
     const { stream: out, drops, links, open, turn, post } = stream()
     for (const text of ['one', 'two', 'three', 'four']) out.tell(target(), text)
     out.post(post(5, { isReliable: true }))
@@ -134,7 +134,7 @@ describe('a stream', () => {
     expect(links[0]?.messages).toEqual(['one', 'two', 'three', 5])
   })
 
-  it('sends nothing that was meant for another incarnation', () => {
+  it('drops messages addressed to another incarnation of the peer with NodeRestarted', () => {
     const { stream: out, drops, links, open, turn, post } = stream()
     out.tell(target('uid-before'), 'old')
     out.post(post(1, { uid: 'uid-before' }))
@@ -147,7 +147,7 @@ describe('a stream', () => {
     expect(links[0]?.messages).toEqual([2])
   })
 
-  it('waits while the host takes no more, and goes on when there is room', () => {
+  it("queues messages while the link's buffer is full, and resumes sending when it drains", () => {
     const { stream: out, links, open, turn } = stream()
     out.tell(target(), 'one')
     open()
@@ -170,8 +170,8 @@ describe('a stream', () => {
   })
 })
 
-describe('a link that fails', () => {
-  it('is opened again after a pause, and what waited is sent', () => {
+describe('OutboundStream after a link failure', () => {
+  it('reconnects after a delay and sends the queued messages', () => {
     const { stream: out, links, open, turn, advance } = stream()
     out.tell(target(), 'one')
     links[0]?.handlers.onClose('connection refused')
@@ -188,7 +188,7 @@ describe('a link that fails', () => {
     expect(out.failure).toBeUndefined()
   })
 
-  it('is given up when nobody answers in time', () => {
+  it('closes a link whose handshake times out, and dials again', () => {
     const { stream: out, links, advance } = stream()
     out.tell(target(), 'one')
 
@@ -199,7 +199,7 @@ describe('a link that fails', () => {
     expect(links).toHaveLength(2)
   })
 
-  it('is not opened again while there is nothing to say', () => {
+  it('does not reconnect while there is nothing to send', () => {
     const { stream: out, links, open, turn, advance } = stream()
     out.tell(target(), 'one')
     open()
@@ -211,7 +211,7 @@ describe('a link that fails', () => {
     expect(links).toHaveLength(1)
   })
 
-  it('takes with it what was in its batch, and that is counted', () => {
+  it('counts the messages of the unsent batch as dropped with LinkClosed', () => {
     const { stream: out, links, open, counted } = stream()
     out.tell(target(), 'one')
     open()
@@ -222,7 +222,7 @@ describe('a link that fails', () => {
     expect(counted).toEqual(['2 LinkClosed'])
   })
 
-  it('does not keep what has expired meanwhile', () => {
+  it('drops queued messages that expire before it reconnects', () => {
     const { stream: out, links, drops, open, turn, advance, post } = stream()
     out.post(post(1))
     links[0]?.handlers.onClose('connection refused')
@@ -238,7 +238,7 @@ describe('a link that fails', () => {
     expect(links[2]?.messages).toEqual([2])
   })
 
-  it('says why, when the other side refuses the handshake', () => {
+  it('reports the reason if the peer rejects the handshake', () => {
     const { stream: out, world, open } = stream()
     world.cluster = 'shop'
     out.tell(target(), 'one')
@@ -248,7 +248,7 @@ describe('a link that fails', () => {
     expect(out.failure).toContain('another cluster')
   })
 
-  it('is not opened to an incarnation that was removed', () => {
+  it('closes a new link to a quarantined incarnation and keeps its messages queued', () => {
     const { stream: out, links, world, open } = stream()
     world.quarantined = true
     out.tell(target(), 'one')
@@ -259,7 +259,7 @@ describe('a link that fails', () => {
     expect(out.queued).toBe(1)
   })
 
-  it('passes on that we were removed, when a node says so that has proven itself', () => {
+  it('reports that the peer has removed this node only if the handshake had completed', () => {
     const { stream: out, links, told, open } = stream()
     out.tell(target(), 'one')
     links[0]?.handlers.onClose(REMOVED)
@@ -274,7 +274,7 @@ describe('a link that fails', () => {
     open()
   })
 
-  it('is not opened again at once to a node that has removed us', () => {
+  it('waits 20 seconds before it reconnects to a peer that has removed this node', () => {
     const { stream: out, links, open, advance } = stream()
     out.tell(target(), 'one')
     open()
@@ -287,7 +287,7 @@ describe('a link that fails', () => {
     expect(links).toHaveLength(2)
   })
 
-  it('is opened at once when another incarnation has started there, which has not removed us', () => {
+  it('reconnects immediately when a peer that had removed this node restarts as a new incarnation', () => {
     const { stream: out, links, open } = stream()
     out.tell(target(), 'one')
     open()
@@ -300,7 +300,7 @@ describe('a link that fails', () => {
     expect(links).toHaveLength(2)
   })
 
-  it('logs once that a node has removed us, however often that says so', () => {
+  it('logs only once if the peer repeatedly reports that this node was removed', () => {
     const { stream: out, links, logged, open, advance } = stream()
     for (let attempt = 0; attempt < 3; attempt++) {
       out.tell(target(), 'one')
@@ -314,8 +314,8 @@ describe('a link that fails', () => {
   })
 })
 
-describe('the end of a stream', () => {
-  it('sends what is in the batch and drops the rest with the reason', () => {
+describe('OutboundStream.close', () => {
+  it('drops queued messages with the given reason, and later messages with LinkClosed', () => {
     const { stream: out, links, drops, open } = stream()
     out.tell(target(), 'one')
     open()
@@ -334,8 +334,8 @@ describe('the end of a stream', () => {
   })
 })
 
-describe('a stream to a node that is running but silent', () => {
-  it('replaces its link unless that is young, and dials again without a pause', () => {
+describe('OutboundStream.redial for a peer that is running but silent', () => {
+  it('closes a link that has reached the given age, and dials again without a delay', () => {
     const { stream: out, links, open, advance } = stream()
     out.tell(target(), 'one')
     open()
@@ -353,7 +353,7 @@ describe('a stream to a node that is running but silent', () => {
     ])
   })
 
-  it('lets a slow handshake finish', () => {
+  it('does not interrupt a slow handshake', () => {
     const { stream: out, links, open, advance } = stream()
     out.tell(target(), 'one')
     links[0]!.send = () => {}

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { commonFeatures, FEATURES, featuresWithout, STREAM_NAMES } from './protocol.ts'
 
-describe('what nodes must agree on', () => {
-  it('does not change: numbers of streams and bits of features', () => {
+describe('the wire protocol constants', () => {
+  it('keep their fixed stream numbers and feature bits', () => {
     expect(STREAM_NAMES).toEqual(['control', 'ordinary', 'large'])
     expect(FEATURES).toEqual({
       MessageContext: 1,
@@ -17,7 +17,7 @@ describe('what nodes must agree on', () => {
     })
   })
 
-  it('is a bit of its own for each feature, within those that numbers of 32 bits have', () => {
+  it('give each feature a distinct bit below 2^31', () => {
     const bits = Object.values(FEATURES)
 
     expect(new Set(bits).size).toBe(bits.length)
@@ -25,13 +25,13 @@ describe('what nodes must agree on', () => {
   })
 })
 
-describe('features of a link', () => {
-  it('are those of both ends, whatever bits later versions have', () => {
+describe('the feature flags of a link', () => {
+  it("are the intersection of both ends' flags, ignoring unknown high bits", () => {
     expect(commonFeatures(0b011 + 2 ** 45, 0b110 + 2 ** 45)).toBe(0b010)
     expect(commonFeatures(0, 0xff)).toBe(0)
   })
 
-  it('are without those that were taken back', () => {
+  it('exclude the features passed to featuresWithout', () => {
     expect(featuresWithout([]) & FEATURES.MessageContext).toBe(FEATURES.MessageContext)
     expect(featuresWithout(['MessageContext']) & FEATURES.MessageContext).toBe(0)
   })

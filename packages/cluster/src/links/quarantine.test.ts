@@ -3,8 +3,8 @@ import { Quarantine } from './quarantine.ts'
 
 const node = (uid: string) => ({ address: 'a:1', uid })
 
-describe('a quarantine', () => {
-  it('is never lifted, and keeps its kind', () => {
+describe('Quarantine', () => {
+  it('keeps the original harmful flag of a node that is added again', () => {
     const quarantine = new Quarantine()
 
     expect(quarantine.add(node('first'), false)).toBe(true)
@@ -15,7 +15,7 @@ describe('a quarantine', () => {
     expect(quarantine.isHarmful(node('other'))).toBe(false)
   })
 
-  it('remembers the newest ten thousand', () => {
+  it('keeps only the 10,000 most recently added nodes', () => {
     const quarantine = new Quarantine()
 
     for (let i = 0; i <= 10_000; i++) quarantine.add(node(`${i}`), true)

@@ -9,8 +9,8 @@ async function settled(): Promise<'late'> {
   return 'late'
 }
 
-describe('health', () => {
-  it('names the checks that have failed, and why', async () => {
+describe('health checks', () => {
+  it('list each check that returns false, rejects or times out, with the reason', async () => {
     const checks = {
       well: () => true,
       ill: () => false,
@@ -24,15 +24,15 @@ describe('health', () => {
     expect(await health({ well: () => true }, inTime)).toEqual({ isHealthy: true, failed: [] })
   })
 
-  it('keeps work away from nodes that are let in or go', () => {
+  it('allow a node to take work while it is Up, but not while it is joining, leaving or down', () => {
     const states = ['Joining', 'Up', 'Leaving', 'Exiting', 'Down'] as const
     expect(states.filter(mayTakeWork)).toEqual(['Up'])
     expect(mayTakeWork(undefined)).toBe(false)
   })
 })
 
-describe('the view of members', () => {
-  it('says who can be reached', () => {
+describe('managementView', () => {
+  it('sets isReachable for each member', () => {
     const member = (uid: string) => ({
       node: { address: `${uid}:1`, uid },
       status: 'Up' as const,

@@ -100,8 +100,8 @@ function sorted(
   return [...entries].sort(([a], [b]) => compareText(a, b))
 }
 
-describe('two views merge', () => {
-  it('into the same, whoever merges', () => {
+describe('mergeGossip', () => {
+  it('is commutative', () => {
     fc.assert(
       fc.property(views, views, (a, b) => {
         expect(canonical(mergeGossip(a, b))).toBe(canonical(mergeGossip(b, a)))
@@ -110,7 +110,7 @@ describe('two views merge', () => {
     )
   })
 
-  it('into the same in any order', () => {
+  it('is associative', () => {
     fc.assert(
       fc.property(views, views, views, (a, b, c) => {
         expect(canonical(mergeGossip(mergeGossip(a, b), c))).toBe(
@@ -121,7 +121,7 @@ describe('two views merge', () => {
     )
   })
 
-  it('into themselves when they are equal', () => {
+  it('is idempotent', () => {
     fc.assert(
       fc.property(views, (a) => {
         expect(canonical(mergeGossip(a, a))).toBe(canonical(mergeGossip(mergeGossip(a, a), a)))
@@ -131,7 +131,7 @@ describe('two views merge', () => {
     )
   })
 
-  it('into a view that nobody has seen yet', () => {
+  it('returns a view with an empty seen set', () => {
     const [a, b] = [
       seenBy(gossip([member('a')]), node('a')),
       seenBy(gossip([member('a')]), node('b')),
@@ -140,7 +140,7 @@ describe('two views merge', () => {
     expect([...mergeGossip(a, b).seen]).toEqual([])
   })
 
-  it('into one whose clock has forgotten the removed, whichever way three merge (akka #23318)', () => {
+  it('prunes removed nodes from the version vector in any merge order (akka #23318)', () => {
     fc.assert(
       fc.property(views, views, views, (a, b, c) => {
         for (const merged of [
@@ -156,7 +156,7 @@ describe('two views merge', () => {
     )
   })
 
-  it('without moving any member backward or bringing a removed one back', () => {
+  it('never moves a member to an earlier status or restores a removed member', () => {
     fc.assert(
       fc.property(views, views, (a, b) => {
         const merged = mergeGossip(a, b)
@@ -178,7 +178,7 @@ describe('two views merge', () => {
   })
 })
 
-describe('a view', () => {
+describe('a gossip view', () => {
   it('has converged when every Up and Leaving member has seen it', () => {
     const members = [member('a'), member('b', 'Leaving'), member('c', 'Joining')]
 
@@ -186,7 +186,7 @@ describe('a view', () => {
     expect(isConverged(gossip(members, ['a', 'b']), node('a'), new Set())).toBe(true)
   })
 
-  it('has not converged while somebody is unreachable who is not on the way out', () => {
+  it('has not converged while a member is unreachable, unless that member is Down or Exiting', () => {
     const seen = ['a', 'b', 'c']
     const reachability = Reachability.none.observed(key('a'), key('b'), false)
     const view = (status: MemberStatus): Gossip => ({
@@ -200,14 +200,14 @@ describe('a view', () => {
     expect(isConverged(view('Exiting'), node('a'), new Set())).toBe(true)
   })
 
-  it('does not count what members say that are Down', () => {
+  it('ignores unreachability reports from Down members', () => {
     const reachability = Reachability.none.observed(key('b'), key('c'), false)
     const view = { ...gossip([member('a'), member('b', 'Down'), member('c')]), reachability }
 
     expect(unreachableOf(view, node('a'))).toEqual(new Set())
   })
 
-  it('does not make us unreachable to ourselves', () => {
+  it('does not list a node as unreachable from its own perspective', () => {
     const reachability = Reachability.none.observed(key('b'), key('a'), false)
     const view = { ...gossip([member('a'), member('b')]), reachability }
 
@@ -215,7 +215,7 @@ describe('a view', () => {
     expect(unreachableOf(view, node('b'))).toEqual(new Set([key('a')]))
   })
 
-  it('is led by the first reachable member in address order that is Up or Leaving', () => {
+  it('has the first Up or Leaving member by address as leader, and falls back to Joining or Exiting members', () => {
     const leader = (...members: Member[]): string | undefined =>
       leaderOf(gossip(members), node('z'))?.address
 
@@ -226,7 +226,7 @@ describe('a view', () => {
     expect(leader(member('a', 'Down'))).toBeUndefined()
   })
 
-  it('is not led by one that is Down, not even in its own eyes (akka #21906)', () => {
+  it("does not have a Down member as leader, even from that member's perspective (akka #21906)", () => {
     for (const others of [[member('b')], [member('b'), member('c', 'Leaving')]]) {
       const view = gossip([member('a', 'Down'), ...others])
       expect(leaderOf(view, node('a'))).toEqual(node('b'))
@@ -234,7 +234,7 @@ describe('a view', () => {
     }
   })
 
-  it('passes the lead on when the leader is unreachable', () => {
+  it('has the next member as leader when the first is unreachable', () => {
     const reachability = Reachability.none.observed(key('b'), key('a'), false)
     const view = { ...gossip([member('a'), member('b')]), reachability }
 
@@ -242,7 +242,7 @@ describe('a view', () => {
     expect(leaderOf(view, node('a'))).toEqual(node('a'))
   })
 
-  it('is newer after a change and seen by the one who made it only', () => {
+  it('gets a later version after a change, and is marked as seen only by the node that changed it', () => {
     const before = seenBy(gossip([member('a')], ['b']), node('c'))
 
     const after = changed(before, node('a'), { tombstones: new Map() })
@@ -251,7 +251,7 @@ describe('a view', () => {
     expect([...after.seen]).toEqual([key('a')])
   })
 
-  it('remembers whom it removed, and forgets what the removed ones have said', () => {
+  it('keeps a tombstone for a removed member, and drops its version entry and reachability reports', () => {
     const reachability = Reachability.none
       .observed(key('b'), key('a'), false)
       .observed(key('a'), key('b'), false)
@@ -265,7 +265,7 @@ describe('a view', () => {
     expect(after.reachability.isAllReachable).toBe(true)
   })
 
-  it('keeps no trace of a removed one in who can reach whom, whatever was said and merged (akka #22012, #25950)', () => {
+  it('keeps no removed member in its reachability table after random reports and merges (akka #22012, #25950)', () => {
     const name = fc.constantFrom(...NAMES)
     const steps = fc.array(
       fc.oneof(
@@ -302,7 +302,7 @@ describe('a view', () => {
     )
   })
 
-  it('can still be told when more were removed in a day than it can name: the oldest are forgotten', () => {
+  it('drops the oldest tombstones beyond 10,000, so that it can still be encoded', () => {
     const many = (first: number) =>
       new Map(Array.from({ length: 10_000 }, (_, i) => [key(`old-${first + i}`), first + i]))
     const before = { ...gossip([member('a'), member('b')]), tombstones: many(0) }
@@ -319,7 +319,7 @@ describe('a view', () => {
     expect(merged.tombstones.has(key('old-5000'))).toBe(false)
   })
 
-  it('orders members by age, and leaves out those that were never Up', () => {
+  it('lists members by upNumber in byAge, omitting those that were never Up', () => {
     const members = [
       member('a', 'Up', 3),
       member('b', 'Joining', UP_NUMBER_NONE),
@@ -330,8 +330,8 @@ describe('a view', () => {
   })
 })
 
-describe('a digest', () => {
-  it('tells views apart, and shows which one more steps led to, however many there were', () => {
+describe('a gossip digest', () => {
+  it('differs after each of 5,000 successive changes, and identifies the newer view', () => {
     let before = changed(gossip([member('a')]), node('a'), {})
     for (let step = 0; step < 5_000; step++) {
       const after = changed(before, node('a'), {})
@@ -343,8 +343,8 @@ describe('a digest', () => {
   })
 })
 
-describe('a status', () => {
-  it('only moves forward', () => {
+describe('withStatus', () => {
+  it('allows Up to Leaving, but throws for a backward or skipped transition', () => {
     expect(withStatus(member('a', 'Up'), 'Leaving').status).toBe('Leaving')
     expect(() => withStatus(member('a', 'Down'), 'Up')).toThrow('cannot go from Down to Up')
     expect(() => withStatus(member('a', 'Up'), 'Exiting')).toThrow('cannot go from Up to Exiting')

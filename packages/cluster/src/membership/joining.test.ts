@@ -7,18 +7,18 @@ const node = (address: string) => ({ address, uid: `uid of ${address}` })
 const starts = [{ type: 'StartCluster', silent: [] }]
 const startsWithoutC = [{ type: 'StartCluster', silent: ['c:1'] }]
 
-describe('the first seed', () => {
+describe('Joining on the first seed node', () => {
   const first = (seeds = SEEDS) => new Joining('a:1', seeds, PATIENCE_MS)
 
-  it('starts a cluster at once when it is the only one', () => {
+  it('starts a cluster immediately if there is no other seed', () => {
     expect(first(['a:1']).start()).toEqual(starts)
   })
 
-  it('asks the others first', () => {
+  it('first asks the other seeds for an existing cluster', () => {
     expect(first().start()).toEqual([{ type: 'AskSeeds', addresses: ['b:1', 'c:1'] }])
   })
 
-  it('starts a cluster as soon as all others say that they have none', () => {
+  it('starts a cluster as soon as all other seeds reply that they are not in a cluster', () => {
     const joining = first()
     joining.start()
 
@@ -26,7 +26,7 @@ describe('the first seed', () => {
     expect(joining.nacked(node('c:1'), 20)).toEqual(starts)
   })
 
-  it('never starts one while nobody answers: there may be one behind a broken net', () => {
+  it('does not start a cluster while no other seed replies', () => {
     const joining = first()
     joining.start()
 
@@ -35,7 +35,7 @@ describe('the first seed', () => {
     }
   })
 
-  it('starts one when a majority of the seeds has had none for so long that a cluster without them has ended', () => {
+  it('starts a cluster despite a silent seed after a majority of seeds has reported no cluster for a set time', () => {
     const joining = first()
     joining.start()
     joining.tick(30_000)
@@ -47,7 +47,7 @@ describe('the first seed', () => {
     expect(joining.tick(31_000 + PATIENCE_MS)).toEqual(startsWithoutC)
   })
 
-  it('does not count what a seed said long ago', () => {
+  it('ignores outdated replies from seeds', () => {
     const joining = first()
     joining.start()
     joining.nacked(node('b:1'), 1_000)
@@ -56,7 +56,7 @@ describe('the first seed', () => {
     expect(joining.tick(6_001 + PATIENCE_MS)).toMatchObject([{ type: 'AskSeeds' }])
   })
 
-  it('names those who were silent lately, whatever they said before', () => {
+  it('lists a seed as silent in StartCluster if its last reply is outdated', () => {
     const joining = first()
     joining.start()
     joining.nacked(node('c:1'), 1_000)
@@ -66,14 +66,14 @@ describe('the first seed', () => {
     expect(joining.tick(1_000 + PATIENCE_MS)).toEqual(startsWithoutC)
   })
 
-  it('needs both of two', () => {
+  it('does not start a cluster if the only other seed is silent', () => {
     const joining = first(['a:1', 'b:1'])
     joining.start()
 
     expect(joining.tick(PATIENCE_MS)).toMatchObject([{ type: 'AskSeeds' }])
   })
 
-  it('does not start one while another one is known, although a majority has none', () => {
+  it('does not start a cluster soon after a seed reported an existing cluster, even if a majority reports none', () => {
     const joining = first()
     joining.start()
     joining.acked(node('c:1'), 5_000)
@@ -87,7 +87,7 @@ describe('the first seed', () => {
     expect(joining.tick(5_000 + PATIENCE_MS)).toEqual(startsWithoutC)
   })
 
-  it('starts one when those who had one have lost it', () => {
+  it('starts a cluster once the seed that reported an existing cluster reports none', () => {
     const joining = first()
     joining.start()
     joining.acked(node('c:1'), 10)
@@ -97,7 +97,7 @@ describe('the first seed', () => {
     expect(joining.nacked(node('c:1'), 2_010)).toEqual(starts)
   })
 
-  it('does not count what was said before it was let in and forgotten', () => {
+  it('discards earlier replies from seeds when it has to join again after a Welcome', () => {
     const joining = first()
     joining.start()
     joining.nacked(node('b:1'), 10)
@@ -109,8 +109,8 @@ describe('the first seed', () => {
   })
 })
 
-describe('any other node', () => {
-  it('never starts a cluster', () => {
+describe('Joining on a node other than the first seed', () => {
+  it('does not start a cluster, even if no other seed is in a cluster', () => {
     const joining = new Joining('b:1', SEEDS, PATIENCE_MS)
     joining.start()
 
@@ -119,7 +119,7 @@ describe('any other node', () => {
     expect(joining.tick(PATIENCE_MS)).toMatchObject([{ type: 'AskSeeds' }])
   })
 
-  it('joins the first that has a cluster, and only that one', () => {
+  it('sends Join only to the first seed that reports a cluster', () => {
     const joining = new Joining('b:1', SEEDS, PATIENCE_MS)
     joining.start()
 
@@ -127,7 +127,7 @@ describe('any other node', () => {
     expect(joining.acked(node('a:1'), 20)).toEqual([])
   })
 
-  it('asks again when the one it wants to join does not let it in', () => {
+  it('retries Join, and asks all seeds again if no Welcome arrives', () => {
     const joining = new Joining('b:1', SEEDS, PATIENCE_MS)
     joining.start()
     joining.acked(node('c:1'), 10)
@@ -137,7 +137,7 @@ describe('any other node', () => {
     expect(joining.acked(node('a:1'), 1_510)).toEqual([{ type: 'Join', to: node('a:1') }])
   })
 
-  it('is done when it is welcome', () => {
+  it('stops sending requests after a Welcome', () => {
     const joining = new Joining('b:1', SEEDS, PATIENCE_MS)
     joining.start()
     joining.acked(node('c:1'), 10)

@@ -6,8 +6,8 @@ const B = { address: 'b:1', uid: '2' }
 const C = { address: 'c:1', uid: '3' }
 const noHandshake = (): undefined => undefined
 
-describe('the features of all members', () => {
-  it('are none unless this node is a member', () => {
+describe('MemberFeatures.common', () => {
+  it('is 0 unless this node is a member', () => {
     const features = new MemberFeatures(A, 0b11)
     expect(features.common).toBe(0)
     features.membersChanged([A], noHandshake)
@@ -16,7 +16,7 @@ describe('the features of all members', () => {
     expect(features.common).toBe(0)
   })
 
-  it('are none until there was a handshake with each member', () => {
+  it('is 0 until a handshake with every member has completed', () => {
     const features = new MemberFeatures(A, 0b11)
     features.membersChanged([A, B, C], (node) => (node === B ? 0b11 : undefined))
     expect([features.common, features.unknown]).toEqual([0, [C]])
@@ -24,14 +24,14 @@ describe('the features of all members', () => {
     expect([features.common, features.unknown]).toEqual([0b01, []])
   })
 
-  it('are kept when the links forget a member', () => {
+  it('keeps the features of a member whose handshake data is no longer available', () => {
     const features = new MemberFeatures(A, 0b11)
     features.membersChanged([A, B, C], () => 0b11)
     features.membersChanged([A, B], noHandshake)
     expect(features.common).toBe(0b11)
   })
 
-  it('do not depend on nodes that are not members, or on an earlier incarnation', () => {
+  it("ignores the features of non-members and of a member's earlier incarnation", () => {
     const features = new MemberFeatures(A, 0b11)
     features.membersChanged([A, B], () => 0b11)
     features.met(C, 0)

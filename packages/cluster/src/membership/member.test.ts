@@ -17,7 +17,7 @@ const member = (changes: Partial<Member> = {}): Member => ({
   ...changes,
 })
 
-describe('the life of a member', () => {
+describe('mayBecome', () => {
   it.each([
     ['Joining', 'Up', true],
     ['Joining', 'Exiting', false],
@@ -32,22 +32,28 @@ describe('the life of a member', () => {
     ['Down', 'Up', false],
     ['Removed', 'Joining', false],
     ['Up', 'Up', true],
-  ] as const)('from %s to %s: %s', (from, to, may) => {
-    expect(mayBecome(from, to)).toBe(may)
-  })
+  ] as const)(
+    'checks the member status transition from %s to %s and returns %s',
+    (from, to, may) => {
+      expect(mayBecome(from, to)).toBe(may)
+    },
+  )
 
-  it.each(['Joining', 'Up', 'Leaving', 'Exiting'] as const)('can end by Down from %s', (from) => {
-    expect(mayBecome(from, 'Down')).toBe(true)
-  })
+  it.each(['Joining', 'Up', 'Leaving', 'Exiting'] as const)(
+    'allows the transition from %s to Down',
+    (from) => {
+      expect(mayBecome(from, 'Down')).toBe(true)
+    },
+  )
 })
 
-describe('of two opinions about a member', () => {
-  it('the later status counts', () => {
+describe('laterOf, given two records of the same member', () => {
+  it('returns the record with the later status', () => {
     expect(laterOf(member(), member({ status: 'Down' })).status).toBe('Down')
     expect(laterOf(member({ status: 'Leaving' }), member({ status: 'Up' })).status).toBe('Leaving')
   })
 
-  it('then the one that knows of a replacement, then the older', () => {
+  it('breaks a status tie by preferring isReplaced, then the lower upNumber', () => {
     const down = member({ status: 'Down', upNumber: 5 })
     const replaced = { ...down, isReplaced: true, upNumber: 9 }
 
@@ -57,7 +63,7 @@ describe('of two opinions about a member', () => {
   })
 })
 
-it('members are ordered by address and incarnation, or by age', () => {
+it('compareMembers orders members by address and uid, and compareAge by upNumber', () => {
   const a = member({ node: { address: 'a:1', uid: '2' }, upNumber: 7 })
   const older = member({ node: { address: 'b:1', uid: '1' }, upNumber: 2 })
   const joining = member({ node: { address: 'a:1', uid: '1' }, upNumber: UP_NUMBER_NONE })

@@ -5,8 +5,8 @@ import { emptyGossip } from './gossip.ts'
 import type { Member } from './member.ts'
 import { three, town } from './membership-town.test-support.ts'
 
-describe('gossip', () => {
-  it('of strangers, of those we call unreachable, and without us in it is not listened to', () => {
+describe('membership gossip', () => {
+  it('is ignored if it comes from a non-member or an unreachable member, or omits the receiver', () => {
     const { town: world, a, b, c } = three()
     const theirs = { ...world.at(b).gossip, members: new Map() }
     const stranger = { address: 'x:1', uid: 'uid-x' }
@@ -22,7 +22,7 @@ describe('gossip', () => {
     ).toEqual([])
   })
 
-  it('that has removed us ends us, whatever else it says (orleans #10262)', () => {
+  it('shuts down a node that the gossip shows as removed (orleans #10262)', () => {
     const { town: world, a, b, c } = three()
     world.cut(a, b)
     world.cut(a, c)
@@ -39,7 +39,7 @@ describe('gossip', () => {
     expect(world.at(a).isMember).toBe(false)
   })
 
-  it('goes to those first who have not seen our view, and never to those we call unreachable', () => {
+  it('is not sent to members that the sender considers unreachable', () => {
     const { town: world, a, b, c } = three()
     world.do(a, (machine) => machine.observed(c, false))
 
@@ -49,7 +49,7 @@ describe('gossip', () => {
   })
 
   it.each(['ab', 'abc', 'abcd', 'abcde'])(
-    'of %s goes to somebody whatever chance says, also when only one will do (memberlist #350)',
+    'is sent to the only reachable peer for any random value, in the cluster %s (memberlist #350)',
     (names) => {
       const { town: world, nodes } = town(names)
       const [self, ...others] = nodes as [UniqueAddress, ...UniqueAddress[]]
@@ -64,7 +64,7 @@ describe('gossip', () => {
     },
   )
 
-  it('begins with a digest: who seems to know more sends all, whoever began', () => {
+  it('starts with a digest, and the node with the newer view sends the full state regardless of which node started', () => {
     const { town: world, a, b } = three()
     const [before] = world.at(b).gossipTick(0)
     const news = world.at(a).leave('c:1')
@@ -77,7 +77,7 @@ describe('gossip', () => {
     expect(world.at(a).receive(b, before.message)).toMatchObject([{ message: { type: 'Gossip' } }])
   })
 
-  it('that brings nothing new is answered when the other side does not know that we have it', () => {
+  it('that contains nothing new gets a Status reply if the sender does not know that the receiver has seen it', () => {
     const { town: world, a, b, c } = three()
     world.do(a, (machine) => machine.leave(a.address))
     const { gossip } = world.at(a)
@@ -92,7 +92,7 @@ describe('gossip', () => {
     ])
   })
 
-  it('is urgent while few have seen the news, and while somebody is Down', () => {
+  it('is marked urgent while few members have seen a change, and while a member is Down', () => {
     const { town: world, nodes } = town('abcde')
     const [a, b] = nodes
     if (a === undefined || b === undefined) throw new Error('five nodes')
@@ -108,7 +108,7 @@ describe('gossip', () => {
     expect(world.at(a).isUrgent).toBe(true)
   })
 
-  it('brings two sides together that have both changed something', () => {
+  it('merges the concurrent changes of two sides after a partition heals', () => {
     const { town: world, nodes } = town('abcd')
     const [a, b, c, d] = nodes
     if (a === undefined || b === undefined || c === undefined || d === undefined)
@@ -128,8 +128,8 @@ describe('gossip', () => {
   })
 })
 
-describe('who has seen a view', () => {
-  it('comes back from the few bytes it travels as, and takes none when it is everybody', () => {
+describe('the compact encoding of the seen set', () => {
+  it('round-trips with one bit per member, and takes no bytes if all members have seen the view', () => {
     for (let count = 1; count <= 17; count++) {
       const keys = Array.from({ length: count }, (_, i) => `${String(i).padStart(2, '0')}:1#uid`)
       const members = new Map(keys.map((key) => [key, {} as Member]))

@@ -11,8 +11,8 @@ function founded(rules: Partial<typeof RULES>, others: string): { town: Town; a:
   return { town, a }
 }
 
-describe('WeaklyUp', () => {
-  it('is what joining members become when the leader has been stuck for long, and Up when it is not any more', () => {
+describe('the WeaklyUp status', () => {
+  it('is given to a Joining member while an unreachable member blocks the leader, and changes to Up afterward', () => {
     const { town, a, b, c } = three()
     town.kill(c)
     for (const node of [a, b]) town.do(node, (machine) => machine.observed(c, false))
@@ -28,7 +28,7 @@ describe('WeaklyUp', () => {
     expect(town.statuses(b)['d']).toBe('Up')
   })
 
-  it('can be switched off', () => {
+  it('is not used if weaklyUpTicks is 0', () => {
     const { town, a, c } = threeWith({ weaklyUpTicks: 0 })
     town.kill(c)
     town.do(a, (machine) => machine.observed(c, false))
@@ -39,7 +39,7 @@ describe('WeaklyUp', () => {
     expect(town.statuses(a)['d']).toBe('Joining')
   })
 
-  it('gives no age', () => {
+  it('does not give the member an upNumber', () => {
     const { town, a, c } = threeWith({})
     town.kill(c)
     town.do(a, (machine) => machine.observed(c, false))
@@ -67,8 +67,8 @@ function threeWith(rules: Partial<typeof RULES>): {
   return { town, a, c }
 }
 
-describe('a minimum of members', () => {
-  it('is waited for before anybody is Up, and then the founder is the oldest', () => {
+describe('a configured minimum number of members', () => {
+  it('keeps all members Joining until it is reached, and then makes the founding node the oldest', () => {
     const { town, a } = founded({ minMembers: 3 }, 'b')
     town.rounds(5)
     expect(town.statuses(a)).toEqual({ a: 'Joining', b: 'Joining' })
@@ -80,7 +80,7 @@ describe('a minimum of members', () => {
     expect(town.at(a).selfMember?.upNumber).toBe(1)
   })
 
-  it('can be one of a role', () => {
+  it('can be set per role with minMembersByRole', () => {
     const { town, a } = founded({ minMembersByRole: { worker: 1 } }, 'b')
     town.rounds(5)
     expect(town.statuses(a)['b']).toBe('Joining')
@@ -91,7 +91,7 @@ describe('a minimum of members', () => {
     expect(town.statuses(a)).toEqual({ a: 'Up', b: 'Up', c: 'Up' })
   })
 
-  it('does not count for those who are Up already', () => {
+  it('does not affect Up members when the cluster later shrinks below it', () => {
     const { town, a } = founded({ minMembers: 3 }, 'bc')
     town.rounds(5)
     town.do(a, (machine) => machine.down('c:1'))
@@ -100,7 +100,7 @@ describe('a minimum of members', () => {
     expect(town.statuses(a)).toMatchObject({ a: 'Up', b: 'Up' })
   })
 
-  it('is not made up by those who wait for a founder that is gone: they end', () => {
+  it('makes a Joining member shut down if the founding node is downed before the minimum is reached', () => {
     const { town, a } = founded({ minMembers: 4 }, 'bc')
     town.rounds(3)
     town.kill(a)
@@ -115,8 +115,8 @@ describe('a minimum of members', () => {
   })
 })
 
-describe('preparing for the shutdown of all', () => {
-  it('takes everybody by PreparingForShutdown to ReadyForShutdown, and nobody in', () => {
+describe('prepareForShutdown', () => {
+  it('moves all members through PreparingForShutdown to ReadyForShutdown, and blocks new joins', () => {
     const { town, a, b } = three()
 
     town.do(b, (machine) => machine.prepareForShutdown())
@@ -133,7 +133,7 @@ describe('preparing for the shutdown of all', () => {
     expect(town.statuses(a)['d']).toBeUndefined()
   })
 
-  it('does not keep a member from leaving', () => {
+  it('does not prevent a member from leaving', () => {
     const { town, a, c } = three()
     town.do(a, (machine) => machine.prepareForShutdown())
     town.rounds(3)
@@ -145,8 +145,8 @@ describe('preparing for the shutdown of all', () => {
   })
 })
 
-describe('a leader that has gone before it was let go', () => {
-  it('is not taken for the leader any more once it has said so', () => {
+describe('a leader that confirms its exit while still Leaving', () => {
+  it('is immediately replaced as leader, and later removed', () => {
     const { town, a, b, c } = three()
     town.do(a, (machine) => machine.leave(a.address))
 
@@ -160,8 +160,8 @@ describe('a leader that has gone before it was let go', () => {
   })
 })
 
-describe('who asks to join', () => {
-  it('is told by name in what its settings differ', () => {
+describe('the reply to InitJoin', () => {
+  it('lists the settings that differ between the joining node and the cluster, ignoring unknown settings', () => {
     const { town, a } = founded({ joinConfig: new Map([['downing', 'KeepMajority']]) }, '')
     const joining = { address: 'x:1', uid: 'uid-x' }
 
@@ -184,10 +184,10 @@ describe('who asks to join', () => {
   })
 })
 
-describe('a uid', () => {
+describe('a duplicate uid', () => {
   const taken = (owner: string) => [{ type: 'Send', message: { type: 'UidTaken', owner } }]
 
-  it('belongs to one node: another one that has it is not let in, and told whose it is', () => {
+  it('is rejected on Join with UidTaken and the address of the owner', () => {
     const { town, a, b } = three()
     const copy = { address: 'x:1', uid: b.uid }
 
@@ -195,7 +195,7 @@ describe('a uid', () => {
     expect(town.at(a).gossip.members.size).toBe(3)
   })
 
-  it('is not given back while its node is remembered', () => {
+  it('is rejected on Join even if its owner was recently removed', () => {
     const { town, a, c } = three()
     town.kill(c)
     town.do(a, (machine) => machine.observed(c, false))
@@ -206,7 +206,7 @@ describe('a uid', () => {
     expect(town.at(a).receive({ address: 'x:1', uid: c.uid }, JOIN)).toMatchObject(taken('c:1'))
   })
 
-  it('stays with the first of two that were let in by different members at the same time', () => {
+  it('stays with the lower address if two nodes join through different members at the same time', () => {
     const { town, a, b } = three()
     const [x, y] = [town.add('x', 'copied'), town.add('y', 'copied')]
     town.cut(a, b)
@@ -222,8 +222,8 @@ describe('a uid', () => {
   })
 })
 
-describe('a node that learns that it is Down', () => {
-  it('tells others who are Down and may not know it, and ends', () => {
+describe('a node that downs itself', () => {
+  it('sends its view to the other Down members, and then shuts down', () => {
     const { town, a, b, c } = three()
     town.do(a, (machine) => machine.observed(b, false))
     const gossip = town.at(a).gossip

@@ -10,8 +10,8 @@ import {
   town,
 } from './membership-town.test-support.ts'
 
-describe('joining', () => {
-  it('makes the one who starts a cluster Up at once, and the oldest', () => {
+describe('joining a cluster', () => {
+  it('makes the founding node Up immediately, with upNumber 1', () => {
     const world = new Town()
     const a = world.add('a')
 
@@ -20,7 +20,7 @@ describe('joining', () => {
     expect(world.at(a).selfMember).toMatchObject({ status: 'Up', upNumber: 1 })
   })
 
-  it('makes everybody Up for everybody, each with an age of its own', () => {
+  it('makes all nodes Up in every view, each with a distinct upNumber', () => {
     const { town: world, a, b, c } = three()
 
     for (const node of [a, b, c]) expect(world.statuses(node)).toEqual(ALL_UP)
@@ -28,7 +28,7 @@ describe('joining', () => {
     expect(new Set(ages)).toEqual(new Set([1, 2, 3]))
   })
 
-  it('gives nobody the age of a member that is gone, whoever leads by then', () => {
+  it('does not reuse the upNumber of a removed member, even if the leader changes', () => {
     const { town: world, nodes } = town('bcd')
     const [b, c, d] = nodes as [UniqueAddress, UniqueAddress, UniqueAddress]
     world.kill(d)
@@ -42,7 +42,7 @@ describe('joining', () => {
     expect(world.at(a).selfMember?.upNumber).toBe(4)
   })
 
-  it('is Joining until all members have seen it', () => {
+  it('keeps a new node Joining until all members have seen it', () => {
     const { town: world, a, b } = three()
     const d = world.add('d')
 
@@ -55,7 +55,7 @@ describe('joining', () => {
     expect(world.statuses(b)['d']).toBe('Up')
   })
 
-  it('answers a question for a cluster with yes only from inside', () => {
+  it('gets InitJoinAck from a cluster member, and InitJoinNack from a node that is not in a cluster', () => {
     const world = new Town()
     const [a, b] = [world.add('a'), world.add('b')]
 
@@ -64,13 +64,13 @@ describe('joining', () => {
     expect(world.at(a).receive(b, INIT_JOIN)).toMatchObject([{ message: { type: 'InitJoinAck' } }])
   })
 
-  it('welcomes a member again that has not heard its welcome', () => {
+  it('sends Welcome again if an existing member repeats its Join', () => {
     const { town: world, a, b } = three()
 
     expect(world.at(a).receive(b, JOIN)).toMatchObject([{ to: b, message: { type: 'Welcome' } }])
   })
 
-  it('is not possible through a node that is going itself', () => {
+  it('is not possible through a member that is Exiting', () => {
     const { town: world, a, b } = three()
     const d = world.add('d')
     world.do(a, (machine) => machine.leave(b.address))
@@ -80,7 +80,7 @@ describe('joining', () => {
     expect(world.at(b).receive(d, JOIN)).toEqual([])
   })
 
-  it('begins anew when the one who let a node in has gone without telling anybody', () => {
+  it('succeeds through another member if the first contact crashed before gossiping the join', () => {
     const { town: world, a, b, c } = three()
     const d = world.add('d')
     world.cut(c, a)
@@ -100,8 +100,8 @@ describe('joining', () => {
   })
 })
 
-describe('a node that starts again at its address', () => {
-  it('replaces its predecessor, without anybody having to find it unreachable first', () => {
+describe('a node that restarts at the same address', () => {
+  it('replaces its previous incarnation without waiting for failure detection', () => {
     const { town: world, a, b, c } = three()
     world.kill(c)
     const again = world.add('c', 'uid-again')
@@ -120,7 +120,7 @@ describe('a node that starts again at its address', () => {
     expect(world.at(b).gossip.members.get(nodeKey(again))?.status).toBe('Up')
   })
 
-  it('is never in the view together with its predecessor, if both are Up', () => {
+  it('is never Up at the same time as its previous incarnation', () => {
     const { town: world, a, c } = three()
     world.kill(c)
     const again = world.add('c', 'uid-again')
@@ -137,8 +137,8 @@ describe('a node that starts again at its address', () => {
   })
 })
 
-describe('those who are Joining when the last one who is Up dies', () => {
-  it('do not let in each other: two of them could do so at once. They end', () => {
+describe('Joining members whose only Up member crashes', () => {
+  it('stay Joining, and shut down once the crashed member is downed', () => {
     const world = new Town()
     const [a, b, c] = [world.add('a'), world.add('b'), world.add('c')]
     world.do(c, (machine) => machine.startCluster(0))
@@ -163,7 +163,7 @@ describe('those who are Joining when the last one who is Up dies', () => {
   })
 })
 
-describe("two incarnations of a node, let in by members that do not know of each other's", () => {
+describe('two incarnations of a node that join through different members during a partition', () => {
   const doubled = () => {
     const { town: world, a, b, c } = three()
     const first = world.add('d', 'uid-first')
@@ -179,7 +179,7 @@ describe("two incarnations of a node, let in by members that do not know of each
   const status = (world: Town, at: UniqueAddress, of: UniqueAddress) =>
     world.at(at).gossip.members.get(nodeKey(of))?.status
 
-  it('are never both Up', () => {
+  it('both stay Joining if neither is still running', () => {
     const { world, a, b, c, first, second } = doubled()
     world.kill(second)
 
@@ -193,7 +193,7 @@ describe("two incarnations of a node, let in by members that do not know of each
     }
   })
 
-  it('become one as soon as the one that lives hears of the other', () => {
+  it('are resolved after the partition heals: the running incarnation becomes Up and the other is removed', () => {
     const { world, a, b, c, first, second } = doubled()
 
     world.rounds(5)
@@ -204,7 +204,7 @@ describe("two incarnations of a node, let in by members that do not know of each
     }
   })
 
-  it('are told apart when one of them is downed', () => {
+  it('can be downed individually by uid', () => {
     const { world, a, first, second } = doubled()
     world.kill(second)
     world.rounds(1)
@@ -215,8 +215,8 @@ describe("two incarnations of a node, let in by members that do not know of each
   })
 })
 
-describe('leaving', () => {
-  it('goes through Leaving and Exiting, and ends when the node says that it is done', () => {
+describe('leaving a cluster', () => {
+  it('keeps the member Exiting until it confirms its exit, and then removes it', () => {
     const { town: world, a, b, c } = three()
     world.do(c, (machine) => machine.leave(c.address))
     world.rounds(3)
@@ -230,7 +230,7 @@ describe('leaving', () => {
     for (const node of [a, b]) expect(world.statuses(node)).toEqual({ a: 'Up', b: 'Up' })
   })
 
-  it('tells the one who leaves at once that it may go', () => {
+  it('notifies the leaving member as soon as the leader marks it Exiting', () => {
     const { town: world, a, c } = three()
     world.do(c, (machine) => machine.leave(c.address))
     world.rounds(1)
@@ -239,7 +239,7 @@ describe('leaving', () => {
     expect(world.statuses(c)['c']).toBe('Exiting')
   })
 
-  it('works for the leader, and the next one removes it', () => {
+  it('works for the leader, which is then removed by the next leader', () => {
     const { town: world, a, b, c } = three()
     world.do(a, (machine) => machine.leave(a.address))
     world.rounds(3)
@@ -252,7 +252,7 @@ describe('leaving', () => {
     for (const node of [b, c]) expect(world.statuses(node)).toEqual({ b: 'Up', c: 'Up' })
   })
 
-  it('of the leader is known to those who lead next as soon as the leader knows', () => {
+  it('notifies the other members immediately when the leader marks itself Exiting', () => {
     const { town: world, a, b, c } = three()
     allKnowThatItLeaves(world, a)
 
@@ -261,7 +261,7 @@ describe('leaving', () => {
     for (const node of [b, c]) expect(world.statuses(node)['a']).toBe('Exiting')
   })
 
-  it('of the leader is known at its end at the latest: nobody has to find it unreachable', () => {
+  it('removes an exited leader without failure detection, even if the others missed its change to Exiting', () => {
     const { town: world, a, b, c } = three()
     allKnowThatItLeaves(world, a)
     world.cut(a, b)
@@ -285,8 +285,8 @@ function allKnowThatItLeaves(world: Town, leader: UniqueAddress): void {
   expect(world.at(leader).isConverged).toBe(true)
 }
 
-describe('between two ticks', () => {
-  it('the leader alone removes who is out, once all have seen its view', () => {
+describe('leadIfConverged, called between leader ticks', () => {
+  it('removes a Down member only if called on the leader', () => {
     const { town: world, a, b, c } = three()
     world.kill(c)
     for (const node of [a, b]) world.do(node, (machine) => machine.observed(c, false))
@@ -300,7 +300,7 @@ describe('between two ticks', () => {
     expect(world.statuses(b)['c']).toBeUndefined()
   })
 
-  it('nobody becomes Up, nor WeaklyUp by a leader that is stuck', () => {
+  it('does not move a Joining member to Up or WeaklyUp while a member is unreachable', () => {
     const { town: world, a, b, c } = three()
     world.do(c, (machine) => machine.leave(c.address))
     world.rounds(3)
@@ -313,8 +313,8 @@ describe('between two ticks', () => {
   })
 })
 
-describe('downing', () => {
-  it('tells the downed, who stops', () => {
+describe('downing a member', () => {
+  it('notifies the downed node, which shuts down', () => {
     const { town: world, a, c } = three()
 
     world.do(a, (machine) => machine.down(c.address))
@@ -322,7 +322,7 @@ describe('downing', () => {
     expect(world.ended.get(nodeKey(c))).toBe('downed')
   })
 
-  it('removes a dead node once all who are left have seen that it is Down', () => {
+  it('removes a crashed node, which stays Up until it is downed', () => {
     const { town: world, a, b, c } = three()
     world.kill(c)
     for (const node of [a, b]) world.do(node, (machine) => machine.observed(c, false))
@@ -335,7 +335,7 @@ describe('downing', () => {
     for (const node of [a, b]) expect(world.statuses(node)).toEqual({ a: 'Up', b: 'Up' })
   })
 
-  it('and the removal wait neither for gossip to come round nor for a tick, in a small cluster', () => {
+  it('removes the member from a small cluster without waiting for a gossip round or a leader tick', () => {
     const { town: world, a, b, c } = three()
     world.kill(c)
     for (const node of [a, b]) world.do(node, (machine) => machine.observed(c, false))
@@ -348,7 +348,7 @@ describe('downing', () => {
     for (const node of [a, b]) expect(world.statuses(node)).toEqual({ a: 'Up', b: 'Up' })
   })
 
-  it('stops all other steps while somebody is unreachable (actor-ts #1187)', () => {
+  it('does not happen automatically: an unreachable member keeps new nodes Joining until it recovers (actor-ts #1187)', () => {
     const { town: world, a, b, c } = three()
     const d = world.add('d')
     for (const node of [a, b]) world.do(node, (machine) => machine.observed(c, false))
@@ -362,7 +362,7 @@ describe('downing', () => {
     expect(world.statuses(b)['d']).toBe('Up')
   })
 
-  it('is final: old gossip does not bring a removed node back, nor can it join again', () => {
+  it('is permanent: neither old gossip nor a new Join restores the removed node', () => {
     const { town: world, a, b, c } = three()
     const old = world.at(b).gossip
     world.kill(c)
@@ -378,7 +378,7 @@ describe('downing', () => {
     expect(world.statuses(a)).toEqual({ a: 'Up', b: 'Up' })
   })
 
-  it('is forgotten after a day, with its tombstone, and not before (orleans #10269)', () => {
+  it('leaves a tombstone that is deleted after the retention period, and not before (orleans #10269)', () => {
     const { town: world, a, b, c } = three()
     world.kill(c)
     world.do(a, (machine) => machine.observed(c, false))
@@ -397,7 +397,7 @@ describe('downing', () => {
     expect(world.at(b).gossip.tombstones.size).toBe(0)
   })
 
-  it('is believed when a member says on its link that we were removed, and nobody else', () => {
+  it('shuts the removed node down when a member reports the removal, but not when a non-member does', () => {
     const { town: world, a, b } = three()
     const stranger = { address: 'x:1', uid: 'uid-x' }
 

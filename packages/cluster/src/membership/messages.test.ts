@@ -42,15 +42,15 @@ const MESSAGES: readonly MembershipMessage[] = [
   { type: 'StillMemberAck', round: 7, isMember: true },
 ]
 
-describe('what members say to each other', () => {
-  it.each(MESSAGES)('crosses a link: $type', (message) => {
+describe('the membership protocol codec', () => {
+  it.each(MESSAGES)('round-trips a $type message', (message) => {
     const arrived = decode(codec, encode(codec, message))
 
     expect(encode(codec, arrived)).toEqual(encode(codec, message))
     expect(arrived.type).toBe(message.type)
   })
 
-  it('comes back with everything in it', () => {
+  it('round-trips the members, seen set, reachability, version and tombstones of a gossip view', () => {
     const arrived = decode(gossipCodec, encode(gossipCodec, gossip))
 
     expect(new Map(arrived.members)).toEqual(gossip.members)
@@ -60,7 +60,7 @@ describe('what members say to each other', () => {
     expect(arrived.tombstones).toEqual(gossip.tombstones)
   })
 
-  it('is the same whatever was read before', () => {
+  it('decodes similar member records correctly, regardless of what it decoded before', () => {
     const twins = [
       member,
       { ...member, upNumber: 4 },
@@ -84,7 +84,7 @@ describe('what members say to each other', () => {
     }
   })
 
-  it('is refused with a status that there is not (actor-ts #563)', () => {
+  it('rejects gossip that contains an unknown member status (actor-ts #563)', () => {
     const [up, down] = (['Up', 'Down'] as const).map((status) =>
       encode(codec, {
         type: 'Gossip',
@@ -101,7 +101,7 @@ describe('what members say to each other', () => {
     }
   })
 
-  it('is either understood as a whole or refused, whatever the bytes', () => {
+  it('either decodes corrupted bytes as a known message type or throws MALFORMED', () => {
     const good = encode(codec, { type: 'Gossip', gossip })
 
     fc.assert(
@@ -121,7 +121,7 @@ describe('what members say to each other', () => {
     )
   })
 
-  it('is short for a heartbeat', () => {
+  it('encodes a heartbeat in fewer than 20 bytes', () => {
     const heartbeats = heartbeatProtocol.codec({ write: () => {}, read: () => undefined })
 
     expect(encode(heartbeats, { isResponse: false, sequence: 1, node }).length).toBeLessThan(20)

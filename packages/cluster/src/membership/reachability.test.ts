@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { Reachability } from './reachability.ts'
 
-describe('reachability', () => {
-  it('counts a node as unreachable if anybody says so, and until all have taken it back', () => {
+describe('Reachability', () => {
+  it('counts a node as unreachable until every observer that reported it has withdrawn its report', () => {
     const both = Reachability.none.observed('a', 'c', false).observed('b', 'c', false)
 
     expect(both.unreachable()).toEqual(new Set(['c']))
@@ -10,20 +10,20 @@ describe('reachability', () => {
     expect(both.observed('a', 'c', true).observed('b', 'c', true).isAllReachable).toBe(true)
   })
 
-  it('does not count what ignored observers say', () => {
+  it('excludes the reports of ignored observers', () => {
     const table = Reachability.none.observed('a', 'c', false).observed('b', 'd', false)
 
     expect(table.unreachable(new Set(['a']))).toEqual(new Set(['d']))
   })
 
-  it('does not change when an opinion stays the same', () => {
+  it('returns the same instance if an observation changes nothing', () => {
     const table = Reachability.none.observed('a', 'b', false)
 
     expect(table.observed('a', 'b', false)).toBe(table)
     expect(Reachability.none.observed('a', 'b', true)).toBe(Reachability.none)
   })
 
-  it('keeps the newest word of each observer in a merge, in either order', () => {
+  it('keeps the newest reports of each observer when merged in either order', () => {
     const older = Reachability.none.observed('a', 'b', false)
     const newer = older.observed('a', 'b', true).observed('a', 'c', false)
 
@@ -31,14 +31,14 @@ describe('reachability', () => {
     expect(String(newer.merge(older))).toBe(String(newer))
   })
 
-  it('never forgets that a suspicion was taken back', () => {
+  it('does not restore a withdrawn report when merged with an older table', () => {
     const suspected = Reachability.none.observed('a', 'b', false)
     const takenBack = suspected.observed('a', 'b', true)
 
     expect(takenBack.merge(suspected).isAllReachable).toBe(true)
   })
 
-  it('drops rows of and opinions about those who are no members any more', () => {
+  it('drops reports by and about nodes that are no longer members', () => {
     const table = Reachability.none.observed('a', 'b', false).observed('b', 'a', false)
 
     const left = table.retain((key) => key === 'a')

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { SeedWatch } from './seed-watch.ts'
 
-it('names a seed that is in another cluster when it has said so twice, until it is one of ours', () => {
+it('SeedWatch reports a seed as belonging to another cluster after two consecutive acks, until it becomes a member', () => {
   const watch = new SeedWatch(['a:1', 'b:1', 'c:1'])
   const members = new Set(['a:1'])
   const check = () => watch.check((address) => members.has(address))

@@ -65,64 +65,73 @@ function flipped(bytes: Uint8Array, at: number): Uint8Array {
 /** For each secret one MAC and one comparison, whatever came out of those before. */
 const ALL_STEPS = ['hmac sha256', 'compare 32 with 32', 'hmac sha256', 'compare 32 with 32']
 
-describe('a proof', () => {
+describe('constant-time verification of a handshake proof', () => {
   it.each([
     ['wrong in its first byte', (proof: Uint8Array) => flipped(proof, 0)],
     ['wrong in its last byte', (proof: Uint8Array) => flipped(proof, 31)],
     ['made of nothing', () => new Uint8Array(32)],
-  ])('that is %s is refused after the same steps and with the same words', (_, change) => {
-    expect(answerTo(change)).toEqual({
-      result: {
-        type: 'Refused',
-        code: 4004,
-        reason: 'authentication failed: the connecting node has a different cluster secret',
-      },
-      done: ALL_STEPS,
-    })
-  })
+  ])(
+    'takes the same HMAC and comparison steps and gives the same error for a proof that is %s',
+    (_, change) => {
+      expect(answerTo(change)).toEqual({
+        result: {
+          type: 'Refused',
+          code: 4004,
+          reason: 'authentication failed: the connecting node has a different cluster secret',
+        },
+        done: ALL_STEPS,
+      })
+    },
+  )
 
   it.each([
     ['the current secret', CURRENT],
     ['the next one', NEXT],
-  ])('of %s takes the same steps', (_, secret) => {
-    const { result, done } = answerTo((proof) => proof, secret)
+  ])(
+    'takes the same HMAC and comparison steps for a valid proof of either secret: %s',
+    (_, secret) => {
+      const { result, done } = answerTo((proof) => proof, secret)
 
-    expect(result).toMatchObject({ type: 'Accepted' })
-    expect(done).toEqual(ALL_STEPS)
-  })
+      expect(result).toMatchObject({ type: 'Accepted' })
+      expect(done).toEqual(ALL_STEPS)
+    },
+  )
 })
 
-describe('a dialler', () => {
+describe('constant-time verification in DiallerHandshake', () => {
   it.each([
     ['knows both secrets', [CURRENT, NEXT]],
     ['knows one of them', [text('a guess'), NEXT]],
     ['has guessed', [text('a guess'), text('another')]],
-  ])('takes the same steps to find out that the acceptor %s', (_, secrets) => {
-    const dialling = new DiallerHandshake(
-      identity(A, [CURRENT, NEXT]),
-      B.address,
-      'control',
-      nonce(1),
-    )
-    const challenge = new AcceptorHandshake(identity(B, secrets), nonce(2)).receive(
-      dialling.start(),
-    )
-    if (challenge.type !== 'Send') throw new Error('it answers')
-    steps.length = 0
+  ])(
+    'takes the same HMAC and comparison steps regardless of the secrets of the acceptor: %s',
+    (_, secrets) => {
+      const dialling = new DiallerHandshake(
+        identity(A, [CURRENT, NEXT]),
+        B.address,
+        'control',
+        nonce(1),
+      )
+      const challenge = new AcceptorHandshake(identity(B, secrets), nonce(2)).receive(
+        dialling.start(),
+      )
+      if (challenge.type !== 'Send') throw new Error('it answers')
+      steps.length = 0
 
-    dialling.receive(challenge.frame)
+      dialling.receive(challenge.frame)
 
-    const each = ['hmac sha256', 'compare 32 with 32', 'compare 32 with 32']
-    expect(steps.slice(0, 6)).toEqual([...each, ...each])
-  })
+      const each = ['hmac sha256', 'compare 32 with 32', 'compare 32 with 32']
+      expect(steps.slice(0, 6)).toEqual([...each, ...each])
+    },
+  )
 })
 
-describe('a sealed frame', () => {
+describe('constant-time verification of a sealed frame', () => {
   it.each([
     ['in its first byte', 0],
     ['in the first byte of its MAC', -16],
     ['in its last byte', -1],
-  ])('that was changed %s is refused after the same steps', (_, at) => {
+  ])('rejects a modified frame after one HMAC and one full comparison: changed %s', (_, at) => {
     const frame = new FrameSealer(nonce(1)).seal(text('a frame'))
     const opener = new FrameOpener(nonce(1))
     steps.length = 0

@@ -44,15 +44,15 @@ function meet({ dialler, acceptor, to = B.address }: Meeting = {}): {
   return { dialled, accepted: accepting.receive(dialled.frame) }
 }
 
-describe('a handshake', () => {
-  it('tells each side who the other one is', () => {
+describe('the link handshake', () => {
+  it('gives each side the address and uid of its peer', () => {
     const { dialled, accepted } = meet()
 
     expect(dialled).toMatchObject({ type: 'Opened', peer: B })
     expect(accepted).toEqual({ type: 'Accepted', peer: A, stream: 'control', features: 0 })
   })
 
-  it('tells both sides which optional abilities both have, and ignores bits of later versions', () => {
+  it('negotiates the features that both sides support, and ignores unknown feature bits', () => {
     const later = 2 ** 40
     const { dialled, accepted } = meet({
       dialler: { features: 0b011 + later },
@@ -74,20 +74,23 @@ describe('a handshake', () => {
     [{ to: 'c:1' }, 4005, 'this is b:1, not c:1; seeds must use the advertised address'],
     [{ dialler: { self: B } }, 4005, 'does not link to itself'],
     [{ dialler: { self: { ...B, uid: 'twin' } } }, 4005, 'the address of this node'],
-  ])('is refused when names do not fit', (meeting, code, reason) => {
-    expect(meet(meeting).accepted).toMatchObject({
-      type: 'Refused',
-      code,
-      reason: expect.stringContaining(reason) as string,
-    })
-  })
+  ])(
+    'is refused if the cluster name or target address is wrong, or both nodes have the same address',
+    (meeting, code, reason) => {
+      expect(meet(meeting).accepted).toMatchObject({
+        type: 'Refused',
+        code,
+        reason: expect.stringContaining(reason) as string,
+      })
+    },
+  )
 
   it.each([
     [[text('another secret!!')], SECRETS],
     [[], SECRETS],
     [SECRETS, []],
   ])(
-    'ends at the dialler when the secrets differ: the acceptor proves itself first',
+    'is refused by the dialing node if the secrets differ, because the acceptor sends its proof first',
     (mine, theirs) => {
       const { dialled } = meet({ dialler: { secrets: mine }, acceptor: { secrets: theirs } })
 
@@ -95,7 +98,7 @@ describe('a handshake', () => {
     },
   )
 
-  it('is refused to a dialler that does not know the secret and goes on all the same', () => {
+  it('is refused by the acceptor if the proof was made with a wrong secret', () => {
     const accepting = new AcceptorHandshake(identity(B), nonce(2))
     const thief = new DiallerHandshake(
       identity(A, { secrets: [text('a guess of mine!')] }),
@@ -118,7 +121,7 @@ describe('a handshake', () => {
     })
   })
 
-  it('cannot be replayed: the other side has chosen another number this time', () => {
+  it('rejects a proof that is replayed from an earlier handshake', () => {
     const dialling = new DiallerHandshake(identity(A), B.address, 'control', nonce(1))
     const first = new AcceptorHandshake(identity(B), nonce(2))
     const challenge = first.receive(dialling.start())
@@ -132,7 +135,7 @@ describe('a handshake', () => {
     expect(again.receive(proof.frame)).toMatchObject({ type: 'Refused', code: 4004 })
   })
 
-  it('cannot be reflected: what the acceptor proves is no proof for a dialler', () => {
+  it("rejects the acceptor's own proof when it is reflected back", () => {
     const accepting = new AcceptorHandshake(identity(B), nonce(2))
     const dialling = new DiallerHandshake(identity(A), B.address, 'control', nonce(1))
     const challenge = accepting.receive(dialling.start())
@@ -143,7 +146,7 @@ describe('a handshake', () => {
     expect(accepting.receive(reflected)).toMatchObject({ type: 'Refused', code: 4004 })
   })
 
-  it('is over when the Hello was changed on the way', () => {
+  it('fails if the Hello was modified in transit', () => {
     const dialling = new DiallerHandshake(identity(A), B.address, 'control', nonce(1))
     const accepting = new AcceptorHandshake(identity(B), nonce(2))
     const hello = dialling.start().slice()
@@ -166,14 +169,14 @@ describe('a handshake', () => {
     ['a proof before the hello', Uint8Array.of(2, 0)],
     ['another protocol', text('GET / HTTP/1.1\r\n\r\n')],
     ['a kilobyte too much', new Uint8Array(1_025)],
-  ])('does not begin with %s', (_, frame) => {
+  ])('is refused if the first frame is not a valid Hello: %s', (_, frame) => {
     expect(new AcceptorHandshake(identity(B), nonce(2)).receive(frame)).toMatchObject({
       type: 'Refused',
       code: 4002,
     })
   })
 
-  it('is refused to other versions, with both numbers', () => {
+  it('is refused for another protocol version, with both versions in the reason', () => {
     const hello = new DiallerHandshake(identity(A), B.address, 'control', nonce(1)).start().slice()
     // Tag, then six letters, then the version.
     expect(hello[7]).toBe(1)
@@ -186,7 +189,7 @@ describe('a handshake', () => {
     })
   })
 
-  it('believes nobody whose address cannot be dialled', () => {
+  it('is refused if the dialing node announces an invalid address', () => {
     const hello = new DiallerHandshake(
       identity({ address: 'no address', uid: 'x' }),
       B.address,
@@ -201,7 +204,7 @@ describe('a handshake', () => {
   })
 })
 
-describe('a secret that is being changed', () => {
+describe('the link handshake during secret rotation', () => {
   const OLD = text('the old secret!!')
   const NEW = text('the new secret!!')
 
@@ -210,7 +213,7 @@ describe('a secret that is being changed', () => {
     ['uses the new one already', [OLD, NEW], [NEW, OLD]],
     ['has forgotten the old one', [NEW, OLD], [NEW]],
     ['still knows only the old one', [NEW, OLD], [OLD]],
-  ])('lets nodes meet, whichever of them dials, when one %s', (_, some, others) => {
+  ])('succeeds in both directions if the nodes share a secret: one node %s', (_, some, others) => {
     expect(meet({ dialler: { secrets: some }, acceptor: { secrets: others } }).accepted.type).toBe(
       'Accepted',
     )
@@ -219,7 +222,7 @@ describe('a secret that is being changed', () => {
     )
   })
 
-  it('keeps out who knows neither', () => {
+  it('is refused if the dialing node has neither the old nor the new secret', () => {
     const strange = [text('neither of them!'), text('nor this one....')]
 
     expect(
@@ -228,10 +231,10 @@ describe('a secret that is being changed', () => {
   })
 })
 
-describe('the key of frames', () => {
+describe('the key that authenticates the frames of a link', () => {
   const SEALING = { features: FEATURES.FrameMac }
 
-  it('is the same at both ends, and another one on each link', () => {
+  it('is the same at both ends of a link, and differs between links', () => {
     const keyOf = (meeting: Meeting): readonly unknown[] => {
       const { dialled, accepted } = meet(meeting)
       if (dialled?.type !== 'Opened' || accepted.type !== 'Accepted') throw new Error('no link')
@@ -253,7 +256,7 @@ describe('the key of frames', () => {
     ['the dialler', SEALING, {}],
     ['the acceptor', {}, SEALING],
   ])(
-    'is insisted upon by %s that has one, unless it is told to tolerate others',
+    'is mandatory unless toleratesUnsealed is set, so a link is refused if only %s supports it',
     (_, dialler, acceptor) => {
       const strict = meet({ dialler, acceptor })
       const lenient = { toleratesUnsealed: true }

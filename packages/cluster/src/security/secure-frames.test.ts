@@ -13,7 +13,7 @@ function opened(
   return sealed.map((frame) => opener.open(frame))
 }
 
-describe('sealed frames', () => {
+describe('frames sealed with a MAC', () => {
   const sealer = new FrameSealer(key(1))
   const [nothing, one, two, three] = FRAMES.map((frame) => sealer.seal(frame)) as [
     Uint8Array,
@@ -22,11 +22,11 @@ describe('sealed frames', () => {
     Uint8Array,
   ]
 
-  it('arrive as they were sent', () => {
+  it('open to their original bytes', () => {
     expect(opened([nothing, one, two, three])).toEqual(FRAMES)
   })
 
-  it('grow by 16 bytes', () => {
+  it('are 16 bytes longer than their payload', () => {
     expect(one.length).toBe(3 + 16)
   })
 
@@ -36,15 +36,15 @@ describe('sealed frames', () => {
     ['out of order', [nothing, two]],
     ['cut short', [nothing.subarray(0, 15)]],
     ['without a MAC', [new Uint8Array(0)]],
-  ])('are refused when %s', (_, sealed) => {
+  ])('are rejected if out of sequence or incomplete: %s', (_, sealed) => {
     expect(opened(sealed).at(-1)).toBeUndefined()
   })
 
-  it('are refused under the key of another link', () => {
+  it('are rejected under the key of another link', () => {
     expect(opened([nothing], key(2))).toEqual([undefined])
   })
 
-  it('are refused when any one bit has changed', () => {
+  it('are rejected if any single bit is flipped', () => {
     for (let bit = 0; bit < one.length * 8; bit++) {
       const changed = one.slice()
       changed[bit >> 3] = (changed[bit >> 3] ?? 0) ^ (1 << (bit & 7))
@@ -53,12 +53,12 @@ describe('sealed frames', () => {
   })
 })
 
-describe('a sealed receipt', () => {
+describe('FrameSealer.openReceipt', () => {
   const receipt = Uint8Array.of(42)
   const sealed = new FrameOpener(key(1)).sealReceipt(receipt)
   const sealer = new FrameSealer(key(1))
 
-  it('is known by the other end of the link, also when it comes again', () => {
+  it('returns a receipt that the other end of the link sealed, even if it arrives twice', () => {
     expect([sealer.openReceipt(sealed), sealer.openReceipt(sealed)]).toEqual([receipt, receipt])
   })
 
@@ -67,16 +67,16 @@ describe('a sealed receipt', () => {
     ['another link has sealed', new FrameOpener(key(2)).sealReceipt(receipt)],
     ['says something else', Uint8Array.from([43, ...sealed.subarray(1)])],
     ['is a frame of the dialler', new FrameSealer(key(1)).seal(receipt)],
-  ])('is not believed that %s', (_, other) => {
+  ])('rejects a receipt without a valid MAC from the other end: %s', (_, other) => {
     expect(sealer.openReceipt(other)).toBeUndefined()
   })
 })
 
-describe('a sealed reason', () => {
+describe('FrameSealer.isReason', () => {
   const said = new FrameOpener(key(1)).sealReason('you were removed')
   const sealer = new FrameSealer(key(1))
 
-  it('is known by the other end of the link, and says what it says', () => {
+  it('accepts a close reason that the other end sealed, which stays readable as text', () => {
     expect(sealer.isReason(said, 'you were removed')).toBe(true)
     expect(said).toMatch(/^you were removed \[[0-9a-f]{32}\]$/)
   })
@@ -85,7 +85,10 @@ describe('a sealed reason', () => {
     ['nobody has sealed', 'you were removed'],
     ['another link has sealed', new FrameOpener(key(2)).sealReason('you were removed')],
     ['is another one', new FrameOpener(key(1)).sealReason('you have left')],
-  ])('is not believed that %s', (_, other) => {
-    expect(sealer.isReason(other, 'you were removed')).toBe(false)
-  })
+  ])(
+    'rejects a close reason that is unsealed, sealed for another link or different: %s',
+    (_, other) => {
+      expect(sealer.isReason(other, 'you were removed')).toBe(false)
+    },
+  )
 })

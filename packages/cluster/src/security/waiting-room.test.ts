@@ -6,8 +6,8 @@ function room(total: number, perAddress: number) {
   return { room: new WaitingRoom<string>({ total, perAddress }, (each) => gone.push(each)), gone }
 }
 
-describe('a room for strangers', () => {
-  it('turns away the oldest when it is full', () => {
+describe('WaitingRoom for unauthenticated connections', () => {
+  it('evicts the oldest entry when it is full', () => {
     const { room: strangers, gone } = room(2, 2)
 
     for (const name of ['a', 'b', 'c', 'd']) strangers.enter(name, `address of ${name}`)
@@ -16,7 +16,7 @@ describe('a room for strangers', () => {
     expect(strangers.count).toBe(2)
   })
 
-  it('turns away the oldest of an address that has too many, and nobody else', () => {
+  it('evicts only the oldest entries of an address that exceeds perAddress', () => {
     const { room: strangers, gone } = room(100, 2)
     strangers.enter('friend', 'far away')
 
@@ -26,7 +26,7 @@ describe('a room for strangers', () => {
     expect(strangers.count).toBe(3)
   })
 
-  it('has room again when somebody leaves, even twice', () => {
+  it('frees one place when an entry leaves, even if leave() is called twice', () => {
     const { room: strangers, gone } = room(2, 1)
     strangers.enter('a', 'x')
     strangers.leave('a')

@@ -32,7 +32,7 @@ function link(canShare = true) {
 const manyShapes = Array.from({ length: 4_000 }, (_, i) => ({ [`f${i % 2_000}`]: { inner: i } }))
 
 describe.each([true, false])(
-  'msgpackr, as release 0.1.0 uses it (shared records: %s),',
+  'compatibility with msgpackr as configured in release 0.1.0 (shared records: %s)',
   (canShare) => {
     const settings = {
       maxSharedStructures: 1_024,
@@ -68,7 +68,7 @@ describe.each([true, false])(
     })
     const runs = { seed: 1, numRuns: 500, examples: [[manyShapes]] as [unknown][] }
 
-    it('reads what the writer writes', { tags: 'long' }, () => {
+    it('msgpackr decodes the output of writeMessage', { tags: 'long' }, () => {
       fc.assert(
         fc.property(values, (value) => {
           const { write, records } = link(canShare)
@@ -83,7 +83,7 @@ describe.each([true, false])(
       )
     })
 
-    it('writes what the reader reads', { tags: 'long' }, () => {
+    it('MessageReader decodes the output of msgpackr', { tags: 'long' }, () => {
       fc.assert(
         fc.property(values, (value) => {
           const { reader, read } = link()
@@ -99,7 +99,7 @@ describe.each([true, false])(
       )
     })
 
-    it('reads an error and ignores its fields', () => {
+    it('msgpackr decodes an error from writeMessage and ignores its extra fields', () => {
       const bytes = link(canShare).write(
         Object.assign(new TypeError('no', { cause: 1 }), { code: 'E' }),
       )
@@ -108,7 +108,7 @@ describe.each([true, false])(
   },
 )
 
-describe('the writer', () => {
+describe('writeMessage', () => {
   it('keeps the fields, cause and inner errors of an error', () => {
     const inner = Object.assign(new RangeError('inner'), { code: '23505', cause: { status: 409 } })
     const arrived = link().cross(new AggregateError([inner], 'all', { cause: 1 })) as AggregateError
@@ -117,7 +117,7 @@ describe('the writer', () => {
     deepStrictEqual([arrived.message, arrived.cause, arrived.errors], ['all', 1, [inner]])
   })
 
-  it('reports the fields of an error that it has to leave out', () => {
+  it('omits unserializable fields of an error, and reports their names', () => {
     const { cross, omitted } = link(false)
     const error = new Error('no')
     Object.assign(error, { socket: { a: () => 1 }, self: error, detail: { a: 1 } })
@@ -162,11 +162,11 @@ describe('the writer', () => {
       [1].values(),
       new Money(),
     ].map((value) => ({ value })),
-  )('refuses $value, which would arrive empty', (message) => {
+  )('rejects an object whose content would be lost: $value', (message) => {
     expect(() => link().write(message)).toThrow('without its content')
   })
 
-  it('stops at the size limit', () => {
+  it('throws MessageTooLarge as soon as the size limit is exceeded', () => {
     let reads = 0
     const item = {
       get text() {
@@ -186,7 +186,7 @@ describe('the writer', () => {
     expect(() => link().write('abc', 3)).toThrow(MessageTooLarge)
   })
 
-  it('can be used from a getter of the message', () => {
+  it('can be called reentrantly from a getter of the message being written', () => {
     const { cross, write } = link()
     expect(
       cross({
@@ -198,7 +198,7 @@ describe('the writer', () => {
     ).toEqual({ a: 'before', b: 2 })
   })
 
-  it('keeps the shared records when it forgets the keys of dictionaries', () => {
+  it('keeps its shared records after writing an object with 20,000 keys', () => {
     const { cross, write, records } = link()
     cross({ known: 1 })
     write(Object.fromEntries(Array.from({ length: 20_000 }, (_, i) => [`key${i}`, i])))
@@ -207,7 +207,7 @@ describe('the writer', () => {
     expect(records.takeNew()).toBeUndefined()
   })
 
-  it('accepts no deeper nesting than the reader can decode', () => {
+  it('accepts 1,500 levels of nesting, which the reader can decode, and rejects one more', () => {
     let list = {}
     for (let i = 0; i < 1_500; i++) list = { list }
 
@@ -216,7 +216,7 @@ describe('the writer', () => {
   })
 })
 
-describe('the reader', () => {
+describe('MessageReader', () => {
   it.each([
     ['trailing bytes', [1, 1]],
     ['a count beyond the message', [0xdd, 255, 255, 255, 255, 1]],
@@ -224,11 +224,11 @@ describe('the reader', () => {
     ['a redefinition of a shared record', [0xd5, 0x72, 0x60, 0, 0x91, 0xa1, 0x78, 1]],
     ['a back reference', [0xd6, 0x70, 0, 0, 0, 1]],
     ['a typed array without a kind', [0xc7, 0, 0x74, 1]],
-  ])('refuses %s', (_, bytes) => {
+  ])('rejects a malformed message: %s', (_, bytes) => {
     expect(() => link().read(Uint8Array.from(bytes))).toThrow('malformed message')
   })
 
-  it('refuses a message that is cut off anywhere, even if the frame continues', () => {
+  it('rejects a truncated message, even if the remaining bytes follow in the buffer', () => {
     const { write, reader } = link(false)
     const values = fc.anything({
       withBigInt: true,
@@ -245,7 +245,7 @@ describe('the reader', () => {
     )
   })
 
-  it('never sets a prototype, also for a frequent record', () => {
+  it('decodes a __proto__ key as an own property, also when the same shape is decoded repeatedly', () => {
     const { cross } = link()
     const value = JSON.parse('{"__proto__":{"isAdmin":true}}')
     for (let i = 0; i < 40; i++) deepStrictEqual(cross(value), value)

@@ -43,7 +43,7 @@ async function copyOfPackages() {
   }
 }
 
-it('each copy of the packages in a process gets refs and values of its own', async () => {
+it('PayloadCodec decodes refs and CRDTs with the classes of its own package copy when two copies are loaded', async () => {
   const copies = [await copyOfPackages(), await copyOfPackages()]
 
   for (const { cross, message, RemoteRef, GCounter } of copies) {
@@ -55,7 +55,7 @@ it('each copy of the packages in a process gets refs and values of its own', asy
   }
 })
 
-it('refs and values of another copy of the packages arrive as those of the receiver', async () => {
+it('PayloadCodec decodes refs and CRDTs created by another package copy as instances of its own classes', async () => {
   const { message } = await copyOfPackages()
   const { cross, RemoteRef, GCounter } = await copyOfPackages()
 

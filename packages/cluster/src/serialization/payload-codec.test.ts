@@ -47,8 +47,8 @@ function link() {
   return { sender, receiver, teach, cross, found }
 }
 
-describe('a message', () => {
-  it('arrives as it was sent', () => {
+describe('PayloadCodec', () => {
+  it('round-trips numbers, bigints, strings, dates, bytes, maps, sets and nested objects', () => {
     const { cross } = link()
     const message = {
       type: 'Everything',
@@ -71,7 +71,7 @@ describe('a message', () => {
   })
 
   it(
-    'arrives as it was sent, whatever plain data it is, one after the other on one link',
+    'round-trips a sequence of random plain data, with shared and with self-contained records',
     { tags: 'long' },
     () => {
       const { cross, receiver } = link()
@@ -109,7 +109,7 @@ describe('a message', () => {
     },
   )
 
-  it('names its fields once per link', () => {
+  it('sends the field names of an object shape only once per link', () => {
     const { sender, cross } = link()
     const message = { aFieldWithALongName: 1, anotherFieldWithALongName: 2 }
     cross(message)
@@ -118,7 +118,7 @@ describe('a message', () => {
     expect(sender.takeNewRecords()).toBeUndefined()
   })
 
-  it('may have any number of shapes', () => {
+  it('round-trips 1,500 different object shapes on one link', () => {
     const { cross } = link()
 
     for (let i = 0; i < 1_500; i++) {
@@ -128,7 +128,7 @@ describe('a message', () => {
     expect(cross({ 'field 0': 1, 'other 0': 2 })).toEqual({ 'field 0': 1, 'other 0': 2 })
   })
 
-  it('may hold objects of one shape when it was written for any link', () => {
+  it('round-trips several objects of the same shape in self-contained mode', () => {
     const { receiver } = link()
     const anywhere = new PayloadCodec({ self: A, peer: B } as RefTranslator, {
       isSelfContained: true,
@@ -138,7 +138,7 @@ describe('a message', () => {
     expect(receiver.unpack(anywhere.pack(message))).toEqual(message)
   })
 
-  it('may hold dictionaries with the same words, however many shapes the link knows', () => {
+  it('round-trips messages that contain the same 65-key object twice, as the link learns more shapes', () => {
     const { cross } = link()
     const words = Object.fromEntries(Array.from({ length: 65 }, (_, i) => [`word ${i}`, i]))
 
@@ -149,7 +149,7 @@ describe('a message', () => {
     }
   })
 
-  it('never becomes a prototype (actor-ts #767)', () => {
+  it('does not let a __proto__ key change the prototype of a decoded message (actor-ts #767)', () => {
     const { cross } = link()
     const hostile: unknown = JSON.parse('{"__proto__":{"isAdmin":true},"constructor":1}')
 
@@ -161,7 +161,7 @@ describe('a message', () => {
   })
 
   it.each([0, 1, 254, 255, 256, 65_534, 65_535, 65_536])(
-    'may hold %i bytes',
+    'round-trips a Uint8Array and a Buffer of %i bytes',
     { tags: 'long' },
     (length) => {
       const bytes = Uint8Array.from({ length }, (_, i) => i)
@@ -173,7 +173,7 @@ describe('a message', () => {
     },
   )
 
-  it('is a copy: its bytes are not those of the frame', () => {
+  it('copies decoded bytes, so that later changes to the frame do not affect them', () => {
     const { sender, receiver } = link()
     const frame = sender.pack(new Uint8Array([1, 2, 3])).slice()
     const arrived = receiver.unpack(frame) as Uint8Array
@@ -183,7 +183,7 @@ describe('a message', () => {
     expect([...arrived]).toEqual([1, 2, 3])
   })
 
-  it('has bytes with memory of their own', () => {
+  it('gives each decoded Uint8Array and Buffer its own ArrayBuffer', () => {
     const { cross } = link()
     const message = { array: new Uint8Array(100).fill(7), buffer: Buffer.alloc(100, 8) }
 
@@ -194,25 +194,25 @@ describe('a message', () => {
     }
   })
 
-  it("does not change the application's msgpackr", () => {
+  it("does not change how the application's own msgpackr encodes a Uint8Array", () => {
     expect(pack(Uint8Array.of(1)).toString('hex')).toBe('c40101')
   })
 
   it.each([
     ['a function', { callback: () => 1 }],
     ['a symbol', { sign: Symbol('x') }],
-  ])('with %s in it cannot be sent', (_, message) => {
+  ])('throws for a message that contains %s', (_, message) => {
     expect(() => link().sender.pack(message)).toThrow()
   })
 
-  it('that contains itself cannot be sent', () => {
+  it('throws a RangeError for a circular message', () => {
     const circle: Record<string, unknown> = {}
     circle['self'] = circle
 
     expect(() => link().sender.pack(circle)).toThrow(RangeError)
   })
 
-  it('travels inside messages of the framework', () => {
+  it('embeds a payload between other fields of a protocol message', () => {
     const { sender, receiver, teach } = link()
     const writer = new ByteWriter()
     writer.string('before')
@@ -230,8 +230,8 @@ describe('a message', () => {
   })
 })
 
-describe('a bad message costs itself alone', () => {
-  it('when it cannot be encoded half-way, after it has introduced new records', () => {
+describe('PayloadCodec after a bad message', () => {
+  it('round-trips later messages if encoding failed after new object shapes were registered', () => {
     const { sender, cross } = link()
     cross({ known: 1 })
 
@@ -242,14 +242,14 @@ describe('a bad message costs itself alone', () => {
     }
   })
 
-  it('when it is packed and never sent', () => {
+  it('round-trips a later message that shares a shape with a message that was packed but never sent', () => {
     const { sender, cross } = link()
     sender.pack({ tooLarge: { toBeSent: true } })
 
     expect(cross({ toBeSent: false })).toEqual({ toBeSent: false })
   })
 
-  it('when it cannot be decoded, whatever is wrong with it', () => {
+  it('round-trips the next message after a corrupted or truncated message', () => {
     const { sender, receiver, teach, cross } = link()
     const good = { type: 'Good', list: [{ x: 1, y: [new Map([[1, { z: 2 }]])] }], big: 7n }
     cross(good)
@@ -271,7 +271,7 @@ describe('a bad message costs itself alone', () => {
     )
   })
 
-  it('when it says that it goes on in the next one', () => {
+  it('rejects a truncated message without reading into the next message of the frame', () => {
     const { sender, receiver, found } = link()
     const next = sender.pack(new RemoteRef(transport, B, '/user/next', 1))
     const asked: string[] = []
@@ -283,7 +283,7 @@ describe('a bad message costs itself alone', () => {
     expect(asked).toEqual([])
   })
 
-  it('when it is nested without end', () => {
+  it('rejects excessive nesting and still decodes the next message', () => {
     const { receiver, cross } = link()
 
     expect(() => receiver.unpack(new Uint8Array(200_000).fill(0x91))).toThrow()
@@ -291,15 +291,15 @@ describe('a bad message costs itself alone', () => {
   })
 })
 
-describe('records', () => {
+describe('PayloadCodec.learn', () => {
   it.each([
     ['noise', Uint8Array.of(255, 255, 255)],
     ['bytes too many', Uint8Array.of(0, 0)],
-  ])('that are %s are refused', (_, news) => {
+  ])('rejects malformed record definitions: %s', (_, news) => {
     expect(() => link().receiver.learn(news)).toThrow()
   })
 
-  it('are bounded in number', () => {
+  it('rejects more than 1,024 record definitions', () => {
     const { receiver } = link()
     const writer = new ByteWriter()
     writer.uint(1_024)
@@ -313,11 +313,11 @@ describe('records', () => {
   })
 })
 
-describe('a ref in a message', () => {
+describe('an actor ref in a message sent to another node', () => {
   const actor = (name: string): LocalRef =>
     internal(system.systemActorOf(Behaviors.empty, name)) as LocalRef
 
-  it('of the sender is a remote ref at the receiver, and can be reached from then on', () => {
+  it('arrives as a RemoteRef and is marked as published if the actor is on the sending node', () => {
     const { cross } = link()
     const local = actor('sender')
     expect(local.isPublished).toBe(false)
@@ -330,7 +330,7 @@ describe('a ref in a message', () => {
     expect(local.isPublished).toBe(true)
   })
 
-  it('of the receiver is the actor itself when it comes home', () => {
+  it('arrives as the local ref if the actor is on the receiving node', () => {
     const { cross, found } = link()
     const local = actor('receiver')
     found.set(`${local.path}#${local.uid}`, local)
@@ -338,7 +338,7 @@ describe('a ref in a message', () => {
     expect(cross(new RemoteRef(transport, B, local.path, local.uid))).toBe(local)
   })
 
-  it('of the receiver that has stopped is a dead ref, never its successor', () => {
+  it('arrives as a DeadRef if the actor was on the receiving node and has stopped', () => {
     const { cross } = link()
 
     const ref = cross(new RemoteRef(transport, B, '/user/gone', 3)) as DeadRef
@@ -347,7 +347,7 @@ describe('a ref in a message', () => {
     expect(ref.isTerminated).toBe(true)
   })
 
-  it('of a third node keeps its node, and never stands for an actor of ours (actor-ts)', () => {
+  it('keeps its node, path and uid if the actor is on a third node (actor-ts)', () => {
     const third = { address: 'c:1', uid: 'uid-c' }
 
     const ref = link().cross([new RemoteRef(transport, third, '/user/x', 4)]) as RemoteRef[]
@@ -355,13 +355,13 @@ describe('a ref in a message', () => {
     expect(ref[0]).toMatchObject({ node: third, localPath: '/user/x', uid: 4 })
   })
 
-  it('stands for the guardian when it is the system', () => {
+  it('arrives as a ref to /user if it is the ActorSystem itself', () => {
     const ref = link().cross(system as ActorRef<never>) as RemoteRef
 
     expect(ref.localPath).toBe('/user')
   })
 
-  it('of another incarnation of the receiver is not the receiver', () => {
+  it('stays remote if it belongs to an earlier incarnation of the receiving node', () => {
     const before = { address: B.address, uid: 'uid-before' }
 
     expect(link().cross(new RemoteRef(transport, before, '/user/x', 4))).toMatchObject({
@@ -369,14 +369,14 @@ describe('a ref in a message', () => {
     })
   })
 
-  it('may have the path of an entity with the longest id', () => {
+  it('may have the path of an entity with the longest allowed id, but not twice that length', () => {
     const path = `/system/sharding/page/${encodeURIComponent('天'.repeat(256))}`
 
     expect(link().cross(new DeadRef(system, path, 1))).toMatchObject({ node: A, localPath: path })
     expect(() => link().cross(new DeadRef(system, path + path, 1))).toThrow('too long')
   })
 
-  it('to an address that cannot be dialled is not decoded', () => {
+  it('fails to decode if its node address is invalid', () => {
     const { sender, receiver } = link()
     const bytes = sender
       .pack(new RemoteRef(transport, { address: 'not an address', uid: 'x' }, '/user/x', 4))
@@ -386,7 +386,7 @@ describe('a ref in a message', () => {
   })
 })
 
-it('sends the stack of an error, unless it would make the message too large', () => {
+it('PayloadCodec includes the stack of an error, unless that would make the message too large', () => {
   const codec = new PayloadCodec({} as never)
   const error = new Error('outer', { cause: new AggregateError([1], 'inner') })
   const [whole, cut] = [10_000, 100].map((max) => codec.unpack(codec.pack(error, max)) as Error)

@@ -23,8 +23,8 @@ const far = new RemoteRef(
   7,
 )
 
-describe('a round trip through the codec of a link', () => {
-  it('gives back what another node would get, as a copy', () => {
+describe('payloadRoundTrip', () => {
+  it('returns an equal copy of the message', () => {
     const send = payloadRoundTrip()
     const message = { type: 'Order', lines: [{ price: 1.5 }], at: new Date(5) }
 
@@ -36,7 +36,7 @@ describe('a round trip through the codec of a link', () => {
     expect(second).toEqual(message)
   })
 
-  it('gives back refs of actors here and elsewhere as themselves', () => {
+  it('preserves the identity of local and remote actor refs', () => {
     const { ignoreRef } = system
     const message = { to: actor, far, deep: [{ far }], ignoreRef }
 
@@ -48,7 +48,7 @@ describe('a round trip through the codec of a link', () => {
     expect(back.ignoreRef).toBe(ignoreRef)
   })
 
-  it('gives back the address of a question as itself', async () => {
+  it('preserves the replyTo ref of an ask, so that a reply still arrives', async () => {
     const send = payloadRoundTrip()
     let back: { readonly replyTo: ActorRef<number> } | undefined
     const answer = actor.ask<number>(
@@ -64,7 +64,7 @@ describe('a round trip through the codec of a link', () => {
     expect(await answer).toBe(5)
   })
 
-  it('gives back values of the framework as themselves, also after a message that failed', () => {
+  it('preserves the identity of CRDT values, also after a message that failed to encode', () => {
     const send = payloadRoundTrip()
     const replica = {
       id: 'r',
@@ -83,7 +83,7 @@ describe('a round trip through the codec of a link', () => {
     expect(back.deep[0]).toBe(one)
   })
 
-  it('refuses what the codec refuses, and refs it was not told of', () => {
+  it('throws for a function or for a ref that is missing from the given list', () => {
     const send = payloadRoundTrip()
 
     expect(() => send({ call: () => {} }, [])).toThrow('a function cannot be sent')

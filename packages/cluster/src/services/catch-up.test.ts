@@ -12,17 +12,21 @@ it.each([
   ['b replies, c replies, services arrive', true],
   ['b replies, services arrive, c is unreachable', true],
   ['b replies, services arrive, c is removed', true],
-])('after "%s", the node has caught up: %s', (events, isDone) => {
-  const [known, ofB] = [new KnownServices(a), new KnownServices(b)]
-  for (const peer of [b, c]) known.memberChanged(peer, true)
-  ofB.changeLocal('jobs', [{ path: '/user/worker', uid: 1 }])
-  const catchUp = new CatchUp([b, c])
+])(
+  'CatchUp.isDone requires the services of every reachable peer: after "%s" it returns %s',
+  (events, isDone) => {
+    const [known, ofB] = [new KnownServices(a), new KnownServices(b)]
+    for (const peer of [b, c]) known.memberChanged(peer, true)
+    ofB.changeLocal('jobs', [{ path: '/user/worker', uid: 1 }])
+    const catchUp = new CatchUp([b, c])
 
-  if (events.includes('b replies')) catchUp.replied(b, ofB.versions())
-  if (events.includes('c replies')) catchUp.replied(c, [])
-  if (events.includes('services arrive')) for (const each of ofB.missing([])) known.receive(b, each)
-  if (events.includes('c is unreachable')) known.memberChanged(c, false)
-  if (events.includes('c is removed')) known.memberRemoved(c)
+    if (events.includes('b replies')) catchUp.replied(b, ofB.versions())
+    if (events.includes('c replies')) catchUp.replied(c, [])
+    if (events.includes('services arrive'))
+      for (const each of ofB.missing([])) known.receive(b, each)
+    if (events.includes('c is unreachable')) known.memberChanged(c, false)
+    if (events.includes('c is removed')) known.memberRemoved(c)
 
-  expect(catchUp.isDone(known)).toBe(isDone)
-})
+    expect(catchUp.isDone(known)).toBe(isDone)
+  },
+)

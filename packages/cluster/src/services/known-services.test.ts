@@ -34,8 +34,8 @@ function listed(known: KnownServices, name: string): string {
     .join(' ')
 }
 
-describe('services of a node', () => {
-  it('are known to others, also through third ones, and gone when nobody serves them any more', () => {
+describe('KnownServices', () => {
+  it('propagates the registration and removal of a service, also through a third node', () => {
     const [one, two, three] = [knownBy(a), knownBy(b), knownBy(c)]
     one.changeLocal('bank', [actor('/user/x'), actor('/user/y')])
 
@@ -54,7 +54,7 @@ describe('services of a node', () => {
     expect(listed(two, 'bank')).toBe('')
   })
 
-  it('are not changed by others than the node itself', () => {
+  it("does not overwrite a node's own services with an outdated copy from a peer", () => {
     const [one, two] = [knownBy(a), knownBy(b)]
     one.changeLocal('bank', [actor('/user/x')])
     sync(one, a, two)
@@ -65,7 +65,7 @@ describe('services of a node', () => {
     expect(one.ownSince(0)[0]?.services[0]?.instances).toEqual([actor('/user/y')])
   })
 
-  it('are pruned when it is removed, and not brought back by gossip', () => {
+  it('drops the services of a removed node, and does not restore them from gossip', () => {
     const [one, two, three] = [knownBy(a), knownBy(b), knownBy(c)]
     one.changeLocal('bank', [actor('/user/x')])
     sync(one, a, two)
@@ -77,7 +77,7 @@ describe('services of a node', () => {
     expect(two.lacks(three.versions())).toBe(false)
   })
 
-  it('of another incarnation at the same address begin anew', () => {
+  it('keeps only the services of the new incarnation after a node is replaced at the same address', () => {
     const again: UniqueAddress = { address: a.address, uid: 'A2' }
     const [one, two] = [knownBy(again, [again, b]), knownBy(b, [a, again])]
     const before = knownBy(a)
@@ -92,7 +92,7 @@ describe('services of a node', () => {
     expect(listed(two, 'shop')).toBe('')
   })
 
-  it('are marked while it cannot be reached', () => {
+  it('marks the service instances of a node as unreachable while the node is unreachable', () => {
     const [one, two] = [knownBy(a), knownBy(b)]
     one.changeLocal('bank', [actor('/user/x')])
     sync(one, a, two)
@@ -104,7 +104,7 @@ describe('services of a node', () => {
     expect(listed(two, 'bank')).toBe('A/user/x')
   })
 
-  it('wait for what lies between: a lost change is noticed, and nothing is skipped', () => {
+  it('ignores deltas that follow a lost delta, and catches up in the next sync', () => {
     const [one, two] = [knownBy(a), knownBy(b)]
     one.changeLocal('bank', [actor('/user/x')])
     const lost = one.ownVersion
@@ -123,7 +123,7 @@ describe('services of a node', () => {
     )
   })
 
-  it('travel in parts when there are many, and all of them count or none', () => {
+  it('splits a large delta into parts, and applies it only when the last part arrives', () => {
     const [one, two] = [knownBy(a), knownBy(b)]
     const names = Array.from({ length: 2 * PART_WEIGHT }, (_, i) => `name ${i}`)
     for (const name of names) one.changeLocal(name, [actor('/user/x')])
@@ -137,7 +137,7 @@ describe('services of a node', () => {
     expect(two.digest).toEqual(one.digest)
   })
 
-  it('that came and went by thousands are forgotten, and those who missed it lose them too', () => {
+  it('bounds its history of removed services, and still removes them on a peer that is far behind', () => {
     const [one, two] = [knownBy(a), knownBy(b)]
     one.changeLocal('early', [actor('/user/x')])
     one.changeLocal('steady', [actor('/user/x')])

@@ -14,8 +14,8 @@ function deltaOf(count: number): ServicesMessage {
   return { type: 'Delta', delta: { node, from: 1, to: 2, isLast: true, services: [named] } }
 }
 
-describe('what receptionists and singletons say', () => {
-  it('arrives as it was', () => {
+describe('the receptionist and singleton protocol codecs', () => {
+  it('round-trip status, version, delta and singleton messages', () => {
     const said: readonly ServicesMessage[] = [
       { type: 'Status', digest: [1, 0xffff_ffff] },
       { type: 'Versions', versions: [{ node, version: 7 }], isReply: true },
@@ -29,7 +29,7 @@ describe('what receptionists and singletons say', () => {
     }
   })
 
-  it('is bounded, and refused when it is cut or goes on', () => {
+  it('reject a services delta with too many instances, missing bytes or trailing bytes', () => {
     expect(() => encode(services, deltaOf(INSTANCES_MAX + 1))).toThrow(/at most|expected/)
     const bytes = encode(services, deltaOf(3))
     for (let length = 0; length < bytes.length; length++) {

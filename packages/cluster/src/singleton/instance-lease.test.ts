@@ -29,8 +29,8 @@ function slowLease() {
   return { lease, open, timers, asked }
 }
 
-describe('the lease of an instance', () => {
-  it('that comes after the time for it is given back', () => {
+describe('InstanceLease of a singleton', () => {
+  it('releases a lease that is granted after the request timed out', () => {
     const { lease, open, timers, asked } = slowLease()
     const answers: boolean[] = []
     lease.acquire((isOurs) => answers.push(isOurs))
@@ -43,7 +43,7 @@ describe('the lease of an instance', () => {
     expect(lease.isHeld).toBe(false)
   })
 
-  it('that comes late is kept when it has been asked for again', () => {
+  it('keeps a lease that is granted late if a new request is pending', () => {
     const { lease, open, timers, asked } = slowLease()
     const answers: boolean[] = []
     lease.acquire(() => {})
@@ -59,7 +59,7 @@ describe('the lease of an instance', () => {
     expect(lease.isHeld).toBe(true)
   })
 
-  it('that nobody waits for any more is given back', () => {
+  it('releases a lease that is granted after the caller has canceled the request', () => {
     const { lease, open, asked } = slowLease()
     const answers: boolean[] = []
     lease.acquire((isOurs) => answers.push(isOurs))
@@ -71,7 +71,7 @@ describe('the lease of an instance', () => {
     expect(asked).toEqual(['acquire', 'release'])
   })
 
-  it('is not asked for while it is being given back', async () => {
+  it('does not request the lease while a release is still pending', async () => {
     const asked: string[] = []
     let taken: (isTaken: boolean) => void = () => {}
     const timers: (() => void)[] = []
@@ -104,7 +104,7 @@ describe('the lease of an instance', () => {
     expect(await acquired()).toBe(true)
   })
 
-  it('is asked for at once when it was given back long ago, to somebody who has never answered', () => {
+  it('requests the lease immediately if an earlier release has timed out without a reply', () => {
     const { lease, open, timers, asked } = slowLease()
     lease.acquire(() => {})
     open[0]?.(true)

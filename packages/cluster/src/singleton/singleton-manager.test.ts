@@ -37,13 +37,13 @@ function ageAndCount(epoch: number): string {
   return `${Math.floor(epoch / 2 ** 20)}.${epoch % 2 ** 20}`
 }
 
-describe('the oldest member', () => {
-  it('starts the instance, with an epoch from its age', () => {
+describe('SingletonManager on the oldest member', () => {
+  it("starts the instance with an epoch derived from the member's upNumber", () => {
     const manager = managerOf(a)
     expect(said(manager.viewed(members('Up', 'Up', 'Up'), 0))).toBe('Start 1.0')
   })
 
-  it('stops it when it is exiting, and answers who takes over once it has stopped', () => {
+  it('stops the instance when the member is Exiting, and sends HandOverDone only after it has stopped', () => {
     const manager = managerOf(a)
     manager.viewed(members('Up', 'Up', 'Up'), 0)
     expect(said(manager.viewed(members('Leaving', 'Up', 'Up'), 0))).toBe('')
@@ -56,13 +56,13 @@ describe('the oldest member', () => {
     expect(said(manager.viewed(members('Up', 'Up', 'Up'), 0))).toBe('')
   })
 
-  it('kills it when it is downed', () => {
+  it('kills the instance when the member is downed', () => {
     const manager = managerOf(a)
     manager.viewed(members('Up', 'Up', 'Up'), 0)
     expect(said(manager.viewed(members('Down', 'Up', 'Up'), 0))).toBe('Kill')
   })
 
-  it('starts another one a while after it has ended by itself, with a higher epoch', () => {
+  it('restarts an instance that stopped by itself after restartAfterMs, with a higher epoch', () => {
     const manager = managerOf(a)
     manager.viewed(members('Up'), 0)
     expect(said(manager.stopped(10))).toBe('')
@@ -71,8 +71,8 @@ describe('the oldest member', () => {
   })
 })
 
-describe('the next member', () => {
-  it('waits for the promise of the older one, and has higher epochs', () => {
+describe('SingletonManager on the second-oldest member', () => {
+  it('starts the instance with a higher epoch only after HandOverDone from the oldest member', () => {
     const manager = managerOf(b)
     expect(said(manager.viewed(members('Up', 'Up', 'Up'), 0))).toBe('')
     expect(said(manager.viewed(members('Exiting', 'Up', 'Up'), 0))).toBe('a HandOverToMe')
@@ -80,19 +80,19 @@ describe('the next member', () => {
     expect(said(manager.receive(a, done(), 0))).toBe('Start 2.0')
   })
 
-  it('has higher epochs than it was told of, also when these began with more than an age', () => {
+  it('starts with an epoch above that of HandOverDone, even if its own upNumber would give a lower epoch', () => {
     const manager = managerOf(b)
     manager.viewed(members('Exiting', 'Up'), 0)
     expect(said(manager.receive(a, done(7 * 2 ** 20), 0))).toBe('Start 7.1')
   })
 
-  it('asks at once when the older one says that it goes', () => {
+  it('sends HandOverToMe as soon as it receives TakeOverFromMe from the oldest member', () => {
     const manager = managerOf(b)
     manager.viewed(members('Up', 'Up', 'Up'), 0)
     expect(said(manager.receive(a, { type: 'TakeOverFromMe' }, 0))).toBe('a HandOverToMe')
   })
 
-  it('waits out the margin after the removal of one that has promised nothing', () => {
+  it('waits for the removal margin if the oldest member is removed without a handover', () => {
     const manager = managerOf(b)
     manager.viewed(members('Up', 'Up', 'Up'), 0)
     expect(said(manager.viewed(members('Down', 'Up', 'Up'), 0))).toBe('a HandOverToMe')
@@ -101,7 +101,7 @@ describe('the next member', () => {
     expect(said(manager.tick(1_000 + MARGIN))).toBe('Start 2.0')
   })
 
-  it('waits for no margin when the removed one was replaced by another process', () => {
+  it('skips the removal margin if the removed member was replaced by a new process at its address', () => {
     const manager = managerOf(b)
     manager.viewed(members('Up', 'Up', 'Up'), 0)
     const again = { node: { address: a.address, uid: 'a2' }, upNumber: 4, status: 'Up' } as const
@@ -109,7 +109,7 @@ describe('the next member', () => {
     expect(said(manager.viewed(view, 0))).toBe('Start 2.0')
   })
 
-  it('waits for no margin when it hears of that process before or after it has missed the removed one', () => {
+  it('skips the removal margin if the oldest member is reported as ended, before or after its removal', () => {
     const [early, late] = [managerOf(b), managerOf(b)]
     for (const manager of [early, late]) manager.viewed(members('Up', 'Up', 'Up'), 0)
 
@@ -120,7 +120,7 @@ describe('the next member', () => {
     expect(said(late.viewed(members('-', 'Up', 'Up'), 0))).toBe('Start 2.0')
   })
 
-  it('says when it is stuck, asks again, and starts nothing', () => {
+  it('repeats HandOverToMe and reports Stuck, without starting the instance, while no reply arrives', () => {
     const manager = managerOf(b)
     manager.viewed(members('Exiting', 'Up', 'Up'), 0)
     const ticks = Array.from({ length: 9 }, (_, i) => said(manager.tick(i)))
@@ -128,7 +128,7 @@ describe('the next member', () => {
     expect(ticks.filter((tick) => tick === 'a HandOverToMe')).toHaveLength(7)
   })
 
-  it('takes over nothing when the cluster as a whole is shut down', () => {
+  it('does not start the instance during a shutdown of the whole cluster', () => {
     const manager = managerOf(b)
     manager.viewed(members('ReadyForShutdown', 'ReadyForShutdown'), 0)
     manager.viewed(members('Exiting', 'Leaving'), 0)
@@ -136,8 +136,8 @@ describe('the next member', () => {
   })
 })
 
-describe('a member that was downed, and cut off before it heard of it', () => {
-  it('gets the time to find that out, before another one starts', () => {
+describe('SingletonManager after the oldest member is downed and then becomes unreachable', () => {
+  it('waits twice the removal margin from the time the member became unreachable before it starts the instance', () => {
     const manager = managerOf(b)
     const cutOff = members('Down', 'Up')
     manager.viewed(cutOff, 0)
@@ -150,8 +150,8 @@ describe('a member that was downed, and cut off before it heard of it', () => {
   })
 })
 
-describe('the third member', () => {
-  it('needs the promises of both who are before it', () => {
+describe('SingletonManager on the third-oldest member', () => {
+  it('starts the instance only after HandOverDone from both older members', () => {
     const manager = managerOf(c)
     const view = members('Exiting', 'Exiting', 'Up')
     expect(said(manager.viewed(view, 0))).toBe('a HandOverToMe, b HandOverToMe')
@@ -159,7 +159,7 @@ describe('the third member', () => {
     expect(said(manager.receive(a, done(9), 0))).toBe('Start 3.0')
   })
 
-  it('owes no margin for one whose successor runs already', () => {
+  it('skips the removal margin for a removed member whose successor already runs the instance', () => {
     const manager = managerOf(c)
     manager.viewed(members('Exiting', 'Up', 'Up'), 0)
     manager.viewed(members('-', 'Up', 'Up'), 0)
@@ -168,7 +168,7 @@ describe('the third member', () => {
     expect(said(manager.receive(b, done(7), 1_000))).toBe('Start 3.0')
   })
 
-  it('owes no margin for one that has left while an older one was in charge', () => {
+  it('skips the removal margin for a member that left while an older member ran the instance', () => {
     const manager = managerOf(c)
     manager.viewed(members('Up', 'Exiting', 'Up'), 0)
     manager.viewed(members('Up', '-', 'Up'), 500)
@@ -177,7 +177,7 @@ describe('the third member', () => {
   })
 })
 
-describe('a leaving member with a backlog', () => {
+describe('SingletonManager handing over the message backlog of a singleton', () => {
   const ASK = { type: 'HandOverToMe' } as const
   const steps: Record<string, (manager: SingletonManager) => readonly ManagerEffect[] | void> = {
     'b asks': (manager) => manager.receive(b, ASK, 0),
@@ -209,7 +209,7 @@ describe('a leaving member with a backlog', () => {
     ['b asks, complete, late, none', 'PassOn b, DropBacklog, b HandOverDone'],
     ['all exit, growing', 'DropBacklog'],
     ['b asks, downed, complete', 'DropBacklog'],
-  ])('%s: %s', (script, expected) => {
+  ])('on the leaving member, turns the events "%s" into the effects "%s"', (script, expected) => {
     const manager = managerOf(a)
     manager.viewed(members('Up', 'Up', 'Up'), 0)
     manager.viewed(members('Exiting', 'Up', 'Up'), 0)
@@ -222,7 +222,7 @@ describe('a leaving member with a backlog', () => {
     expect(said(effects.filter((each) => !isNudge(each)))).toBe(expected)
   })
 
-  it('accepts a backlog only until it leaves or starts an instance', () => {
+  it('accepts a backlog on the next member only until that member is Exiting or starts the instance', () => {
     const [leaving, starting] = [managerOf(b), managerOf(b)]
     for (const manager of [leaving, starting]) manager.viewed(members('Exiting', 'Up', 'Up'), 0)
     expect(leaving.acceptsBacklog).toBe(true)

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { BusyPoll } from './busy-poll.ts'
 
-describe('Busy polling', () => {
-  it('keeps the loop awake for the next frame when five came quickly', () => {
+describe('BusyPoll', () => {
+  it('starts polling for the next reply after five quick replies', () => {
     const loop = new Loop()
     for (let i = 0; i < 5; i++) loop.exchange({ answerAfterMs: 0.05 })
     expect(loop.turns).toBe(0)
@@ -10,7 +10,7 @@ describe('Busy polling', () => {
     expect(loop.turns).toBe(5)
   })
 
-  it('lets the loop sleep when none comes, until five came quickly again', () => {
+  it('stops polling after a slow reply, and resumes after five more quick replies', () => {
     const loop = new Loop()
     for (let i = 0; i < 5; i++) loop.exchange({ answerAfterMs: 0.05 })
     loop.exchange({ answerAfterMs: 50 })
@@ -21,7 +21,7 @@ describe('Busy polling', () => {
     expect(loop.turns).toBe(15)
   })
 
-  it('sleeps where many frames are under way: nobody waits for one of them', () => {
+  it('does not poll while several frames are in flight', () => {
     const loop = new Loop()
     for (let i = 0; i < 100; i++) {
       loop.poll.sent()

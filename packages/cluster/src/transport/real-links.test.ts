@@ -7,8 +7,8 @@ import { webSocketNetwork } from './websocket-network.ts'
 describe.each([
   { name: 'WebSockets', over: (poll: BusyPoll) => webSocketNetwork(undefined, poll) },
   { name: 'threads', over: threadNetwork },
-])('Links over $name', ({ over }) => {
-  it('tell busy polling of each frame that comes and goes', async () => {
+])('links over $name', ({ over }) => {
+  it('notify BusyPoll of each frame that is sent or received', async () => {
     const [dialling, listening] = [new Witness(), new Witness()]
     const listener = await over(listening).listen('127.0.0.1', 0, (link: Link) => {
       link.attach({ ...deaf, onFrame: (frame) => link.send(frame) })
@@ -47,8 +47,8 @@ class Witness extends BusyPoll {
   }
 }
 
-describe('A link between threads', () => {
-  it('keeps the order of frames', async () => {
+describe('a link between threads', () => {
+  it('keeps the order of frames while busy polling is on', async () => {
     const awake = (): BusyPoll => new BusyPoll(1_000, nodePlatform())
     const heard: number[] = []
     const listener = await threadNetwork(awake()).listen('127.0.0.1', 0, (link) => {

@@ -67,8 +67,8 @@ function ask(port: number, text: string): Promise<string> {
   })
 }
 
-describe('A link over WebSockets', () => {
-  it('opens as a plain WebSocket where nothing else is let through, with masks', async () => {
+describe('a link over WebSockets', () => {
+  it('opens through a proxy that rejects a nonstandard upgrade, and masks its frames', async () => {
     const { port } = await echo()
     const way = await between(port, /Upgrade: PTTH/i)
 
@@ -85,7 +85,7 @@ describe('A link over WebSockets', () => {
     },
   )
 
-  it('closes with a reason when the address is no valid URL', async () => {
+  it('closes with a reason when the address is not a valid URL', async () => {
     expect(
       await new Promise((onClose) => network.connect(':::', 1, { ...deaf, onClose })),
     ).toContain('Invalid URL')
@@ -103,7 +103,7 @@ describe('A link over WebSockets', () => {
     expect(await ask(listener.port, 'hello')).toBe('internal error: bug')
   })
 
-  it('can be closed while it waits for the upgrade', async () => {
+  it('reports the close reason once and closes its socket if it is closed while waiting for the upgrade', async () => {
     const reasons: string[] = []
     let isHeard = (): void => {}
     const heard = new Promise<void>((resolve) => (isHeard = resolve))
