@@ -21,7 +21,7 @@ describe('ActorTestKit', () => {
     await probe.expectNoMessage()
   })
 
-  it('passes spawn options on, and refuses a name that is taken', async () => {
+  it('passes spawn options to the actor, and rejects a duplicate name with NAME_TAKEN', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn<string>(Behaviors.ignore, 'small', { mailboxCapacity: 1 })
     ref.tell('a')
@@ -33,7 +33,7 @@ describe('ActorTestKit', () => {
     )
   })
 
-  it('moves time only when it is told to, for everything in its system', async () => {
+  it('fires actor timers and moves the wall clock only when the test advances its clock', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     kit.spawn(
@@ -66,7 +66,7 @@ describe('ActorTestKit', () => {
     expect(await second.system.platform.disk.read('f')).toEqual(Uint8Array.of(1))
   })
 
-  it('repeats chance for the same seed', async () => {
+  it('produces the same random numbers for the same seed', async () => {
     const draws: number[] = []
     for (const seed of [1, 1, 2]) {
       await using kit = ActorTestKit.create({ seed })
@@ -77,13 +77,13 @@ describe('ActorTestKit', () => {
     expect(draws[0]).not.toBe(draws[2])
   })
 
-  it('has no clock to move when it was given a world of its own', async () => {
+  it('throws NOT_OF_THIS_KIT on access to clock if it was created with a custom platform', async () => {
     await using kit = ActorTestKit.create({ platform: nodePlatform() })
 
     expect(() => kit.clock).toThrow(expect.objectContaining({ code: 'NOT_OF_THIS_KIT' }))
   })
 
-  it('stops an actor anywhere in its tree, and only there', async () => {
+  it('stops a child actor with stop(), and rejects an actor of another kit', async () => {
     await using kit = ActorTestKit.create()
     await using other = ActorTestKit.create()
     const notes: string[] = []
@@ -111,7 +111,7 @@ describe('ActorTestKit', () => {
     })
   })
 
-  it('keeps what is logged, at every level', async () => {
+  it('captures log records from trace to error level, with the fields of child loggers', async () => {
     await using kit = ActorTestKit.create()
     const child = kit.logs.logger.child({ node: 'a' })
 
@@ -127,7 +127,7 @@ describe('ActorTestKit', () => {
     expect(kit.logs.records).toEqual([])
   })
 
-  it('has probes for what reaches nobody, what is thrown away, and what is not understood', async () => {
+  it('provides probes for dead letters, dropped messages and unhandled messages', async () => {
     await using kit = ActorTestKit.create()
     const deadLetters = kit.createDeadLetterProbe()
     const full = kit.createDeadLetterProbe('MailboxFull')
@@ -160,7 +160,7 @@ describe('ActorTestKit', () => {
     await kit.clock.expectNoMessageFor(0, deadLetters, full, dropped, unhandled)
   })
 
-  it('says so when its system cannot terminate', async () => {
+  it('rejects shutdown() with SHUTDOWN_TIMED_OUT if its system does not terminate in time', async () => {
     const kit = ActorTestKit.create({
       settings: { shutdownPhaseTimeoutMs: 1e12 },
       shutdownMs: 10,

@@ -42,7 +42,7 @@ const failureOf = (work: () => unknown): string => {
   throw new Error('the expectation was met')
 }
 
-describe('an effect is noted', () => {
+describe('the effects recorded by BehaviorTestKit', () => {
   const cases: readonly [
     EffectType,
     (context: ActorContext<Message>) => void,
@@ -137,16 +137,19 @@ describe('an effect is noted', () => {
     ],
   ]
 
-  it.each(cases)('%s', (_, work, expected) => {
-    const { kit, perform } = obedient()
+  it.each(cases)(
+    'include the context call and its arguments for the effect type %s',
+    (_, work, expected) => {
+      const { kit, perform } = obedient()
 
-    perform(work)
+      perform(work)
 
-    expect(kit.retrieveEffects()).toMatchObject(expected)
-    kit.expectNoEffects()
-  })
+      expect(kit.retrieveEffects()).toMatchObject(expected)
+      kit.expectNoEffects()
+    },
+  )
 
-  it('in the order in which they happen, and only once', () => {
+  it('are returned in order, and each only once', () => {
     const { kit, perform } = obedient()
     perform((context) => {
       context.watch(other)
@@ -161,8 +164,8 @@ describe('an effect is noted', () => {
   })
 })
 
-describe('a test that expects an effect', () => {
-  it('names the fields that matter, and gets all of them, typed', () => {
+describe('effect assertions of BehaviorTestKit', () => {
+  it('expectEffect matches on the given fields only, and returns the whole effect with its precise type', () => {
     const { kit, perform } = obedient()
     perform(({ timers }) => timers.startSingleTimer('k', 'tick', 10))
 
@@ -182,7 +185,7 @@ describe('a test that expects an effect', () => {
     expect(mistakes).toBeTypeOf('function')
   })
 
-  it('is told where the effect differs, and what came after it', () => {
+  it('expectEffect fails with the differing fields and the effects that follow', () => {
     const { kit, perform } = obedient()
     perform(({ timers }) => {
       timers.startSingleTimer('k', 'tick', 10)
@@ -216,7 +219,7 @@ describe('a test that expects an effect', () => {
     )
   })
 
-  it('is told of all that it did not expect', () => {
+  it('expectNoEffects fails with a list of the unchecked effects', () => {
     const { kit, perform } = obedient()
     perform((context) => context.cancelReceiveTimeout())
 
@@ -226,8 +229,8 @@ describe('a test that expects an effect', () => {
   })
 })
 
-describe('what comes of an effect comes when the test says so:', () => {
-  it('a single timer fires once', () => {
+describe('timers and adapters in BehaviorTestKit', () => {
+  it('fire() delivers the message of a single timer and advances the clock, and fails if called again', () => {
     const { kit, seen, perform } = obedient()
     perform(({ timers }) => timers.startSingleTimer('k', 'tick', 60_000))
     const timer = kit.expectEffectType('TimerScheduled')
@@ -241,7 +244,7 @@ describe('what comes of an effect comes when the test says so:', () => {
     )
   })
 
-  it('a repeating timer fires as often as it is told', () => {
+  it('fire() delivers the message of a repeating timer on each call until the timer is canceled', () => {
     const { kit, seen, perform } = obedient()
     perform(({ timers }) => timers.startTimerAtFixedRate('k', 'tick', 1_000))
     const timer = kit.expectEffectType('TimerScheduled')
@@ -254,7 +257,7 @@ describe('what comes of an effect comes when the test says so:', () => {
     expect(() => timer.fire()).toThrow('was cancelled')
   })
 
-  it('timers fire in order when time passes', () => {
+  it('advance() fires the due timers in deadline order', () => {
     const { kit, seen, perform } = obedient()
     perform((context) => {
       context.timers.startTimerWithFixedDelay('k', 'tick', 40)
@@ -268,7 +271,7 @@ describe('what comes of an effect comes when the test says so:', () => {
     expect(seen).toEqual(['tick', 'tick', 'gone', 'tick'])
   })
 
-  it('a receive timeout comes when nothing else came for that long', () => {
+  it('a receive timeout is reset by a message, and is delivered by fire()', () => {
     const { kit, seen, perform } = obedient()
     perform((context) => context.setReceiveTimeout(50, 'late'))
     const timeout = kit.expectEffectType('ReceiveTimeoutSet')
@@ -282,7 +285,7 @@ describe('what comes of an effect comes when the test says so:', () => {
     expect(seen).toEqual(['tick', 'late'])
   })
 
-  it('what was scheduled for somebody reaches them', () => {
+  it('fire() delivers a scheduleOnce message to its target', () => {
     const { kit, perform } = obedient()
     const friend = kit.createInbox<string>('friend')
     perform((context) => context.scheduleOnce(50, friend.ref, 'hello'))
@@ -293,7 +296,7 @@ describe('what comes of an effect comes when the test says so:', () => {
     friend.expectMessage('hello')
   })
 
-  it('an adapter puts its messages into the inbox, adapted', () => {
+  it('a message adapter puts the adapted messages into selfInbox', () => {
     const { kit, seen, perform } = obedient()
     let adapter: ActorRef<number> | undefined
     perform((context) => {
@@ -310,7 +313,7 @@ describe('what comes of an effect comes when the test says so:', () => {
   })
 })
 
-describe('a question that a behavior asks', () => {
+describe('context.ask in BehaviorTestKit', () => {
   type Question = { readonly type: 'Question'; readonly replyTo: ActorRef<number> }
 
   function asking() {
@@ -334,7 +337,7 @@ describe('a question that a behavior asks', () => {
     return { kit, seen, oracle, effect: kit.expectEffectType('AskInitiated') }
   }
 
-  it('is in the inbox of its target, and in the effect', () => {
+  it('puts the request into the inbox of the target and into the AskInitiated effect', () => {
     const { oracle, effect } = asking()
 
     const question = oracle.expectMessageType('Question')
@@ -344,7 +347,7 @@ describe('a question that a behavior asks', () => {
     expect(effect.timeoutMs).toBe(1_000)
   })
 
-  it('is answered by the test, once', () => {
+  it('is completed by respond() on its effect, and cannot be completed again', () => {
     const { seen, effect } = asking()
 
     effect.respond(42)
@@ -355,7 +358,7 @@ describe('a question that a behavior asks', () => {
     expect(seen).toEqual(['tick'])
   })
 
-  it('is not answered in time when the test says so', () => {
+  it('times out on timeout(), after which a reply becomes a LateReply dead letter', () => {
     const { kit, seen, oracle, effect } = asking()
 
     effect.timeout()
@@ -366,7 +369,7 @@ describe('a question that a behavior asks', () => {
     expect(kit.system.deadLetters.counts.get('LateReply')).toBe(1)
   })
 
-  it('can be answered through its reply address; the answer waits in the inbox', () => {
+  it('queues a reply sent to replyTo until the test calls runOne()', () => {
     const { kit, seen, oracle } = asking()
 
     oracle.receiveMessage().replyTo.tell(42)
@@ -377,7 +380,7 @@ describe('a question that a behavior asks', () => {
   })
 })
 
-describe('a promise that a behavior pipes to itself', () => {
+describe('pipeToSelf in BehaviorTestKit', () => {
   const piping = (promise: Promise<number>) => {
     const { kit, seen, perform } = obedient()
     perform((context) =>
@@ -390,7 +393,7 @@ describe('a promise that a behavior pipes to itself', () => {
     return { kit, seen, effect: kit.expectEffectType('PipeToSelfInitiated') }
   }
 
-  it('has the outcome that the test gives it, whatever becomes of the promise', async () => {
+  it('delivers the value given to succeed(), and ignores the real result of the promise', async () => {
     const { kit, seen, effect } = piping(Promise.resolve(2))
 
     effect.succeed(1)
@@ -403,7 +406,7 @@ describe('a promise that a behavior pipes to itself', () => {
     )
   })
 
-  it('fails when the test says so', () => {
+  it('delivers the failure message when the test calls fail()', () => {
     const { seen, effect } = piping(new Promise(() => {}))
 
     effect.fail(new Error('disk full'))
@@ -411,7 +414,7 @@ describe('a promise that a behavior pipes to itself', () => {
     expect(seen).toEqual(['late'])
   })
 
-  it('has its own outcome otherwise, which waits in the inbox', async () => {
+  it('queues the real result of the promise in selfInbox if the test does not settle the effect', async () => {
     const { kit, seen, effect } = piping(Promise.resolve(1))
 
     await effect.promise
@@ -420,7 +423,7 @@ describe('a promise that a behavior pipes to itself', () => {
     expect(seen).toEqual(['tick'])
   })
 
-  it('that is rejected is no unhandled rejection', async () => {
+  it('queues the failure message in selfInbox if the promise rejects', async () => {
     const { kit, effect } = piping(Promise.reject(new Error('disk full')))
 
     await effect.promise.catch(() => undefined)
@@ -429,8 +432,8 @@ describe('a promise that a behavior pipes to itself', () => {
   })
 })
 
-describe('a restart', () => {
-  it('ends timers, and starts those of the fresh behavior', () => {
+describe('a supervised restart in BehaviorTestKit', () => {
+  it('cancels the old timers and records the timers of the restarted behavior', () => {
     const kit = BehaviorTestKit.create(
       Behaviors.supervise(
         Behaviors.setup<'fail' | 'tick'>((context) => {

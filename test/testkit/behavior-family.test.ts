@@ -34,7 +34,7 @@ const failureOf = (work: () => unknown): string => {
   throw new Error('the expectation was met')
 }
 
-describe('the children of a behavior that is run by itself', () => {
+describe('child actors in BehaviorTestKit', () => {
   type Parent =
     | { readonly type: 'Forward'; readonly amount: number }
     | { readonly type: 'StopChild' }
@@ -63,7 +63,7 @@ describe('the children of a behavior that is run by itself', () => {
       )
     })
 
-  it('are inboxes', () => {
+  it('collect their messages in childInbox', () => {
     const kit = BehaviorTestKit.create(parent([]))
 
     kit.run({ type: 'Forward', amount: 5 })
@@ -74,7 +74,7 @@ describe('the children of a behavior that is run by itself', () => {
     child.expectNoMessage()
   })
 
-  it('can be run as well, one message at a time', () => {
+  it('can be run one message at a time through childKit', () => {
     const kit = BehaviorTestKit.create(parent([]))
     kit.run({ type: 'Forward', amount: 5 })
     const { ref } = kit.expectEffect({ type: 'Spawned', name: 'account' })
@@ -88,7 +88,7 @@ describe('the children of a behavior that is run by itself', () => {
     child.runAsk<number>((replyTo) => ({ type: 'GetBalance', replyTo })).expectMessage(6)
   })
 
-  it('end with a stop, and tell their parent when it watches', () => {
+  it('stop on context.stop, and send Terminated to a watching parent', () => {
     const notes: string[] = []
     const kit = BehaviorTestKit.create(parent(notes, 'signal'))
 
@@ -102,7 +102,7 @@ describe('the children of a behavior that is run by itself', () => {
     )
   })
 
-  it('end of themselves, or fail, when the test says so', () => {
+  it('can be reported as terminated or failed with signal(), but only if the parent watches them', () => {
     const ended: string[] = []
     const kit = BehaviorTestKit.create(parent(ended, 'message'))
     kit.signal({ type: 'Terminated', ref: kit.childInbox('account').ref })
@@ -118,7 +118,7 @@ describe('the children of a behavior that is run by itself', () => {
     )
   })
 
-  it('fail by themselves, and the parent hears why', () => {
+  it('send ChildFailed with the cause to a watching parent when they throw', () => {
     const notes: string[] = []
     const kit = BehaviorTestKit.create(parent(notes, 'signal'))
 
@@ -128,7 +128,7 @@ describe('the children of a behavior that is run by itself', () => {
     expect(notes).toEqual(['ChildFailed: RangeError: negative amount -1'])
   })
 
-  it('stop with their parent, and before a restart', () => {
+  it('are replaced by new actors when their parent restarts', () => {
     const kit = BehaviorTestKit.create(
       Behaviors.supervise(parent([])).onFailure(SupervisorStrategy.restart()),
     )
@@ -142,7 +142,7 @@ describe('the children of a behavior that is run by itself', () => {
     expect(kit.retrieveEffects().map(({ type }) => type)).toEqual(['Spawned', 'Failed', 'Spawned'])
   })
 
-  it('that are not there are not found', () => {
+  it('cause childInbox to throw NOT_OF_THIS_KIT for an unknown name', () => {
     expect(() => BehaviorTestKit.create(account()).childInbox('x')).toThrow(
       expect.objectContaining({
         code: 'NOT_OF_THIS_KIT',
@@ -152,8 +152,8 @@ describe('the children of a behavior that is run by itself', () => {
   })
 })
 
-describe('signals of a behavior that is run by itself', () => {
-  it('bring a death pact when nobody handles the end of what it watches', () => {
+describe('BehaviorTestKit.signal', () => {
+  it('throws DEATH_PACT if the behavior does not handle Terminated for a watched actor', () => {
     const other = TestInbox.create<never>('other')
     const kit = BehaviorTestKit.create(
       Behaviors.setup<never>((context) => {
@@ -167,7 +167,7 @@ describe('signals of a behavior that is run by itself', () => {
     )
   })
 
-  it('are heard of strangers only as their end, not with a reason', () => {
+  it('rejects ChildFailed for an actor that is not a child', () => {
     const other = TestInbox.create<never>('other')
     const kit = BehaviorTestKit.create(
       Behaviors.setup<never>((context) => {
@@ -181,7 +181,7 @@ describe('signals of a behavior that is run by itself', () => {
     )
   })
 
-  it('tell of an adapter that failed, and stop it', () => {
+  it('delivers MessageAdaptionFailure and PostStop, and throws the cause of an unhandled MessageAdaptionFailure', () => {
     const notes: string[] = []
     const kit = BehaviorTestKit.create(
       Behaviors.receiveSignal<never>((signal) => {
@@ -204,8 +204,8 @@ describe('signals of a behavior that is run by itself', () => {
   })
 })
 
-describe('an inbox', () => {
-  it('hands out messages in order, and says what was expected and what came', () => {
+describe('TestInbox', () => {
+  it('returns messages in order, and reports the expected and actual message when an assertion fails', () => {
     const inbox = TestInbox.create<Account>('bank')
     for (const n of [1, 2, 3, 4]) inbox.ref.tell(deposit(n))
     inbox.ref.tell({ type: 'Close' })
@@ -239,7 +239,7 @@ describe('an inbox', () => {
     expect(inbox.receiveAll()).toEqual([{ type: 'Close' }])
   })
 
-  it('is typed by its messages', () => {
+  it('rejects messages of the wrong type at compile time, as does BehaviorTestKit', () => {
     const kit = BehaviorTestKit.create(account())
 
     expectTypeOf(kit).toEqualTypeOf<BehaviorTestKit<Account>>()

@@ -120,8 +120,8 @@ async function inASystem(steps: readonly Step[]): Promise<string[]> {
   return [...notes, `unhandled ${kit.unhandled.length}`]
 }
 
-describe('a behavior that is run by itself', () => {
-  it('sees what it sees in a real system, in 200 random lives', async () => {
+describe('BehaviorTestKit compared with a real actor system', () => {
+  it('delivers the same messages and signals in the same order for 200 random scripts', async () => {
     const seen = new Set<string>()
     for (let seed = 0; seed < 200; seed++) {
       const steps = script(seed)

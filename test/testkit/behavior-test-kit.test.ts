@@ -34,8 +34,8 @@ const failureOf = (work: () => unknown): string => {
   throw new Error('the expectation was met')
 }
 
-describe('a behavior that is run by itself', () => {
-  it('handles each message within the call', () => {
+describe('BehaviorTestKit', () => {
+  it('handles each message synchronously within run()', () => {
     const kit = BehaviorTestKit.create(account())
 
     kit.run(deposit(5))
@@ -45,7 +45,7 @@ describe('a behavior that is run by itself', () => {
     kit.expectNoEffects()
   })
 
-  it('shows what its handler returned, and what handles the next message', () => {
+  it("exposes the handler's result as returnedBehavior and the active behavior as currentBehavior", () => {
     const next: Behavior<number> = Behaviors.empty
     const kit = BehaviorTestKit.create(
       Behaviors.receive<number>((n) =>
@@ -63,7 +63,7 @@ describe('a behavior that is run by itself', () => {
     expect(kit.currentBehavior).toBe(next)
   })
 
-  it('starts with the kit, and says what went wrong when it cannot', () => {
+  it('runs setup in create(), and throws if the behavior cannot start', () => {
     const kit = BehaviorTestKit.create(
       Behaviors.setup<string>((context) => {
         context.log.info({ n: 1 }, 'started')
@@ -86,7 +86,7 @@ describe('a behavior that is run by itself', () => {
     expect(() => BehaviorTestKit.create(Behaviors.same)).toThrow('no behavior to keep yet')
   })
 
-  it('stops, and handles nothing afterwards', () => {
+  it('delivers PostStop when the behavior stops, and throws ACTOR_STOPPED for later messages', () => {
     const notes: string[] = []
     const kit = BehaviorTestKit.create(
       Behaviors.receive<'stop'>(
@@ -111,14 +111,14 @@ describe('a behavior that is run by itself', () => {
     )
   })
 
-  it('throws at the test what stops it', () => {
+  it('rethrows an unsupervised failure from run(), and stops the behavior', () => {
     const kit = BehaviorTestKit.create(account())
 
     expect(() => kit.run(deposit(-1))).toThrow(new RangeError('negative amount -1'))
     expect(kit.isAlive).toBe(false)
   })
 
-  it('lives on where supervision says so, and notes it', () => {
+  it('applies resume and restart supervision, and records a Failed effect', () => {
     const supervised = (strategy: SupervisorStrategy): BehaviorTestKit<Account> =>
       BehaviorTestKit.create(Behaviors.supervise(account(1)).onFailure(strategy))
     const balanceOf = (kit: BehaviorTestKit<Account>): number =>
@@ -142,7 +142,7 @@ describe('a behavior that is run by itself', () => {
     expect(() => restarted.run(deposit(-2))).toThrow('negative amount -2')
   })
 
-  it('restarts after its pause when time passes', () => {
+  it('restarts a behavior with backoff once the test has advanced time by the delay', () => {
     const kit = BehaviorTestKit.create(
       Behaviors.supervise(account(1)).onFailure(
         SupervisorStrategy.restartWithBackoff({ minMs: 200, maxMs: 1_000, randomFactor: 0 }),
@@ -158,7 +158,7 @@ describe('a behavior that is run by itself', () => {
     replies.expectMessage(1)
   })
 
-  it('understands what stands around behaviors, and two of them side by side', () => {
+  it('supports Behaviors.intercept and Behaviors.orElse', () => {
     const seen: unknown[] = []
     const first = Behaviors.receive<string>((message) => {
       if (message !== 'first') return Behaviors.unhandled
@@ -184,7 +184,7 @@ describe('a behavior that is run by itself', () => {
     expect(seen).toEqual(['around first', 'first', 'around other', 'second got other'])
   })
 
-  it('keeps what it tells itself for the test to run', () => {
+  it('queues messages that the behavior sends to itself until runOne() or runAll()', () => {
     const seen: number[] = []
     const kit = BehaviorTestKit.create(
       Behaviors.receive<number>((n, context) => {
@@ -207,7 +207,7 @@ describe('a behavior that is run by itself', () => {
     expect(seen).toEqual([2, 1, 5, 4, 3, 2, 1, 0])
   })
 
-  it('says so when it never comes to rest', () => {
+  it('throws NEVER_SETTLES from runAll() if the behavior keeps sending messages to itself', () => {
     const kit = BehaviorTestKit.create(
       Behaviors.receive<'again'>((message, context) => {
         context.self.tell(message)
@@ -219,7 +219,7 @@ describe('a behavior that is run by itself', () => {
     expect(() => kit.runAll()).toThrow(expect.objectContaining({ code: 'NEVER_SETTLES' }))
   })
 
-  it('unstashes within the same run', () => {
+  it('handles unstashed messages within the same run(), and records the stash effects', () => {
     const seen: string[] = []
     const kit = BehaviorTestKit.create(
       Behaviors.setup<string>((context) => {
@@ -249,7 +249,7 @@ describe('a behavior that is run by itself', () => {
     ])
   })
 
-  it('refuses the context outside of its turns, as everywhere', () => {
+  it('throws OUTSIDE_OF_TURN if the context is used outside of a handler', () => {
     let leaked: (() => void) | undefined
     const kit = BehaviorTestKit.create(
       Behaviors.setup<string>((context) => {
@@ -262,7 +262,7 @@ describe('a behavior that is run by itself', () => {
     kit.expectNoEffects()
   })
 
-  it('captures and checks what is logged', () => {
+  it('checks log output with expectLogs, and fails if no line matches', () => {
     const kit = BehaviorTestKit.create(
       Behaviors.receive<number>((n, context) => {
         context.log.warn({ n }, 'odd number')
@@ -277,7 +277,7 @@ describe('a behavior that is run by itself', () => {
   })
 })
 
-describe('async handlers that are run by themselves', () => {
+describe('async handlers in BehaviorTestKit', () => {
   const saving = (save: (n: number) => Promise<string>): Behavior<number> =>
     Behaviors.receive(async (n, context) => {
       const name = await save(n)
@@ -285,7 +285,7 @@ describe('async handlers that are run by themselves', () => {
       return n === 0 ? Behaviors.stopped : Behaviors.same
     })
 
-  it('are done when the promise of the kit is', async () => {
+  it('have finished when runAsync resolves', async () => {
     const kit = BehaviorTestKit.create(saving((n) => Promise.resolve('x'.repeat(n))))
 
     await kit.runAsync(3)
@@ -295,7 +295,7 @@ describe('async handlers that are run by themselves', () => {
     expect(kit.isAlive).toBe(false)
   })
 
-  it('may wait for what the test answers meanwhile', async () => {
+  it('can await an ask that the test replies to while runAsync is pending', async () => {
     const oracle = TestInbox.create<{ readonly replyTo: ActorRef<string> }>('oracle')
     const kit = BehaviorTestKit.create(
       saving(() => oracle.ref.ask<string>((replyTo) => ({ replyTo }), { timeoutMs: 1_000 })),
@@ -308,7 +308,7 @@ describe('async handlers that are run by themselves', () => {
     kit.selfInbox.expectMessage(6)
   })
 
-  it('go by the time of the kit meanwhile', async () => {
+  it('time out, as do their asks, according to the simulated time of the kit', async () => {
     const asking = (timeoutMs: number) =>
       BehaviorTestKit.create(
         Behaviors.receive<ActorRef<never>>(async (ref, context) => {
@@ -331,14 +331,14 @@ describe('async handlers that are run by themselves', () => {
     await expect(failed).rejects.toMatchObject({ code: 'HANDLER_TIMED_OUT' })
   })
 
-  it('fail the test as others do', async () => {
+  it('make runAsync reject and stop the behavior if they reject', async () => {
     const kit = BehaviorTestKit.create(saving(() => Promise.reject(new Error('disk full'))))
 
     await expect(kit.runAsync(1)).rejects.toThrow('disk full')
     expect(kit.isAlive).toBe(false)
   })
 
-  it('are not for the calls that do not wait, and say what is', () => {
+  it('make run() throw ASYNC_HANDLER with a hint to use runAsync', () => {
     const kit = BehaviorTestKit.create(saving(() => Promise.resolve('')))
 
     expect(() => kit.run(1)).toThrow(
@@ -349,7 +349,7 @@ describe('async handlers that are run by themselves', () => {
     )
   })
 
-  it('may not take for ever', async () => {
+  it('make runAsync reject if they are still pending after waitMs of real time', async () => {
     const kit = BehaviorTestKit.create(
       saving(() => new Promise(() => {})),
       { waitMs: 5 },

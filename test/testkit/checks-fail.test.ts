@@ -146,7 +146,7 @@ const CHECKS: Record<string, (holds: boolean) => unknown> = {
 }
 
 it.each(Object.entries(CHECKS))(
-  '%s passes when it holds, and otherwise fails',
+  'the test kit assertion %s passes if its condition holds, and fails otherwise',
   async (_, check) => {
     using warn = vi.spyOn(console, 'warn')
     await check(true)
@@ -157,12 +157,16 @@ it.each(Object.entries(CHECKS))(
   },
 )
 
-it('expectSteady fails for an app that grows', { tags: 'long' }, async () => {
-  const growing = expectSteady(app, { nodes: 1 }, (t, round) => t.client.visit(`${round}`).set())
-  await expect(growing).rejects.toThrow('visit')
-})
+it(
+  'expectSteady fails for an app that creates a new entity in every round',
+  { tags: 'long' },
+  async () => {
+    const growing = expectSteady(app, { nodes: 1 }, (t, round) => t.client.visit(`${round}`).set())
+    await expect(growing).rejects.toThrow('visit')
+  },
+)
 
-it('has a row for each assertion and matcher', () => {
+it('the CHECKS table covers every expect method and matcher of the test kit', () => {
   const methods = [TestProbe, TestInbox, ActorTestKit, BehaviorTestKit, ManualClock].flatMap(
     ({ name, prototype }) =>
       Object.getOwnPropertyNames(prototype)

@@ -17,8 +17,8 @@ function failureOf(expectation: Promise<unknown>): Promise<unknown> {
   )
 }
 
-describe('a test that waits in vain', () => {
-  it('for a probe hears which actor has failed, and why', async () => {
+describe('a test that times out after an actor has thrown', () => {
+  it('gets a probe failure that names the failed actor and has its error as the cause', async () => {
     await using kit = ActorTestKit.create({ waitMs: 20 })
     const probe = kit.createProbe<string>()
     kit.spawn(buggy, 'buggy').tell({ type: 'Question', replyTo: probe.ref })
@@ -29,7 +29,7 @@ describe('a test that waits in vain', () => {
     expect(String(error)).toContain('actors that have failed:\n  /user/buggy: a bug of mine')
   })
 
-  it('for something in a cluster hears it, and on which node', async () => {
+  it('gets a clock.until failure that names the failed actor and its node, and has its error as the cause', async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const { system } = cluster.nodes[0]
     system.systemActorOf(buggy, 'buggy').tell({ type: 'Question' })
@@ -40,7 +40,7 @@ describe('a test that waits in vain', () => {
     expect(String(error)).toContain('actors that have failed:\n  a/system/buggy: a bug of mine')
   })
 
-  it('for the answer of an actor that goes on after a failure gets that as the cause', async () => {
+  it("gets ASK_TIMED_OUT with the actor's error as the cause if supervision resumed the actor", async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const { system } = cluster.nodes[0]
     const stubborn = Behaviors.supervise(buggy).onFailure(SupervisorStrategy.resume)

@@ -44,28 +44,31 @@ async function started() {
 }
 
 describe('TestCluster.fastForward', () => {
-  it.each([1, 2_016])('skips an idle week in %i calls, unnoticed by the nodes', async (calls) => {
-    const { cluster, countAll, warnings } = await started()
-    const [a, b] = cluster.nodes
-    const { clock } = b.system.platform
-    const before = {
-      wall: clock.wallMs(),
-      monotonic: clock.monotonicMs(),
-      steps: cluster.world.steps,
-    }
-    const key = GCounterKey.create('visits')
-    await cluster.run(DistributedData.get(a.system).update(key, (count) => count.increment()))
-    for (let i = 0; i < calls; i++) await cluster.fastForward(WEEK / calls)
-    expect(clock.wallMs() - before.wall).toBe(WEEK)
-    expect(clock.monotonicMs() - before.monotonic).toBeCloseTo(WEEK, 2)
-    expect(cluster.world.steps - before.steps).toBeLessThan(40_000 + calls * 100)
-    expect(DistributedData.get(b.system).read(key)?.value).toBe(1)
-    expect(b.system.printTree()).not.toMatch(/\bc\d+\b/)
-    expect(await countAll(b)).toEqual([2])
-    await cluster.clock.advance('1m')
-    expect(cluster.isFormed()).toBe(true)
-    expect(warnings()).toEqual([])
-  })
+  it.each([1, 2_016])(
+    'skips an idle week in %i calls, with few simulation steps, no warnings and no lost state',
+    async (calls) => {
+      const { cluster, countAll, warnings } = await started()
+      const [a, b] = cluster.nodes
+      const { clock } = b.system.platform
+      const before = {
+        wall: clock.wallMs(),
+        monotonic: clock.monotonicMs(),
+        steps: cluster.world.steps,
+      }
+      const key = GCounterKey.create('visits')
+      await cluster.run(DistributedData.get(a.system).update(key, (count) => count.increment()))
+      for (let i = 0; i < calls; i++) await cluster.fastForward(WEEK / calls)
+      expect(clock.wallMs() - before.wall).toBe(WEEK)
+      expect(clock.monotonicMs() - before.monotonic).toBeCloseTo(WEEK, 2)
+      expect(cluster.world.steps - before.steps).toBeLessThan(40_000 + calls * 100)
+      expect(DistributedData.get(b.system).read(key)?.value).toBe(1)
+      expect(b.system.printTree()).not.toMatch(/\bc\d+\b/)
+      expect(await countAll(b)).toEqual([2])
+      await cluster.clock.advance('1m')
+      expect(cluster.isFormed()).toBe(true)
+      expect(warnings()).toEqual([])
+    },
+  )
 
   it('fires the timers of actors and entities on time', async () => {
     const { cluster } = await started()
@@ -91,18 +94,21 @@ describe('TestCluster.fastForward', () => {
     expect(fired).toEqual(['daily 24', 'once 30', 'daily 48'].flatMap((each) => [each, each]))
   })
 
-  it.each(['crash', 'partition', 'restart'])('recovers from a %s just before it', async (fault) => {
-    const { cluster, countAll } = await started()
-    const [a, b, c] = cluster.nodes
-    await cluster.fastForward('1d')
-    if (fault === 'crash') a.crash()
-    else if (fault === 'partition') cluster.network.partition([a], [b, c])
-    else await a.restart()
-    await cluster.fastForward('10m')
-    expect(cluster.isFormed(fault === 'restart' ? undefined : ['b', 'c'])).toBe(true)
-    expect(a.isRunning).toBe(fault === 'restart')
-    expect(await countAll(b)).toEqual([2])
-    await cluster.fastForward('7d')
-    expect(await countAll(c)).toEqual([3])
-  })
+  it.each(['crash', 'partition', 'restart'])(
+    'lets the cluster recover from a %s that occurs just before the call',
+    async (fault) => {
+      const { cluster, countAll } = await started()
+      const [a, b, c] = cluster.nodes
+      await cluster.fastForward('1d')
+      if (fault === 'crash') a.crash()
+      else if (fault === 'partition') cluster.network.partition([a], [b, c])
+      else await a.restart()
+      await cluster.fastForward('10m')
+      expect(cluster.isFormed(fault === 'restart' ? undefined : ['b', 'c'])).toBe(true)
+      expect(a.isRunning).toBe(fault === 'restart')
+      expect(await countAll(b)).toEqual([2])
+      await cluster.fastForward('7d')
+      expect(await countAll(c)).toEqual([3])
+    },
+  )
 })

@@ -15,14 +15,17 @@ vi.mock('../../packages/testkit/src/real-time.ts', async (original) => {
 it.each([
   ['fetch', (url: string) => void fetch(url).catch(() => {})],
   ['node:http', (url: string) => void http.get(url).on('error', () => {})],
-])('a response to %s that never ends fails the simulation', async (_, request) => {
-  const server = http.createServer((__, response) => response.write('first part'))
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  onTestFinished(() => server.close().closeAllConnections())
-  const world = new World(1)
-  world.after(1, () => request(`http://127.0.0.1:${(server.address() as AddressInfo).port}`))
-  await expect(world.sleep(2)).rejects.toMatchObject({
-    code: 'REAL_WORLD_IN_SIMULATION',
-    message: expect.stringMatching(/no complete (HTTP )?response within 30000 ms/),
-  })
-})
+])(
+  'the simulation fails if the HTTP response to a request made with %s never ends',
+  async (_, request) => {
+    const server = http.createServer((__, response) => response.write('first part'))
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    onTestFinished(() => server.close().closeAllConnections())
+    const world = new World(1)
+    world.after(1, () => request(`http://127.0.0.1:${(server.address() as AddressInfo).port}`))
+    await expect(world.sleep(2)).rejects.toMatchObject({
+      code: 'REAL_WORLD_IN_SIMULATION',
+      message: expect.stringMatching(/no complete (HTTP )?response within 30000 ms/),
+    })
+  },
+)

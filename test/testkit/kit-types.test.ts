@@ -22,8 +22,8 @@ function compiles(misuse: (...given: never[]) => unknown): void {
   expectTypeOf(misuse).toBeFunction()
 }
 
-describe('a behavior test kit', () => {
-  it('has the messages of its behavior, exactly', () => {
+describe('the types of BehaviorTestKit', () => {
+  it('accept exactly the message type of the behavior', () => {
     expectTypeOf(BehaviorTestKit.create(garage)).toEqualTypeOf<BehaviorTestKit<Public>>()
     expectTypeOf<BehaviorTestKit<Public>>().not.toExtend<BehaviorTestKit<Leave>>()
     expectTypeOf<BehaviorTestKit<Leave>>().not.toExtend<BehaviorTestKit<Public>>()
@@ -34,7 +34,7 @@ describe('a behavior test kit', () => {
     })
   })
 
-  it('asks for a reply that is named', () => {
+  it('require an explicit reply type for runAsk', () => {
     compiles((kit: BehaviorTestKit<Public>) => {
       const inbox = kit.runAsk<Reply>((replyTo) => ({ type: 'Enter', plate: '', replyTo }))
       expectTypeOf(inbox).toEqualTypeOf<TestInbox<Reply>>()
@@ -43,7 +43,7 @@ describe('a behavior test kit', () => {
     })
   })
 
-  it('narrows effects by their type, and types the messages in them', () => {
+  it('narrow an effect by its type, including the message that it holds', () => {
     compiles((kit: BehaviorTestKit<Public>) => {
       const effect = kit.expectEffectType('TimerScheduled')
       expectTypeOf(effect).toEqualTypeOf<TimerScheduled<Public>>()
@@ -58,7 +58,7 @@ describe('a behavior test kit', () => {
     compiles((effect: Effect<Public>) => (effect.type === 'Watched' ? effect.ref : undefined))
   })
 
-  it('has inboxes that have a type, or get nothing', () => {
+  it('restrict a TestInbox to its message type, and reject an untyped inbox as replyTo', () => {
     compiles((kit: BehaviorTestKit<Public>) => {
       const inbox = TestInbox.create<Reply>()
       kit.run({ type: 'Enter', plate: '', replyTo: inbox.ref })
@@ -71,8 +71,8 @@ describe('a behavior test kit', () => {
   })
 })
 
-describe('what vitest understands', () => {
-  it('are messages of the probe, and no others', () => {
+describe('the types of the Vitest integration', () => {
+  it("let toReceive accept only a probe and a message of that probe's type", () => {
     compiles(async (probe: TestProbe<Reply>) => {
       await expect(probe).toReceive({ type: 'Full' })
       // @ts-expect-error: cannot come
@@ -82,7 +82,7 @@ describe('what vitest understands', () => {
     })
   })
 
-  it('hands typed fixtures to a test', () => {
+  it('give actorTest typed kit and probe fixtures', () => {
     expectTypeOf(actorTest).toBeFunction()
     compiles(({ kit, probe }: ActorFixtures) => {
       const answers = probe<Reply>()

@@ -22,7 +22,7 @@ const textOf = (work: Promise<unknown>): Promise<string> =>
     (error: unknown) => (error as Error).message,
   )
 
-describe('a test that expects logs', () => {
+describe('ActorTestKit.expectLogs', () => {
   it.each([
     ['its level', { level: 'warn' }],
     ['its phrase', { phrase: 'disk is full' }],
@@ -33,7 +33,7 @@ describe('a test that expects logs', () => {
     ['a part of the text of its cause', { cause: 'of range' }],
     ['a pattern in the text of its cause', { cause: /^out/ }],
     ['anything else', { where: ({ phrase }: { phrase: string }) => phrase.length === 12 }],
-  ] as const)('knows the line by %s', async (_, expected) => {
+  ] as const)('matches a log line by %s', async (_, expected) => {
     await using f = fixture()
     f.actor.tell({ level: 'info', phrase: 'before' })
     await f.kit.settle()
@@ -55,7 +55,7 @@ describe('a test that expects logs', () => {
     ['a field', { fields: { count: 2 } }],
     ['the class of its cause', { cause: SyntaxError }],
     ['the text of its cause', { cause: 'syntax' }],
-  ] as const)('fails when the line differs in %s', async (_, expected) => {
+  ] as const)('fails if the log line differs in %s', async (_, expected) => {
     await using f = fixture()
 
     expect(
@@ -65,7 +65,7 @@ describe('a test that expects logs', () => {
     ).toContain('but there were 0')
   })
 
-  it('shows what it expected, and all that was logged meanwhile', async () => {
+  it('fails with the expected line and all lines logged during the callback', async () => {
     await using f = fixture()
     await f.kit.expectLogs({ phrase: 'before' }, () =>
       f.actor.tell({ level: 'info', phrase: 'before' }),
@@ -84,7 +84,7 @@ describe('a test that expects logs', () => {
     expect(text).not.toContain('before')
   })
 
-  it('says so when nothing was logged', async () => {
+  it('states in its failure that nothing was logged during the callback', async () => {
     await using f = fixture()
 
     expect(await textOf(f.kit.expectLogs({ level: 'warn' }, () => {}))).toBe(
@@ -92,7 +92,7 @@ describe('a test that expects logs', () => {
     )
   })
 
-  it('counts: more are as wrong as fewer', async () => {
+  it('requires exactly the given number of occurrences, and one by default', async () => {
     await using f = fixture()
     const twice = (): void => {
       f.actor.tell({ level: 'warn', phrase: 'disk is full' })
@@ -110,7 +110,7 @@ describe('a test that expects logs', () => {
     )
   })
 
-  it('on real time waits for them, no longer than a probe would', async () => {
+  it('waits for a late log line on a real platform, and fails if none arrives', async () => {
     await using kit = ActorTestKit.create({ platform: nodePlatform(), waitMs: 10 })
     const actor = kit.spawn(chatty())
 

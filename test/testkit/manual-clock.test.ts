@@ -2,8 +2,8 @@ import { type ActorRef, type Behavior, Behaviors, SupervisorStrategy } from '@tr
 import { ActorTestKit, ManualClock } from '@troupe/testkit'
 import { describe, expect, it, vi } from 'vitest'
 
-describe('a manual clock', () => {
-  it('moves from timer to timer, and what one sets off is over before the next fires', async () => {
+describe('ManualClock', () => {
+  it('advances from timer to timer, and finishes each async handler before the next timer fires', async () => {
     await using kit = ActorTestKit.create()
     const seen: string[] = []
     kit.spawn(
@@ -25,7 +25,7 @@ describe('a manual clock', () => {
     expect(kit.clock.monotonicMs()).toBe(100)
   })
 
-  it('is the only time of its system: everything that waits goes by it', async () => {
+  it('drives timers, receive timeouts, restart backoff, ask timeouts and handler timeouts', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const report = (what: string): void =>
@@ -90,7 +90,7 @@ describe('a manual clock', () => {
     expect(kit.clock.wallMs() - wallMs).toBe(60_000)
   })
 
-  it('neither needs nor minds the fake timers of a test runner', async () => {
+  it("works while Vitest's fake timers are enabled, and does not use them", async () => {
     vi.useFakeTimers()
     try {
       await using kit = ActorTestKit.create()
@@ -110,7 +110,7 @@ describe('a manual clock', () => {
     }
   })
 
-  it('takes calls one after the other', async () => {
+  it('adds up the durations of concurrent advance() calls', async () => {
     const clock = new ManualClock()
 
     const both = Promise.all([clock.advance('1s'), clock.advance(500)])
@@ -119,7 +119,7 @@ describe('a manual clock', () => {
     expect(clock.monotonicMs()).toBe(1_500)
   })
 
-  it('shows whole milliseconds on the wall, which may jump either way', async () => {
+  it('reports wall time in whole milliseconds, and lets it jump back without affecting monotonic time', async () => {
     const clock = new ManualClock(1_000)
     await clock.advance(0.5)
     expect(clock.wallMs()).toBe(1_000)
@@ -130,13 +130,16 @@ describe('a manual clock', () => {
     expect(clock.monotonicMs()).toBe(0.5)
   })
 
-  it.each(['', '5 s', 'soon', -1, Number.NaN])('refuses to advance by %j', async (by) => {
-    const clock = new ManualClock()
+  it.each(['', '5 s', 'soon', -1, Number.NaN])(
+    'rejects the invalid duration %j in advance()',
+    async (by) => {
+      const clock = new ManualClock()
 
-    expect(() => clock.advance(by as number)).toThrow('expected a duration')
-  })
+      expect(() => clock.advance(by as number)).toThrow('expected a duration')
+    },
+  )
 
-  it('passes hours in milliseconds', async () => {
+  it('fires a one-minute timer 1,440 times when advanced by 24 hours', async () => {
     await using kit = ActorTestKit.create()
     let ticks = 0
     kit.spawn(
@@ -154,36 +157,44 @@ describe('a manual clock', () => {
     expect(ticks).toBe(1_440)
   })
 
-  it('gives up on actors that answer each other for ever', { tags: 'long' }, async () => {
-    const kit = ActorTestKit.create()
-    const player: Behavior<{ readonly other: ActorRef<never> }> = Behaviors.receive(
-      ({ other }, context) => {
-        ;(other as ActorRef<unknown>).tell({ other: context.self })
-        return Behaviors.same
-      },
-    )
-    const a = kit.spawn(player)
-    a.tell({ other: kit.spawn(player) })
-
-    await expect(kit.settle()).rejects.toMatchObject({ code: 'NEVER_SETTLES' })
-  })
-
-  it('gives up on a timer that restarts itself without a delay', { tags: 'long' }, async () => {
-    const kit = ActorTestKit.create()
-    kit.spawn(
-      Behaviors.setup<'again'>((context) => {
-        context.timers.startSingleTimer('k', 'again', 0)
-        return Behaviors.receive(() => {
-          context.timers.startSingleTimer('k', 'again', 0)
+  it(
+    'rejects with NEVER_SETTLES if two actors exchange messages endlessly',
+    { tags: 'long' },
+    async () => {
+      const kit = ActorTestKit.create()
+      const player: Behavior<{ readonly other: ActorRef<never> }> = Behaviors.receive(
+        ({ other }, context) => {
+          ;(other as ActorRef<unknown>).tell({ other: context.self })
           return Behaviors.same
-        })
-      }),
-    )
+        },
+      )
+      const a = kit.spawn(player)
+      a.tell({ other: kit.spawn(player) })
 
-    await expect(kit.clock.advance(1)).rejects.toMatchObject({ code: 'NEVER_SETTLES' })
-  })
+      await expect(kit.settle()).rejects.toMatchObject({ code: 'NEVER_SETTLES' })
+    },
+  )
 
-  it('lets an ask time out that the test awaits while the clock stands still, instead of hanging', async () => {
+  it(
+    'rejects with NEVER_SETTLES if a zero-delay timer keeps restarting',
+    { tags: 'long' },
+    async () => {
+      const kit = ActorTestKit.create()
+      kit.spawn(
+        Behaviors.setup<'again'>((context) => {
+          context.timers.startSingleTimer('k', 'again', 0)
+          return Behaviors.receive(() => {
+            context.timers.startSingleTimer('k', 'again', 0)
+            return Behaviors.same
+          })
+        }),
+      )
+
+      await expect(kit.clock.advance(1)).rejects.toMatchObject({ code: 'NEVER_SETTLES' })
+    },
+  )
+
+  it('times out an ask after waitMs of real time if the test awaits it without advancing the clock', async () => {
     await using kit = ActorTestKit.create({ waitMs: 1 })
     const silent = kit.spawn<{ readonly type: 'Ask' }>(Behaviors.ignore, 'silent')
 
@@ -193,7 +204,7 @@ describe('a manual clock', () => {
     expect(kit.clock.monotonicMs()).toBe(0)
   })
 
-  it('leaves an ask what is about to come from I/O when the process has stood still', async () => {
+  it('does not time out an ask whose reply is pending in I/O after the event loop was blocked beyond waitMs', async () => {
     await using kit = ActorTestKit.create({ waitMs: 10 })
     const answering = kit.spawn<{ readonly replyTo: ActorRef<string> }>(
       Behaviors.receive(({ replyTo }) => {
@@ -210,7 +221,7 @@ describe('a manual clock', () => {
     expect(await asked).toBe('here')
   })
 
-  it('leaves an ask its time while the test moves the clock', async () => {
+  it('times out an ask only at its deadline in manual time while the test keeps advancing the clock', async () => {
     await using kit = ActorTestKit.create({ waitMs: 1 })
     const silent = kit.spawn<{ readonly type: 'Ask' }>(Behaviors.ignore)
     let endedAtMs = 0

@@ -43,9 +43,9 @@ function pinger(target: ReturnType<typeof echo>, way: string): Behavior<unknown>
   })
 }
 
-describe('messages', () => {
+describe('message recording in TestCluster', () => {
   it.each(['self', 'adapter', 'ask'])(
-    'names senders across nodes, and intercepts a reply to %s',
+    'records senders across nodes, and lets intercept hold a reply addressed to %s',
     async (way) => {
       await using t = await TestCluster.start({ start })
       for (const node of t.nodes) {
@@ -66,7 +66,7 @@ describe('messages', () => {
     },
   )
 
-  it('records each outcome, and no sender for the test', async () => {
+  it('records the outcome of each message, and no sender for messages sent by the test', async () => {
     await using t = await TestCluster.start({ nodes: 1, start })
     for (const type of ['Unknown', 'Throw', 'Stop', 'Passivate'] as const)
       echo(t.nodes[0]).tell({ type })
@@ -80,7 +80,7 @@ describe('messages', () => {
     expect(t.messages().filter((each) => 'from' in each)).toEqual([])
   })
 
-  it("records a stashed message once, and a timer's as the actor's own, behind a singleton's proxy", async () => {
+  it('records a stashed message to a singleton once, and a timer message as sent by the actor itself', async () => {
     await using t = await TestCluster.start({ nodes: 1 })
     const { system } = t.nodes[0]
     const slow = Behaviors.setup<Command | 'Ready'>((context) => {
@@ -99,7 +99,7 @@ describe('messages', () => {
     ])
   })
 
-  it('keeps the latest, bounded in number and in bytes', async () => {
+  it('keeps only the latest messages, up to 10,000 messages and about 64 MiB', async () => {
     await using t = await TestCluster.start({ nodes: 1 })
     const sink = t.nodes[0].system.systemActorOf<unknown>(Behaviors.ignore, 'sink')
     for (let i = 0; i < 21_000; i++) sink.tell(i)
@@ -112,7 +112,7 @@ describe('messages', () => {
     expect(() => t.messages({ too: 'sink' } as never)).toThrow('too')
   })
 
-  it('counts the bytes of class instances, and survives a huge or unreadable message', async () => {
+  it('counts the bytes inside class instances toward its limit, and tolerates huge or unreadable messages', async () => {
     await using t = await TestCluster.start({ nodes: 1 })
     const sink = t.nodes[0].system.systemActorOf<unknown>(Behaviors.ignore, 'sink')
     const { proxy, revoke } = Proxy.revocable({}, {})
@@ -130,7 +130,7 @@ describe('messages', () => {
     expect(t.messages()).toHaveLength(63)
   })
 
-  it('records the failure of a handler for the reply to context.ask', async () => {
+  it('marks the reply to context.ask as Failed if its handler throws', async () => {
     await using t = await TestCluster.start({ nodes: 1 })
     const shop = t.createProbe<ActorRef<object>>('shop')
     const buyer = Behaviors.setup<object>((context) => {
@@ -152,7 +152,7 @@ describe('messages', () => {
     expect(lines(t, { to: 'buyer' })).toEqual(['shop buyer Price Failed'])
   })
 
-  it('changes no simulated run', async () => {
+  it('does not change the trace hash or the step count of a simulation', async () => {
     const hashOf = async (isRecorded: boolean) => {
       const begin = (node: SimulatedNode) => {
         if (!isRecorded) Reflect.get(node.system, 'tap').tracer = undefined
@@ -175,8 +175,8 @@ describe('messages', () => {
   })
 })
 
-describe('intercept', () => {
-  it('holds one message, lets others overtake it, and delivers it to the next incarnation', async () => {
+describe('TestCluster.intercept', () => {
+  it('holds one message while later messages pass, and can deliver it repeatedly, even after the entity passivates', async () => {
     await using t = await TestCluster.start({ start })
     const probe = t.createProbe<string>('probe')
     const startedAt = t.clock.now
@@ -203,7 +203,7 @@ describe('intercept', () => {
     ])
   })
 
-  it('rejects if its predicate throws, and lets the message through', async () => {
+  it('rejects if its predicate throws, and still delivers the message', async () => {
     await using t = await TestCluster.start({ nodes: 1 })
     const probe = t.createProbe<string>()
     const next = t.intercept(({ message }) => message.order.id === 1)
@@ -224,18 +224,21 @@ it.each<[string, (t: TestCluster) => Promise<unknown>]>([
   ['probe', (t) => t.createProbe().receiveMessage('5s')],
   ['until', (t) => t.clock.until(() => false, '5s')],
   ['intercept', (t) => t.intercept({ type: 'Ping' })],
-])('a failed %s names the exception and shows the last messages', async (_, wait) => {
-  await using t = await TestCluster.start({ nodes: 1, start })
-  echo(t.nodes[0]).tell({ type: 'Throw' })
-  await expect(wait(t)).rejects.toMatchObject({
-    message: expect.stringMatching(
-      /have failed:\n.*price is undefined[^]*\(outside\) → echo\/1 on a: Throw \[Failed: price/,
-    ),
-    cause: { message: 'price is undefined' },
-  })
-})
+])(
+  "a failed wait in TestCluster reports the actor's exception and the most recent messages: %s",
+  async (_, wait) => {
+    await using t = await TestCluster.start({ nodes: 1, start })
+    echo(t.nodes[0]).tell({ type: 'Throw' })
+    await expect(wait(t)).rejects.toMatchObject({
+      message: expect.stringMatching(
+        /have failed:\n.*price is undefined[^]*\(outside\) → echo\/1 on a: Throw \[Failed: price/,
+      ),
+      cause: { message: 'price is undefined' },
+    })
+  },
+)
 
-it('draws a Mermaid diagram in which names and messages stay text', async () => {
+it('TestCluster.diagram returns a Mermaid sequence diagram with special characters in names and messages escaped', async () => {
   await using t = await TestCluster.start({ nodes: 1, start })
   echo(t.nodes[0]).tell({ type: 'Passivate' })
   await t.clock.advance('5s')
@@ -251,7 +254,7 @@ it('draws a Mermaid diagram in which names and messages stay text', async () => 
   ])
 })
 
-describe('testApp', () => {
+describe('message recording in testApp', () => {
   const account = entity('account', {
     state: 0,
     methods: {
@@ -290,10 +293,14 @@ describe('testApp', () => {
     }
     expect(t.messages({ from: 'echo/1' }).map(({ node }) => node)).toEqual(['a', 'b', 'c'])
   }
-  it('records calls, sends and the messages of behaviors', () => records(false))
-  it('does the same on real time', { tags: 'long', timeout: 60_000 }, () => records(true))
+  it('records entity calls, entity sends and the messages of plain behaviors', () => records(false))
+  it(
+    'records entity calls, entity sends and the messages of plain behaviors in real time',
+    { tags: 'long', timeout: 60_000 },
+    () => records(true),
+  )
 
-  it('lets the repeat of a held call overtake it, and applies the call once', async () => {
+  it('lets the retry of an intercepted call overtake the original, and applies the call only once', async () => {
     await using t = await testApp(app)
     const next = t.intercept({ to: 'account', type: 'add' })
     const call = t.client.account('a').add(5)

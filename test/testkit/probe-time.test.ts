@@ -30,8 +30,8 @@ const failureOf = async (work: Promise<unknown>): Promise<string> => {
   throw new Error('the expectation was met')
 }
 
-describe('a probe and time that is moved by hand', () => {
-  it('lets none pass unless it is told to', async () => {
+describe('TestProbe with a manual clock', () => {
+  it('does not advance the clock if no duration is given', async () => {
     await using f = fixture()
     later(f.kit, f.probe.ref, number(1), 1)
 
@@ -40,7 +40,7 @@ describe('a probe and time that is moved by hand', () => {
     expect(f.kit.clock.monotonicMs()).toBe(0)
   })
 
-  it('lets as much pass as it was allowed, and stops when the message comes', async () => {
+  it('advances the clock by up to the given duration, and stops when the message arrives', async () => {
     await using f = fixture()
     later(f.kit, f.probe.ref, number(1), 30_000)
 
@@ -53,7 +53,7 @@ describe('a probe and time that is moved by hand', () => {
     expect(f.kit.clock.monotonicMs()).toBe(90_000)
   })
 
-  it('shares what it was allowed among the messages it counts', async () => {
+  it('shares one duration among all messages of receiveMessages', async () => {
     await using f = fixture()
     for (const at of [40, 80, 120]) later(f.kit, f.probe.ref, number(at), at)
 
@@ -63,7 +63,7 @@ describe('a probe and time that is moved by hand', () => {
     expect(f.kit.clock.monotonicMs()).toBe(100)
   })
 
-  it('lets it pass while it expects silence, if told how long', async () => {
+  it('advances the clock by the given duration in expectNoMessage', async () => {
     await using f = fixture()
     later(f.kit, f.probe.ref, number(1), 100)
 
@@ -72,7 +72,7 @@ describe('a probe and time that is moved by hand', () => {
     expect(f.kit.clock.monotonicMs()).toBe(100)
   })
 
-  it('hears from the clock that several probes were silent, or which one was not', async () => {
+  it('makes clock.expectNoMessageFor fail with its name if it receives a message', async () => {
     await using f = fixture()
     const other = f.kit.createProbe<Message>()
     later(f.kit, other.ref, number(1), 10)
@@ -83,7 +83,7 @@ describe('a probe and time that is moved by hand', () => {
     )
   })
 
-  it('waits for the end of an actor, and fails when it goes on', async () => {
+  it('fails expectTerminated while the actor runs, and advances the clock until it stops if given a duration', async () => {
     await using f = fixture()
     const mortal = f.kit.spawn(
       Behaviors.setup<'stop'>((context) => {
@@ -102,8 +102,8 @@ describe('a probe and time that is moved by hand', () => {
   })
 })
 
-describe('a block of expectations', () => {
-  it('lets time pass in its expectations, all together no more than the block has', async () => {
+describe('TestProbe.within', () => {
+  it('lets the expectations inside advance the clock by at most its duration in total', async () => {
     await using f = fixture()
     for (const at of [40, 80, 120]) later(f.kit, f.probe.ref, number(at), at)
 
@@ -121,7 +121,7 @@ describe('a block of expectations', () => {
     )
   })
 
-  it('never has more than what is left of the one around it', async () => {
+  it('limits a nested block to the remaining time of the outer block', async () => {
     await using f = fixture()
     later(f.kit, f.probe.ref, number(1), 60)
 
@@ -138,7 +138,7 @@ describe('a block of expectations', () => {
     expect(f.kit.clock.monotonicMs()).toBe(50)
   })
 
-  it('fails when it takes too long, or not long enough', async () => {
+  it('fails if the block takes longer than its maximum or less than its minimum', async () => {
     await using f = fixture()
 
     expect(await failureOf(f.probe.within(10, () => f.kit.clock.advance(11)))).toBe(
@@ -151,7 +151,7 @@ describe('a block of expectations', () => {
     ).toContain('expected a block that takes at least 20 ms, but it took 19 ms')
   })
 
-  it('gives back what it returns, and its time also when it throws', async () => {
+  it('returns the result of the block, and lifts its time limit even if the block throws', async () => {
     await using f = fixture()
 
     expect(await f.probe.within('1s', () => 5)).toBe(5)
@@ -161,7 +161,7 @@ describe('a block of expectations', () => {
     expect(f.probe.remaining).toBe(Infinity)
   })
 
-  it('may end in silence', async () => {
+  it('cuts a final expectNoMessage short at the end of its duration, and passes', async () => {
     await using f = fixture()
 
     await f.probe.within({ atLeast: '1s', atMost: '1s' }, () => f.probe.expectNoMessage('1h'))
@@ -170,7 +170,7 @@ describe('a block of expectations', () => {
   })
 })
 
-describe('an assertion that is awaited', () => {
+describe('TestProbe.awaitAssert', () => {
   const ticking = (seen: number[]): Behavior<'tick'> =>
     Behaviors.setup((context) => {
       context.timers.startTimerWithFixedDelay('tick', 'tick', 70)
@@ -180,7 +180,7 @@ describe('an assertion that is awaited', () => {
       })
     })
 
-  it('is tried again as manual time passes, and returns what it found', async () => {
+  it('retries the assertion as manual time advances, and returns its result', async () => {
     await using f = fixture()
     const seen: number[] = []
     f.kit.spawn(ticking(seen))
@@ -197,7 +197,7 @@ describe('an assertion that is awaited', () => {
     expect(f.kit.clock.monotonicMs()).toBe(300)
   })
 
-  it('is tried once, when everything has come to rest, if no time may pass', async () => {
+  it('tries the assertion only once if no duration is given', async () => {
     await using f = fixture()
     let tries = 0
 
@@ -213,7 +213,7 @@ describe('an assertion that is awaited', () => {
     expect(f.kit.clock.monotonicMs()).toBe(0)
   })
 
-  it('fails with what it said last', async () => {
+  it('fails with the last error and the number of attempts', async () => {
     await using f = fixture()
     let tries = 0
 
@@ -234,8 +234,8 @@ describe('an assertion that is awaited', () => {
   })
 })
 
-describe('a probe in real time', () => {
-  it('waits for real I/O, but not longer than for the message', async () => {
+describe('TestProbe in real time', () => {
+  it('waits for a message from a real timer, and returns as soon as it arrives', async () => {
     await using kit = ActorTestKit.create({ platform: nodePlatform() })
     const probe = kit.createProbe<string>()
     const startedAt = performance.now()
@@ -247,7 +247,7 @@ describe('a probe in real time', () => {
     await probe.expectNoMessage(1)
   })
 
-  it('waits no longer than it was told, and says how long', async () => {
+  it('fails after the given duration, and states the duration in the error', async () => {
     await using kit = ActorTestKit.create({ platform: nodePlatform() })
     const probe = kit.createProbe<string>()
 
@@ -259,7 +259,7 @@ describe('a probe in real time', () => {
     )
   })
 
-  it('does not hold the lateness of a timer against a block that ends in silence', async () => {
+  it('lets a within block overrun its limit only if the block ends with expectNoMessage', async () => {
     await using kit = ActorTestKit.create({ platform: nodePlatform() })
     const probe = kit.createProbe<string>()
     const late = () => new Promise<void>((resolve) => void setTimeout(resolve, 5))
@@ -271,7 +271,7 @@ describe('a probe in real time', () => {
     expect(await failureOf(probe.within(1, late))).toMatch(/takes at most 1 ms, but it took/)
   })
 
-  it('polls an assertion', async () => {
+  it('retries awaitAssert until the assertion passes', async () => {
     await using kit = ActorTestKit.create({ platform: nodePlatform() })
     let isThere = false
     setTimeout(() => (isThere = true), 5)

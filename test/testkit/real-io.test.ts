@@ -84,7 +84,7 @@ const CLIENTS: Record<string, () => Promise<() => Promise<string>>> = {
   },
 }
 
-describe.each([false, true])('with virtualGlobals: %s', (virtualGlobals) => {
+describe.each([false, true])('real I/O in a simulation (virtualGlobals: %s)', (virtualGlobals) => {
   it.each(Object.entries(CLIENTS))(
     'requests through %s take no virtual time',
     { tags: 'long' },
@@ -118,7 +118,7 @@ describe.each([false, true])('with virtualGlobals: %s', (virtualGlobals) => {
   )
 })
 
-it('reports a reset connection at the virtual time of the request', async () => {
+it('a simulation reports a real connection reset at the virtual time of the request', async () => {
   const address = await listen(
     http.createServer(({ socket }) => setTimeout(() => socket.destroy(), 50)),
   )
@@ -129,7 +129,7 @@ it('reports a reset connection at the virtual time of the request', async () => 
   expect(failedAt).toBe(1)
 })
 
-it('warns once about a socket that gets no reply, and continues', async () => {
+it('a simulation warns once about a real socket that gets no reply, and continues', async () => {
   using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   const socket = net.connect(await listen(net.createServer((peer) => peer.resume())))
   await once(socket, 'connect')
@@ -147,16 +147,19 @@ it('warns once about a socket that gets no reply, and continues', async () => {
 it.each([
   ['never replies', 30, 1],
   ['streams without end', 30_000, 0],
-])('stops waiting for a captured fetch whose server %s', async (_, waitMs, warnings) => {
-  using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  const { port } = await listen(
-    http.createServer((_, response) => warnings > 0 || response.write('event')),
-  )
-  const [captured, world] = [fetch, new World(1, { waitMs })]
-  for (const ms of [1, 2])
-    world.after(ms, () => void captured(`http://${host}:${port}/?at=${ms}`).catch(() => {}))
-  await world.sleep(10)
-  expect(warning.mock.calls.filter(([text]) => String(text).startsWith('http:'))).toHaveLength(
-    warnings,
-  )
-})
+])(
+  'a simulation stops waiting for a call through a saved reference to fetch if the server %s',
+  async (_, waitMs, warnings) => {
+    using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    const { port } = await listen(
+      http.createServer((_, response) => warnings > 0 || response.write('event')),
+    )
+    const [captured, world] = [fetch, new World(1, { waitMs })]
+    for (const ms of [1, 2])
+      world.after(ms, () => void captured(`http://${host}:${port}/?at=${ms}`).catch(() => {}))
+    await world.sleep(10)
+    expect(warning.mock.calls.filter(([text]) => String(text).startsWith('http:'))).toHaveLength(
+      warnings,
+    )
+  },
+)

@@ -80,7 +80,7 @@ it.each<[string, () => Promise<unknown>]>([
   ['a missing file', () => readFile('/no/such/file').catch(() => 'missing')],
   ['import() of a source file', () => import('../processes/support/test-certificates.ts')],
   ['import() of a package', () => import('yaml')],
-])('%s takes no virtual time', { tags: 'long' }, async (_, work) => {
+])('real work in a simulation takes no virtual time: %s', { tags: 'long' }, async (_, work) => {
   using warning = vi.spyOn(process, 'emitWarning')
   const { outcome, tookMs } = await onNode(work)
   expect(outcome).not.toBeInstanceOf(Error)
@@ -88,7 +88,7 @@ it.each<[string, () => Promise<unknown>]>([
   expect(warning).not.toHaveBeenCalled()
 })
 
-it('waits for the reply of a worker thread', async () => {
+it('a simulation waits for the reply of a worker thread without advancing virtual time', async () => {
   const source = `const { parentPort } = require('node:worker_threads')
     parentPort.on('message', (n) => setTimeout(() => parentPort.postMessage(n + 1), 30))`
   const worker = new Worker(source, { eval: true, execArgv: [] })
@@ -98,7 +98,7 @@ it('waits for the reply of a worker thread', async () => {
 })
 
 it(
-  'waits only once for a worker thread that never replies',
+  'a simulation warns only once about a worker thread that never replies',
   { tags: 'long', timeout: 30_000 },
   async () => {
     const worker = new Worker(`require('node:worker_threads').parentPort.on('message', () => {})`, {
@@ -112,7 +112,7 @@ it(
   },
 )
 
-it('runs the timers of node:timers on the virtual clock', async () => {
+it('a simulation with virtualGlobals runs the timers of node:timers on the virtual clock', async () => {
   const cancelled = vi.fn()
   const { tookMs } = await onNode(async () => {
     timers.clearTimeout(timers.setTimeout(cancelled, 1))
@@ -125,7 +125,7 @@ it('runs the timers of node:timers on the virtual clock', async () => {
   expect(cancelled).not.toHaveBeenCalled()
 })
 
-it('aborts AbortSignal.timeout on the virtual clock', async () => {
+it('a simulation with virtualGlobals fires AbortSignal.timeout on the virtual clock', async () => {
   const { outcome, tookMs } = await onNode(async () => {
     const signal = AbortSignal.timeout(20_000)
     await once(signal, 'abort')
@@ -136,7 +136,7 @@ it('aborts AbortSignal.timeout on the virtual clock', async () => {
   expect((await onNode(async () => AbortSignal.timeout(-1))).outcome).toBeInstanceOf(RangeError)
 })
 
-it('lets AbortSignal.timeout end a request to a server that never replies', async () => {
+it('a simulation lets AbortSignal.timeout abort a fetch to a real server that never replies', async () => {
   const server = createServer(() => {}).listen(0, '127.0.0.1')
   onTestFinished(() => server.close().closeAllConnections())
   await once(server, 'listening')

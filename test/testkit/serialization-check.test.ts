@@ -29,7 +29,7 @@ const problemsOf = (message: unknown): string[] =>
     .slice(1)
     .map((line) => line.trim())
 
-describe('the check of a message for its way to another node', () => {
+describe('checkSerialization', () => {
   it.each([
     ['plain data', { type: 'A', n: 1.5, b: true, s: 'ä𝄞', list: [1, [2]], nothing: null }],
     ['undefined', { a: undefined, list: [undefined] }],
@@ -49,14 +49,14 @@ describe('the check of a message for its way to another node', () => {
     ['errors', { err: new TypeError('no', { cause: 'because' }) }],
     ['one thing in two places', ((shared) => ({ a: shared, b: shared }))({ n: 1 })],
     ['records without a prototype', Object.assign(Object.create(null) as object, { a: 1 })],
-  ])('returns %s as it would arrive: a copy', (_, message) => {
+  ])('returns an equal copy of a serializable message: %s', (_, message) => {
     const arrived = checkSerialization(message)
 
     expect(arrived).toEqual(message)
     if (typeof message === 'object') expect(arrived).not.toBe(message)
   })
 
-  it('lets values of the framework pass: replicated ones, and refs to entities', async () => {
+  it('accepts CRDTs and entity refs', async () => {
     await using kit = ActorTestKit.create()
     const counter = GCounter.create({
       id: 'r',
@@ -68,7 +68,7 @@ describe('the check of a message for its way to another node', () => {
     expect(checkSerialization({ counter, entity })).toEqual({ counter, entity })
   })
 
-  it('returns refs as themselves: of actors, of systems, of questions', async () => {
+  it('returns working refs for actors, actor systems and the replyTo of an ask', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn<ActorRef<number>>(
       Behaviors.receive((replyTo) => {
@@ -122,11 +122,14 @@ describe('the check of a message for its way to another node', () => {
     ],
     ['a field of a list', Object.assign([1], { sum: 1 }), ['[sum]: 1 would not arrive']],
     ['a function as the whole', () => 1, ['the message: is a function']],
-  ])('names %s', (_, message, expected) => {
-    expect(problemsOf(message)).toEqual(expected)
-  })
+  ])(
+    'reports the path and the reason for a value that would not arrive intact: %s',
+    (_, message, expected) => {
+      expect(problemsOf(message)).toEqual(expected)
+    },
+  )
 
-  it('names the message and every field, up to ten', () => {
+  it('names the message type and lists up to ten invalid fields', () => {
     const fields = Object.fromEntries(Array.from({ length: 12 }, (_, i) => [`f${i}`, Symbol('s')]))
 
     const lines = text({ type: 'Order', ...fields }).split('\n')
@@ -138,14 +141,14 @@ describe('the check of a message for its way to another node', () => {
   })
 })
 
-describe('a kit that serializes messages', () => {
+describe('ActorTestKit with serializeMessages', () => {
   type Message = {
     readonly type: 'Keep'
     readonly list: number[]
     readonly replyTo: ActorRef<unknown>
   }
 
-  it('gives every actor and probe its own copy', async () => {
+  it('gives each actor and probe its own copy of a message', async () => {
     await using kit = ActorTestKit.create({ serializeMessages: true })
     const probe = kit.createProbe<unknown>()
     const kept: Message[] = []
@@ -168,7 +171,7 @@ describe('a kit that serializes messages', () => {
     expect(kept[0]?.replyTo).toBe(probe.ref)
   })
 
-  it('makes a dead letter of what does not survive, and logs why', async () => {
+  it('turns an unserializable message into a dead letter, and logs the reason', async () => {
     await using kit = ActorTestKit.create({ serializeMessages: true })
     const probe = kit.createProbe<unknown>()
     const dropped = kit.createDroppedProbe()
@@ -195,7 +198,7 @@ describe('a kit that serializes messages', () => {
     await probe.expectNoMessage()
   })
 
-  it('leaves alone what the test says stays on its node', async () => {
+  it('does not copy messages that the serializeMessages predicate excludes', async () => {
     const staysHere = (message: unknown): boolean =>
       (message as { type?: unknown }).type === 'Spawn'
     await using kit = ActorTestKit.create({ serializeMessages: (message) => !staysHere(message) })
@@ -210,7 +213,7 @@ describe('a kit that serializes messages', () => {
     expect(await probe.receiveMessage()).not.toBe(other)
   })
 
-  it('answers questions, watches and times as ever', async () => {
+  it('still supports ask and expectTerminated', async () => {
     await using kit = ActorTestKit.create({ serializeMessages: true })
     const probe = kit.createProbe<string>()
     const ref = kit.spawn<{ readonly replyTo: ActorRef<string> }>(
@@ -227,7 +230,7 @@ describe('a kit that serializes messages', () => {
   })
 })
 
-it('checkSerialization names an extra property of a collection', () => {
+it('checkSerialization reports an extra property on a Set, which serialization would drop', () => {
   const seen = Object.assign(new Set(), { total: 1 })
 
   expect(() => checkSerialization({ seen })).toThrow('value.seen.total is dropped')

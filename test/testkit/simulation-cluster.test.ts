@@ -23,15 +23,15 @@ class Greeters {
   }
 }
 
-describe('a test cluster', () => {
-  it('forms within a few virtual seconds', async () => {
+describe('TestCluster', () => {
+  it('forms a three-node cluster within 10 seconds of virtual time', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
 
     expect(cluster.isFormed()).toBe(true)
     expect(cluster.clock.now).toBeLessThan(10_000)
   })
 
-  it('says what is missing when a test awaits an ask while nobody runs it, instead of hanging', async () => {
+  it('rejects with a hint to use cluster.run if a test awaits an ask without running the simulation', async () => {
     const greeters = new Greeters()
     const node = new SimulatedNode(new World(1, { waitMs: 1 }), 'a', [], { start: greeters.start })
     await node.start()
@@ -42,7 +42,7 @@ describe('a test cluster', () => {
     node.crash()
   })
 
-  it('has the first ten nodes for seeds, however many there are', async () => {
+  it('uses only the first ten nodes as seeds', async () => {
     const cluster = new TestCluster({ nodes: 12 })
     const last = cluster.nodes.at(-1) as SimulatedNode
     await last.start()
@@ -51,7 +51,7 @@ describe('a test cluster', () => {
     expect(asked).toEqual(cluster.nodes.slice(0, 10).map(({ address }) => address))
   })
 
-  it('keeps what is sent into a partition until it is healed', async () => {
+  it('holds messages sent during a partition, and delivers them when it heals', async () => {
     const greeters = new Greeters()
     await using cluster = await TestCluster.start({ nodes: 2, start: greeters.start })
     const { clock, network } = cluster
@@ -70,7 +70,7 @@ describe('a test cluster', () => {
     expect(answer).toBe('hello from b')
   })
 
-  it('lets one direction through when only the other is cut', async () => {
+  it('still delivers messages in the opposite direction after cutOneWay', async () => {
     const got: string[] = []
     const listeners = new Map<string, ActorRef<string>>()
     const listener = Behaviors.receive<string>((text) => {
@@ -96,7 +96,7 @@ describe('a test cluster', () => {
     expect(got.sort()).toEqual(['first to a', 'first to b', 'second to a'])
   })
 
-  it('loses what was under way on a link that breaks, and opens another one', async () => {
+  it('fails an in-flight ask when a link breaks, and reconnects for later asks', async () => {
     const greeters = new Greeters()
     await using cluster = await TestCluster.start({ nodes: 2, start: greeters.start })
     const [a, b] = cluster.nodes
@@ -111,7 +111,7 @@ describe('a test cluster', () => {
     expect(await cluster.run(greeters.ask(a, b))).toBe('hello from b')
   })
 
-  it('downs the smaller side of a partition, and takes it back when it is started again', async () => {
+  it('downs the minority side of a partition, and readmits the node after a restart', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const { clock, network } = cluster
     const [a, b, c] = cluster.nodes
@@ -126,7 +126,7 @@ describe('a test cluster', () => {
     expect(a.incarnation).toBe(2)
   })
 
-  it('takes a crashed node back under a new incarnation as soon as it is restarted', async () => {
+  it('readmits a restarted node with the same address and a new uid', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [, b] = cluster.nodes
     const before = b.cluster.self
@@ -138,7 +138,7 @@ describe('a test cluster', () => {
     expect(b.cluster.self.uid).not.toBe(before.uid)
   })
 
-  it('removes a node that is stopped without waiting for the failure detector', async () => {
+  it('removes a gracefully stopped node within 12 seconds', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const { clock } = cluster
     const [a, , c] = cluster.nodes
@@ -151,7 +151,7 @@ describe('a test cluster', () => {
     expect(clock.now - stoppedAt).toBeLessThan(12_000)
   })
 
-  it('may lose or keep what a crash met on its way to the disk, but never what was acknowledged', async () => {
+  it('keeps acknowledged disk writes across a crash, and any prefix of a pending append', async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const [a] = cluster.nodes
     const outcomes = new Set<string>()
@@ -168,7 +168,7 @@ describe('a test cluster', () => {
     expect([...outcomes].toSorted()).toEqual(['', '1', '1,2', '1,2,3'])
   })
 
-  it('never hears again of a process that crashed, not even that its questions timed out', async () => {
+  it('never settles the asks of a crashed node, not even with a timeout', async () => {
     const greeters = new Greeters()
     await using cluster = await TestCluster.start({ nodes: 2, start: greeters.start })
     const [a, b] = cluster.nodes
@@ -184,7 +184,7 @@ describe('a test cluster', () => {
     expect(heard).toBe(false)
   })
 
-  it('keeps the disk of a node that crashes, unless it is lost with it', async () => {
+  it('keeps the disk of a node across a restart, unless losesDisk is set', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [, b] = cluster.nodes
     await cluster.run(b.disk.replace('name', Uint8Array.of(7)))
@@ -197,7 +197,7 @@ describe('a test cluster', () => {
     expect(await cluster.run(b.disk.read('name'))).toBeUndefined()
   })
 
-  it('lets a process stand still: it answers late, but it answers', async () => {
+  it('delays the reply of a paused node until it resumes', async () => {
     const greeters = new Greeters()
     await using cluster = await TestCluster.start({ nodes: 2, start: greeters.start })
     const { clock } = cluster
@@ -215,7 +215,7 @@ describe('a test cluster', () => {
     expect(answeredAt).toBeLessThan(pausedAt + 2_100)
   })
 
-  it('has a process that stood still find the time gone and its timers due', async () => {
+  it('fires no timers on a paused node, and fires overdue timers as soon as it resumes', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const { clock } = cluster
     const [, b] = cluster.nodes
@@ -242,7 +242,7 @@ describe('a test cluster', () => {
     expect(ticks[2]).toBe(resumedAt)
   })
 
-  it('gives each machine a wall clock of its own', async () => {
+  it('gives each node its own wall clock', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
 
@@ -254,8 +254,8 @@ describe('a test cluster', () => {
   })
 })
 
-describe('what goes wrong in a test is told', () => {
-  it('names the condition and who sees whom when a condition does not come true', async () => {
+describe('error reporting of TestCluster', () => {
+  it("includes the condition and each node's view of the members when clock.until times out", async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
 
     const failure = cluster.clock.until(() => false, '5s', 'pigs that fly')
@@ -265,7 +265,7 @@ describe('what goes wrong in a test is told', () => {
     )
   })
 
-  it('says it in few words when there are many nodes', async () => {
+  it('summarizes the member views when clock.until times out in a large cluster', async () => {
     const cluster = await TestCluster.start({ nodes: 12 })
 
     const waiting = cluster.clock.until(() => false, '1s', 'the end of the world')
@@ -275,7 +275,7 @@ describe('what goes wrong in a test is told', () => {
     )
   })
 
-  it('refuses to look into a node that is down', async () => {
+  it('throws NODE_IS_DOWN on access to the system of a crashed node', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [, b] = cluster.nodes
 
@@ -285,7 +285,7 @@ describe('what goes wrong in a test is told', () => {
     expect(() => b.cluster).toThrow('node b is not running')
   })
 
-  it('has who waits for a node hear of its end, as a client hears of a broken connection', async () => {
+  it('rejects whileRunning with NODE_IS_DOWN if the node crashes during the wait', async () => {
     const greeters = new Greeters()
     await using cluster = await TestCluster.start({ nodes: 3, start: greeters.start })
     const [a, b, c] = cluster.nodes
@@ -301,7 +301,7 @@ describe('what goes wrong in a test is told', () => {
     await expect(cluster.run(patient)).rejects.toMatchObject({ code: 'ASK_TIMED_OUT' })
   })
 
-  it('says so when somebody waits for what cannot happen', async () => {
+  it('rejects run() with NEVER_SETTLES for a promise that nothing in the simulation can settle', async () => {
     const cluster = new TestCluster({ nodes: 1 })
 
     const failure = cluster.run(new Promise<void>(() => {}))
@@ -310,13 +310,13 @@ describe('what goes wrong in a test is told', () => {
   })
 })
 
-describe('the real world', () => {
+describe('the guard against real time and randomness in a simulation', () => {
   const looksAtTheClock = Behaviors.receive<'Look'>(() => {
     void Date.now()
     return Behaviors.same
   })
 
-  it('is out of reach for actors: the one that reads the real clock fails the test', async () => {
+  it('fails the test if an actor calls Date.now()', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a] = cluster.nodes
 
@@ -334,7 +334,7 @@ describe('the real world', () => {
     ['crypto.randomUUID()', () => crypto.randomUUID()],
     ['setTimeout()', () => setTimeout(() => {}, 0)],
     ['setImmediate()', () => setImmediate(() => {})],
-  ])('%s fails while a world runs, and works before and after', async (what, use) => {
+  ])('makes %s throw while the simulation runs, but not before or afterward', async (what, use) => {
     const cluster = new TestCluster({ nodes: 1 })
 
     expect(use).not.toThrow()
@@ -344,7 +344,7 @@ describe('the real world', () => {
     expect(use).not.toThrow()
   })
 
-  it('leaves dates that are made from a number alone', async () => {
+  it('allows a Date that is constructed from a number', async () => {
     const cluster = new TestCluster({ nodes: 1 })
 
     const date = await cluster.run(Promise.resolve().then(() => new Date(0)))

@@ -19,8 +19,8 @@ type Add = { readonly type: 'Add'; readonly by: bigint; readonly replyTo: ActorR
 
 const NAME = 'nobody is ever "wrong"'
 
-describe('a simulation that fails', () => {
-  it('names the seed, what went wrong, and the command that plays it again', async () => {
+describe('failure handling of a simulation', () => {
+  it('reports the seed, the error and the command that replays the run', async () => {
     const failed = await runSimulation(
       17,
       { nodes: 1 },
@@ -37,7 +37,7 @@ describe('a simulation that fails', () => {
     expect(message).toContain(failed.traceHash)
   })
 
-  it('leaves nothing behind that goes on', async () => {
+  it('stops the background work of a failed run', async () => {
     let rounds = 0
     const { error } = await runSimulation(17, { nodes: 1 }, async ({ clock }) => {
       const restless = async (): Promise<never> => {
@@ -56,7 +56,7 @@ describe('a simulation that fails', () => {
     expect(rounds).toBeLessThan(8)
   })
 
-  it('shows what happened before', async () => {
+  it("reports the preceding faults and each node's view of the members", async () => {
     const failed = await runSimulation(
       17,
       { nodes: 2 },
@@ -75,7 +75,7 @@ describe('a simulation that fails', () => {
     expect(message).toContain('b sees a:2551 Up, b:2551 Up')
   })
 
-  it('shows which messages the actors of users have got', async () => {
+  it('reports the messages that application actors received, without changing the trace hash', async () => {
     const story: SimulationBody = async ({ nodes: [a, b], clock }) => {
       const counter = Behaviors.receive<Add>(({ replyTo }) => {
         replyTo.tell('Added')
@@ -100,7 +100,7 @@ describe('a simulation that fails', () => {
     expect(failed.traceHash).toBe(traceHash)
   })
 
-  it('shows what went wrong also when many messages came after it', async () => {
+  it('still reports a fault that was followed by 100 messages, and shows only 20 of the messages', async () => {
     const failed = await runSimulation(
       17,
       { nodes: 2 },
@@ -120,14 +120,14 @@ describe('a simulation that fails', () => {
     expect(message.match(/ ← /g)).toHaveLength(20)
   })
 
-  it('keeps the failure of the body as its cause', async () => {
+  it('keeps the error thrown by the test body as the cause', async () => {
     const cause = new Error('somebody was')
     const failed = await runSimulation(1, { nodes: 1 }, () => Promise.reject(cause))
 
     expect(simulationFailure(NAME, failed).cause).toBe(cause)
   })
 
-  it('says so when the same seed took other steps the second time', async () => {
+  it('reports NOT DETERMINISTIC if a second run with the same seed takes different steps', async () => {
     let isSecond = false
     const body = async ({ clock }: { readonly clock: { advance(by: number): Promise<void> } }) => {
       await clock.advance(isSecond ? 5_000 : 1_000)
@@ -140,7 +140,7 @@ describe('a simulation that fails', () => {
     expect(simulationFailure(NAME, second, first).message).toContain('NOT DETERMINISTIC')
   })
 
-  it('is one that never comes to its end', async () => {
+  it('fails with NEVER_SETTLES if the test body never finishes', async () => {
     const stuck = await runSimulation(
       1,
       { nodes: 1, virtualTimeMax: '10s' },
@@ -150,23 +150,27 @@ describe('a simulation that fails', () => {
     expect(stuck.error).toMatchObject({ code: 'NEVER_SETTLES' })
   })
 
-  it('is one whose actor keeps itself busy for ever', { tags: 'long' }, async () => {
-    const busy = await runSimulation(1, { nodes: 1 }, async ({ nodes: [a] }) => {
-      const again = {
-        deadlineMs: 0,
-        previous: null,
-        next: null,
-        slot: -1,
-        fire: () => a.system.platform.timers.start(again, 0),
-      }
-      again.fire()
-      await new Promise(() => {})
-    })
+  it(
+    'fails with NEVER_SETTLES if a zero-delay timer keeps restarting',
+    { tags: 'long' },
+    async () => {
+      const busy = await runSimulation(1, { nodes: 1 }, async ({ nodes: [a] }) => {
+        const again = {
+          deadlineMs: 0,
+          previous: null,
+          next: null,
+          slot: -1,
+          fire: () => a.system.platform.timers.start(again, 0),
+        }
+        again.fire()
+        await new Promise(() => {})
+      })
 
-    expect(busy.error).toMatchObject({ code: 'NEVER_SETTLES' })
-  })
+      expect(busy.error).toMatchObject({ code: 'NEVER_SETTLES' })
+    },
+  )
 
-  it('is none whose nodes have much to do at the same moment, each of them a little', async () => {
+  it('does not fail a run in which five nodes each read the clock 100,000 times at the same instant', async () => {
     const { error } = await runSimulation(1, { nodes: 5 }, async ({ clock, nodes }) => {
       for (const { system } of nodes) {
         for (let i = 0; i < 100_000; i++) system.platform.clock.monotonicMs()
@@ -177,16 +181,20 @@ describe('a simulation that fails', () => {
     expect(error).toBeUndefined()
   })
 
-  it('is one whose test waits for ever without letting time pass', { tags: 'long' }, async () => {
-    const { error } = await runSimulation(1, { nodes: 1 }, async ({ clock }) => {
-      for (;;) await clock.settle()
-    })
+  it(
+    'fails with NEVER_SETTLES if the test calls settle() endlessly without advancing time',
+    { tags: 'long' },
+    async () => {
+      const { error } = await runSimulation(1, { nodes: 1 }, async ({ clock }) => {
+        for (;;) await clock.settle()
+      })
 
-    expect(error).toMatchObject({ code: 'NEVER_SETTLES' })
-  })
+      expect(error).toMatchObject({ code: 'NEVER_SETTLES' })
+    },
+  )
 })
 
-describe('the story of a simulation that fails', () => {
+describe('the scenario of a failed simulation', () => {
   let folder = ''
   beforeEach(() => void (folder = mkdtempSync(join(tmpdir(), 'troupe-replay-'))))
   afterEach(() => rmSync(folder, { recursive: true, force: true }))
@@ -254,7 +262,7 @@ describe('the story of a simulation that fails', () => {
       '{"version":1,"simulation":"x","seed":1,"failure":"","story":{"plans":[{"durationMs":1,"faults":[{"type":"Flood","atMs":0}]}],"workloads":{}}}',
       'is not a simulation replay file',
     ],
-  ])('is not read from a file with %j', (content, sentence) => {
+  ])('is not loaded from an invalid replay file: %j', (content, sentence) => {
     const file = join(folder, 'bad.json')
     writeFileSync(file, content)
 
@@ -271,10 +279,16 @@ describe('npm run simulate', () => {
     [['--seeds', 'many'], '--seeds needs a whole number >= 1, not "many"'],
     [['--replay', 'nowhere.json'], 'there is no file "nowhere.json"'],
     [['17'], "Unexpected argument '17'"],
-  ])('%j ends with one sentence and exit code 2', { tags: 'long' }, (args, sentence) => {
-    const { status, stderr } = spawnSync(process.execPath, [script, ...args], { encoding: 'utf8' })
+  ])(
+    'rejects the arguments %j with a one-line error and exit code 2',
+    { tags: 'long' },
+    (args, sentence) => {
+      const { status, stderr } = spawnSync(process.execPath, [script, ...args], {
+        encoding: 'utf8',
+      })
 
-    expect(status).toBe(2)
-    expect(stderr.trim()).toBe(`${sentence}; npm run simulate -- --help lists the options.`)
-  })
+      expect(status).toBe(2)
+      expect(stderr.trim()).toBe(`${sentence}; npm run simulate -- --help lists the options.`)
+    },
+  )
 })

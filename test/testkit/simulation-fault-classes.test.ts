@@ -33,8 +33,8 @@ async function link(world = new World(1)) {
 
 const frame = (length: number): Uint8Array => new Uint8Array(length)
 
-describe('a fault of the network', () => {
-  it('stall: what is sent on an open link waits, while a new link works', async () => {
+describe('simulated network faults', () => {
+  it('stall() holds the frames of an open link, while a new link can still open', async () => {
     const { network, near, connect, after } = await link()
 
     const undo = network.stall('a', 'b')
@@ -47,7 +47,7 @@ describe('a fault of the network', () => {
     expect(await after(100)).toEqual(['b got 7'])
   })
 
-  it('half-open: one end hears that it is closed, the other only when the fault ends', async () => {
+  it('halfOpen() closes one end of a link immediately, and the other end only when the fault is undone', async () => {
     const { network, near, after } = await link()
 
     const undo = network.halfOpen('b', 'a')
@@ -61,7 +61,7 @@ describe('a fault of the network', () => {
     expect(await after(100)).toEqual(['a closed: connection reset'])
   })
 
-  it('refuse: nobody connects, and open links go on', async () => {
+  it('refuse() rejects new connections, while open links keep working', async () => {
     const { network, near, connect, after } = await link()
 
     const undo = network.refuse('a', 'b')
@@ -75,7 +75,7 @@ describe('a fault of the network', () => {
     expect(await after(100)).toEqual(['a open'])
   })
 
-  it('bandwidth: bytes pass one after the other, and at once when the fault ends', async () => {
+  it('limitBandwidth() delivers frames at the given rate, and promptly once the fault is undone', async () => {
     const { network, near, after } = await link()
 
     const undo = network.limitBandwidth(1_000, 'a', 'b')
@@ -91,7 +91,7 @@ describe('a fault of the network', () => {
     expect(await after(100)).toEqual(['b got 100000'])
   })
 
-  it('slow reader: the sender sees its buffer fill, and other directions are as fast as ever', async () => {
+  it("slowReader() leaves bytes in the sender's buffer, and does not slow the opposite direction", async () => {
     const { network, near, far, after } = await link()
 
     network.slowReader(1_000, 'b')
@@ -106,7 +106,7 @@ describe('a fault of the network', () => {
     expect(await after(100)).toHaveLength(7)
   })
 
-  it('bridge: the parts do not see each other, and both see the node in between', () => {
+  it('bridge() cuts two groups off from each other, while both still reach a third node', () => {
     const { network } = new World(1)
 
     network.bridge(['a'], ['c'])
@@ -115,7 +115,7 @@ describe('a fault of the network', () => {
     expect(ways).toEqual([true, true, false, false])
   })
 
-  it('leaves the delays of all other links as they are', async () => {
+  it('a bandwidth limit on one link does not change the delays of another link', async () => {
     const arrivals = async (isFaulty: boolean): Promise<number> => {
       const { world, network, near, after } = await link()
       if (isFaulty) network.limitBandwidth(1, 'c', 'd')
@@ -128,8 +128,8 @@ describe('a fault of the network', () => {
   })
 })
 
-describe('a fault of a machine', () => {
-  it('slow node: its turns take time, those of the others do not', async () => {
+describe('simulated machine faults', () => {
+  it('slow() delays the scheduled tasks of that node only, until it is undone', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const turn = async (node: typeof a): Promise<number> => {
@@ -146,7 +146,7 @@ describe('a fault of a machine', () => {
     expect([usual, await turn(b)]).toEqual([0, 0])
   })
 
-  it('clocks: drift, a freeze and a step are seen on one machine only, and never by its timers', async () => {
+  it('driftWall(), freezeWall() and jumpWall() change the wall clock of one node, but not its monotonic clock', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const { clock } = cluster
     const [a, b] = cluster.nodes
@@ -168,7 +168,7 @@ describe('a fault of a machine', () => {
     expect(b.system.platform.clock.monotonicMs()).toBe(a.system.platform.clock.monotonicMs())
   })
 
-  it('clocks may show only every fifteenth millisecond', async () => {
+  it('wallQuantumMs of 15 makes the wall clock report only multiples of 15 ms', async () => {
     await using cluster = await TestCluster.start({ nodes: 1, wallQuantumMs: 15 })
     const [a] = cluster.nodes
     const seen = new Set<number>()
@@ -183,8 +183,8 @@ describe('a fault of a machine', () => {
   })
 })
 
-describe('a fault of a disk', () => {
-  it('full: writes fail with ENOSPC, reads and removals work, and what was there stays', async () => {
+describe('simulated disk faults', () => {
+  it('a Full disk fails writes with ENOSPC, keeps its files, and still allows reads and removals', async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const { disk } = cluster.nodes[0]
     await cluster.run(disk.replace('file', frame(3)))
@@ -204,7 +204,7 @@ describe('a fault of a disk', () => {
     expect(disk.failed).toBe(2)
   })
 
-  it('failing: some requests fail with EIO and change nothing', async () => {
+  it('a Failing disk rejects some writes with EIO, and stores only the successful writes', async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const { disk } = cluster.nodes[0]
     disk.trouble({ type: 'Failing', chance: 0.5 })
@@ -222,7 +222,7 @@ describe('a fault of a disk', () => {
     expect(written).toBe(40 - failed)
   })
 
-  it('slow: each request takes longer', async () => {
+  it('a Slow disk takes longer to complete a read', async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const { disk } = cluster.nodes[0]
     const takes = async (): Promise<number> => {
@@ -237,10 +237,10 @@ describe('a fault of a disk', () => {
   })
 })
 
-describe('a plan with all kinds of faults', () => {
+describe('fault plans beyond the default fault kinds', () => {
   const nodes = ['a', 'b', 'c', 'd', 'e']
 
-  it('draws each of them in some seeds and leaves each out in others', () => {
+  it('faults.plan includes each kind of fault for some seeds and omits it for others', () => {
     const seen = new Map<FaultKind, number>()
     for (let seed = 0; seed < 100; seed++) {
       const plan = faults.plan(new KeyedRandom(seed), { nodes, kinds: faults.kinds })
@@ -253,7 +253,7 @@ describe('a plan with all kinds of faults', () => {
     expect(Math.max(...seen.values())).toBeLessThan(70)
   })
 
-  it('can be played, each kind of it, and ends with a cluster that forms again', async () => {
+  it('faults.play runs every kind of fault, and the cluster forms again afterward', async () => {
     await using cluster = await TestCluster.start({ nodes: 5 })
     const drawn = faults.kinds.flatMap(
       (kind, i) =>
@@ -272,7 +272,7 @@ describe('a plan with all kinds of faults', () => {
     await cluster.clock.until(() => cluster.isFormed(), '120s')
   })
 
-  it('a flapping partition comes and goes', async () => {
+  it('a Flapping fault cuts and heals the partition once per period', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const { clock, network } = cluster
     const plan: FaultPlan = {
@@ -293,7 +293,7 @@ describe('a plan with all kinds of faults', () => {
     expect(seen).toEqual([true, false, true, false, true, false, true, false, false])
   })
 
-  it('a swizzle cuts off one node after the other, and has them back in its own order', async () => {
+  it('a Swizzle fault isolates nodes one after another, and reconnects them in the order given by mends', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const { clock, network } = cluster
     const plan: FaultPlan = {
@@ -312,7 +312,7 @@ describe('a plan with all kinds of faults', () => {
     expect(seen).toEqual(['a', 'ab', 'a', '', ''])
   })
 
-  it('may heal a core only, which does without the others', async () => {
+  it('a plan with healsCoreOnly ends with only a core majority running, which forms a cluster', async () => {
     await using cluster = await TestCluster.start({ nodes: 5 })
     const plan = faults.plan(new KeyedRandom(2), { nodes, duration: '5s', healsCoreOnly: true })
     const { core = [] } = plan

@@ -9,8 +9,8 @@ const plans = Array.from({ length: 200 }, (_, seed) =>
 )
 const endOf = (fault: Fault): number => fault.atMs + ('forMs' in fault ? fault.forMs : 0)
 
-describe('a plan of faults', () => {
-  it('is the same for the same seed, and another one for another', () => {
+describe('faults.plan', () => {
+  it('returns the same plan for the same seed, and a different plan for another seed', () => {
     const [one, again, other] = [7, 7, 8].map((seed) =>
       faults.plan(new KeyedRandom(seed), { nodes, count: 10 }),
     )
@@ -19,7 +19,7 @@ describe('a plan of faults', () => {
     expect(other).not.toEqual(one)
   })
 
-  it('begins and ends within its duration', () => {
+  it('starts and ends every fault within the given duration', () => {
     for (const { faults: each } of plans) {
       for (const fault of each) {
         expect(fault.atMs).toBeGreaterThanOrEqual(0)
@@ -28,14 +28,14 @@ describe('a plan of faults', () => {
     }
   })
 
-  it('is in the order of time', () => {
+  it('sorts faults by start time', () => {
     for (const { faults: each } of plans) {
       const starts = each.map(({ atMs }) => atMs)
       expect(starts).toEqual([...starts].sort((a, b) => a - b))
     }
   })
 
-  it('contains every kind of fault in some seeds, and leaves each out in others', () => {
+  it('includes each default kind of fault for some seeds and omits it for others', () => {
     for (const kind of ['Partition', 'OneWayCut', 'Slow', 'BreakLinks', 'Crash']) {
       const having = plans.filter((plan) => plan.faults.some(({ type }) => type === kind))
 
@@ -44,13 +44,13 @@ describe('a plan of faults', () => {
     }
   })
 
-  it('contains no other kinds than it was asked for', () => {
+  it('includes only the requested kinds of faults', () => {
     const plan = faults.plan(new KeyedRandom(1), { nodes, kinds: ['Slow'], count: 20 })
 
     expect(plan.faults.map(({ type }) => type)).toEqual(Array.from({ length: 20 }, () => 'Slow'))
   })
 
-  it('never has more than a minority down at a time', () => {
+  it('crashes at most a minority of five nodes at a time', () => {
     for (let seed = 0; seed < 50; seed++) {
       const plan = faults.plan(new KeyedRandom(seed), { nodes, kinds: ['Crash'], count: 30 })
       for (const { atMs } of plan.faults) {
@@ -61,7 +61,7 @@ describe('a plan of faults', () => {
     }
   })
 
-  it('divides all nodes in a partition, each into one part', () => {
+  it('assigns every node to exactly one of the two or three groups of a partition', () => {
     const groups = plans.flatMap((plan) =>
       plan.faults.flatMap((fault) => (fault.type === 'Partition' ? [fault.groups] : [])),
     )
@@ -71,14 +71,14 @@ describe('a plan of faults', () => {
     expect(new Set(groups.map(({ length }) => length))).toEqual(new Set([2, 3]))
   })
 
-  it('keeps its other faults when it is asked for one more', () => {
+  it('keeps the existing faults when count is increased by one', () => {
     const ten = faults.plan(new KeyedRandom(3), { nodes, kinds: ['Slow', 'OneWayCut'], count: 10 })
     const more = faults.plan(new KeyedRandom(3), { nodes, kinds: ['Slow', 'OneWayCut'], count: 11 })
 
     expect(more.faults).toEqual(expect.arrayContaining([...ten.faults]))
   })
 
-  it.each([[['a']], [['a', 'b']]])('of %j has one of them crash at a time', (few) => {
+  it.each([[['a']], [['a', 'b']]])('crashes one node at a time in the small cluster %j', (few) => {
     const { faults: crashes } = faults.plan(new KeyedRandom(1), {
       nodes: few,
       kinds: ['Crash'],
@@ -92,13 +92,13 @@ describe('a plan of faults', () => {
   })
 })
 
-describe('a play of faults', () => {
+describe('faults.play', () => {
   const play = async (cluster: TestCluster, ...planned: readonly Fault[]): Promise<void> => {
     const plan: FaultPlan = { durationMs: 10_000, faults: planned }
     await cluster.run(faults.play(cluster, plan))
   }
 
-  it('cuts and mends as planned', async () => {
+  it('cuts and heals a link at the planned times', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const { clock, network } = cluster
     const start = clock.now
@@ -125,7 +125,7 @@ describe('a play of faults', () => {
     expect(clock.now - start).toBe(10_000)
   })
 
-  it('crashes nodes and starts them again', async () => {
+  it('crashes a node and restarts it as planned', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [, b] = cluster.nodes
 
@@ -144,7 +144,7 @@ describe('a play of faults', () => {
     expect(b.incarnation).toBe(2)
   })
 
-  it('starts nodes again that were downed by the others', async () => {
+  it('restarts a node that was downed, even after the plan has ended', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a] = cluster.nodes
     await play(cluster)
@@ -156,7 +156,7 @@ describe('a play of faults', () => {
     await cluster.clock.until(() => cluster.isFormed())
   })
 
-  it('ends with all healed and all running, whatever was planned', async () => {
+  it('ends with the network healed and all nodes running, even after faults from outside the plan', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     cluster.network.cutOneWay('b', 'a')
     cluster.nodes[0].crash()

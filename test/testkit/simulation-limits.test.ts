@@ -2,7 +2,7 @@ import { Behaviors } from '@troupe/actor'
 import { runSimulation } from '@troupe/testkit/simulator'
 import { expect, it } from 'vitest'
 
-it('names virtualTimeMax when a simulation exceeds it', async () => {
+it('a simulation that exceeds virtualTimeMax fails with NEVER_SETTLES and names that option', async () => {
   const options = { nodes: 1, virtualTimeMax: '1m' } as const
   const { error } = await runSimulation(1, options, ({ clock }) => clock.advance('2m'))
   expect(error).toMatchObject({
@@ -11,7 +11,7 @@ it('names virtualTimeMax when a simulation exceeds it', async () => {
   })
 })
 
-it('takes the production ask path, which starts no timer before the first turn', async () => {
+it('an ask in a simulation can defer starting its timer, as in production, and still times out', async () => {
   const { error } = await runSimulation(1, { nodes: 1 }, async ({ nodes: [{ system }], clock }) => {
     const silent = system.systemActorOf(
       Behaviors.receive(() => Behaviors.same),

@@ -47,7 +47,7 @@ class Ends {
 }
 
 describe('a simulated link', () => {
-  it('opens when its request has arrived and was answered', async () => {
+  it('opens only after the connection request has made its round trip', async () => {
     const ends = new Ends()
 
     expect(await ends.after(0.1)).toEqual([])
@@ -55,13 +55,13 @@ describe('a simulated link', () => {
     expect(ends.far).toBeDefined()
   })
 
-  it('is refused where nobody listens', async () => {
+  it('is refused if nothing listens at the address', async () => {
     const ends = new Ends(1, 'b:2')
 
     expect(await ends.after(100)).toEqual(['a closed: connection refused'])
   })
 
-  it.each([1, 2, 3])('keeps frames in order whatever they are delayed (seed %i)', async (seed) => {
+  it.each([1, 2, 3])('keeps frames in order under random delays (seed %i)', async (seed) => {
     const ends = await new Ends(seed).opened()
     ends.world.network.delay({ minMs: 1, meanExtraMs: 50 })
 
@@ -70,7 +70,7 @@ describe('a simulated link', () => {
     expect(await ends.after(10_000)).toEqual(['b 1', 'b 2', 'b 3', 'b 4', 'b 5'])
   })
 
-  it('keeps frames in order through a cut that meets some of them under way', async () => {
+  it('holds frames during a partition, including those in flight, and delivers them in order when it heals', async () => {
     const ends = await new Ends().opened()
     const { network } = ends.world
     network.delay({ minMs: 10, meanExtraMs: 0.001 })
@@ -86,7 +86,7 @@ describe('a simulated link', () => {
     expect(await ends.after(1_000)).toEqual(['b 1', 'b 2', 'b 3', 'b 4', 'b 5'])
   })
 
-  it('delivers everything before the news that it was closed', async () => {
+  it('delivers all sent frames before the peer sees the close', async () => {
     const ends = await new Ends().opened()
 
     ends.send(1, 2)
@@ -95,7 +95,7 @@ describe('a simulated link', () => {
     expect(await ends.after(1_000)).toEqual(['a closed: enough', 'b 1', 'b 2', 'b closed: enough'])
   })
 
-  it('brings nothing any more to an end that has closed', async () => {
+  it('delivers no frames to an end that has closed', async () => {
     const ends = await new Ends().opened()
 
     ends.far?.send(Uint8Array.of(7))
@@ -104,7 +104,7 @@ describe('a simulated link', () => {
     expect(await ends.after(1_000)).toEqual(['a closed: enough', 'b closed: enough'])
   })
 
-  it('does not tell the other end of its close through a cut', async () => {
+  it('does not report a close to the peer until a partition heals', async () => {
     const ends = await new Ends().opened()
     const heal = ends.world.network.partition(['a'], ['b'])
 
@@ -116,7 +116,7 @@ describe('a simulated link', () => {
     expect(await ends.after(1_000)).toEqual(['b closed: enough'])
   })
 
-  it('loses what is under way when it breaks, and tells both ends', async () => {
+  it('loses frames in flight when it breaks, and reports the close to both ends', async () => {
     const ends = await new Ends().opened()
 
     ends.send(1, 2)
@@ -128,7 +128,7 @@ describe('a simulated link', () => {
     ])
   })
 
-  it('counts the bytes that have not arrived as buffered', async () => {
+  it('counts bytes in bufferedBytes until they arrive', async () => {
     const ends = await new Ends().opened()
 
     ends.near.send(new Uint8Array(100))
@@ -139,7 +139,7 @@ describe('a simulated link', () => {
     expect(ends.near.bufferedBytes).toBe(0)
   })
 
-  it('tells a process that stands still only afterwards that there is room again', async () => {
+  it('calls onDrain on a paused node only after the node resumes', async () => {
     const ends = await new Ends().opened()
     const { network } = ends.world
 
@@ -154,7 +154,7 @@ describe('a simulated link', () => {
     expect([during, ends.drains]).toEqual([0, 1])
   })
 
-  it('tells nothing to a process that has ended', async () => {
+  it('delivers nothing to a node that has crashed, and resets the other end', async () => {
     const ends = await new Ends().opened()
 
     ends.send(1)
@@ -165,7 +165,7 @@ describe('a simulated link', () => {
 })
 
 describe('faults of a simulated network', () => {
-  it('are taken back one by one: a way that was cut twice stays cut until both are healed', async () => {
+  it('are undone individually, so a direction that was cut twice stays cut until both cuts are undone', async () => {
     const { network } = new World(1)
     const healFirst = network.partition(['a'], ['b', 'c'])
     const healSecond = network.cutOneWay('a', 'b')
@@ -179,7 +179,7 @@ describe('faults of a simulated network', () => {
     expect(network.isCut('a', 'b')).toBe(false)
   })
 
-  it('may divide the nodes in more than two parts', () => {
+  it('can partition the nodes into more than two groups', () => {
     const { network } = new World(1)
 
     network.partition(['a', 'b'], ['c'], ['d'])
@@ -189,7 +189,7 @@ describe('faults of a simulated network', () => {
     expect(network.isCut('d', 'c')).toBe(true)
   })
 
-  it('are all taken back by heal, and their own undo does nothing any more', () => {
+  it('are all removed by heal(), after which their own undo functions have no effect', () => {
     const { network } = new World(1)
     const before = network.cutOneWay('a', 'b')
     network.heal()

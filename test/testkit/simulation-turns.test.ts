@@ -20,12 +20,12 @@ async function order(seed: number, drawsTurns: boolean): Promise<string> {
   return handled.join(' ')
 }
 
-describe('the turns of actors that are all busy', () => {
-  it('are taken in the order in which they became busy', async () => {
+describe('the scheduling of several ready actors in a simulation', () => {
+  it('by default follows the order in which the actors became ready', async () => {
     expect(await order(1, false)).toBe('x1 x2 y1 y2 z1 z2')
   })
 
-  it('are taken in any order when that is drawn, and each still has its messages in order', async () => {
+  it('varies by seed with drawsTurns, but keeps the message order of each actor', async () => {
     const orders = new Set<string>()
     for (let seed = 1; seed <= 30; seed++) orders.add(await order(seed, true))
 
@@ -37,7 +37,7 @@ describe('the turns of actors that are all busy', () => {
     }
   })
 
-  it('are the same for the same seed', async () => {
+  it('is deterministic for a given seed with drawsTurns', async () => {
     const play = () =>
       runSimulation(7, { nodes: 3, drawsTurns: true }, ({ clock }) => clock.advance('10s'))
     const [first, second] = [await play(), await play()]

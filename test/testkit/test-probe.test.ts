@@ -40,8 +40,8 @@ const failureOf = async (work: Promise<unknown>): Promise<string> => {
   throw new Error('the expectation was met')
 }
 
-describe('a probe', () => {
-  it('hands out messages in the order in which they came', async () => {
+describe('TestProbe', () => {
+  it('returns messages in arrival order', async () => {
     await using f = fixture()
     for (let i = 0; i < 6; i++) f.probe.ref.tell(number(i))
 
@@ -54,7 +54,7 @@ describe('a probe', () => {
     expect(f.probe.received).toEqual([0, 1, 2, 3, 4, 5].map(number))
   })
 
-  it('says what it expected, what came, where they differ, and what came before', async () => {
+  it('reports the expected and actual message, their differences, and the earlier and waiting messages on failure', async () => {
     await using f = fixture()
     f.probe.ref.tell(number(1))
     f.probe.ref.tell(number(2))
@@ -74,7 +74,7 @@ describe('a probe', () => {
     )
   })
 
-  it('points at each field that differs, however deep', async () => {
+  it('reports the path of each differing field in a nested message', async () => {
     await using f = fixture()
     const lines: Line[] = [{ item: 'pear', count: 2 }, { item: 'apple' }, { item: 'fig' }]
     f.probe.ref.tell({ type: 'Order', order: { id: 'a', lines } })
@@ -109,7 +109,7 @@ describe('a probe', () => {
     ])
   })
 
-  it('shows no more than the last ten and the next ten messages', async () => {
+  it('lists at most ten earlier and ten waiting messages on failure', async () => {
     await using f = fixture()
     for (let i = 0; i < 30; i++) f.probe.ref.tell(number(i))
     await f.probe.receiveMessages(15)
@@ -121,7 +121,7 @@ describe('a probe', () => {
     expect(lines.at(-1)).toBe('  (4 more)')
   })
 
-  it('uses up a message that was not the expected one', async () => {
+  it('consumes a message even if the expectation fails', async () => {
     await using f = fixture()
     for (let i = 1; i <= 5; i++) f.probe.ref.tell(number(i))
 
@@ -133,7 +133,7 @@ describe('a probe', () => {
     await f.probe.expectMessage(number(5))
   })
 
-  it('fails when nothing comes while the clock stands still', async () => {
+  it('fails after waitMs of real time if no message arrives while the clock is stopped', async () => {
     await using f = fixture()
 
     expect(await failureOf(f.probe.expectMessage())).toBe(
@@ -141,7 +141,7 @@ describe('a probe', () => {
     )
   })
 
-  it('fails when a message of another type comes', async () => {
+  it('fails expectMessageType if the message has another type', async () => {
     await using f = fixture()
     f.probe.ref.tell(number(1))
 
@@ -150,7 +150,7 @@ describe('a probe', () => {
     )
   })
 
-  it('knows messages by their class, too', async () => {
+  it('matches a message by its class in expectMessageType', async () => {
     class Ping {
       readonly n: number
       constructor(n: number) {
@@ -169,7 +169,7 @@ describe('a probe', () => {
     )
   })
 
-  it('takes a message for which something holds, and says what was asked of it', async () => {
+  it('matches a message by a predicate, and reports the description or source of the predicate on failure', async () => {
     await using f = fixture()
     f.probe.ref.tell(number(4))
     f.probe.ref.tell(number(5))
@@ -186,7 +186,7 @@ describe('a probe', () => {
     )
   })
 
-  it('lets matchers of the test runner stand in what it expects', async () => {
+  it('supports asymmetric matchers such as expect.any in an expected message', async () => {
     await using f = fixture()
     f.probe.ref.tell(number(4))
     f.probe.ref.tell(number(5))
@@ -207,7 +207,7 @@ describe('a probe', () => {
     )
   })
 
-  it('fails when it expects silence and a message comes, or has come', async () => {
+  it('fails expectNoMessage if a message has arrived', async () => {
     await using f = fixture()
     f.probe.ref.tell(number(1))
 
@@ -216,7 +216,7 @@ describe('a probe', () => {
     )
   })
 
-  it('takes refs for equal when they name the same incarnation, and shows them by path', async () => {
+  it('matches a ref only to the same actor, and prints refs by path on failure', async () => {
     await using f = fixture()
     const a = f.kit.spawn<never>(Behaviors.empty, 'a')
     const b = f.kit.spawn<never>(Behaviors.empty, 'b')
@@ -229,7 +229,7 @@ describe('a probe', () => {
     )
   })
 
-  it('is not fooled by dates and maps that other probes take for equal', async () => {
+  it('compares dates and maps by their content', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<Date | Map<string, number>>()
     probe.ref.tell(new Date(1))
@@ -244,8 +244,8 @@ describe('a probe', () => {
   })
 })
 
-describe('a probe that fishes', () => {
-  it('goes on until it has what it wants, and leaves out what it was told to ignore', async () => {
+describe('TestProbe.fishForMessage', () => {
+  it('collects messages until the callback returns Complete, omitting those marked Ignore', async () => {
     await using f = fixture()
     for (let i = 0; i < 7; i++) f.probe.ref.tell(number(i))
 
@@ -258,7 +258,7 @@ describe('a probe that fishes', () => {
     await f.probe.expectMessage(number(6))
   })
 
-  it('fails for the reason it is given', async () => {
+  it('fails with the reason that the callback returns', async () => {
     await using f = fixture()
     f.probe.ref.tell(number(1))
     f.probe.ref.tell(number(2))
@@ -278,7 +278,7 @@ describe('a probe that fishes', () => {
     )
   })
 
-  it('ends when the test throws', async () => {
+  it('rejects if the callback throws', async () => {
     await using f = fixture()
     f.probe.ref.tell(number(1))
 
@@ -293,22 +293,25 @@ describe('a probe that fishes', () => {
     ['2h', 7_199, 'found'],
     ['59m', 10_000, 'found'],
     ['2h', 7_200, 'only others arrived for an hour or more, 7200 in all'],
-  ] as const)('after %s and %i other messages: %s', async (time, others, outcome) => {
-    await using kit = ActorTestKit.create({ waitMs: 30_000 })
-    const probe = kit.createProbe<number>()
-    probe.ref.tell(0)
-    const sendRest = () => {
-      for (let i = 1; i <= others; i++) probe.ref.tell(i)
-    }
-    const fishing = probe.fishForMessage((value) => {
-      if (value === 0) void kit.clock.advance(time).then(sendRest)
-      return value === others ? 'Complete' : 'Ignore'
-    })
+  ] as const)(
+    'gives up only after both an hour and 7,200 ignored messages: %s and %i messages give "%s"',
+    async (time, others, outcome) => {
+      await using kit = ActorTestKit.create({ waitMs: 30_000 })
+      const probe = kit.createProbe<number>()
+      probe.ref.tell(0)
+      const sendRest = () => {
+        for (let i = 1; i <= others; i++) probe.ref.tell(i)
+      }
+      const fishing = probe.fishForMessage((value) => {
+        if (value === 0) void kit.clock.advance(time).then(sendRest)
+        return value === others ? 'Complete' : 'Ignore'
+      })
 
-    expect(await fishing.then(() => 'found', String)).toContain(outcome)
-  })
+      expect(await fishing.then(() => 'found', String)).toContain(outcome)
+    },
+  )
 
-  it('has one span of time for all it looks at', async () => {
+  it('shares one timeout among all the messages that it inspects', async () => {
     await using f = fixture()
     for (const at of [40, 80, 120]) later(f.kit, f.probe.ref, number(at), at)
 
@@ -320,8 +323,8 @@ describe('a probe that fishes', () => {
   })
 })
 
-describe('the type of a probe', () => {
-  it('is the type of its messages', () => {
+describe('the types of TestProbe', () => {
+  it("use the probe's message type for ref, received and the receive methods", () => {
     type Probe = TestProbe<Message>
 
     expectTypeOf<ReturnType<Probe['receiveMessage']>>().resolves.toEqualTypeOf<Message>()
@@ -332,7 +335,7 @@ describe('the type of a probe', () => {
     expectTypeOf<TestProbe<'a'>>().not.toExtend<TestProbe<string>>()
   })
 
-  it('narrows with what was expected of a message', () => {
+  it('narrow the result of expectMessageType and expectMessageWhere, and reject unknown messages', () => {
     const check = (probe: TestProbe<Message>): void => {
       expectTypeOf(probe.expectMessageType('Number')).resolves.toEqualTypeOf<
         Extract<Message, { type: 'Number' }>

@@ -6,7 +6,7 @@ import { expect, it } from 'vitest'
 
 const OPTIONS = { nodes: 1, virtualGlobals: true }
 
-it('derives random values from the seed', async () => {
+it('virtualGlobals derives Math.random, randomUUID and getRandomValues from the seed', async () => {
   const valuesOf = async (seed: number) => {
     const values: unknown[] = []
     await runSimulation(seed, OPTIONS, async () => {
@@ -25,7 +25,7 @@ it('derives random values from the seed', async () => {
   for (const value of await valuesOf(2)) expect(first).not.toContainEqual(value)
 })
 
-it('runs clocks and timers in virtual time', () =>
+it('virtualGlobals runs Date, performance.now and the global timers in virtual time', () =>
   checkSimulation('timers', { ...OPTIONS, seeds: 2 }, async ({ clock }) => {
     const start = Date.now()
     const fired: number[] = []
@@ -45,7 +45,7 @@ it('runs clocks and timers in virtual time', () =>
     })
   }))
 
-it('gives a handler the clock of its node, and cancels its timers when the node crashes', () =>
+it('virtualGlobals gives a handler the wall clock of its node, and cancels its timers when the node crashes', () =>
   checkSimulation('crash', { ...OPTIONS, seeds: 1 }, async ({ nodes: [node], clock }) => {
     const years: number[] = []
     const ticking = Behaviors.receive(async () => {
@@ -61,7 +61,7 @@ it('gives a handler the clock of its node, and cancels its timers when the node 
     expect(years).toEqual([2025, 2025])
   }))
 
-it('reports the failing seed without naming a test runner', async () => {
+it('checkSimulation reports the failing seed with a replay hint that names no test runner', async () => {
   const check = checkSimulation('fails', { nodes: 1, shrinkRunsMax: 0 }, async ({ seed }) => {
     if (seed === 2) throw new Error('wrong total')
   })

@@ -15,7 +15,7 @@ const textOf = async (work: () => unknown): Promise<string> => {
   throw new Error('the expectation was met')
 }
 
-describe('a test with an actor system in it', () => {
+describe('actorTest', () => {
   let last: ActorTestKit | undefined
 
   actorTest('has a kit and probes of its own', async ({ kit, probe }) => {
@@ -49,7 +49,7 @@ describe('a test with an actor system in it', () => {
   })
 })
 
-describe('expect', () => {
+describe('the Vitest matchers of the test kit', () => {
   actorTest('takes out the next message of a probe', async ({ probe }) => {
     const answers = probe<Answer>()
     answers.ref.tell(answer(1))
@@ -159,7 +159,7 @@ describe('expect', () => {
     expect(kit).not.toHaveNoDeadLetters()
   })
 
-  it('says what its matchers are for', async () => {
+  it('toHaveReceived and toHaveNoDeadLetters reject a subject that is not a probe or a kit', async () => {
     expect(await textOf(() => expect('text').toHaveReceived(1 as never))).toBe(
       "expect(…).toHaveReceived is for a TestProbe, got 'text'",
     )
@@ -168,7 +168,7 @@ describe('expect', () => {
     )
   })
 
-  it('is typed by the messages of the probe', () => {
+  it('toReceive and toHaveReceived reject messages of the wrong type at compile time', () => {
     const mistakes = (probe: TestProbe<Answer>): void => {
       // @ts-expect-error no message of this probe
       void expect(probe).toReceive({ type: 'Answer', value: 'five' })

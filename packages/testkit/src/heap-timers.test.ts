@@ -20,8 +20,8 @@ function world() {
   return { clock, timers, fired, task }
 }
 
-describe('timers in a heap', () => {
-  it('fire by their deadline, and in the order they were started in when it is the same', () => {
+describe('HeapTimers', () => {
+  it('fires timers by deadline, and in start order if the deadlines are equal', () => {
     const { timers, fired, task } = world()
     for (const [name, delay] of [
       ['d', 7],
@@ -38,7 +38,7 @@ describe('timers in a heap', () => {
     expect(fired).toEqual(['a', 'b', 'c', 'd', 'e'])
   })
 
-  it('give out nothing before it is due', () => {
+  it('returns a timer from takeDue only once its deadline is reached', () => {
     const { timers, task } = world()
     timers.start(task('a'), 10)
 
@@ -49,7 +49,7 @@ describe('timers in a heap', () => {
     expect(timers.nextDeadlineMs()).toBeUndefined()
   })
 
-  it('start a running task anew, and leave alone one that is not running', () => {
+  it('reschedules a running timer on start, and ignores cancel for a timer that is not running', () => {
     const { timers, clock, task } = world()
     const a = task('a')
     timers.start(a, 10)
@@ -63,14 +63,14 @@ describe('timers in a heap', () => {
     expect(timers.size).toBe(0)
   })
 
-  it('refuse a delay below nothing', () => {
+  it('rejects a negative or NaN delay', () => {
     const { timers, task } = world()
 
     expect(() => timers.start(task('a'), -1)).toThrow('must be >= 0 ms, got -1')
     expect(() => timers.start(task('a'), Number.NaN)).toThrow(RangeError)
   })
 
-  it('agree with a sorted list on random starts and cancels', () => {
+  it('matches a sorted-list model over random starts and cancels', () => {
     const { timers, clock, task } = world()
     const random = new KeyedRandom(3)
     const tasks = Array.from({ length: 40 }, (_, i) => task(String(i)))

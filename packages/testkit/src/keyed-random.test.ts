@@ -3,8 +3,8 @@ import { KeyedRandom } from './keyed-random.ts'
 
 const draws = (random: KeyedRandom): number[] => Array.from({ length: 10 }, () => random.next())
 
-describe('keyed chance', () => {
-  it('repeats numbers, bytes and ids for the same seed, and differs for another', () => {
+describe('KeyedRandom', () => {
+  it('produces the same numbers, bytes and ids for the same seed, and different ones for another seed', () => {
     const all = (seed: number): unknown[] => {
       const random = new KeyedRandom(seed)
       return [draws(random), [...random.bytes(20)], random.id(), random.below(1_000)]
@@ -14,7 +14,7 @@ describe('keyed chance', () => {
     expect(all(5)).not.toEqual(all(6))
   })
 
-  it('draws for one purpose independently of all others', () => {
+  it('gives a fork the same sequence regardless of draws from its parent or from other forks', () => {
     const plain = new KeyedRandom(1)
     const busy = new KeyedRandom(1)
     busy.next()
@@ -26,7 +26,7 @@ describe('keyed chance', () => {
     expect(draws(busy.fork('losses'))).toEqual(draws(plain.fork('losses')))
   })
 
-  it('gives each further fork for one purpose a sequence of its own', () => {
+  it('gives a new sequence to each further fork with the same purpose', () => {
     const random = new KeyedRandom(1)
 
     const first = draws(random.fork('x'))
@@ -36,14 +36,14 @@ describe('keyed chance', () => {
     expect(first).not.toEqual(draws(random))
   })
 
-  it('never takes two purposes for one, however they are spelt', () => {
+  it('does not confuse nested forks with a single fork whose name imitates their path', () => {
     const a = new KeyedRandom(1).fork('a').fork('b')
     const b = new KeyedRandom(1).fork('a:0/1:b')
 
     expect(draws(a)).not.toEqual(draws(b))
   })
 
-  it('spreads neighbouring seeds evenly', () => {
+  it('distributes the first draws of consecutive seeds evenly', () => {
     const firsts = Array.from({ length: 1_000 }, (_, seed) => new KeyedRandom(seed).next())
     const quarters = [0, 0, 0, 0]
     for (const each of firsts) quarters[Math.floor(each * 4)]!++
@@ -51,7 +51,7 @@ describe('keyed chance', () => {
     for (const count of quarters) expect(Math.abs(count - 250)).toBeLessThan(60)
   })
 
-  it('makes ids like the real ones', () => {
+  it('generates ids of 21 URL-safe characters', () => {
     expect(new KeyedRandom('seed').id()).toMatch(/^[A-Za-z0-9_-]{21}$/)
   })
 })

@@ -23,7 +23,7 @@ class Comparable {
 
 const secret = new Secret(1)
 
-describe('a probe takes a message for what was expected', () => {
+describe('the matches function that probes use to compare messages', () => {
   it.each([
     ['the same primitive', 3, 3],
     ['not a number', Number.NaN, Number.NaN],
@@ -38,7 +38,7 @@ describe('a probe takes a message for what was expected', () => {
     ['equal dates', new Date(5), new Date(5)],
     ['values that say they are equal', new Comparable(1), new Comparable(1)],
     ['the same opaque instance', { secret }, { secret }],
-  ])('when it is %s', (_, actual, expected) => {
+  ])('returns true for equal values: %s', (_, actual, expected) => {
     expect(matches(actual, expected)).toBe(true)
   })
 
@@ -60,7 +60,7 @@ describe('a probe takes a message for what was expected', () => {
     ['other bytes', Uint8Array.of(1), Uint8Array.of(2)],
     ['values that say they differ', new Comparable(1), new Comparable(2)],
     ['instances that hide what they hold', new Secret(1), new Secret(1)],
-  ])('but not when it is %s', (_, actual, expected) => {
+  ])('returns false for different values: %s', (_, actual, expected) => {
     expect(matches(actual, expected)).toBe(false)
   })
 })

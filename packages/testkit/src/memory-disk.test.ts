@@ -6,8 +6,8 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 const textOf = (content: Uint8Array | undefined): string | undefined =>
   content && new TextDecoder().decode(content)
 
-describe('a disk in memory', () => {
-  it('reads what was written, and nothing where there is no file', async () => {
+describe('MemoryDisk', () => {
+  it('reads back replaced and appended content, and returns undefined for a missing file', async () => {
     const disk = new MemoryDisk()
     await disk.replace('a', bytes('one'))
     await disk.append('a', bytes(' two'))
@@ -21,7 +21,7 @@ describe('a disk in memory', () => {
     expect(await disk.read('a')).toBeUndefined()
   })
 
-  it('keeps copies: changing the array afterwards changes nothing', async () => {
+  it('copies bytes on write and read, so that mutating an array does not change the file', async () => {
     const disk = new MemoryDisk()
     const content = bytes('abc')
     const written = disk.replace('a', content)
@@ -33,7 +33,7 @@ describe('a disk in memory', () => {
     expect(textOf(await disk.read('a'))).toBe('abc')
   })
 
-  it('serves requests in order, each when its latency is over', async () => {
+  it('completes requests in order, each after its latency', async () => {
     const waiting: (() => void)[] = []
     const disk = new MemoryDisk(() => new Promise((resolve) => waiting.push(resolve)))
     const done: string[] = []
@@ -52,7 +52,7 @@ describe('a disk in memory', () => {
     expect(done).toEqual(['write', 'read 1'])
   })
 
-  it('loses in a crash what was not acknowledged, and never answers for it', async () => {
+  it('loses an unacknowledged write in a crash, and never resolves its promise', async () => {
     const disk = new MemoryDisk()
     await disk.replace('a', bytes('kept'))
     let acknowledged = false
@@ -65,7 +65,7 @@ describe('a disk in memory', () => {
     expect(textOf(await disk.read('a'))).toBe('kept')
   })
 
-  it('keeps in a crash the old content or the new, and of an addition any beginning', async () => {
+  it('after a seeded crash, holds the old or new content of a pending replace, and any prefix of a pending append', async () => {
     const replaced = new Set<string | undefined>()
     const appended = new Set<string | undefined>()
     for (let seed = 0; seed < 60; seed++) {
@@ -84,7 +84,7 @@ describe('a disk in memory', () => {
     expect(appended).toEqual(new Set(['x', 'xy', 'xyz']))
   })
 
-  it('forgets everything when it is lost', async () => {
+  it('deletes its files on clear()', async () => {
     const disk = new MemoryDisk()
     await disk.replace('a', bytes('1'))
 

@@ -2,7 +2,7 @@ import { nodePlatform } from '@troupe/actor'
 import { expect, it } from 'vitest'
 import { HostGuard } from './host-guard.ts'
 
-it('leaves the clock to a real actor system from before, and lets nobody make one', async () => {
+it('HostGuard lets a platform created earlier read the real clock, but makes performance.now() and nodePlatform() throw', async () => {
   const reports: Error[] = []
   const real = nodePlatform()
   const now = new Promise<number>((resolve) => {

@@ -4,14 +4,14 @@ import { WallClock } from './wall-clock.ts'
 const HOUR_MS = 3_600_000
 
 describe('the wall clock of a simulated machine', () => {
-  it('shows whole milliseconds, or only multiples of its quantum', () => {
+  it('returns whole milliseconds, or multiples of its quantum if one is set', () => {
     expect(new WallClock(100).at(1.9)).toBe(101)
     expect([0, 14.9, 15, 29, 30].map((now) => new WallClock(0, 15).at(now))).toEqual([
       0, 0, 15, 15, 30,
     ])
   })
 
-  it('goes on from where it has jumped to', () => {
+  it('keeps running from the new time after a jump', () => {
     const clock = new WallClock(0)
 
     clock.jump(-HOUR_MS)
@@ -19,7 +19,7 @@ describe('the wall clock of a simulated machine', () => {
     expect(clock.at(10)).toBe(10 - HOUR_MS)
   })
 
-  it('drifts from the moment on in which it begins to', () => {
+  it('applies drift only to the time after drift() is called', () => {
     const clock = new WallClock(0)
 
     clock.drift(10_000, 1_000)
@@ -27,7 +27,7 @@ describe('the wall clock of a simulated machine', () => {
     expect([clock.at(1_000), clock.at(101_000)]).toEqual([1_000, 102_000])
   })
 
-  it('stands still while it is frozen, and goes on from what it shows', () => {
+  it('stops while frozen, and resumes from the frozen time', () => {
     const clock = new WallClock(0)
 
     clock.freeze(true, 500)
@@ -37,7 +37,7 @@ describe('the wall clock of a simulated machine', () => {
     expect([during, clock.at(10_100)]).toEqual([500, 600])
   })
 
-  it('refuses a quantum of nothing', () => {
+  it('rejects a quantum of 0', () => {
     expect(() => new WallClock(0, 0)).toThrow('must be > 0')
   })
 })

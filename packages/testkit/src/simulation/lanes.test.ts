@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { laneTrace } from './lanes.ts'
 
-it('a lane trace shows whom each event concerns, and who is down', () => {
+it("laneTrace draws one column per node that marks the node's events and is blank while the node is down", () => {
   const lines = laneTrace(
     ['a', 'b', 'c'],
     [

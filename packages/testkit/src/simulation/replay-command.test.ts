@@ -1,11 +1,11 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { replayCommand } from './replay-command.ts'
 
-describe('in PowerShell, a replay command', () => {
+describe('replayCommand in PowerShell', () => {
   beforeEach(() => void vi.stubEnv('PSModulePath', 'Modules'))
   afterEach(() => void vi.unstubAllEnvs())
 
-  it('sets its variables for one run only', () => {
+  it('sets its environment variables for one run only', () => {
     expect(replayCommand({ TROUPE_SEED: 17, TROUPE_TWICE: 1 }).split('\n')).toEqual([
       'run this test with TROUPE_SEED=17 TROUPE_TWICE=1',
       "  in PowerShell: try { $env:TROUPE_SEED='17'; $env:TROUPE_TWICE='1'; npm test } finally { Remove-Item Env:TROUPE_SEED, Env:TROUPE_TWICE }",

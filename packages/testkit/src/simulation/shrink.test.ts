@@ -12,8 +12,8 @@ const has = (each: Story, faults: readonly number[], operations: readonly number
   faults.every((atMs) => each.plans[0]?.faults.some((one) => one.atMs === atMs)) &&
   operations.every((one) => each.workloads['writes']?.includes(one))
 
-describe('a story that fails', () => {
-  it('is shrunk to the faults and operations without which it would not', async () => {
+describe('shrinking a failing scenario', () => {
+  it('keeps only the faults and operations that are needed for the failure', async () => {
     const {
       story: left,
       runs,
@@ -26,14 +26,14 @@ describe('a story that fails', () => {
     expect(runs).toBeLessThan(80)
   })
 
-  it('is shrunk to nothing when it fails without any fault', async () => {
+  it('removes all faults in one run if the failure needs none', async () => {
     const { story: left, runs } = await shrink(story(10, 10), () => Promise.resolve(true), 50)
 
     expect(left.plans[0]?.faults).toEqual([])
     expect(runs).toBe(1)
   })
 
-  it('is played again no more often than it may be', async () => {
+  it('stops at the run limit, and reports that the result is not minimal', async () => {
     const { runs, isMinimal } = await shrink(
       story(30, 30),
       (each) => Promise.resolve(has(each, [1, 11, 21], [1, 11, 21])),
@@ -43,7 +43,7 @@ describe('a story that fails', () => {
     expect([runs, isMinimal]).toEqual([9, false])
   })
 
-  it('is looked through again when something was left out: then more may be superfluous', async () => {
+  it('makes another pass after a removal, so it also drops faults that have become unnecessary', async () => {
     const needed = (each: Story): boolean =>
       has(each, [3], []) && (has(each, [1], []) || !has(each, [2], []))
     const { story: left } = await shrink(story(4, 0), (each) => Promise.resolve(needed(each)), 100)
@@ -51,7 +51,7 @@ describe('a story that fails', () => {
     expect(left.plans[0]?.faults.map(({ atMs }) => atMs)).toEqual([3])
   })
 
-  it('keeps everything when everything is needed', async () => {
+  it('keeps all faults if all are needed for the failure', async () => {
     const all = [0, 1, 2, 3]
     const { story: left } = await shrink(
       story(4, 0),
@@ -63,14 +63,14 @@ describe('a story that fails', () => {
   })
 })
 
-describe('two failures', () => {
-  it('are the same when they differ in numbers and in what stands in parentheses', () => {
+describe('kindOfFailure', () => {
+  it('is equal for errors whose first lines differ only in numbers and in text within parentheses', () => {
     expect(kindOfFailure(new Error('5 of 7 (a sees b)\nmore'))).toBe(
       kindOfFailure(new Error('4 of 7 (b sees a)')),
     )
   })
 
-  it('are different when they say something else, or are of another kind', () => {
+  it('differs for errors with different messages or classes', () => {
     const kinds = [new Error('lost'), new Error('doubled'), new RangeError('lost')].map(
       kindOfFailure,
     )
