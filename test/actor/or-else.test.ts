@@ -214,16 +214,19 @@ describe('context.delegate', () => {
   it("makes the delegate the actor's behavior if the delegate returns Behaviors.same", async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
+    const delegated: string[] = []
     const ref = kit.spawn(
-      Behaviors.receive<string>((message, context) =>
-        context.delegate(knowing('a', notes), message),
-      ),
+      Behaviors.receive<string>((message, context) => {
+        delegated.push(message)
+        return context.delegate(knowing('a', notes), message)
+      }),
     )
 
     ref.tell('a same')
     ref.tell('b')
     await kit.settle()
 
+    expect(delegated).toEqual(['a same'])
     expect(notes).toEqual(['a 1: a same'])
     expect(kit.unhandled.map(({ message }) => message)).toEqual(['b'])
   })
