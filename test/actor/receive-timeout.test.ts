@@ -344,7 +344,7 @@ describe('a receive timeout', () => {
     expect(notes).toEqual(['150 quiet'])
   })
 
-  it('is delivered even if the mailbox is full at its deadline', async () => {
+  it('causes no dead letter and displaces no message if the mailbox is full at its deadline', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     let open: () => void = () => {}
