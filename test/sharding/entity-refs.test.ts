@@ -223,7 +223,7 @@ describe('an ask to an entity', { timeout: 30_000 }, () => {
 
   it.each<[string, Duration]>([
     ['crashes', '100ms'],
-    ['is removed without a word', '60s'],
+    ['is partitioned and removed', '60s'],
   ])("fails with OUTCOME_UNKNOWN when the entity's node %s, within %s", async (fate, within) => {
     await using world = await TestCluster.start({
       nodes: 3,

@@ -113,9 +113,9 @@ describe('ReplicaTable, merging remote changes', () => {
   })
 
   it.each([
-    ['nothing at all', new Uint8Array()],
-    ['noise', new Uint8Array([9, 9, 9])],
-    ['something with more behind it', new Uint8Array([0, 1])],
+    ['no bytes', new Uint8Array()],
+    ['arbitrary bytes', new Uint8Array([9, 9, 9])],
+    ['trailing bytes', new Uint8Array([0, 1])],
   ])('returns Undecodable for a malformed state, and changes nothing: %s', (_, state) => {
     const { table, changed } = tableOf('A')
 

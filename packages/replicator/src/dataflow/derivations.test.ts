@@ -168,10 +168,10 @@ describe('Derive.fold', () => {
   const remove = (sum: number, name: string): number => sum - name.length
 
   it.each([
-    ['undoes what goes', { ...lengths, remove }],
-    ['begins anew when something goes that it cannot undo', lengths],
+    ['with a remove function', { ...lengths, remove }],
+    ['without a remove function', lengths],
     [
-      'begins anew when undoing fails',
+      'with a remove function that throws',
       {
         ...lengths,
         remove: () => {

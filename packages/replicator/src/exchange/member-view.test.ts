@@ -158,8 +158,8 @@ describe('a majority read after two of five members are removed', () => {
   const three = [a, b, c].map((node) => member(node, 'Up'))
 
   it.each([
-    ['asks all three until repair has run, if they were evicted', 'Up', [2, 0]],
-    ['asks no further node, if they left gracefully', 'Leaving', [0, 0]],
+    ['two replies if both were evicted', 'Up', [2, 0]],
+    ['none if both left gracefully', 'Leaving', [0, 0]],
   ] as const)('requires extra replies for 10 s only after an eviction: %s', (_, status, wanted) => {
     const view = new MemberView(a)
     view.keepsPlaces = false

@@ -4,10 +4,14 @@ import { type Granted, Granters } from './granters.ts'
 const names = Array.from({ length: 1_000 }, (_, index) => `k${index}`)
 
 it.each<[string, (Granted | undefined)[], string | undefined]>([
-  ['nobody without candidates', [], undefined],
-  ['the first if none is known to grant', [undefined, [], ['seats']], '0'],
-  ['the first that grants the counter', [undefined, ['seats'], ['stock'], ['stock']], '2'],
-  ['one that grants too many counters to name', [[], true], '1'],
+  ['none if there are no candidates', [], undefined],
+  ['the first node if none is known to grant rights', [undefined, [], ['seats']], '0'],
+  [
+    'the first node that grants rights for the counter',
+    [undefined, ['seats'], ['stock'], ['stock']],
+    '2',
+  ],
+  ['a node that grants too many counters to list', [[], true], '1'],
 ])(
   "Granters.heirOf chooses the node that inherits a bounded counter's rights: %s",
   (_, members, expected) => {

@@ -53,7 +53,7 @@ describe('Leave', () => {
   it.each<[string, Step[], string]>([
     ['ignores a missing successor while the node stays', [['noSuccessor']], 'Staying: '],
     ['is not done by a close while the node stays', [['finish', 0, { isClosed: true }]], 'Staying: '],
-    ['announces itself', [begin], 'HandingOver: LimitEntities 6400 10000, Announce, Tick 9000'],
+    ['announces the leave', [begin], 'HandingOver: LimitEntities 6400 10000, Announce, Tick 9000'],
     ['waits for the acknowledgement', [begin, ['finish', 1, empty]], 'HandingOver: '],
     ['waits for its shards', [begin, ['ack'], ['finish']], 'HandingOver: '],
     ['waits for its buffers', [begin, ['ack'], ['finish', 1, { ...empty, hasBufferedMessages: true }]], 'HandingOver: '],
@@ -70,7 +70,7 @@ describe('Leave', () => {
     ['waits for a resource that opens and closes', [begin, ['tick', 9_000, closing], ['tick', 69_000, closing]], WAITS],
     ['limits the wait for resources', [begin, ['tick', 9_000, closing], ['tick', 74_000, closing]], GIVEN_UP],
     ['gives a backlog time to move after the resource', [begin, ['tick', 20_000, closing], ['tick', 24_999, { hasMovingBacklog: true }]], WAITS],
-    ['limits that time', [begin, ['tick', 20_000, closing], ['tick', 25_000, { hasMovingBacklog: true }]], GIVEN_UP],
+    ['limits the time for a backlog to move after the resource', [begin, ['tick', 20_000, closing], ['tick', 25_000, { hasMovingBacklog: true }]], GIVEN_UP],
     ['gains no time from a resource if no node takes over', [draining, ['tick', 20], ['tick', 14_000, closing]], GIVEN_UP],
     ['lets time pass after a rounding error', [begin, ['tick', 8_999.999_999]], 'HandingOver: FinishRunning, Tick 1'],
     ['drains without a successor', [draining], 'Draining: LimitEntities Infinity 10000, Tick 20'],
@@ -82,14 +82,14 @@ describe('Leave', () => {
 
   // prettier-ignore
   it.each<[string, Step[], string]>([
-    ['wakes when backlogs move', [begin], 'HandingOver: LimitEntities 6400 44000, Announce, Tick 5400'],
-    ['then starts no further handlers', [begin, ['tick', 5_400]], 'HandingOver: FinishRunning, Tick 3600'],
-    ['waits for them after the timeout', [begin, ['tick', 42_999, finishing]], WAITS],
-    ['does not wait for them after the deadline', [begin, ['tick', 43_000, finishing]], GIVEN_UP],
-    ['then gives its buffers time to move', [begin, ['tick', 20_000, finishing], ['tick', 24_999, { hasBufferedMessages: true }]], WAITS],
-    ['limits that time', [begin, ['tick', 20_000, finishing], ['tick', 25_000, { hasBufferedMessages: true }]], GIVEN_UP],
+    ['schedules a tick for when backlogs move', [begin], 'HandingOver: LimitEntities 6400 44000, Announce, Tick 5400'],
+    ['starts no further handlers once backlogs move', [begin, ['tick', 5_400]], 'HandingOver: FinishRunning, Tick 3600'],
+    ['waits for running handlers after the timeout', [begin, ['tick', 42_999, finishing]], WAITS],
+    ['stops waiting for running handlers at the deadline', [begin, ['tick', 43_000, finishing]], GIVEN_UP],
+    ['gives its buffers time to move after the handlers', [begin, ['tick', 20_000, finishing], ['tick', 24_999, { hasBufferedMessages: true }]], WAITS],
+    ['limits the time for its buffers to move', [begin, ['tick', 20_000, finishing], ['tick', 25_000, { hasBufferedMessages: true }]], GIVEN_UP],
     ['ends a second after the deadline', [begin, ['tick', 44_000, stopping]], GIVEN_UP],
     ['closes open shards that only serve nested calls', [begin, ['tick', 9_000, { ...stopping, hasOpenShards: true }]], 'GivenUp: Announce, EndHosting false, Tick 20'],
-    ['keeps the shards of the last node open for them', [draining, ['tick', 20, finishing]], 'Draining: FinishRunning, Tick 20'],
+    ['keeps the shards of the last node open for running handlers', [draining, ['tick', 20, finishing]], 'Draining: FinishRunning, Tick 20'],
   ])("reaches the expected stage and effects if running handlers may finish: %s", (_, steps, expected) => expect(run(steps, true)).toBe(expected))
 })

@@ -5,9 +5,9 @@ describe('Restarts', () => {
   // Each failed start is [time, waiting tells].
   // prettier-ignore
   it.each<[string, [number, number][], number[]]>([
-    ['gives up tells at their fifth start', [[0, 3], [250, 3], [500, 3], [750, 3], [1_000, 3]], [0, 0, 0, 0, 3]],
-    ['gives later tells their own starts', [[0, 3], [250, 5], [500, 5], [750, 6], [1_000, 6], [1_250, 3]], [0, 0, 0, 0, 3, 2]],
-    ['waits a second if asks cause the starts', [[0, 1], [1, 1], [2, 1], [3, 1], [4, 1], [999, 1], [1_000, 1]], [0, 0, 0, 0, 0, 0, 1]],
+    ['drops them at their fifth failed start', [[0, 3], [250, 3], [500, 3], [750, 3], [1_000, 3]], [0, 0, 0, 0, 3]],
+    ['counts starts separately for later messages', [[0, 3], [250, 5], [500, 5], [750, 6], [1_000, 6], [1_250, 3]], [0, 0, 0, 0, 3, 2]],
+    ['waits a second if the starts fail in quick succession', [[0, 1], [1, 1], [2, 1], [3, 1], [4, 1], [999, 1], [1_000, 1]], [0, 0, 0, 0, 0, 0, 1]],
     ['waits for five starts if each is slow', [[0, 1], [5_000, 1], [10_000, 1], [15_000, 1], [20_000, 1]], [0, 0, 0, 0, 1]],
   ])("decides after failed entity starts when to drop the waiting messages: %s", (_, starts, givenUp) => {
     const restarts = new Restarts()
@@ -25,9 +25,9 @@ describe('Restarts', () => {
   // Each failure is [inherited messages, messages left].
   // prettier-ignore
   it.each<[string, [number, number][], number[]]>([
-    ['restarts at once while the backlog shrinks', [[9, 8], [8, 7], [7, 6], [6, 5], [5, 4]], [0, 0, 0, 0, 0]],
-    ['slows down while it does not', [[1, 1], [1, 1], [1, 1], [1, 1], [1, 1], [9, 8]], [0, 0, 0, 10, 20, 0]],
-    ['pauses in proportion to a long backlog', [[50_001, 50_000]], [50]],
+    ['no pause while the backlog shrinks', [[9, 8], [8, 7], [7, 6], [6, 5], [5, 4]], [0, 0, 0, 0, 0]],
+    ['a growing pause while the backlog does not shrink', [[1, 1], [1, 1], [1, 1], [1, 1], [1, 1], [9, 8]], [0, 0, 0, 10, 20, 0]],
+    ['a pause in proportion to a long backlog', [[50_001, 50_000]], [50]],
   ])("chooses the pause before restarting a failed entity from its backlog: %s", (_, failures, pauses) => {
     const restarts = new Restarts()
     const pause = ([inherited, left]: [number, number]) => {
