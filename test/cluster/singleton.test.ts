@@ -1,4 +1,10 @@
-import { type ActorRef, askAgain, Behaviors } from '@troupe/actor'
+import {
+  type ActorRef,
+  askAgain,
+  Behaviors,
+  type DeadLetter,
+  DeadLetterEvents,
+} from '@troupe/actor'
 import { ClusterSingleton, type SingletonOptions } from '@troupe/cluster'
 import { CapturedLogs } from '@troupe/testkit'
 import { type SimulatedNode, TestCluster, type TestClusterOptions } from '@troupe/testkit/cluster'
@@ -342,10 +348,15 @@ describe('the proxy of a singleton that is not running (ClusterSingletonProxySpe
   it('buffers up to bufferSize messages, and drops the oldest as SingletonBufferFull dead letters', async () => {
     await using cluster = await singletons(2, { role: 'nobody', bufferSize: 10 })
     const [a] = cluster.nodes
+    const letters = a.createProbe<DeadLetter>()
+    a.system.eventStream.subscribe(DeadLetterEvents, letters.ref)
     for (let i = 0; i < 15; i++) cluster.watch.tell(a, { type: 'Note', text: `${i}` })
     await cluster.clock.advance('5s')
 
     expect(a.system.deadLetters.counts.get('SingletonBufferFull')).toBe(5)
+    expect(letters.received).toMatchObject(
+      [0, 1, 2, 3, 4].map((i) => ({ message: { text: `${i}` } })),
+    )
     expect(cluster.watch.notes).toEqual([])
   })
 

@@ -207,7 +207,7 @@ describe('simulated disk faults', () => {
   it('a Failing disk rejects some writes with EIO, and stores only the successful writes', async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const { disk } = cluster.nodes[0]
-    disk.trouble({ type: 'Failing', chance: 0.5 })
+    const undo = disk.trouble({ type: 'Failing', chance: 0.5 })
     let written = 0
 
     for (let i = 0; i < 40; i++) {
@@ -217,9 +217,11 @@ describe('simulated disk faults', () => {
       )
     }
     const failed = disk.failed
+    undo()
 
     expect(failed).toBeGreaterThan(5)
     expect(written).toBe(40 - failed)
+    expect(await cluster.run(disk.read('file'))).toHaveLength(written)
   })
 
   it('a Slow disk takes longer to complete a read', async () => {

@@ -8,15 +8,14 @@ const bytes = (...values: number[]): Uint8Array => Uint8Array.of(...values)
 function reader() {
   const delivered: [target: string, message: number[]][] = []
   const resolved: string[] = []
-  const learnt: number[][] = []
   const batch = new BatchReader(
     (target) => {
       resolved.push(target)
       return (frame, start, end) => delivered.push([target, [...frame.subarray(start, end)]])
     },
-    (news) => learnt.push([...news]),
+    () => {},
   )
-  return { delivered, resolved, learnt, read: (frame: Uint8Array) => batch.read(frame) }
+  return { delivered, resolved, read: (frame: Uint8Array) => batch.read(frame) }
 }
 
 describe('BatchWriter and BatchReader', () => {
@@ -82,15 +81,18 @@ describe('BatchWriter and BatchReader', () => {
 
   it('deliver serialization records in order with the surrounding messages', () => {
     const writer = new BatchWriter()
-    const { learnt, delivered, read } = reader()
+    const seen: string[] = []
+    const batch = new BatchReader(
+      () => (frame, start) => seen.push(`message ${frame[start]}`),
+      (records) => seen.push(`records ${records.join()}`),
+    )
     writer.add('x', bytes(1))
     writer.addRecords(bytes(9, 9))
     writer.add('x', bytes(2))
 
-    read(writer.take())
+    batch.read(writer.take())
 
-    expect(learnt).toEqual([[9, 9]])
-    expect(delivered).toHaveLength(2)
+    expect(seen).toEqual(['message 1', 'records 9,9', 'message 2'])
   })
 
   it('deliver a message context only with the message that it was added to', () => {

@@ -224,16 +224,14 @@ describe('a duplicate uid', () => {
 
 describe('a node that downs itself', () => {
   it('sends its view to the other Down members, and then shuts down', () => {
-    const { town, a, b, c } = three()
-    town.do(a, (machine) => machine.observed(b, false))
-    const gossip = town.at(a).gossip
+    const { town, a, c } = three()
     town.cut(a, c)
     town.do(a, (machine) => machine.down(c.address))
-    town.do(a, (machine) => machine.down(a.address))
 
-    expect(gossip.members.get(nodeKey(c))?.status).toBe('Up')
-    expect(town.ended.get(nodeKey(a))).toBe('downed')
-    const effects = three().town.at(b).down(b.address)
+    const effects = town.at(a).down(a.address)
+
+    const message = { type: 'Gossip', gossip: town.at(a).gossip }
+    expect(effects).toContainEqual({ type: 'Send', to: c, message })
     expect(effects.at(-1)).toEqual({ type: 'ShutDown', reason: 'downed' })
   })
 })
