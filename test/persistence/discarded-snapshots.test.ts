@@ -69,7 +69,7 @@ it.each<[string, [Behavior<Command>, Command['cents']][], RegExp]>([
     /^6$/,
   ],
 ])(
-  'a discarded snapshot gives the right state or a named failure after %s',
+  'EventSourced, on discarding a snapshot, rebuilds the correct state or fails because events are missing; history: %s',
   async (_, history, expected) => {
     await using kit = persistentKit().kit
     const send = (behavior: Behavior<Command>, cents: Command['cents']): Promise<number> =>

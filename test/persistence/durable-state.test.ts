@@ -10,8 +10,8 @@ const failing =
   (call: StoreCall): StoreFault | undefined =>
     call.type === type ? faults.shift() : undefined
 
-describe('durable state', () => {
-  it('is there again when the actor, or the whole system, starts anew', async () => {
+describe('DurableState.behavior', () => {
+  it('recovers the stored state after the actor or the whole actor system restarts', async () => {
     const store = memoryStore()
     {
       await using f = persistentKit({ store })
@@ -31,7 +31,7 @@ describe('durable state', () => {
     await f.replies.expectMessage(0)
   })
 
-  it('is acknowledged when it is stored and not before; commands wait meanwhile, in order', async () => {
+  it('replies only after the write is stored, and queues later commands in order until then', async () => {
     let stored: () => void = () => {}
     const fault = async ({ type }: StoreCall): Promise<undefined> => {
       if (type === 'Write') await new Promise<void>((resolve) => (stored = resolve))
@@ -50,7 +50,7 @@ describe('durable state', () => {
     await f.replies.expectMessage(7)
   })
 
-  it('is loaded though nobody has a command for it, and says when it is there', async () => {
+  it('loads the state and calls onRecovered without waiting for a command', async () => {
     await using f = persistentKit()
     const recovered = f.kit.createProbe<Account>()
     f.kit.spawn(account('account|1', { onRecovered: (state) => recovered.ref.tell(state) }))
@@ -59,7 +59,7 @@ describe('durable state', () => {
     expect(f.persistence.metrics).toMatchObject({ recoveries: 1, writes: 0 })
   })
 
-  it('is empty again after it was deleted, and can be written anew', async () => {
+  it('resets to the empty state after a deletion, and accepts further writes', async () => {
     await using f = persistentKit()
     const ref = f.kit.spawn(account('account|1'))
     f.deposit(ref, 3)
@@ -70,7 +70,7 @@ describe('durable state', () => {
     expect(f.persistence.metrics.writes).toBe(3)
   })
 
-  it('is found by its newest tags until it is deleted', async () => {
+  it('is listed by ids() under the tags of its latest state only, and under no tag after a deletion', async () => {
     await using f = persistentKit()
     const tags = ({ balance }: Account): string[] => [balance < 5 ? 'poor' : 'rich']
     const ref = f.kit.spawn(account('account|1', { tags }))
@@ -88,7 +88,7 @@ describe('durable state', () => {
     expect(await found()).toEqual([[], []])
   })
 
-  it('needs a store', async () => {
+  it('stops if Persistence.start has not been called, and a second Persistence.start throws', async () => {
     await using kit = ActorTestKit.create()
     const ref = await kit.expectLogs({ level: 'error' }, () => kit.spawn(account('account|1')))
     await kit.createProbe().expectTerminated(ref)
@@ -100,11 +100,11 @@ describe('durable state', () => {
     )
   })
 
-  it.each(['', 'x'.repeat(501), 'a\nb'])('refuses the id %j', (id) => {
+  it.each(['', 'x'.repeat(501), 'a\nb'])('throws INVALID_ID for an invalid id: %j', (id) => {
     expect(() => account(id)).toThrow(expect.objectContaining({ code: 'INVALID_ID' }))
   })
 
-  it('refuses the id of an entity without its type, under which another type would find the state', async () => {
+  it('fails an entity whose persistence id lacks the type prefix, since another entity type could share its state', async () => {
     await using f = persistentKit()
     const refusal = { phrase: 'actor failed', cause: /prefix it with the type/ }
 
@@ -114,10 +114,10 @@ describe('durable state', () => {
   })
 })
 
-describe('an actor with durable state', () => {
+describe('a DurableState actor', () => {
   const again = SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 100, randomFactor: 0 })
 
-  it('stops when its state cannot be loaded, unless it is supervised', async () => {
+  it('stops if its state cannot be loaded, but retries the load when supervised with a restart strategy', async () => {
     await using f = persistentKit({ fault: failing('Load', 'FailsBefore', 'FailsBefore') })
     const alone = await f.kit.expectLogs({ phrase: 'actor failed' }, () =>
       f.kit.spawn(account('account|1')),
@@ -135,7 +135,7 @@ describe('an actor with durable state', () => {
     ['was not stored', 'FailsBefore', 4],
     ['was stored', 'FailsAfter', 7],
   ])(
-    'does not confirm a write of which nothing is heard, and goes on from what the store has: it %s',
+    'does not reply after a write reports a failure, and continues from the stored state (the write %s)',
     async (_, fault, balance) => {
       await using f = persistentKit({ fault: failing('Write', fault) })
       const ref = f.kit.spawn(Behaviors.supervise(account('account|1')).onFailure(again))
@@ -147,7 +147,7 @@ describe('an actor with durable state', () => {
     },
   )
 
-  it('loads its state again after a failed write, also when it is told to resume', async () => {
+  it('reloads its state after a failed write, even under SupervisorStrategy.resume', async () => {
     await using f = persistentKit({ fault: failing('Write', 'FailsAfter') })
     const resuming = Behaviors.supervise(account('account|1')).onFailure(SupervisorStrategy.resume)
     const ref = f.kit.spawn(resuming)
@@ -157,7 +157,7 @@ describe('an actor with durable state', () => {
     await f.replies.expectMessage(7)
   })
 
-  it('does not try for ever to load its state when it is told to resume', async () => {
+  it('under SupervisorStrategy.resume, fails the command with StateNotLoaded instead of retrying the load indefinitely', async () => {
     let loads = 0
     const fault = ({ type }: StoreCall): StoreFault | undefined =>
       type === 'Load' && ++loads <= 100 ? 'FailsBefore' : undefined
@@ -176,7 +176,7 @@ describe('an actor with durable state', () => {
     expect(f.kit.system.deadLetters.counts.get('StateNotLoaded')).toBe(1)
   })
 
-  it('fails when the store is silent for too long, and never waits for ever', async () => {
+  it('stops when a write gets no response from the store within callTimeoutMs', async () => {
     const fault = ({ type }: StoreCall): Promise<undefined> | undefined =>
       type === 'Write' ? new Promise(() => {}) : undefined
     await using f = persistentKit({ fault, callTimeoutMs: 500 })
@@ -190,7 +190,7 @@ describe('an actor with durable state', () => {
     expect(f.persistence.metrics.writeFailures).toBe(1)
   })
 
-  it('is left alone with its state when a change can never be stored', async () => {
+  it('keeps its state and calls onRefused when the new state cannot be encoded', async () => {
     await using f = persistentKit()
     const refusals = f.kit.createProbe<string>()
     const ref = f.kit.spawn(
@@ -206,7 +206,7 @@ describe('an actor with durable state', () => {
   })
 
   it.each<StoreCall['type']>(['Load', 'Write'])(
-    'does nothing any more when it was stopped during a %s, and loses no command silently',
+    'sends no reply if it is stopped during a store call, and counts the waiting commands as dead letters: %s',
     async (slow) => {
       let goOn: () => void = () => {}
       const fault = async ({ type }: StoreCall): Promise<undefined> => {
@@ -227,7 +227,7 @@ describe('an actor with durable state', () => {
     },
   )
 
-  it('hears of signals together with its state', async () => {
+  it('passes its current state to onSignal', async () => {
     await using f = persistentKit()
     const heard = f.kit.createProbe<string>()
     const onSignal = ({ balance }: Account, { type }: Signal): Behavior<Command> => {
@@ -246,7 +246,7 @@ describe('an actor with durable state', () => {
     ['before its first turn', false],
     ['while it loads', true],
   ])(
-    'keeps so many commands waiting %s and no more; the others are counted',
+    'queues up to commandsMax commands, and counts the excess as MailboxFull dead letters: %s',
     async (_, hasBegun) => {
       const fault = ({ type }: StoreCall): Promise<undefined> | undefined =>
         type === 'Load' ? new Promise(() => {}) : undefined
@@ -261,8 +261,8 @@ describe('an actor with durable state', () => {
   )
 })
 
-describe('an option that does not exist', () => {
-  it('is refused: it would leave the default', () => {
+describe('a misspelled option of DurableState.behavior', () => {
+  it('throws an error that suggests the correct name', () => {
     const misspelled = { commandMax: 10 } as object
 
     expect(() => account('account|1', misspelled)).toThrow(
@@ -271,8 +271,8 @@ describe('an option that does not exist', () => {
   })
 })
 
-describe('two actors with one id', () => {
-  it('cannot overwrite each other: the later one fails, and says why (actor-ts #1166)', async () => {
+describe('two DurableState actors with the same id', () => {
+  it('cannot overwrite each other: the second writer fails with a conflict (actor-ts #1166)', async () => {
     await using f = persistentKit()
     const [one, other] = [f.kit.spawn(account('account|1')), f.kit.spawn(account('account|1'))]
     await f.kit.settle()
@@ -284,7 +284,7 @@ describe('two actors with one id', () => {
     expect(f.persistence.metrics).toMatchObject({ writes: 1, conflicts: 1 })
   })
 
-  it('of two epochs: the older owner stops at its next write, supervised or not', async () => {
+  it('the actor with the older epoch is fenced and stops at its next write, even if supervised', async () => {
     await using f = persistentKit()
     const old = f.kit.spawn(
       Behaviors.supervise(account('account|1', { epoch: 7 })).onFailure(
@@ -310,8 +310,8 @@ describe('two actors with one id', () => {
   })
 })
 
-describe('a state that a newer release has written', () => {
-  it('is not touched', async () => {
+describe('a stored state written by a newer release', () => {
+  it('is left unchanged, and the actor that loads it stops', async () => {
     await using f = persistentKit()
     await f.store.write({
       id: 'account|1',
@@ -330,8 +330,8 @@ describe('a state that a newer release has written', () => {
   })
 })
 
-describe('recoveries', () => {
-  it('are so many at a time and no more, in order', async () => {
+describe('concurrent recoveries', () => {
+  it('are limited to recoveriesMax, and the waiting ones complete later', async () => {
     const open: (() => void)[] = []
     const fault = ({ type }: StoreCall): Promise<undefined> | undefined =>
       type === 'Load'
@@ -353,8 +353,8 @@ describe('recoveries', () => {
   })
 })
 
-describe('a recovery', () => {
-  it('may take longer than a command, which has its usual time afterwards', async () => {
+describe('a slow recovery', () => {
+  it('may exceed the message handler timeout, which still applies to the commands that follow', async () => {
     let loaded: () => void = () => {}
     const fault = async ({ type }: StoreCall): Promise<undefined> => {
       if (type === 'Load') await new Promise<void>((resolve) => (loaded = resolve))
@@ -372,8 +372,8 @@ describe('a recovery', () => {
   })
 })
 
-describe('a store that cannot be reached', () => {
-  it('makes the node unhealthy, is left in peace for a while, and is opened later', async () => {
+describe('an unreachable store', () => {
+  it('makes the persistence health check fail, is not retried on every actor restart, and is opened once it is back', async () => {
     const store = memoryStore()
     let isUp = false
     const opening = { count: 0 }

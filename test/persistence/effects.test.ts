@@ -3,8 +3,8 @@ import { DurableState, Effect, type OnCommand } from '@troupe/persistence'
 import { describe, expect, it } from 'vitest'
 import { account, type Account, persistentKit } from './account.ts'
 
-describe('what commands lead to', () => {
-  it('may be put aside until the state is ready for it', async () => {
+describe('effects of a DurableState command handler', () => {
+  it('Effect.stash defers commands, and Effect.unstashAll replays them before newer commands', async () => {
     await using f = persistentKit()
     type Door = { readonly type: 'Open' } | { readonly type: 'Enter'; readonly who: string }
     const entered = f.kit.createProbe<string>()
@@ -28,7 +28,7 @@ describe('what commands lead to', () => {
     expect(await entered.receiveMessages(3)).toEqual(['ann', 'bob', 'cat'])
   })
 
-  it('may be the end, or nothing, or not be understood, and may take time to decide', async () => {
+  it('an async handler can return Effect.persist, Effect.none or Effect.unhandled, and stop the actor after a write', async () => {
     await using f = persistentKit()
     const ref = f.kit.spawn(
       DurableState.behavior<string, number>({
@@ -50,7 +50,7 @@ describe('what commands lead to', () => {
     expect(f.persistence.metrics.writes).toBe(3)
   })
 
-  it('is never asked of a command that nobody has sent, also behind a translation', async () => {
+  it('behind Behaviors.transformMessages, recovery does not invoke onCommand or cause a write', async () => {
     await using f = persistentKit()
     const counter = DurableState.behavior<'add', number>({
       id: 'counter',
@@ -65,7 +65,7 @@ describe('what commands lead to', () => {
     await f.replies.expectMessage(1)
   })
 
-  it('that leads to nothing at all fails the actor with a sentence that helps', async () => {
+  it('returning undefined from onCommand fails the actor with INVALID_BEHAVIOR and names the entity', async () => {
     await using f = persistentKit()
     const ref = f.kit.spawn(account('account|1'))
 
@@ -79,7 +79,7 @@ describe('what commands lead to', () => {
     })
   })
 
-  it('is nothing when the switch of the handler does not know the command', async () => {
+  it('a command returned by the default case of a switch counts as unhandled, even if it looks like an effect', async () => {
     await using f = persistentKit()
     type Door = { readonly type: 'Open' } | { readonly type: 'Close' }
     const door = f.kit.spawn(
@@ -109,7 +109,7 @@ describe('what commands lead to', () => {
     expect(f.persistence.metrics.writes).toBe(1)
   })
 
-  it('is the last of several states', async () => {
+  it('Effect.persistAll makes the last of its states the current state', async () => {
     await using f = persistentKit()
     const ref = f.kit.spawn(
       DurableState.behavior<'add', number>({
@@ -123,7 +123,7 @@ describe('what commands lead to', () => {
     await f.replies.expectMessage(3)
   })
 
-  it('is not changed by what a callback happens to return after the write', async () => {
+  it("a callback's return value after a write is ignored if it is not an effect", async () => {
     await using f = persistentKit()
     const heard: number[] = []
     const listener: (now: number) => void = (now) => heard.push(now)
@@ -147,7 +147,7 @@ describe('what commands lead to', () => {
     ['Delete', () => (Effect.delete(), Effect.none)],
     ['Reply', (_, __, { self }) => Effect.persist(7, () => void Effect.reply(self, 'done'))],
   ])(
-    'is nothing when it is not returned, and then the log says so: %s',
+    'an effect that is created but not returned is logged each time: %s',
     async (effect, onCommand) => {
       await using f = persistentKit()
       const ref = f.kit.spawn(DurableState.behavior({ id: 'counter', empty: 0, onCommand }))
@@ -165,7 +165,7 @@ describe('what commands lead to', () => {
     },
   )
 
-  it('is nothing when it is made where nobody asks for an effect, and then the log says so', async () => {
+  it('an effect that is created in onRecovered is logged as not returned', async () => {
     await using f = persistentKit()
     f.kit.spawn(
       account('account|1', { onRecovered: () => Effect.persist<Account, Account>({ balance: 7 }) }),
@@ -179,7 +179,7 @@ describe('what commands lead to', () => {
     ).toHaveLength(1)
   })
 
-  it('may be made of another effect', async () => {
+  it('a modified copy of an effect runs, and the original is not logged as not returned', async () => {
     await using f = persistentKit()
     const ref = f.kit.spawn(
       account('account|1', {
@@ -202,7 +202,7 @@ describe('what commands lead to', () => {
     ).toEqual([])
   })
 
-  it('is plain data, which a test can look at without an actor', () => {
+  it('Effect.persist returns plain data that a test can inspect without an actor', () => {
     const effect: Effect<Account, Account> = Effect.persist({ balance: 3 })
 
     expect(effect).toEqual({ type: 'Persist', values: [{ balance: 3 }] })

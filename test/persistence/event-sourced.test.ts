@@ -45,7 +45,7 @@ function fixture(...options: Parameters<typeof persistentKit>) {
 }
 
 describe('an event-sourced actor', () => {
-  it('is made of its events again when it starts anew', async () => {
+  it('recovers its state by replaying its events when it is spawned again', async () => {
     await using f = fixture()
     const ref = f.kit.spawn(basket())
     f.put(ref, 'a', 'b')
@@ -59,7 +59,7 @@ describe('an event-sourced actor', () => {
     expect(await f.stored()).toEqual({ snapshot: undefined, events: [1, 2, 3, 4] })
   })
 
-  it('replays hundreds of events, all of them and in order', async () => {
+  it('replays 3,000 events in order when there is no snapshot', async () => {
     await using f = fixture()
     const items = Array.from({ length: 3_000 }, (_, i) => `${i},`)
     const ref = f.kit.spawn(basket({ snapshotEvery: Infinity }))
@@ -71,7 +71,7 @@ describe('an event-sourced actor', () => {
     await f.said.expectMessage(items.join(''))
   })
 
-  it('stores its state every so many events, and begins there', async () => {
+  it('writes a snapshot every snapshotEvery events, and replays only the events after the latest snapshot', async () => {
     await using f = fixture()
     const replayed: string[] = []
     const options: Partial<Options> = {
@@ -93,7 +93,7 @@ describe('an event-sourced actor', () => {
     expect(replayed).toEqual(['g'])
   })
 
-  it('is made of all its events anew when a snapshot is said to be outdated', async () => {
+  it('replays all events when an upcaster discards the snapshot, and uses the next snapshot normally', async () => {
     await using f = fixture()
     const shouting = (more: Partial<Options> = {}) =>
       basket({
@@ -120,7 +120,7 @@ describe('an event-sourced actor', () => {
     expect(replayed).toEqual(['g'])
   })
 
-  it('does not start from an outdated snapshot when events before it may be gone', async () => {
+  it('fails its recovery when an upcaster discards the snapshot and eventsKept may have deleted earlier events', async () => {
     await using f = fixture()
     const options = { snapshotEvery: 2, eventsKept: 1 }
     const before = f.kit.spawn(basket(options))
@@ -133,7 +133,7 @@ describe('an event-sourced actor', () => {
     expect(f.persistence.metrics.recoveryFailures).toBe(1)
   })
 
-  it('forgets events that a snapshot makes unnecessary, but for as many as it should keep', async () => {
+  it('deletes the events that a snapshot covers, except for the last eventsKept', async () => {
     await using f = fixture()
     const ref = f.kit.spawn(basket({ snapshotEvery: 3, eventsKept: 2 }))
     for (const item of 'abcdefg') f.put(ref, item)
@@ -142,7 +142,7 @@ describe('an event-sourced actor', () => {
     expect(await f.stored()).toEqual({ snapshot: 6, events: [5, 6, 7] })
   })
 
-  it('misses no event when a late write forgets some while they are read', async () => {
+  it('recovers the full state when a delayed write deletes events during the replay', async () => {
     const encoded = (value: string) => ({
       bytes: new TextEncoder().encode(JSON.stringify(value)),
       version: 1,
@@ -175,7 +175,7 @@ describe('an event-sourced actor', () => {
     await f.said.expectMessage('abcdefg')
   })
 
-  it('may be deleted, and begin anew', async () => {
+  it('restarts from the empty state after Effect.delete, and recovers only the later events', async () => {
     await using f = fixture()
     const ref = f.kit.spawn(basket())
     f.put(ref, 'a', 'b')
@@ -188,7 +188,7 @@ describe('an event-sourced actor', () => {
     await f.said.expectMessage('c')
   })
 
-  it('has its state as it was when an event cannot be applied', async () => {
+  it("keeps its previous state when onEvent throws for one of a command's events", async () => {
     await using f = fixture()
     const strict = basket({
       onEvent: (all, item) => {
@@ -204,7 +204,7 @@ describe('an event-sourced actor', () => {
     expect(await f.said.receiveMessages(2)).toEqual(['a', 'ac'])
   })
 
-  it('stores all events of a command, or none, also when nobody hears of it', async () => {
+  it('stores all events of a command or none when the write reports a failure', async () => {
     const faults = ['FailsAfter', 'FailsBefore'] as const
     let writes = 0
     const fault = ({ type }: StoreCall) => (type === 'Write' ? faults[writes++] : undefined)
@@ -218,7 +218,7 @@ describe('an event-sourced actor', () => {
     await f.said.expectMessage('abe')
   })
 
-  it('is not taken for one with durable state, which would lose its events', async () => {
+  it('cannot be loaded as a DurableState actor, which would lose its events', async () => {
     await using f = fixture()
     f.put(f.kit.spawn(basket()), 'a')
     await f.said.receiveMessage()
@@ -228,7 +228,7 @@ describe('an event-sourced actor', () => {
     expect(f.persistence.metrics.recoveryFailures).toBe(1)
   })
 
-  it('refuses settings that make no sense', () => {
+  it('rejects a snapshotEvery of 0', () => {
     expect(() => basket({ snapshotEvery: 0 })).toThrow('snapshotEvery must be a whole number >= 1')
   })
 })

@@ -9,7 +9,7 @@ type Action = number | 'Read' | 'Delete' | 'Throw' | 'Async' | 'Stop' | 'Last' |
 type Command = { action: Action; replyTo: ActorRef<number> }
 type Sum = { sum: number }
 
-describe.each(['DurableState', 'EventSourced'])('a pipelined %s', (kind) => {
+describe.each(['DurableState', 'EventSourced'])('%s with pipelining', (kind) => {
   function fixture({ pipelining = true, isGated = true } = {}) {
     const writes: ((fault?: StoreFault) => void)[] = []
     const f = persistentKit({
@@ -78,7 +78,7 @@ describe.each(['DurableState', 'EventSourced'])('a pipelined %s', (kind) => {
     }
   }
 
-  it('handles commands during a write, and holds replies and reads until their state is durable', async () => {
+  it('handles commands during a write, and delays each reply until the state that it reports is stored', async () => {
     await using f = fixture()
     await f.send('Read', 1)
     await f.send('Read', 2, 'Read', 3, 4)
@@ -96,18 +96,21 @@ describe.each(['DurableState', 'EventSourced'])('a pipelined %s', (kind) => {
   it.each([
     ['FailsBefore', 0],
     ['FailsAfter', 1],
-  ] as const)('fails all commands that saw a write that %s', async (fault, stored) => {
-    await using f = fixture()
-    await f.send(1)
-    await f.send(2, 'Read')
-    await f.commit(fault)
-    await f.send('Read')
+  ] as const)(
+    'fails with OUTCOME_UNKNOWN every command that depended on a failed write: %s',
+    async (fault, stored) => {
+      await using f = fixture()
+      await f.send(1)
+      await f.send(2, 'Read')
+      await f.commit(fault)
+      await f.send('Read')
 
-    expect(f.results).toEqual(['OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN', stored])
-    expect(f.writes).toEqual([])
-  })
+      expect(f.results).toEqual(['OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN', stored])
+      expect(f.writes).toEqual([])
+    },
+  )
 
-  it('stops without a result when it is fenced', async () => {
+  it('fails its pending commands with OUTCOME_UNKNOWN and stops when it is fenced', async () => {
     await using f = fixture()
     await f.send(1, 'Read')
     await f.store.load('sum|1', 2)
@@ -118,7 +121,7 @@ describe.each(['DurableState', 'EventSourced'])('a pipelined %s', (kind) => {
   })
 
   it.each(['passivation', 'Stop', 'Last'] as const)(
-    'stores what it has handled before it stops: %s',
+    'stores the changes of all handled commands before it stops: %s',
     async (how) => {
       await using f = fixture()
       await f.send(how === 'Last' ? how : 1)
@@ -144,7 +147,7 @@ describe.each(['DurableState', 'EventSourced'])('a pipelined %s', (kind) => {
     expect(f.results).toEqual(Array.from({ length: 3_001 }, (_, i) => i + 1))
   })
 
-  it('rejects a write returned by a callback, which would undo later commands', async () => {
+  it('fails the actor when a callback returns another write, which would undo later commands', async () => {
     await using f = fixture({ isGated: false })
     await f.kit.expectLogs({ phrase: 'actor failed', cause: /returned another write/ }, () =>
       f.send('Chain', 10),

@@ -5,7 +5,7 @@ import { change, put } from './row-conformance.ts'
 
 const RANGE = { from: '', to: 'z', limit: 9, bytesMax: 99 }
 
-it('the facade reads rows and expiry times, and passes the fence to the store', async () => {
+it('Persistence reads rows and expiry times from the store, and passes the group fence to load()', async () => {
   await using f = persistentKit()
   const { persistence } = f
   expect(await persistence.load('a', 1, { group: 'g', claimsId: false })).toMatchObject({
@@ -22,7 +22,7 @@ it('the facade reads rows and expiry times, and passes the fence to the store', 
   )
 })
 
-it('a store without rows refuses what needs them, even if it has another member called rows', async () => {
+it('Persistence refuses row operations on a store without row support, even if it has an unrelated `rows` property', async () => {
   const inner = memoryStore()
   const store = {
     name: 'own',
@@ -51,7 +51,7 @@ it('a store without rows refuses what needs them, even if it has another member 
   await expect(persistence.getRows('a', ['k'])).rejects.toMatchObject({ code: 'INVALID_SETTING' })
 })
 
-it('failed reads of rows reach the fault hook and open the circuit', async () => {
+it("failed row reads are reported to the memory store's fault hook and open the circuit breaker", async () => {
   const calls: StoreCall[] = []
   await using f = persistentKit({
     failuresMax: 2,
@@ -71,7 +71,7 @@ it('failed reads of rows reach the fault hook and open the circuit', async () =>
   expect(f.persistence.health.isHealthy).toBe(false)
 })
 
-it('the memory store creates no record for a read or a rejected write', async () => {
+it('memoryStore creates no entity record for a read or a rejected write', async () => {
   const store = memoryStore()
   await store.load('other', 2, { group: 'g', claimsId: false })
   await store.load('a', 0)

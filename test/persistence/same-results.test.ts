@@ -30,7 +30,7 @@ describe.each(
       [false, true].map((pipelining) => ({ kind, host, pipelining })),
     ),
   ),
-)('a $host $kind with pipelining $pipelining', ({ kind, host, pipelining }) => {
+)('a $host $kind actor with pipelining: $pipelining', ({ kind, host, pipelining }) => {
   async function run({ commands, onRecovered, watchesInSetup, leaves, defaults }: Scenario) {
     const seen = { stored: [] as number[], atSignal: [] as number[][], startedAt: [] as number[] }
     const watch = (context: ActorContext<Command>): void =>
@@ -101,29 +101,29 @@ describe.each(
     ['a leave', { commands: ['Lock', 1, 2, 3, 'Unlock'], leaves: true }],
     ['its own stop', { commands: [1, 'Lock', 2, 3, 'Unlock', 'Stop', 4] }],
     ['failed starts', { commands: [1, 2, 3], onRecovered: failThrice }],
-  ])('stores its commands in order with %s', async (_, scenario) => {
+  ])('stores its commands in order; scenario: %s', async (_, scenario) => {
     expect((await run(scenario)).stored).toEqual([1, 2, 3])
   })
 
-  it('shares writes beside a long-lived stash only with pipelining and without defaults', async () => {
+  it("batches writes while a command is stashed only if pipelining is on and `defaults: '0.9'` is not set", async () => {
     const writes = Array.from({ length: 500 }, () => ({ type: 'Write' }) as const)
     const commands: Command[] = ['Lock', 1, ...writes, 'Unlock', 2]
     expect((await run({ commands })).stored).toEqual(pipelining ? [1, 2] : [])
     expect((await run({ commands, defaults: '0.9' })).stored).toEqual([])
   })
 
-  it('gives a signal the state of all earlier commands', async () => {
+  it('passes onSignal a state that includes all commands queued before the signal', async () => {
     expect((await run({ commands: [1, 'Watch', 2] })).atSignal).toEqual([[1, 2]])
   })
 
-  it('handles the end of an actor that it has watched before its load', async () => {
+  it('receives Terminated for an actor that it began to watch before its state was loaded', async () => {
     expect(await run({ commands: [1], watchesInSetup: true })).toMatchObject({
       stored: [1],
       atSignal: { length: 1 },
     })
   })
 
-  it('restarts with a growing pause while an async onRecovered rejects', async () => {
+  it('restarts with a growing backoff while an async onRecovered rejects', async () => {
     const onRecovered = (start: number) => sleep(1).then(() => failThrice(start - 2))
     const { stored, startedAt } = await run({ commands: [1, 2], onRecovered, defaults: '0.9' })
     expect(stored).toEqual([1, 2])
@@ -131,7 +131,7 @@ describe.each(
     expect(startedAt[5]! - startedAt[4]!).toBeGreaterThanOrEqual(1_600)
   })
 
-  it('awaits onRecovered only with defaults', async () => {
+  it("waits for an async onRecovered before handling commands only with `defaults: '0.9'`", async () => {
     const scenario = { commands: [1], onRecovered: () => sleep(28_000) }
     expect((await run(scenario)).stored).toEqual([1])
     expect((await run({ ...scenario, defaults: '0.9' })).stored).toEqual([])

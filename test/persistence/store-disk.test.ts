@@ -13,8 +13,8 @@ const entry = (seqNr: number): Entry<string> => ({
 const queueOn = ({ kit }: ReturnType<typeof persistentKit>): DiskProducerQueue<string> =>
   new DiskProducerQueue(storeDisk(kit.system), 'queue|orders', jsonCodec(), { compactBytes: 300 })
 
-describe('a durable queue in a store', () => {
-  it('is there again on another machine, in order, with what was not confirmed', async () => {
+describe('DiskProducerQueue on a persistence store', () => {
+  it('recovers its unconfirmed messages in order in a new actor system, and compacts its log', async () => {
     const store = memoryStore()
     {
       await using f = persistentKit({ store })
@@ -35,7 +35,7 @@ describe('a durable queue in a store', () => {
     expect((await store.events('queue|orders', 0, 1_000)).length).toBeLessThan(20)
   })
 
-  it('has all that was confirmed, whatever becomes of other calls', async () => {
+  it('stores each message once and in order when failed writes are retried', async () => {
     let calls = 0
     let isFailing = false
     const fault: MemoryStoreOptions['fault'] = () => {
@@ -66,7 +66,7 @@ describe('a durable queue in a store', () => {
     )
   })
 
-  it('refuses a controller whose queue has gone to another one, for good', async () => {
+  it('fails every write with QUEUE_FAILED after another instance has written to the same queue', async () => {
     await using f = persistentKit()
     const [old, next] = [queueOn(f), queueOn(f)]
     await old.load()
@@ -78,7 +78,7 @@ describe('a durable queue in a store', () => {
     await expect(old.storeSent([entry(2)])).rejects.toMatchObject({ code: 'QUEUE_FAILED' })
   })
 
-  it('does not take what another one has written for a write of its own that was lost', async () => {
+  it("does not mistake another instance's write for its own failed write when it retries", async () => {
     let isFailing = false
     const fault: MemoryStoreOptions['fault'] = () => (isFailing ? 'FailsBefore' : undefined)
     await using f = persistentKit({ store: memoryStore({ fault }) })

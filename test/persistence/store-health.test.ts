@@ -29,8 +29,8 @@ class FailingStore implements PersistenceStore {
   }
 }
 
-describe('the store of a node that no actor has used yet', () => {
-  it('keeps the node from being ready until it was reached, and is tried every few seconds', async () => {
+describe('the health of a store that no actor has used yet', () => {
+  it('the node is not ready until the store has been reached, and retries every few seconds', async () => {
     const store = new FailingStore('wrong password')
     await using f = persistentKit({ store })
     await f.kit.clock.advance('60s')
@@ -51,7 +51,7 @@ describe('the store of a node that no actor has used yet', () => {
     expect(f.persistence.health).toEqual({ isHealthy: true })
   })
 
-  it('is known to fail within seconds; the node stays ready, for no other is better off', async () => {
+  it('a store failure is detected within 5 s and makes the node unhealthy, but the node stays ready', async () => {
     const store = new FailingStore()
     await using f = persistentKit({ store })
     await f.kit.settle()
@@ -71,7 +71,7 @@ describe('the store of a node that no actor has used yet', () => {
   })
 })
 
-describe('a store that fails', () => {
+describe('a failing store', () => {
   const backoff = SupervisorStrategy.restartWithBackoff({
     minMs: 200,
     maxMs: 10_000,
@@ -79,7 +79,7 @@ describe('a store that fails', () => {
   })
   const supervised = (id: string) => Behaviors.supervise(account(id)).onFailure(backoff)
 
-  it('is in the log once, and not with each actor that tries again', async () => {
+  it('is logged at error level once, although many supervised actors keep retrying', async () => {
     const store = new FailingStore()
     await using f = persistentKit({ store, failuresMax: 5 })
     const refs = Array.from({ length: 50 }, (_, n) => f.kit.spawn(supervised(`account|${n}`)))
@@ -96,7 +96,7 @@ describe('a store that fails', () => {
     expect(f.kit.logs.withPhrase('actor failed').length).toBeGreaterThan(50)
   })
 
-  it('ends an entity with each message; after ten of them the log knows', async () => {
+  it('causes only the first 10 of 100 failed starts of one actor to be logged at error level', async () => {
     const store = new FailingStore('connection refused')
     await using f = persistentKit({ store, failuresMax: 3 })
     await f.kit.settle()
@@ -110,7 +110,7 @@ describe('a store that fails', () => {
     expect(failed.filter(({ level }) => level === 'error')).toHaveLength(10)
   })
 
-  it('is in the log with its place, and so is what could not be loaded', async () => {
+  it('is logged with its location, and the load error names the entity and that location', async () => {
     const store = Object.assign(new FailingStore('no space left'), { place: '/data/states.mdb' })
     await using f = persistentKit({ store })
     f.kit.spawn(account('account|1'))
@@ -128,7 +128,7 @@ describe('a store that fails', () => {
     )
   })
 
-  it('is in the log with each actor that it ends', async () => {
+  it('causes an error log entry for an unsupervised actor that stops because it cannot load its state', async () => {
     await using f = persistentKit({ store: new FailingStore('connection refused') })
     await f.kit.settle()
     f.kit.spawn(account('account|1'))

@@ -41,23 +41,26 @@ const stateCodec = {
     Object.assign(new CartClass(), { items: new Set(jsonCodec<unknown[]>().decode(stored)) }),
 }
 
-describe.each([false, true])('with pipelining %s', (pipelining) => {
+describe.each([false, true])('an event-sourced actor with pipelining: %s', (pipelining) => {
   it.each([
     { empty: { items: new Set() } },
     { empty: new CartClass() },
     { empty: new CartClass(), stateCodec },
-  ])('a change in place never reaches the shared empty state %#', async (options) => {
-    await using f = persistentKit()
-    const ann = f.kit.spawn(cart('ann', { ...options, pipelining }))
+  ])(
+    'does not modify the shared `empty` state when onEvent mutates the state in place (case %#)',
+    async (options) => {
+      await using f = persistentKit()
+      const ann = f.kit.spawn(cart('ann', { ...options, pipelining }))
 
-    expect(await Promise.all(['a', 'b', null, 'c'].map((item) => add(ann, item)))).toEqual([
-      1, 2, 0, 1,
-    ])
-    expect(await add(f.kit.spawn(cart('bob', options)), 'd')).toBe(1)
-    expect(options.empty.items.size).toBe(0)
-  })
+      expect(await Promise.all(['a', 'b', null, 'c'].map((item) => add(ann, item)))).toEqual([
+        1, 2, 0, 1,
+      ])
+      expect(await add(f.kit.spawn(cart('bob', options)), 'd')).toBe(1)
+      expect(options.empty.items.size).toBe(0)
+    },
+  )
 
-  it('a refused change fails its ask with the cause, and is undone in memory', async () => {
+  it('fails the ask with the cause when a change is refused, and undoes the change in memory', async () => {
     await using f = persistentKit()
     const write = f.store.write.bind(f.store)
     f.store.write = async (change) =>
@@ -80,7 +83,7 @@ describe.each([false, true])('with pipelining %s', (pipelining) => {
     expect(recoveries).toBe(1)
   })
 
-  it('a failed write fails its ask with the cause', async () => {
+  it('fails the ask with an error that the change may or may not be stored when a write fails', async () => {
     await using f = persistentKit({
       fault: ({ type }) => (type === 'Write' ? 'FailsAfter' : undefined),
     })
@@ -91,7 +94,7 @@ describe.each([false, true])('with pipelining %s', (pipelining) => {
   })
 
   it.each([{}, { stateCodec }])(
-    'a snapshot that the codec or the store refuses blocks and deletes no event %#',
+    'keeps working and deletes no events when the codec or the store refuses a snapshot (case %#)',
     async (options) => {
       await using f = persistentKit()
       const write = f.store.write.bind(f.store)
@@ -130,7 +133,7 @@ class SetCart extends Set {
 }
 
 it.each([PrivateCart, LoweredCart, DerivedCart, SetCart])(
-  'an empty state with hidden fields works, and its second use is logged: %o',
+  'an `empty` state with hidden fields can be used, but logs a warning when a second actor uses it: %o',
   async (Class) => {
     await using f = persistentKit()
     const empty = new Class()
@@ -144,7 +147,7 @@ it.each([PrivateCart, LoweredCart, DerivedCart, SetCart])(
   },
 )
 
-it('constants and refs in the empty state keep their identity', async () => {
+it('class constants and actor refs inside the `empty` state keep their identity', async () => {
   class Status {
     static readonly NEW = new Status()
     readonly name = 'new'
@@ -164,7 +167,7 @@ class Order {
 const NONE = Object.freeze({ cents: 0, lines: Object.freeze([Object.freeze({})]) })
 
 it.each([NONE, Object.freeze([]), Object.freeze(new Order())])(
-  'a deeply frozen empty state keeps its identity, also after a deletion: %o',
+  'a deeply frozen `empty` state is not copied, either at the start or after a deletion: %o',
   async (empty) => {
     await using f = persistentKit()
     const order = f.kit.spawn(
@@ -188,7 +191,7 @@ it.each([NONE, Object.freeze([]), Object.freeze(new Order())])(
   },
 )
 
-it('a frozen empty state with a mutable part is copied, and its frozen parts are not', async () => {
+it('a frozen `empty` state with a mutable part is copied for each actor, but its deeply frozen parts are shared', async () => {
   await using f = persistentKit()
   const empty = Object.freeze({ items: Object.freeze(new Set()), order: NONE })
   let seen: Partial<typeof empty> = {}
@@ -199,7 +202,7 @@ it('a frozen empty state with a mutable part is copied, and its frozen parts are
   expect(seen.order).toBe(NONE)
 })
 
-it('an invalid query is rejected without opening the circuit', async () => {
+it('an invalid ids() or due() query is rejected without opening the circuit breaker', async () => {
   await using f = persistentKit({ failuresMax: 1 })
   for (const query of [
     { limit: NaN },
@@ -215,7 +218,7 @@ it('an invalid query is rejected without opening the circuit', async () => {
   await f.replies.expectMessage(1)
 })
 
-it('a store without due() refuses due times instead of dropping them', async () => {
+it('a store without due() refuses a write with dueAt instead of dropping the due time', async () => {
   await using f = persistentKit()
   Object.assign(f.store, { due: undefined })
   const write = { id: 'a', epoch: 0, after: 0, events: [], state: null, forgetUpTo: 0, tags: [] }

@@ -2,7 +2,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import { Batcher } from './batcher.ts'
 
-it('groups calls that arrive during a batch, and never sends one that has timed out', async () => {
+it('Batcher groups items that arrive during a batch, and rejects a waiting item that has timed out without sending it', async () => {
   const batches: (readonly string[])[] = []
   let now = 0
   let resume: (() => void) | undefined
@@ -27,7 +27,7 @@ it('groups calls that arrive during a batch, and never sends one that has timed 
   expect(await Promise.all([first, ...rest])).toEqual(batches.flat())
 })
 
-it('sends an item that has only waited for a process pause', async () => {
+it('Batcher sends an item whose timeout passed only because the process was paused', async () => {
   let now = 0
   const batcher = new Batcher<string, string>({
     run: async (items) => items,
@@ -58,7 +58,7 @@ function lingering() {
   return { batcher, batches, ends, timers, add }
 }
 
-it('sends a lone item at once, and collects later turns until its batch has ended', async () => {
+it('Batcher sends the first item immediately, and collects later items until the running batch has ended', async () => {
   const { batches, ends, timers, add } = lingering()
   for (const item of [1, 2, 3]) await add(item)
   expect(batches).toEqual([[1]])
@@ -69,7 +69,7 @@ it('sends a lone item at once, and collects later turns until its batch has ende
   expect(timers.size).toBe(0)
 })
 
-it('waits for a slow batch only until the timer, a full batch or a drain', async () => {
+it('Batcher stops waiting for a slow batch when the linger timer fires, the next batch is full, or drain() is called', async () => {
   const { batcher, batches, timers, add } = lingering()
   for (const item of [1, 2, 3]) await add(item)
   expect(timers.size).toBe(1)
@@ -82,7 +82,7 @@ it('waits for a slow batch only until the timer, a full batch or a drain', async
   expect(timers.size).toBe(0)
 })
 
-it('starts an idle store on the first items of a large turn', async () => {
+it('Batcher, when idle, sends the first 32 items of a burst as their own batch and the rest afterward', async () => {
   const { batches, ends, add } = lingering()
   await add(...Array.from({ length: 100 }, () => 0))
   ends[0]?.()

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { jsonCodec, type JsonCodecOptions } from './codec.ts'
 
-describe('states of older releases', () => {
+describe('jsonCodec with upcasters', () => {
   interface Named {
     readonly name: { readonly first: string; readonly last: string }
   }
@@ -19,18 +19,18 @@ describe('states of older releases', () => {
     [1, '{"name":"Ada Lovelace"}'],
     [2, '{"names":["Ada","Lovelace"]}'],
     [3, '{"name":{"first":"Ada","last":"Lovelace"}}'],
-  ])('are brought up to date from version %i', (version, text) => {
+  ])('decodes a state of version %i into the current shape', (version, text) => {
     const ada = { name: { first: 'Ada', last: 'Lovelace' } }
     expect(stateCodec.decode(written(text, version))).toEqual(ada)
     expect(stateCodec.encode(ada).version).toBe(3)
   })
 
-  it('and of newer ones are refused', () => {
+  it('throws on a state of a newer version than it supports', () => {
     expect(() => stateCodec.decode(written('{}', 4))).toThrow('run a newer release')
   })
 })
 
-describe('a release that writes an older version', () => {
+describe('jsonCodec options and errors', () => {
   interface Seat {
     readonly customer: string
     readonly channel?: string
@@ -38,7 +38,7 @@ describe('a release that writes an older version', () => {
   const before = jsonCodec<Seat>()
   const upcasters = [(older: Seat) => ({ channel: 'web', ...older })]
 
-  it('is understood by the release before, and reads its own values as they were', () => {
+  it('with `writes: 1`, encodes values that both the previous release and the current release can decode', () => {
     const codec = jsonCodec<Seat>({ upcasters, writes: 1 })
     const stored = codec.encode({ customer: 'ann', channel: 'till' })
 
@@ -50,14 +50,14 @@ describe('a release that writes an older version', () => {
     })
   })
 
-  it('reads what the release after it writes, so that this one can be rolled back too', () => {
+  it('with `writes: 1`, still decodes version 2, so that the next release can be rolled back', () => {
     const after = jsonCodec<Seat>({ upcasters }).encode({ customer: 'ann', channel: 'till' })
 
     expect(after.version).toBe(2)
     expect(jsonCodec<Seat>({ upcasters, writes: 1 }).decode(after).channel).toBe('till')
   })
 
-  it('refuses a value that would be another one when it is read again', () => {
+  it('with `writes: 1`, refuses to encode a value that the upcasters would change when it is decoded', () => {
     const forgetful = [(older: Seat) => ({ ...older, channel: 'web' })]
     const codec = jsonCodec<Seat>({ upcasters: forgetful, writes: 1 })
 
@@ -70,7 +70,7 @@ describe('a release that writes an older version', () => {
     )
   })
 
-  it('refuses a ref, and says what to store instead', () => {
+  it('refuses to encode an actor ref, and suggests storing an entity id instead', () => {
     const waiting = { seats: ['a1'], replyTo: { tell: () => {} } }
 
     expect(() => jsonCodec().encode(waiting)).toThrow(
@@ -78,7 +78,7 @@ describe('a release that writes an older version', () => {
     )
   })
 
-  it('may say how a value of another shape was written', () => {
+  it('with `writes: 1`, converts a value to the older shape with `downcast`, and throws if that changes the value', () => {
     const options: JsonCodecOptions<{ readonly names: readonly string[] }> = {
       upcasters: [(older: { name: string }) => ({ names: older.name.split(' ') })],
       downcast: ({ names }) => ({ name: names.join(' ') }),
@@ -96,12 +96,12 @@ describe('a release that writes an older version', () => {
     ).toEqual({ names: ['Ada'] })
   })
 
-  it.each([0, 3, 1.5])('cannot write version %d, of which it knows nothing', (writes) => {
+  it.each([0, 3, 1.5])('throws if `writes` is not a known version: %d', (writes) => {
     expect(() => jsonCodec<Seat>({ upcasters, writes })).toThrow('from 1 to 2')
   })
 })
 
-describe('JSON', () => {
+describe('jsonCodec encode()', () => {
   const circle: Record<string, unknown> = {}
   circle['itself'] = circle
 
@@ -111,7 +111,7 @@ describe('JSON', () => {
     ['infinity', [Infinity], 'value[0] is Infinity'],
     ['a function', { f: () => 1 }, 'value.f is of type function'],
     ['a circle', circle, 'contains itself'],
-  ])('refuses %s instead of changing it silently', (_, value, sentence) => {
+  ])('throws on a value that JSON cannot represent: %s', (_, value, sentence) => {
     expect(() => jsonCodec<unknown>().encode(value)).toThrow(sentence)
   })
 })

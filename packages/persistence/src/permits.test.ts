@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { Permits } from './permits.ts'
 
-it('permits go round in order, whoever fails, and never to more than so many', async () => {
+it('Permits starts tasks in order and runs no more than its limit concurrently, even when some tasks fail', async () => {
   const permits = new Permits(3)
   const order: number[] = []
   let running = 0

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { SortedSet } from './sorted-set.ts'
 
-it('pages like a sorted array while chunks split and empty', () => {
+it('SortedSet returns the same ranges as a sorted array after thousands of additions and deletions', () => {
   const set = new SortedSet<number>((a, b) => a < b)
   const model = new Set(fc.sample(fc.nat(9_999), { seed: 1, numRuns: 6_000, unbiased: true }))
   for (const n of [...model, ...model]) set.add(n)
