@@ -31,7 +31,7 @@ simulation(
 )
 
 if (!IS_SHORT_RUN)
-  it('finds nodes that each keep budgets in a store of their own', async () => {
+  it('the budget simulation fails if each node keeps budgets in its own store instead of a shared one', async () => {
     const story: SimulationBody = (world) =>
       budgetHoldsThroughIsolation(world, { hasOwnStores: true })
     let failures = 0

@@ -6,16 +6,16 @@ import { seeds as countOf } from './seeds.ts'
 const seeds = (count: number) => [...seedsOf(process.env, count).seeds]
 
 it.each(seeds(countOf(2)))(
-  'ads are served through five minutes without the store, seed %i',
+  'ads are still served during a five-minute store outage, seed %i',
   adsOutlastOutage,
 )
 
 it.each(seeds(countOf(6)))(
-  'the report equals the charges under store faults and crashes, seed %i',
+  'the spend report equals the amounts charged despite store faults and crashes, seed %i',
   reportEqualsCharges,
 )
 
 it.each(seeds(countOf(8)))(
-  'the journal charges every ad of crashed and evicted nodes, seed %i',
+  'ads served by crashed or evicted nodes are all charged from the journal, seed %i',
   journalChargesLostNodes,
 )

@@ -4,6 +4,6 @@ import { threadsChargeWhatTheyServe } from './ad-threads.ts'
 import { seeds } from './seeds.ts'
 
 it.each([...seedsOf(process.env, seeds(40, 20)).seeds])(
-  'two threads charge what they serve, and serve no confirmed takedown, seed %i',
+  'two serving threads charge for every ad they serve, and serve no ad after its takedown is confirmed, seed %i',
   threadsChargeWhatTheyServe,
 )

@@ -4,7 +4,7 @@ import { Sessions } from '../../packages/troupe/src/record/history/sessions.ts'
 import { simulateBank } from './app-bank.ts'
 import { mutants, seeds } from './seeds.ts'
 
-it('conserves money, applies no call twice and loses no reminder under faults', async () => {
+it('a bank app conserves money, applies no call twice and loses no reminder under faults', async () => {
   const { confirmed, refused, unknown } = await simulateBank({ seeds: seeds(20, 8) })
   expect(confirmed).toBeGreaterThan(refused + unknown)
 })
@@ -14,11 +14,14 @@ it.each(
     ['calling nodes', Sessions],
     ['sends and outside clients', ReceiptLog],
   ] as const),
-)('applies a call twice without the call ids of %s', async (_, { prototype }) => {
-  const find = vi.spyOn(prototype, 'find').mockReturnValue(undefined)
-  try {
-    await expect(simulateBank({ seeds: 50, shrinkRunsMax: 0 })).rejects.toThrow('applied twice')
-  } finally {
-    find.mockRestore()
-  }
-})
+)(
+  'the bank simulation detects a call applied twice when deduplication is disabled for %s',
+  async (_, { prototype }) => {
+    const find = vi.spyOn(prototype, 'find').mockReturnValue(undefined)
+    try {
+      await expect(simulateBank({ seeds: 50, shrinkRunsMax: 0 })).rejects.toThrow('applied twice')
+    } finally {
+      find.mockRestore()
+    }
+  },
+)

@@ -54,7 +54,7 @@ const { TROUPE_SEED, TROUPE_SEEDS, TROUPE_REPLAY } = process.env
 const seeds = Number(TROUPE_SEEDS ?? SEEDS)
 
 it(
-  'keeps state, collections, streams, indexes and tasks in agreement',
+  "an entity's state, collections, streams, indexes and tasks stay consistent under faults, deploys and purges",
   async () => {
     const reached = await simulateData({ seeds })
     if (TROUPE_SEEDS !== undefined) console.log(reached)

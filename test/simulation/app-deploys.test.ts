@@ -17,7 +17,7 @@ const { TROUPE_SEED, TROUPE_SEEDS, TROUPE_REPLAY } = process.env
 const seeds = Number(TROUPE_SEEDS ?? SEEDS)
 
 it(
-  'loses no confirmed change in deploys and rollbacks, and find agrees with the states',
+  'deploys and rollbacks lose no confirmed change, and find() results match the entity states',
   async () => {
     const reached = await simulateDeploys({ seeds })
     if (TROUPE_SEEDS !== undefined) console.log(reached)

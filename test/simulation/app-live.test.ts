@@ -47,7 +47,7 @@ const { TROUPE_SEED, TROUPE_SEEDS, TROUPE_REPLAY } = process.env
 const seeds = Number(TROUPE_SEEDS ?? SEEDS)
 
 it(
-  'shows clients with sockets only what is committed, current and allowed',
+  'WebSocket clients see only committed, current and authorized data under faults',
   async () => {
     const reached = await simulateLive({ seeds })
     if (TROUPE_SEEDS !== undefined) console.log(reached)

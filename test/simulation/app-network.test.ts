@@ -66,9 +66,12 @@ const simulate = (fault: Fault, options: PlayOptions) =>
 
 afterEach(() => void vi.restoreAllMocks())
 
-it.for(NAMED_FAULTS)('%s', ([, fault]) => simulate(fault, { seeds: seeds(4) }))
+it.for(NAMED_FAULTS)(
+  'an app has the expected outcome under a simulated network fault: %s',
+  ([, fault]) => simulate(fault, { seeds: seeds(4) }),
+)
 
-it('finds lost writes, stale reads and doubled actors if evicted nodes go on working', async () => {
+it('the network simulation detects lost writes, stale reads and duplicate actors if evicted nodes keep running', async () => {
   vi.spyOn(Arbitration.prototype, 'isCutOff').mockReturnValue(false)
   vi.spyOn(Arbitration.prototype, 'leaseUntil', 'get').mockReturnValue(Infinity)
   const fault = FAULTS.find(({ name }) => name.endsWith('the smaller side'))!

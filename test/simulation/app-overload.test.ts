@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { simulateOverload } from './app-overload.ts'
 
-it('loses and doubles nothing, and applies no refused call, with a tiny budget, bursts and faults', async () => {
+it('an overloaded app loses no confirmed call, applies none twice and applies no refused call, under bursts and faults', async () => {
   const reached = await simulateOverload({ seeds: 6 })
   // One seed alone need not reach every situation.
   if ((process.env['TROUPE_SEED'] ?? process.env['TROUPE_REPLAY']) !== undefined) return

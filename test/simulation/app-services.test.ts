@@ -97,18 +97,18 @@ const simulate = (options: PlayOptions) =>
 
 afterEach(() => void vi.restoreAllMocks())
 
-it('applies each call once, and gives every attempt its result', async () => {
+it("a service client's call is applied at most once under faults, and every retry gets the same result", async () => {
   await simulate({ seeds: 4 })
 })
 
 if (!IS_SHORT_RUN)
-  it('applies a call twice if the sessions of clients keep no results', async () => {
+  it('the service simulation detects a call applied twice if client sessions keep no results', async () => {
     vi.spyOn(ClientSessions.prototype, 'find').mockReturnValue(undefined)
     await expect(simulate({ seeds: 20, shrinkRunsMax: 0 })).rejects.toThrow('applied twice')
   })
 
 if (!IS_SHORT_RUN)
-  it('applies a key twice if a scan misses receipts', async () => {
+  it('the service simulation detects an idempotency key applied twice if a scan misses stored receipts', async () => {
     const scanned = Reflect.get(ReceiptRows.prototype, 'scanned')
     vi.spyOn(ReceiptRows.prototype, 'scanned').mockImplementation(function (this: ReceiptRows) {
       scanned.call(this, [], true)

@@ -26,7 +26,7 @@ const { TROUPE_SEED, TROUPE_SEEDS, TROUPE_REPLAY } = process.env
 const count = Number(TROUPE_SEEDS ?? seeds(SEEDS, 4))
 
 it(
-  'starts no job twice in graceful stops, counts each drop, and reports no job that ran as dropped',
+  'during graceful node stops, no job starts twice, each dropped job is counted, and no job that ran is reported as dropped',
   async () => {
     const reached = await simulateStops({ name: 'app stops', seeds: count })
     if (TROUPE_SEEDS !== undefined) console.log(reached)

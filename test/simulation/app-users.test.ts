@@ -19,7 +19,7 @@ const { TROUPE_SEED, TROUPE_SEEDS, TROUPE_REPLAY } = process.env
 const seeds = Number(TROUPE_SEEDS ?? SEEDS)
 
 it(
-  'runs each request as the user who began it, and gives no call id to two calls',
+  'each request runs as the user that started it, and no two calls share a call id, while users change under faults',
   async () => {
     const reached = await simulateUsers({ seeds })
     if (TROUPE_SEEDS !== undefined) console.log(reached)

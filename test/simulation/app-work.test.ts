@@ -15,7 +15,7 @@ afterEach(() => {
   vi.unstubAllEnvs()
 })
 
-it('applies calls and stored work once and in order, and leaves nothing behind', async () => {
+it('calls, sends and reminders are applied once and in order under faults, and leave no rows in the store', async () => {
   const reached = await simulateWork({ seeds: 3 })
   for (const rows of ['sendRows', 'reminderRows', 'receiptRows']) {
     expect(reached[rows], rows).toBeGreaterThan(0)
@@ -77,11 +77,14 @@ const WITHOUT: Record<string, readonly [failure: RegExp, disable: () => void]> =
   ],
 }
 
-it.each(mutants(Object.entries(WITHOUT)))('fails without %s', async (_, [failure, disable]) => {
-  // Always the same seeds, and no second run for a trace.
-  vi.stubEnv('TROUPE_SEED', undefined)
-  vi.stubEnv('TROUPE_SEEDS', undefined)
-  vi.stubEnv('TROUPE_BRIEF', '1')
-  disable()
-  await expect(simulateWork({ seeds: 20 })).rejects.toThrow(failure)
-})
+it.each(mutants(Object.entries(WITHOUT)))(
+  'the simulation of calls, sends and reminders fails when a safeguard is disabled: %s',
+  async (_, [failure, disable]) => {
+    // Always the same seeds, and no second run for a trace.
+    vi.stubEnv('TROUPE_SEED', undefined)
+    vi.stubEnv('TROUPE_SEEDS', undefined)
+    vi.stubEnv('TROUPE_BRIEF', '1')
+    disable()
+    await expect(simulateWork({ seeds: 20 })).rejects.toThrow(failure)
+  },
+)

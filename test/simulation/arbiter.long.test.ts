@@ -11,7 +11,7 @@ const seeds = (count: number) => Array.from({ length: count }, (_, i) => i + 1)
 const names = (nodes: readonly { name: string }[]) => nodes.map(({ name }) => name).sort()
 
 describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2))))(
-  'with an arbiter, seed %i',
+  'a cluster with an arbiter, seed %i',
   (seed) => {
     it.each([
       [2, [0]],
@@ -21,16 +21,19 @@ describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2)
       [3, [0, 1]],
       [3, [1, 2]],
       [5, [0, 1, 3]],
-    ])('%i nodes serve within 8 s of the crash of %j', async (count, victims) => {
-      using run = await arbitrated(count, seed)
-      const crashedAt = run.clock.now
-      for (const age of victims) run.byAge[age]!.crash()
-      await run.owners()
-      expect(run.clock.now - crashedAt).toBeLessThan(8_000)
-      expect(run.alive()).toHaveLength(count - victims.length)
-    })
+    ])(
+      'with %i nodes, serves again within 8 s after a crash (crashed nodes, 0 is the oldest: %j)',
+      async (count, victims) => {
+        using run = await arbitrated(count, seed)
+        const crashedAt = run.clock.now
+        for (const age of victims) run.byAge[age]!.crash()
+        await run.owners()
+        expect(run.clock.now - crashedAt).toBeLessThan(8_000)
+        expect(run.alive()).toHaveLength(count - victims.length)
+      },
+    )
 
-    it('nodes at new addresses replace a crashed cluster and inherit its slots', async () => {
+    it('nodes at new addresses replace a crashed cluster and inherit its node slots', async () => {
       using run = await arbitrated(6, seed, 3)
       const slots = () =>
         Promise.all(run.alive().map(({ cluster }) => cluster.slot({ timeoutMs: 1 })))
@@ -42,7 +45,7 @@ describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2)
       expect(new Set(await slots())).toEqual(before)
     })
 
-    it('a node starts at once after a graceful stop, in the slot that was used last', async () => {
+    it('after a graceful stop of all nodes, a new node starts without delay in the most recently used node slot', async () => {
       using run = await arbitrated(2, seed)
       const [first, last] = [run.byAge[0]!, run.byAge[1]!]
       const slot = await last.cluster.slot({ timeoutMs: 1 })
@@ -53,7 +56,7 @@ describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2)
       expect(await first.cluster.slot({ timeoutMs: 1 })).toBe(slot)
     })
 
-    it('a rolling restart of four nodes downs none', async () => {
+    it('a rolling restart of four nodes downs no member', async () => {
       using run = await arbitrated(4, seed)
       const events = new Set<string>()
       const recorder = Behaviors.receive<ClusterEvent>(({ type }) => {
@@ -72,7 +75,7 @@ describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2)
       expect(events).not.toContain('MemberDowned')
     })
 
-    it('a rolling restart of nine nodes logs no failed member, and a crash does', async () => {
+    it('a rolling restart of nine nodes logs no member failure, but a crash logs "member downed"', async () => {
       const warnings: string[] = []
       const logger = pino(
         { level: 'warn', timestamp: false },
@@ -93,7 +96,7 @@ describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2)
       expect(failures()).toContain('member downed')
     })
 
-    it('a 3 s pause or partition moves nothing, and a healthy cluster writes at most twice a second', async () => {
+    it('a 3 s pause or partition moves no entity, and a healthy cluster writes to the store about twice a second at most', async () => {
       using run = await arbitrated(3, seed)
       const before = await run.owners()
       for (const node of run.byAge) {
@@ -113,7 +116,7 @@ describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2)
     })
 
     it.each(['both ways', 'one way'])(
-      'a link broken %s costs one node, also if that restarts',
+      'a broken link between two nodes evicts only one of them, even after the evicted node restarts (broken %s)',
       async (how) => {
         using run = await arbitrated(4, seed)
         const { network } = run.cluster
@@ -129,7 +132,7 @@ describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2)
       },
     )
 
-    it('the larger side of a partition stays', async () => {
+    it('only the larger side of a partition survives', async () => {
       using run = await arbitrated(5, seed)
       run.cluster.network.partition(run.byAge.slice(0, 2), run.byAge.slice(2))
       const cutAt = run.clock.now
@@ -139,16 +142,19 @@ describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2)
       expect(names(run.alive())).toEqual(names(run.byAge.slice(2)))
     })
 
-    it.each(['loses the store', 'is downed by hand'])('a node that %s is replaced', async (how) => {
-      using run = await arbitrated(3, seed)
-      if (how === 'loses the store') run.store.cut.add(run.byAge[0]!)
-      else run.byAge[1]!.cluster.down(run.byAge[0]!.address)
-      await run.clock.advance('35s')
-      expect(names(run.alive())).toEqual(names(run.byAge.slice(1)))
-      await run.owners()
-    })
+    it.each(['loses the store', 'is downed by hand'])(
+      'replaces a node that must stop, and the remaining nodes take over its entities (the node %s)',
+      async (how) => {
+        using run = await arbitrated(3, seed)
+        if (how === 'loses the store') run.store.cut.add(run.byAge[0]!)
+        else run.byAge[1]!.cluster.down(run.byAge[0]!.address)
+        await run.clock.advance('35s')
+        expect(names(run.alive())).toEqual(names(run.byAge.slice(1)))
+        await run.owners()
+      },
+    )
 
-    it('a store outage of minutes downs no node, restarts no entity and leaves replicated data working', async () => {
+    it('a three-minute store outage downs no node, restarts no entity and leaves replicated data working', async () => {
       using run = await arbitrated(3, seed)
       const before = await run.owners()
       for (const node of run.byAge) run.store.cut.add(node)
@@ -176,7 +182,7 @@ async function isolateTheOldest() {
   await run.clock.advance('5s')
 }
 
-it('an isolated node stops before its successor starts, and would not with a longer lease', async () => {
+it('an isolated node stops its entities before its successor starts them, but not if its node lease is 3 s longer', async () => {
   await isolateTheOldest()
   const original = Object.getOwnPropertyDescriptor(Arbitration.prototype, 'leaseUntil')!
   using _ = vi.spyOn(Arbitration.prototype, 'leaseUntil', 'get').mockImplementation(function (

@@ -12,7 +12,7 @@ simulation(
   noFalseDenials(),
 )
 
-it('but those of which nobody can know it are often about questions that were handled', async () => {
+it('some asks that fail with OUTCOME_UNKNOWN under faults were in fact handled', async () => {
   const play = noFalseDenials(({ code }) => code === 'OUTCOME_UNKNOWN')
   const found = await runSimulation(1, WORLD, play)
   expect(String(found.error)).toMatch(/was handled, but/)

@@ -30,7 +30,7 @@ simulation(
 it.each<[string, DeliveryOptions]>([
   ['asks for nothing again', { settings: { onlyFlowControl: true } }],
   ['takes whatever comes for the next message', { inFrontOf: renumbering }],
-])('finds a consumer that %s', async (_bug, options) => {
+])('the delivery simulation detects a faulty consumer: %s', async (_bug, options) => {
   expect(await firstFailure((world) => everyParcelArrives(world, options))).toMatch(/^consumed at/)
 })
 
@@ -40,7 +40,7 @@ simulation(
   (world) => noReceiptIsBroken(world),
 )
 
-it('finds a queue that forgets what was not confirmed', async () => {
+it('the delivery simulation detects a durable queue that loses unconfirmed messages', async () => {
   const message = await firstFailure((world) =>
     noReceiptIsBroken(world, {
       queue: (real) => ({
@@ -60,7 +60,7 @@ simulation(
   (world) => allWorkIsDone(world),
 )
 
-it('finds workers that confirm before they have worked', async () => {
+it('the delivery simulation detects workers that confirm a job before doing it', async () => {
   const message = await firstFailure((world) => allWorkIsDone(world, { work: hasty }), {
     ...WORLD,
     nodes: 3,

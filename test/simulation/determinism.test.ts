@@ -4,7 +4,7 @@ import { playStory } from './determinism-story.ts'
 import { seeds as countOf } from './seeds.ts'
 
 describe('the trace of a simulated cluster', () => {
-  it('is the same for each seed that tests play, in two processes that differ in all else', async () => {
+  it('is the same for each seed in two processes with different hash seeds, time zones and locales', async () => {
     // No simulation of ours plays more than these by default.
     const seeds = Array.from({ length: countOf(100, 8) }, (_, i) => i + 1)
 
@@ -21,7 +21,7 @@ describe('the trace of a simulated cluster', () => {
     expect(there).toEqual(here)
   })
 
-  it('is the same however much was played before in the same process', async () => {
+  it('does not depend on simulations that ran earlier in the same process', async () => {
     const elsewhere = hashesElsewhere([4])
     await playStory(5)
 
@@ -31,7 +31,7 @@ describe('the trace of a simulated cluster', () => {
     expect([traceHash]).toEqual(await elsewhere)
   })
 
-  it.each([1, 2, 3, 4, 5])('is the same when seed %i is played twice', async (seed) => {
+  it.each([1, 2, 3, 4, 5])('is the same when seed %i is run twice', async (seed) => {
     const first = await playStory(seed)
     const second = await playStory(seed)
 
@@ -43,7 +43,7 @@ describe('the trace of a simulated cluster', () => {
     })
   })
 
-  it('is another one when chance leaks in from outside, so that a leak is noticed', async () => {
+  it('differs between two runs of one seed if outside nondeterminism leaks in, so that the leak is detected', async () => {
     let draws = 0
     const leak = (): number => draws++
 
@@ -53,7 +53,7 @@ describe('the trace of a simulated cluster', () => {
     expect(second.traceHash).not.toBe(first.traceHash)
   })
 
-  it('is another one for another seed', async () => {
+  it('differs between seeds', async () => {
     const hashes = await Promise.all([1, 2, 3, 4, 5].map((seed) => playStory(seed)))
 
     expect(new Set(hashes.map(({ traceHash }) => traceHash)).size).toBe(5)

@@ -17,7 +17,7 @@ simulation(
   },
 )
 
-it('a store that confirms what it has not stored is found', async () => {
+it('the durable bank simulation detects a store that acknowledges writes without storing them', async () => {
   const store = memoryStore()
   let writes = 0
   const write = (change: Write) =>

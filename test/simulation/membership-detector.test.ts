@@ -3,12 +3,12 @@ import { Heartbeats } from '../../packages/cluster/src/failure-detection/heartbe
 import { falseSuspicions } from './membership-detector.ts'
 import { Crowd } from './membership-crowd.ts'
 
-describe('nobody is called unreachable falsely', () => {
-  it('with a fifth of all packets lost and pauses below two seconds', () => {
+describe('the heartbeat failure detector', () => {
+  it('marks no node unreachable with 20% packet loss and process pauses below two seconds', () => {
     expect(falseSuspicions(1, 0.25)).toBe(0)
   })
 
-  it('which would not be so if silence were not discounted by our own lateness', () => {
+  it('marks no peer unreachable when its own ticks run twenty times too slowly', () => {
     const nodes = ['a', 'b'].map((name) => ({ address: `${name}:1`, uid: name }))
     const [self] = nodes
     if (self === undefined) throw new Error('two nodes')
@@ -30,11 +30,11 @@ describe('nobody is called unreachable falsely', () => {
   })
 })
 
-describe('a crowd', () => {
+describe('a cluster of 60 nodes', () => {
   // `npm run acceptance -- scale` plays a thousand, with their links.
   const count = 60
 
-  it('joins through three nodes within three minutes, and is rid of a tenth that dies at once within one', () => {
+  it('forms within three minutes, and removes six simultaneously crashed nodes within one minute', () => {
     const crowd = new Crowd({ seed: 1, isDowning: true, isCoded: true })
     crowd.start(count)
     expect(crowd.until(() => crowd.isConverged(), 180_000)).toBeLessThan(180_000)

@@ -20,7 +20,7 @@ import {
  * duration of one test, and has to be found within a few seeds by the simulations of
  * `membership.test.ts`, which pass with the same seeds when it is not there.
  */
-describe('the simulations of membership find', () => {
+describe('the membership simulations', () => {
   const undo: (() => void)[] = []
   afterEach(() => {
     for (const each of undo.splice(0).reverse()) each()
@@ -48,7 +48,7 @@ describe('the simulations of membership find', () => {
     throw new Error(`not found with ${SEEDS_MAX} seeds`)
   }
 
-  it('a failure detector that never takes a suspicion back', async () => {
+  it('detect a failure detector that never marks a node reachable again', async () => {
     plant(
       Heartbeats.prototype,
       'check',
@@ -61,7 +61,7 @@ describe('the simulations of membership find', () => {
     expect(await found(shortSplit)).toContain('all together again')
   })
 
-  it('a failure detector that worries too early', async () => {
+  it('detect a failure detector that marks nodes unreachable too early', async () => {
     plant(
       FailureDetector.prototype,
       'isAvailable',
@@ -74,7 +74,7 @@ describe('the simulations of membership find', () => {
     expect(await found(shortStandstill)).toContain('to deeply equal []')
   })
 
-  it('a removed node that does not take notice', async () => {
+  it('detect a node that keeps running after it was removed', async () => {
     plant(Membership.prototype, 'toldRemoved', () => () => [])
     plant(
       Membership.prototype,
@@ -88,7 +88,7 @@ describe('the simulations of membership find', () => {
     expect(await found(longStandstill)).toContain('the end of the one that stood still')
   })
 
-  it('a part that stays whatever its size', async () => {
+  it('detect a downing strategy that keeps its own side of a partition regardless of size', async () => {
     plant(
       Downing.prototype,
       'tick',
@@ -105,7 +105,7 @@ describe('the simulations of membership find', () => {
     expect(await found(cleanSplit)).toContain('the smaller part gone')
   })
 
-  it('a decision made at once, before the picture is stable', async () => {
+  it('detect a downing decision that is made before reachability is stable', async () => {
     plant(
       Downing.prototype,
       'tick',
@@ -118,7 +118,7 @@ describe('the simulations of membership find', () => {
     expect(await found(shortSplit)).toMatch(/all together again|MemberDowned/)
   })
 
-  it('a node that starts a cluster of its own when nobody lets it in', async () => {
+  it('detect a node that starts its own cluster when no member admits it', async () => {
     const since = new WeakMap<Joining, number>()
     plant(
       Joining.prototype,
@@ -136,7 +136,7 @@ describe('the simulations of membership find', () => {
     expect(await found(reunion)).toContain('one membership of all nodes')
   })
 
-  it('a leader that does not wait until all have seen its view', async () => {
+  it('detect a leader that acts without waiting for gossip convergence', async () => {
     const real = Object.getOwnPropertyDescriptor(Membership.prototype, 'isConverged') ?? {}
     Object.defineProperty(Membership.prototype, 'isConverged', { ...real, get: () => true })
     undo.push(() => Object.defineProperty(Membership.prototype, 'isConverged', real))
@@ -144,7 +144,7 @@ describe('the simulations of membership find', () => {
     expect(await found(joiningInSplit)).toMatch(/ with age \d+, |MemberUp/)
   })
 
-  it('a node that leaves without a word', async () => {
+  it('detect a leaving node that does not notify the other members that it has exited', async () => {
     plant(Membership.prototype, 'exitingDone', () => () => [])
     // A leader tells those who lead next of its step besides.
     plant(

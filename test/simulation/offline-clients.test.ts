@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { offlineClients } from './offline-clients.ts'
 
-it('impressions of clients that are offline most of the time are all counted, and none twice', () => {
+it('impressions from clients that are mostly offline are each counted exactly once', () => {
   for (let seed = 1; seed <= 10; seed++) {
     const { impressions, crashes } = offlineClients(seed, { clients: 20, steps: 2_000 })
 

@@ -19,7 +19,7 @@ simulation(
   (world) => everyOrderIsDoneOnce(world),
 )
 
-it('finds an entity that confirms before it has worked', async () => {
+it('the reliable delivery simulation detects an entity that confirms a message before processing it', async () => {
   const { error } = await runSimulation(1, WORLD, (world) =>
     everyOrderIsDone(world, {
       around: (desk) =>

@@ -33,7 +33,7 @@ simulation(
 )
 
 if (!IS_SHORT_RUN)
-  it('finds a register that keeps what arrived first', async () => {
+  it('the convergence simulation detects a register that keeps the first value to arrive', async () => {
     let failed = 0
     for (let seed = 1; seed <= 5; seed++) {
       const { error } = await runSimulation(seed, WORLD, (world) =>

@@ -7,7 +7,7 @@ const count = process.env['TROUPE_FEWER_SEEDS'] === '1' ? 4 : 292
 const seeds = Array.from({ length: count }, (_, i) => 9 + i)
 
 it.each(seeds)(
-  'replicated data outlives the deploys of seed %i',
+  'replicated data survives deploys that replace every process, seed %i',
   { timeout: 120_000 },
   async (seed) => {
     const { error } = await runSimulation(seed, DEPLOYS, replaceProcesses)

@@ -14,11 +14,11 @@ simulation(
   (world) => impressionsLast(world),
 )
 
-it('finds a counter that adds what arrives, and adds it again when it comes again', async () => {
+it('the impression simulation detects a counter whose merge adds values, so that duplicates count twice', async () => {
   expect(await failuresWith({ counterType: AddingCounter })).toBeGreaterThan(0)
 })
 
-it('finds impressions that only the writer acknowledged', async () => {
+it('the impression simulation detects lost impressions when writes use writeLocal instead of a majority', async () => {
   expect(await failuresWith({ consistency: writeLocal })).toBeGreaterThan(0)
 })
 

@@ -36,26 +36,26 @@ simulation(
   removalOutlivesItsMajority,
 )
 
-it('which was missed in this world, when two of the three nodes that had it restarted at once', async () => {
+it('a removal acknowledged by a majority is not lost when two of the three nodes that hold it restart at once (seed 649)', async () => {
   expect((await runSimulation(649, WORLD, (world) => removalsLast(world))).error).toBeUndefined()
 })
 
-it('which was missed in this world, when a node that had removed it said that it had the same as the reader', async () => {
+it("a majority read does not miss a removal if the reader's value changes after a peer has reported the same value (seed 7657)", async () => {
   expect((await runSimulation(7657, WORLD, (world) => removalsLast(world))).error).toBeUndefined()
 })
 
 if (!IS_SHORT_RUN)
-  it('finds a map that keeps no tombstones', async () => {
+  it('the removal simulation detects a map that keeps no tombstones', async () => {
     expect(await isFoundOut({ mapType: ForgetfulMap })).toBe(true)
   })
 
 if (!IS_SHORT_RUN)
-  it('finds removals that only the writer acknowledged', async () => {
+  it('the removal simulation fails when removals use writeLocal instead of a majority', async () => {
     expect(await isFoundOut({ removal: writeLocal })).toBe(true)
   })
 
 if (!IS_SHORT_RUN)
-  it('finds removals by those who have not looked first, when clocks are off', async () => {
+  it('the removal simulation fails when clocks are skewed and a removal follows a local read instead of a majority read', async () => {
     expect(await isFoundOut({ areClocksOff: true, readFirst: readLocal })).toBe(true)
   })
 

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest'
 /** `npm run acceptance -- newcomer` has a hundred thousand. */
 const KEYS = Number(process.env['TROUPE_REPLICATED_KEYS'] ?? 1_000)
 
-it(`a node that joins four others gets ${KEYS} keys within a minute`, async () => {
+it(`a node that joins four other nodes receives ${KEYS} replicated keys within a minute`, async () => {
   await using cluster = await TestCluster.start({
     nodes: 5,
     start: (node) => DistributedData.start(node.system),

@@ -14,7 +14,7 @@ simulation(
   (world) => ordersOutliveTheirWriter(world),
 )
 
-it('finds orders that only their writer has acknowledged', async () => {
+it('the simulation of lost writers detects lost orders when writes use writeLocal instead of a majority', async () => {
   const options = { consistency: writeLocal }
   const { error } = await runSimulation(1, WORLD, (world) =>
     ordersOutliveTheirWriter(world, options),

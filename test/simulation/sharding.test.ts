@@ -75,17 +75,20 @@ it.each(
     ['says that a shard has stopped before it has', { plant: saysStoppedTooEarly }],
     ['takes every removed node for a stopped one', { plant: trustsRemoval, kinds: SPLITS }],
   ] as const),
-)('finds a node that %s', async (_bug, options) => {
-  let found = false
-  for (let seed = 1; seed <= 100 && !found; seed++) {
-    const { error } = await runSimulation(seed, WORLD, async (world) => {
-      await oneInstanceEach(world, options)
-    })
-    found = error instanceof Error && error.message.includes('two live instances')
-  }
+)(
+  'the sharding simulation detects two live instances of an entity when a node is faulty: %s',
+  async (_bug, options) => {
+    let found = false
+    for (let seed = 1; seed <= 100 && !found; seed++) {
+      const { error } = await runSimulation(seed, WORLD, async (world) => {
+        await oneInstanceEach(world, options)
+      })
+      found = error instanceof Error && error.message.includes('two live instances')
+    }
 
-  expect(found).toBe(true)
-})
+    expect(found).toBe(true)
+  },
+)
 
 simulation(
   'leases keep it at one instance where nodes do not agree on who is gone',
@@ -110,7 +113,7 @@ simulation(
 )
 
 if (!IS_SHORT_RUN)
-  it('finds a node that says that it holds messages back before it does', async () => {
+  it('the sharding simulation detects reordered messages when a node acknowledges a handoff before it starts buffering', async () => {
     let found = false
     for (let seed = 1; seed <= 20 && !found; seed++) {
       const { error } = await runSimulation(seed, CALM_WORLD, (world) =>

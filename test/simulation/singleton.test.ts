@@ -54,7 +54,7 @@ async function found(): Promise<string> {
   return 'nothing'
 }
 
-it('finds a manager that takes every older one for done as soon as it has promised to stop', async () => {
+it('the singleton simulation detects two instances when a manager treats HandOverInProgress as HandOverDone', async () => {
   plant(
     'receive',
     (real) =>
@@ -70,7 +70,7 @@ it('finds a manager that takes every older one for done as soon as it has promis
   expect(await found()).toContain(' started while ')
 })
 
-it('finds a manager that does not wait for members that were removed', async () => {
+it('the singleton simulation detects two instances when a manager does not wait for removed members to stop', async () => {
   plant(
     'viewed',
     (real) =>

@@ -29,105 +29,108 @@ async function startOnCopy(run: Run) {
   expect(database.record?.value).toBe(roster)
 }
 
-describe.each(SEEDS)('seed %i', (seed) => {
-  it('nodes on a copy form their own cluster, although live members admit any node as 0.2 does', async () => {
-    using _ = vi.spyOn(JoinGate.prototype, 'check').mockReturnValue('Admit')
-    using run = await arbitrated(5, seed, 3)
-    await startOnCopy(run)
-  })
-
-  it('members ignore a node on a copy that asks for no proof, as 0.2 does', async () => {
-    using run = await arbitrated(5, seed, 3)
-    // Nodes that appear after the first read count as proven.
-    const propose = Reflect.get(Arbitration.prototype, 'propose')
-    const primed = new WeakSet<Arbitration>()
-    using _ = vi.spyOn(Arbitration.prototype, 'propose').mockImplementation(function (
-      this: Arbitration,
-      read,
-      round,
-      now,
-    ) {
-      if (this.own === undefined && !primed.has(this))
-        propose.call(this, { ...read, nodes: [] }, round, now)
-      primed.add(this)
-      return propose.call(this, read, round, now)
+describe.each(SEEDS)(
+  'an arbiter store that is copied, restored, failed over or slow, seed %i',
+  (seed) => {
+    it('nodes on a copy of the store form their own cluster, even if the live members admit any node as release 0.2 does', async () => {
+      using _ = vi.spyOn(JoinGate.prototype, 'check').mockReturnValue('Admit')
+      using run = await arbitrated(5, seed, 3)
+      await startOnCopy(run)
     })
-    await startOnCopy(run)
-    const refusals = run.byAge.map(({ cluster }) => cluster.metrics.dropped.get('StoreNotShared'))
-    expect(refusals.some(Boolean)).toBe(true)
-  })
 
-  it.each(['an older roster', 'no roster'])(
-    'all nodes stop within a second of finding %s, and leave it unchanged',
-    async (what) => {
+    it('members refuse a node on a copy of the store that, like release 0.2, does not verify that they share its store', async () => {
+      using run = await arbitrated(5, seed, 3)
+      // Nodes that appear after the first read count as proven.
+      const propose = Reflect.get(Arbitration.prototype, 'propose')
+      const primed = new WeakSet<Arbitration>()
+      using _ = vi.spyOn(Arbitration.prototype, 'propose').mockImplementation(function (
+        this: Arbitration,
+        read,
+        round,
+        now,
+      ) {
+        if (this.own === undefined && !primed.has(this))
+          propose.call(this, { ...read, nodes: [] }, round, now)
+        primed.add(this)
+        return propose.call(this, read, round, now)
+      })
+      await startOnCopy(run)
+      const refusals = run.byAge.map(({ cluster }) => cluster.metrics.dropped.get('StoreNotShared'))
+      expect(refusals.some(Boolean)).toBe(true)
+    })
+
+    it.each(['an older roster', 'no roster'])(
+      'all nodes begin to shut down within a second, and write nothing, after the store is restored to a backup with %s',
+      async (what) => {
+        using run = await arbitrated(3, seed)
+        const backup = what === 'no roster' ? undefined : run.database.record
+        await run.clock.advance('3s')
+        const systems = run.byAge.map(({ system }) => system)
+        run.database.record = backup
+        await run.clock.advance('1s')
+        for (const { coordinatedShutdown } of systems)
+          expect(coordinatedShutdown.reason).toMatch(/^the store has gone back in time/)
+        await run.clock.until(() => run.byAge.every(({ isRunning }) => !isRunning))
+        expect(run.database.record).toBe(backup)
+        for (const node of run.byAge) await node.start()
+        await run.formed()
+        await run.owners()
+      },
+    )
+
+    it('all members shut down when one member reports that the store has reverted to older data', async () => {
       using run = await arbitrated(3, seed)
-      const backup = what === 'no roster' ? undefined : run.database.record
-      await run.clock.advance('3s')
       const systems = run.byAge.map(({ system }) => system)
-      run.database.record = backup
-      await run.clock.advance('1s')
+      SharedStore.get(systems[seed % 3]!).wentBack('a revision')
+      await run.clock.advance(100)
       for (const { coordinatedShutdown } of systems)
-        expect(coordinatedShutdown.reason).toMatch(/^the store has gone back in time/)
-      await run.clock.until(() => run.byAge.every(({ isRunning }) => !isRunning))
-      expect(run.database.record).toBe(backup)
-      for (const node of run.byAge) await node.start()
-      await run.formed()
-      await run.owners()
-    },
-  )
+        expect(coordinatedShutdown.reason).toContain('(a revision)')
+    })
 
-  it('the evidence of one member stops the others', async () => {
-    using run = await arbitrated(3, seed)
-    const systems = run.byAge.map(({ system }) => system)
-    SharedStore.get(systems[seed % 3]!).wentBack('a revision')
-    await run.clock.advance(100)
-    for (const { coordinatedShutdown } of systems)
-      expect(coordinatedShutdown.reason).toContain('(a revision)')
-  })
+    it('nodes on a primary database that cannot commit are fenced before their successors start', async () => {
+      using run = await arbitrated(3, seed, 2)
+      const successor = run.cluster.nodes[2]!
+      run.elsewhere.set(successor, { ...run.database })
+      run.database.canCommit = false
+      run.cluster.network.isolate(successor, run.byAge)
+      await successor.start()
+      await run.owners(successor)
+      await run.clock.advance('20s')
+      expect(run.byAge.map(({ cluster }) => cluster.isFenced)).toEqual([true, true])
+    })
 
-  it('nodes on a primary that cannot commit stop before their successors start', async () => {
-    using run = await arbitrated(3, seed, 2)
-    const successor = run.cluster.nodes[2]!
-    run.elsewhere.set(successor, { ...run.database })
-    run.database.canCommit = false
-    run.cluster.network.isolate(successor, run.byAge)
-    await successor.start()
-    await run.owners(successor)
-    await run.clock.advance('20s')
-    expect(run.byAge.map(({ cluster }) => cluster.isFenced)).toEqual([true, true])
-  })
+    it('a failover to a synchronous standby stops no node and restarts no entity', async () => {
+      using run = await arbitrated(3, seed)
+      const before = await run.owners()
+      const standby = { ...run.database }
+      run.database.canCommit = false
+      await run.clock.advance('20s')
+      for (const node of run.byAge) {
+        run.elsewhere.set(node, standby)
+        await run.clock.advance('1s')
+      }
+      expect(await run.owners()).toEqual(before)
+      expect(run.cluster.isFormed()).toBe(true)
+    })
 
-  it('a failover to a synchronous standby stops no node and restarts no entity', async () => {
-    using run = await arbitrated(3, seed)
-    const before = await run.owners()
-    const standby = { ...run.database }
-    run.database.canCommit = false
-    await run.clock.advance('20s')
-    for (const node of run.byAge) {
-      run.elsewhere.set(node, standby)
-      await run.clock.advance('1s')
-    }
-    expect(await run.owners()).toEqual(before)
-    expect(run.cluster.isFormed()).toBe(true)
-  })
+    it('the shortest node lease does not expire with a store latency of 200 ms', async () => {
+      using run = await arbitrated(5, seed, 5, 2_000)
+      Object.assign(run.store, { latencyMs: 90, delayMs: 20 })
+      for (let step = 0; step < 600; step++) {
+        await run.clock.advance(50)
+        expect(names(run.byAge.filter(({ cluster }) => cluster.isFenced))).toEqual([])
+      }
+    })
 
-  it('the shortest lease does not lapse with 200 ms to the store', async () => {
-    using run = await arbitrated(5, seed, 5, 2_000)
-    Object.assign(run.store, { latencyMs: 90, delayMs: 20 })
-    for (let step = 0; step < 600; step++) {
-      await run.clock.advance(50)
-      expect(names(run.byAge.filter(({ cluster }) => cluster.isFenced))).toEqual([])
-    }
-  })
-
-  it('with store calls of up to 1.4 s, a node joins and no node is evicted', async () => {
-    using run = await arbitrated(3, seed, 2)
-    run.store.delayMs = 700
-    await run.cluster.nodes[2]!.start()
-    await run.clock.until(() => run.cluster.isFormed(), '30s')
-    const before = await run.owners()
-    await run.clock.advance('30s')
-    expect(await run.owners()).toEqual(before)
-    expect(run.cluster.isFormed()).toBe(true)
-  })
-})
+    it('a node can join and no node is evicted while store calls take up to 1.4 s', async () => {
+      using run = await arbitrated(3, seed, 2)
+      run.store.delayMs = 700
+      await run.cluster.nodes[2]!.start()
+      await run.clock.until(() => run.cluster.isFormed(), '30s')
+      const before = await run.owners()
+      await run.clock.advance('30s')
+      expect(await run.owners()).toEqual(before)
+      expect(run.cluster.isFormed()).toBe(true)
+    })
+  },
+)
