@@ -65,8 +65,8 @@ const RAISE = 'raise the limit, as with NODE_OPTIONS=--max-old-space-size=128'
 const STRICT = `ads: unless it is strict JSON, the file is too large for a heap of 64 MB; correct it, or ${RAISE}`
 const AS_YAML = `ads: as YAML, the catalog is too large for a heap of 64 MB; convert it to plain JSON, remove items, or ${RAISE}`
 
-describe('a catalog file in a heap of 64 MB', { timeout: 116_000 }, () => {
-  it('is refused with the path of its one wrong value', async () => {
+describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
+  it('rejects a large JSON catalog and reports the path of its only invalid value', async () => {
     const text = json(30_000, (i) => (i === 29_999 ? { url: '/last', weight: 'high' } : page(i)))
     expect(await refusalOf(text)).toEqual([
       'ads: sites[0].pages[29999].weight: Invalid input: expected number, received string',
@@ -74,7 +74,7 @@ describe('a catalog file in a heap of 64 MB', { timeout: 116_000 }, () => {
     ])
   })
 
-  it('is refused with the line of its wrong value if the YAML parser fits', async () => {
+  it('reports the line of an invalid JSON value if the catalog is small enough for the YAML parser', async () => {
     const text = json(2_000, (i) => (i === 1_999 ? { url: 'last' } : page(i)), 2)
     expect(await refusalOf(text)).toEqual([
       expect.stringMatching(/^ads:8003: sites\[0\].pages\[1999\].url: .*expected an http/),
@@ -84,33 +84,36 @@ describe('a catalog file in a heap of 64 MB', { timeout: 116_000 }, () => {
   it.each([
     ['wrong values', (i: number) => ({ url: `page ${i}`, weight: 0, size: 1 }), 'pages[0].url: '],
     ['the same URL', () => page(0), 'pages[1].url: "/0" is already in use'],
-  ])('is refused with ten problems if every row has %s', async (_, pageOf, first) => {
-    const lines = await refusalOf(json(40_000, pageOf))
-    expect(lines[0]).toContain(`ads: sites[0].${first}`)
-    expect(lines.slice(10)).toEqual([STRICT])
-  })
+  ])(
+    'reports only the first ten errors if every page of a large catalog has %s',
+    async (_, pageOf, first) => {
+      const lines = await refusalOf(json(40_000, pageOf))
+      expect(lines[0]).toContain(`ads: sites[0].${first}`)
+      expect(lines.slice(10)).toEqual([STRICT])
+    },
+  )
 
-  it('is refused with the line of a syntax error in JSON', async () => {
+  it('rejects a large JSON catalog with a syntax error and reports the line', async () => {
     expect(await refusalOf(json(30_000, page, 2).replace('"/29999",', '"/29999"'))).toEqual([
       expect.stringMatching(/^ads:120004: Expected ',' or '}'/),
       STRICT,
     ])
   })
 
-  it('is refused for an ambiguous amount in small JSON that has an asterisk', async () => {
+  it('rejects the ambiguous amount 50.00 in a small JSON catalog, even if the text contains an asterisk', async () => {
     const campaign = '"campaignId": "a*", "maxCpmMicros": 5000000, "dailyBudgetMicros": 50.00'
     expect(await refusalOf(`{ "campaigns": [{ ${campaign} }] }`)).toEqual([
       expect.stringContaining('ads:1: dailyBudgetMicros: 50.00 is ambiguous'),
     ])
   })
 
-  it('is refused with the cure if it has too many objects', async () => {
+  it('rejects a catalog with too many objects and suggests a higher heap limit', async () => {
     expect(await refusalOf(json(300_000, page))).toEqual([
       `ads: the catalog is too large for a heap of 64 MB; remove items, or ${RAISE}`,
     ])
   })
 
-  it('is refused with the cure if it could be read but not imported, and loads with fewer items', async () => {
+  it('rejects a catalog that is small enough to parse but too large to import, and loads a smaller catalog', async () => {
     expect(await refusalOf(creatives(37_400))).toEqual([
       `ads: the catalog is too large for a heap of 64 MB; remove items, or ${RAISE}`,
     ])
@@ -118,7 +121,7 @@ describe('a catalog file in a heap of 64 MB', { timeout: 116_000 }, () => {
     expect(await (await admin('/campaigns/c129/creatives')).text()).toContain('ad-25999')
   })
 
-  it('can be reloaded unchanged, but not changed, if two such catalogs do not fit', async () => {
+  it('reloads an unchanged catalog, but rejects a changed catalog if both versions do not fit in the heap', async () => {
     const admin = await adminOf(start(json(24_000, page)))
     expect((await admin('/catalog/reload', 'POST')).status).toBe(200)
     writeFileSync(file, json(24_001, page))
@@ -128,20 +131,20 @@ describe('a catalog file in a heap of 64 MB', { timeout: 116_000 }, () => {
     expect(await (await admin('/catalog')).json()).toHaveProperty('sites.0.pages.length', 24_000)
   })
 
-  it('is refused with the cure if its aliases fill the heap', async () => {
+  it('rejects a YAML catalog whose expanded aliases would fill the heap, and suggests a higher heap limit', async () => {
     const sites = times(1_000, (i) => `- { siteId: s${i}, pages: *pages }\n`).join('')
     expect(await refusalOf(yaml(1_000) + sites)).toEqual([
       `ads:1: the catalog is too large for a heap of 64 MB; remove items, or ${RAISE}`,
     ])
   })
 
-  it('is refused with the cure if it passes the estimate and then fills the heap', async () => {
+  it('rejects a YAML catalog that passes the size estimate but exhausts the heap during parsing', async () => {
     const text = `campaigns:\n- categories: [${'a,'.repeat(70_000)}]`
     expect(mayFitAsYaml(text, 64 * 2 ** 20)).toBe(true)
     expect(await refusalOf(text)).toEqual([AS_YAML])
   })
 
-  it('is refused as too much YAML, and loads with the heap limit that the error names', async () => {
+  it('rejects a YAML catalog that is too large, which then loads with the suggested heap limit', async () => {
     expect(await refusalOf(yaml(16_000))).toEqual([AS_YAML])
     const admin = await adminOf(start(yaml(16_000), 128))
     expect(await (await admin('/catalog')).json()).toHaveProperty('sites.0.pages.length', 16_000)
@@ -153,14 +156,17 @@ describe('a catalog file in a heap of 64 MB', { timeout: 116_000 }, () => {
       'JSON with numbers as text',
       json(2_000, (i) => ({ ...page(i), weight: '2', slots: null }), 2),
     ],
-  ])('loads if it is %s, and stays after a reload that is too large', async (_, text) => {
-    const admin = await adminOf(start(text))
-    writeFileSync(file, yaml(16_000))
-    const reload = await admin('/catalog/reload', 'POST')
-    expect(reload.status).toBe(400)
-    expect(await reload.text()).toContain('as YAML, the catalog is too large')
-    expect(await (await admin('/catalog')).json()).toMatchObject({
-      sites: [{ pages: times(2_000, page) }],
-    })
-  })
+  ])(
+    'loads a catalog that is %s, and keeps it when a reload is rejected as too large',
+    async (_, text) => {
+      const admin = await adminOf(start(text))
+      writeFileSync(file, yaml(16_000))
+      const reload = await admin('/catalog/reload', 'POST')
+      expect(reload.status).toBe(400)
+      expect(await reload.text()).toContain('as YAML, the catalog is too large')
+      expect(await (await admin('/catalog')).json()).toMatchObject({
+        sites: [{ pages: times(2_000, page) }],
+      })
+    },
+  )
 })

@@ -16,7 +16,7 @@ async function run(...args: string[]) {
 }
 
 describe('npm run ad-counter', () => {
-  it('counts over real links, says what happened, and ends with one JSON object', async () => {
+  it('counts views on three nodes without loss or duplicates, and prints a JSON report as its last line', async () => {
     const { code, output, errors } = await run('--json', '--pause', '1', '--seed', '4')
     const lines = output.trimEnd().split('\n')
     const report = JSON.parse(lines.at(-1) ?? '') as AdCounterReport
@@ -33,7 +33,7 @@ describe('npm run ad-counter', () => {
     expect(output).toContain('All 3 replicas agree')
   })
 
-  it('explains itself, and refuses what it does not know in one sentence', async () => {
+  it('prints its usage for --help, and exits with code 2 and a one-line error for an unknown flag', async () => {
     const [help, unknown] = await Promise.all([run('--help'), run('--colour')])
 
     expect([help.code, help.errors]).toEqual([0, ''])

@@ -17,7 +17,7 @@ const view = (page: Page, ad: string, times: number) =>
   device(page).getByRole('button', { name: ad }).click({ clickCount: times })
 
 it.skipIf(chromiumPath === undefined)(
-  'the page counts exactly through reloads, two tabs and cleared storage',
+  'the ad counter page keeps exact view counts across offline periods, reloads, two tabs and cleared storage',
   async () => {
     await using server = program(root, [process.execPath, MAIN, '--serve', '--port', '0', '--json'])
     const { url } = JSON.parse(await server.line('"url"'))
@@ -107,7 +107,7 @@ it.skipIf(chromiumPath === undefined)(
   },
 )
 
-it('1,000 ads fit into a heap of 200 MB', async () => {
+it('the ad counter runs with 1,000 ads in a 200 MB heap and loses no views', async () => {
   const output = await succeed(root, [
     process.execPath,
     '--max-old-space-size=200',

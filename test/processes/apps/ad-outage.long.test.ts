@@ -8,7 +8,7 @@ import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 import { startBuilt } from '../support/start-command.ts'
 
 it(
-  'two nodes serve while PostgreSQL is away, obey a takedown, and charge afterwards',
+  'two ad server nodes keep serving during a PostgreSQL outage, apply a campaign pause, and charge the ads afterward',
   { timeout: 240_000 },
   async ({ skip }) => {
     const postgres = await startPostgres(postgresPrograms() ?? skip())

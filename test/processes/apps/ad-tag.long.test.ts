@@ -7,7 +7,7 @@ import { chromiumPath, launchChromium } from '../support/chromium.ts'
 const tag = (slot: string, more = 'data-when-shown', src = '/v1/ad.js') =>
   `<script async src="${src}" data-site="news" data-slot="${slot}" ${more}></script>`
 
-describe.skipIf(!chromiumPath)('the tag', () => {
+describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
   let browser: Browser
   beforeAll(async () => void (browser = await launchChromium()), 120_000)
   afterAll(() => browser.close())
@@ -45,7 +45,7 @@ describe.skipIf(!chromiumPath)('the tag', () => {
     return { page, paths, served, filled }
   }
 
-  it('requests hidden slots when they are shown, together and once', async () => {
+  it('requests ads for hidden slots in one batch when the slots become visible', async () => {
     const { page, served, filled } = await open(`
       <style id="hiding">.a, .c ins { display: none } .b { visibility: hidden }</style>
       <style>ins:empty { display: none }</style>
@@ -62,7 +62,7 @@ describe.skipIf(!chromiumPath)('the tag', () => {
     expect(await page.locator('.troupe-ad > *').count()).toBe(6)
   })
 
-  it('waits for a late style sheet, and only with data-when-shown', async () => {
+  it('waits for a slow style sheet before it requests an ad, but only if the tag has data-when-shown', async () => {
     const { served, filled } = await open(`<link rel="stylesheet" href="/late.css">
       <div class="narrow">${tag('narrow')}</div><div hidden>${tag('plain', '')}</div>${tag('wide')}`)
     await filled(2)
@@ -73,19 +73,22 @@ describe.skipIf(!chromiumPath)('the tag', () => {
     ['/ads/v1/ad.js?v=2', '/v1/creatives/tea.svg', '/ads/v1', '/ads/v1/creatives/tea.svg'],
     ['/ads/v1/ad.js', '/v1/images/tea.svg', '/ads/v1', '/v1/images/tea.svg'],
     ['/static/js/ad.js', '/v1/creatives/tea.svg', '/v1', '/v1/creatives/tea.svg'],
-  ])('at %s, with the image %s, uses %s', async (src, assetUrl, base, image) => {
-    const { page, paths } = await open(`<p>${tag('side', '', src)}`, assetUrl)
+  ])(
+    'when loaded from %s for an ad with the image %s, sends its API requests to %s',
+    async (src, assetUrl, base, image) => {
+      const { page, paths } = await open(`<p>${tag('side', '', src)}`, assetUrl)
 
-    await expect
-      .poll(() => paths.slice(2), { timeout: 30_000 })
-      .toEqual([`${base}/serve`, image, `${base}/imp`])
-    expect(await page.getAttribute('.troupe-ad a', 'href')).toBe(
-      `http://127.0.0.1${base}/click?t=1`,
-    )
-  })
+      await expect
+        .poll(() => paths.slice(2), { timeout: 30_000 })
+        .toEqual([`${base}/serve`, image, `${base}/imp`])
+      expect(await page.getAttribute('.troupe-ad a', 'href')).toBe(
+        `http://127.0.0.1${base}/click?t=1`,
+      )
+    },
+  )
 
   it.each(['/files', '/spa', '/no-cors'])(
-    'uses the root if only the script is under %s',
+    'falls back to the API at the root path if only the script is served under %s',
     async (path) => {
       const { paths } = await open(`<p>${tag('side', '', `${path}/v1/ad.js`)}`)
 
@@ -95,7 +98,7 @@ describe.skipIf(!chromiumPath)('the tag', () => {
     },
   )
 
-  it('replaces a box that the page has removed', async () => {
+  it('recreates and fills its ad container if the page removed the container while it was hidden', async () => {
     const { page, served, filled } = await open(`<p id="side" hidden>${tag('side')}`)
     await page.locator('.troupe-ad').evaluate((box) => box.remove())
     await page.evaluate('side.hidden = false')

@@ -101,7 +101,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true })
 })
 
-describe('both ports', () => {
+describe("the main port and the serving thread's port", () => {
   it.each([
     ['GET', '/v1/serve', 400],
     ['GET', `${SERVE}&slot=top`, 400],
@@ -120,43 +120,51 @@ describe('both ports', () => {
     ['GET', '/healthz', 200],
     ['GET', '/readyz', 200],
     ['GET', '/none', 404],
-  ])('give the same reply to request %# (%s)', async (method, path, status) => {
-    const reply = await get('main', path, method)
-    expect(reply.status).toBe(status)
-    expect(await get('serving', path, method)).toEqual(reply)
-  })
+  ])(
+    'return the same status, headers and body for request %# (%s)',
+    async (method, path, status) => {
+      const reply = await get('main', path, method)
+      expect(reply.status).toBe(status)
+      expect(await get('serving', path, method)).toEqual(reply)
+    },
+  )
 
   it.each([
     ['main', 'serving'],
     ['serving', 'main'],
-  ] as const)('count a beacon once that comes to %s and then to %s', async (first, second) => {
-    const before = await admin('/stats')
-    const { ads, headers } = await get(first, `${SERVE}&slot=none`)
-    const [{ impUrl, clickUrl, creativeId }] = ads as [AdInAnswer]
-    expect(headers).toMatchObject({
-      'x-ad-unknown': 'slot=none',
-      'access-control-allow-origin': '*',
-    })
-    expect(Object.keys(ads[0]!).join()).toBe(
-      'slot,campaignId,creativeId,version,assetUrl,mime,width,height,impUrl,clickUrl,cpmMicros',
-    )
-    expect([(await get(first, impUrl)).status, (await get(second, impUrl)).status]).toEqual([
-      204, 409,
-    ])
-    for (const port of [first, second])
-      expect((await get(port, clickUrl)).headers['location']).toBe(`https://${creativeId}.example/`)
-    expect(await admin('/stats')).toMatchObject({
-      requests: before.requests + 1,
-      impressions: before.impressions + 1,
-      clicks: before.clicks + 1,
-      beaconsRefused: { replayed: (before.beaconsRefused.replayed ?? 0) + 2 },
-    })
-  })
+  ] as const)(
+    'count a beacon once if it is sent to the %s port and then to the %s port',
+    async (first, second) => {
+      const before = await admin('/stats')
+      const { ads, headers } = await get(first, `${SERVE}&slot=none`)
+      const [{ impUrl, clickUrl, creativeId }] = ads as [AdInAnswer]
+      expect(headers).toMatchObject({
+        'x-ad-unknown': 'slot=none',
+        'access-control-allow-origin': '*',
+      })
+      expect(Object.keys(ads[0]!).join()).toBe(
+        'slot,campaignId,creativeId,version,assetUrl,mime,width,height,impUrl,clickUrl,cpmMicros',
+      )
+      expect([(await get(first, impUrl)).status, (await get(second, impUrl)).status]).toEqual([
+        204, 409,
+      ])
+      for (const port of [first, second])
+        expect((await get(port, clickUrl)).headers['location']).toBe(
+          `https://${creativeId}.example/`,
+        )
+      expect(await admin('/stats')).toMatchObject({
+        requests: before.requests + 1,
+        impressions: before.impressions + 1,
+        clicks: before.clicks + 1,
+        beaconsRefused: { replayed: (before.beaconsRefused.replayed ?? 0) + 2 },
+      })
+    },
+  )
 })
 
 describe('the serving thread', () => {
   it.each(['/', '/v1/admin/stats', '/_troupe/ready', '/_troupe/metrics'])(
-    'does not serve %s',
+    'returns 404 for a path that only the main port serves: %s',
     async (path) => {
       expect([(await get('main', path)).status, (await get('serving', path)).status]).toEqual([
         200, 404,
@@ -164,7 +172,7 @@ describe('the serving thread', () => {
     },
   )
 
-  it('serves no ad of a confirmed takedown under load', async () => {
+  it("serves no ad of a campaign under load once the campaign's pause is confirmed", async () => {
     let confirmedAt = 0
     const { replies, failures } = await underLoad(async (seen) => {
       await vi.waitFor(() => expect(seen.length).toBeGreaterThan(50), WAIT)
@@ -184,7 +192,7 @@ describe('the serving thread', () => {
     await chargesEqualPrices()
   })
 
-  it('stops while the main thread stalls, and then goes on', async () => {
+  it('stops serving ads while the main thread is stalled, and resumes afterward', async () => {
     const { failures } = await underLoad(async (seen) => {
       node.process.kill('SIGWINCH')
       await vi.waitFor(
@@ -199,7 +207,7 @@ describe('the serving thread', () => {
     expect(paid.get('adv|tight') ?? 0).toBeLessThanOrEqual(TIGHT_MICROS)
   })
 
-  it('restarts on its port when it is killed, and every served ad is charged', async () => {
+  it('restarts on the same port after it is killed, and every served ad is charged', async () => {
     const { failures } = await underLoad(async (seen) => {
       await vi.waitFor(() => expect(seen.length).toBeGreaterThan(20), WAIT)
       node.process.kill('SIGUSR2')
@@ -232,7 +240,7 @@ describe('the serving thread', () => {
     await vi.waitFor(async () => expect((await get('serving', SERVE)).ads).toHaveLength(1), WAIT)
   })
 
-  it('starts without a preloaded agent whose port the main thread holds', async () => {
+  it('starts without the NODE_OPTIONS preload if the preloaded module opens a port that the main thread holds', async () => {
     const agent = join(folder, 'agent.mjs')
     writeFileSync(
       agent,
@@ -251,7 +259,7 @@ describe('the serving thread', () => {
     expect((await fetch(`http://127.0.0.1:${port}/healthz`)).status).toBe(200)
   })
 
-  it('fails the start when its port is taken or invalid', async () => {
+  it('makes the node exit with code 1 if --serve-port is in use or invalid', async () => {
     const holder = createServer().listen(0, '127.0.0.1')
     onTestFinished(() => void holder.close())
     await once(holder, 'listening')

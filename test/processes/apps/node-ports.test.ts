@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { nodePorts } from '../../../apps/ad-server/src/demo/launcher/http-ports.ts'
 
-it('chooses distinct ports for the nodes, below the ephemeral range', async () => {
+it('nodePorts chooses distinct ports for the nodes, below the ephemeral range', async () => {
   const nodes = await nodePorts(3, '127.0.0.1', undefined)
   const ports = nodes.flatMap(({ httpPort, clusterPort }) => [httpPort, clusterPort])
 

@@ -8,7 +8,7 @@ import { Command, root, startBuilt } from '../support/start-command.ts'
 const scratch = mkdtempSync(join(tmpdir(), 'troupe-start-'))
 afterAll(() => rmSync(scratch, { recursive: true, force: true }))
 
-describe('what the launcher refuses, in one sentence', () => {
+describe('the launcher of the ad server demo', () => {
   let server: Server
   let busyPort = 0
   beforeAll(async () => {
@@ -74,15 +74,19 @@ describe('what the launcher refuses, in one sentence', () => {
       /^--replay .*nothing: weblog\/requests\.tsv is missing; the folder must hold .*\n$/,
     ],
   ]
-  it.each(refusals)('%s', { tags: 'long' }, async (_, args, expectedCode, message) => {
-    const { code, stdout, stderr } = await startBuilt(['--for', '1s', ...args()]).ended
+  it.each(refusals)(
+    'exits with an error message for %s',
+    { tags: 'long' },
+    async (_, args, expectedCode, message) => {
+      const { code, stdout, stderr } = await startBuilt(['--for', '1s', ...args()]).ended
 
-    expect(stderr).toMatch(message)
-    expect(code).toBe(expectedCode)
-    expect(stdout).toBe('')
-  })
+      expect(stderr).toMatch(message)
+      expect(code).toBe(expectedCode)
+      expect(stdout).toBe('')
+    },
+  )
 
-  it('a Node that is too old', async () => {
+  it('exits with code 1 and names the required version if Node.js is too old', async () => {
     const pretend = join(scratch, 'old-node.cjs')
     const versions = "{ value: { ...process.versions, node: '18.20.0' } }"
     writeFileSync(pretend, `Object.defineProperty(process, 'versions', ${versions})\n`)
@@ -96,22 +100,26 @@ describe('what the launcher refuses, in one sentence', () => {
     expect(stdout).toBe('')
   })
 
-  it('but a page port nobody asked for gives way to the next', { tags: 'long' }, async () => {
-    const taken = createServer()
-    // Port 8080 may be somebody else's on this machine: then it is busy all the same.
-    taken.on('error', () => undefined)
-    await new Promise<void>((resolve) => {
-      taken.listen(8080, '127.0.0.1', resolve).once('error', () => resolve())
-    })
-    const command = startBuilt(['--nodes', '1'])
-    await command.says(/so the page is at/)
-    command.process.kill('SIGINT')
-    const { code, stdout } = await command.ended
-    taken.close()
+  it(
+    'serves the demo page on another port if the default port 8080 is in use',
+    { tags: 'long' },
+    async () => {
+      const taken = createServer()
+      // Port 8080 may be somebody else's on this machine: then it is busy all the same.
+      taken.on('error', () => undefined)
+      await new Promise<void>((resolve) => {
+        taken.listen(8080, '127.0.0.1', resolve).once('error', () => resolve())
+      })
+      const command = startBuilt(['--nodes', '1'])
+      await command.says(/so the page is at/)
+      command.process.kill('SIGINT')
+      const { code, stdout } = await command.ended
+      taken.close()
 
-    expect(code).toBe(0)
-    expect(stdout).toMatch(
-      /port 8080 is in use, so the page is at http:\/\/127\.0\.0\.1:80[89]\d\//,
-    )
-  })
+      expect(code).toBe(0)
+      expect(stdout).toMatch(
+        /port 8080 is in use, so the page is at http:\/\/127\.0\.0\.1:80[89]\d\//,
+      )
+    },
+  )
 })

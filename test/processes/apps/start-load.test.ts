@@ -71,8 +71,8 @@ const sumOf = (counts: Readonly<Record<string, number>>) =>
 const good = (path: string, socket: Socket) =>
   socket.write(path.startsWith('/v1/serve?') ? AD_ANSWER : NOTHING)
 
-describe('the visitors', () => {
-  it('ask for the ads of a page, and send a beacon for each ad they see', async () => {
+describe('HttpLoad', () => {
+  it('requests the ads of a page and sends an impression beacon for each ad', async () => {
     const paths: string[] = []
     const target = await serverThat((path, socket) => {
       paths.push(path)
@@ -90,7 +90,7 @@ describe('the visitors', () => {
     expect([figures.httpErrors, figures.retries]).toEqual([{}, {}])
   })
 
-  it('go to another node when a connection breaks, and say how often', async () => {
+  it('retries on another node when a connection breaks, and counts the retries', async () => {
     const breaking = await serverThat((_, socket) => socket.destroy())
     const figures = await drive([breaking, await serverThat(good)], 50)
 
@@ -100,7 +100,7 @@ describe('the visitors', () => {
     expect(sumOf(figures.retries)).toBeGreaterThan(10)
   })
 
-  it('go to another node when nobody listens', async () => {
+  it('retries on another node when a connection is refused', async () => {
     const gone = await serverThat(good)
     gone.server.close()
     const figures = await drive([gone, await serverThat(good)], 50)
@@ -109,14 +109,14 @@ describe('the visitors', () => {
     expect(figures.retries['ECONNREFUSED']).toBeGreaterThan(10)
   })
 
-  it('count a request as failed when no node answers, once', async () => {
+  it('counts each request as one failure when no node replies', async () => {
     const breaking = await serverThat((_, socket) => socket.destroy())
     const figures = await drive([breaking], 20)
 
     expect(figures.httpErrors).toEqual({ 'no node replied': figures.requests })
   })
 
-  it('count answers that are neither 200 nor 204, and what they cannot read', async () => {
+  it('counts 500 and unreadable responses as errors, and 204 responses by their reason', async () => {
     let turn = 0
     const answers = [
       'HTTP/1.1 500 Oh\r\nContent-Length: 0\r\n\r\n',
@@ -133,7 +133,7 @@ describe('the visitors', () => {
     expect(sumOf(httpErrors) + sumOf(noContent)).toBe(requests)
   })
 
-  it('take a repeated beacon for counted when the node says it was', async () => {
+  it('counts an impression if its beacon gets status 409, as a retried beacon does', async () => {
     let beacons = 0
     const target = await serverThat((path, socket) => {
       if (path.startsWith('/v1/serve?')) socket.write(AD_ANSWER)

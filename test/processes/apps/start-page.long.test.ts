@@ -15,20 +15,23 @@ beforeAll(async () => {
 }, 120_000)
 afterAll(() => void command.process.kill())
 
-it.skipIf(!chromiumPath)('opens the diagram of an auction that has bids and writes', async () => {
-  await using browser = await launchChromium()
-  const page = await browser.newPage()
-  await page.goto(url)
-  await page.getByRole('link', { name: 'Watch an auction' }).click()
-  const diagram = await page.getByRole('figure').textContent()
+it.skipIf(!chromiumPath)(
+  'the demo page links to an auction diagram that shows bid responses and replicated writes',
+  async () => {
+    await using browser = await launchChromium()
+    const page = await browser.newPage()
+    await page.goto(url)
+    await page.getByRole('link', { name: 'Watch an auction' }).click()
+    const diagram = await page.getByRole('figure').textContent()
 
-  expect(diagram).toContain('CampaignBidResponse')
-  expect(diagram).toContain('WriteLocal')
-  await page.goBack()
-  expect(page.url()).toBe(url)
-})
+    expect(diagram).toContain('CampaignBidResponse')
+    expect(diagram).toContain('WriteLocal')
+    await page.goBack()
+    expect(page.url()).toBe(url)
+  },
+)
 
-it('hears the figures as they change', async () => {
+it("the demo page's /events endpoint streams summaries with a growing request count", async () => {
   const response = await fetch(`${url}events`)
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader()
   let text = ''
@@ -44,7 +47,7 @@ it('hears the figures as they change', async () => {
   expect(events.at(-1)?.summary.requests).toBeGreaterThan(events[0]?.summary.requests ?? Infinity)
 })
 
-it('shows what a node serves, hands its beacons on, and has its landing page', async () => {
+it("the demo page's server returns an ad from a node, forwards its beacon, and serves its image and landing page", async () => {
   let answer: {
     status: number
     ads: ({ impUrl: string; clickUrl: string; assetUrl: string } | null)[]
@@ -68,18 +71,18 @@ it.each([
   ['a beacon with a line end', 'beacon?path=%2Fv1%2Fimp%3F%0D%0AHost%3A', 400],
   ['an unknown file', '..%2fpackage.json', 404],
   ['an unknown creative', 'creatives/x.svg', 404],
-])('refuses %s', async (_, path, status) => {
+])("the demo page's server rejects a request for %s", async (_, path, status) => {
   expect((await fetch(`${url}${path}`)).status).toBe(status)
 })
 
-it('refuses a fault from the page of another site', async () => {
+it("the demo page's server rejects a cross-origin request to kill a node with status 403", async () => {
   const headers = { origin: 'https://other.example' }
   const response = await fetch(`${url}_troupe/nodes/kill?node=node-1`, { method: 'POST', headers })
 
   expect(response.status).toBe(403)
 })
 
-it('refuses a foreign Host header', async () => {
+it("the demo page's server rejects a foreign Host header with status 403", async () => {
   const status = await new Promise<number | undefined>((resolve, reject) => {
     request(url, { headers: { host: 'attacker.example' } }, (response) => {
       response.resume()
@@ -93,7 +96,7 @@ it('refuses a foreign Host header', async () => {
 })
 
 it.skipIf(!chromiumPath)(
-  'on a phone: creates a slot and a campaign, shows its ad on another origin, and edits, pauses and bills it',
+  'the demo page on a phone screen can create, edit, pause and remove a campaign whose ad appears on another origin',
   async () => {
     let tag = ''
     const publisher = createServer(({ url: path }, response) =>
@@ -226,7 +229,7 @@ it.skipIf(!chromiumPath)(
 )
 
 it.skipIf(!chromiumPath)(
-  'kills, restarts, isolates and heals a node, and shows each state',
+  'the demo page shows a node as down, isolated and up as its buttons kill, isolate, restart and heal the node',
   async () => {
     await using browser = await launchChromium()
     const page = await browser.newPage()
@@ -252,7 +255,7 @@ it.skipIf(!chromiumPath)(
   },
 )
 
-it('stops gracefully on SIGINT, with plain output where there is no terminal', async () => {
+it('the demo stops its nodes gracefully on SIGINT, and prints no escape codes without a terminal', async () => {
   const nodes = descendantsOf(command.process.pid ?? 0)
   command.process.kill('SIGINT')
   const { code, stdout } = await command.ended

@@ -28,7 +28,7 @@ describe('npm start', () => {
     first = await startBuilt([...args, folder]).report()
   }, 120_000)
 
-  it('serves ads from three nodes that end up with the same data', () => {
+  it('serves ads from three nodes whose replicas agree at the end', () => {
     expect(first.ended.code).toBe(0)
     expect(first).toMatchObject({ nodes: 3, nodesUp: 3, httpErrors: 0, replicasAgree: true })
     const figures = first as unknown as Readonly<Record<string, number>>
@@ -47,7 +47,7 @@ describe('npm start', () => {
     }
   })
 
-  it('goes on with the day and the money that the last run has left in its folder', async () => {
+  it('resumes the scenario time and the spend of the previous run from the data folder', async () => {
     const time = () => readFileSync(join(folder, 'scenario-time.json'), 'utf8')
     const endedAt = time()
 
@@ -59,7 +59,7 @@ describe('npm start', () => {
     expect(minutesBetween(endedAt, time())).toBeLessThan(60 * 24)
   })
 
-  it('answers 200 or 204 throughout while nodes are killed and come back', async () => {
+  it('fails no HTTP request while --kill kills and restarts nodes', async () => {
     const temporary = join(scratch, 'temporary')
     mkdirSync(temporary)
     const args = '--for 7s --json --rate 50 --page-port 0 --kill'.split(' ')
@@ -73,8 +73,8 @@ describe('npm start', () => {
   })
 })
 
-describe('whoever started the nodes', () => {
-  it.each(['SIGKILL'] as const)('leaves none behind: npm gets %s', async (signal) => {
+describe('the node processes of npm start', () => {
+  it.each(['SIGKILL'] as const)('exit when npm receives %s', async (signal) => {
     // npm runs a shell, the shell runs node, and none of them passes a signal on.
     const npm = spawn('npm', ['start', '--silent', '--', '--page-port', '0', '--nodes', '1'], {
       cwd: root,
@@ -92,7 +92,7 @@ describe('whoever started the nodes', () => {
     await gone(below, 30_000)
   })
 
-  it('leaves none behind: the launcher itself gets SIGKILL', async () => {
+  it('exit when the launcher receives SIGKILL', async () => {
     const command = startReal(['--page-port', '0', '--nodes', '1', '--data', join(scratch, 'data')])
     await command.says(/1\/1 nodes up/)
     const [launcher, ...nodes] = descendantsOf(command.process.pid ?? 0).sort((a, b) => a - b)

@@ -25,7 +25,7 @@ async function run(program: string): Promise<string> {
 }
 
 describe('a process with an actor system', () => {
-  it('ends by itself when nothing is left to wait for, although it was never told to terminate', async () => {
+  it('exits without a call to terminate once no work is pending', async () => {
     const output = await run(`
       import { ActorSystem, Behaviors } from '@troupe/actor'
       const system = ActorSystem.create(Behaviors.receive(() => {
@@ -38,7 +38,7 @@ describe('a process with an actor system', () => {
     expect(output).toBe('heard\n')
   })
 
-  it('does not wait for the timeout of an ask that was answered', async () => {
+  it('exits without waiting for the timeout of an ask that got its reply', async () => {
     const output = await run(`
       import { ActorSystem, Behaviors } from '@troupe/actor'
       const system = ActorSystem.create(Behaviors.receive(({ replyTo }) => {
@@ -51,7 +51,7 @@ describe('a process with an actor system', () => {
     expect(output).toBe('answer\n')
   })
 
-  it('waits for its timers, and terminates in order', async () => {
+  it("stays alive until an actor's timer fires, and runs shutdown tasks before whenTerminated resolves", async () => {
     const output = await run(`
       import { ActorSystem, Behaviors } from '@troupe/actor'
       const startedAt = performance.now()
@@ -71,7 +71,7 @@ describe('a process with an actor system', () => {
     expect(output).toBe('ring in time\nstopping\ndone\n')
   })
 
-  it('says in its log that it was told to end, and when that is done', async () => {
+  it('logs the start and the end of a shutdown that SIGTERM triggers', async () => {
     const output = await run(`
       import { ActorSystem, Behaviors, terminateOnSignals } from '@troupe/actor'
       const system = ActorSystem.create(Behaviors.empty, 'sys')
@@ -88,7 +88,7 @@ describe('a process with an actor system', () => {
     ])
   })
 
-  it('ends quietly when it is told to while it waits to become a member of a cluster', async () => {
+  it('exits with code 0 if SIGTERM arrives while it awaits cluster.whenUp', async () => {
     const output = await run(`
       import { ActorSystem, Behaviors, terminateOnSignals } from '@troupe/actor'
       import { Cluster } from '@troupe/cluster'
@@ -112,7 +112,7 @@ describe('a process with an actor system', () => {
     ])
   })
 
-  it('ends quietly also when it asks somebody whom it cannot reach any more, and waits for that', async () => {
+  it('exits with code 0 on SIGTERM even if the shutdown rejects an unhandled ask to an entity', async () => {
     const output = await run(`
       import { ActorSystem, Behaviors, terminateOnSignals } from '@troupe/actor'
       import { Cluster } from '@troupe/cluster'
@@ -135,7 +135,7 @@ describe('a process with an actor system', () => {
     expect(output).toContain('"msg":"shut down"')
   })
 
-  it('has exit code 1 when nobody wanted its system to end', async () => {
+  it('exits with code 1 under terminateOnSignals when the root actor fails', async () => {
     const failure = run(`
       import { ActorSystem, Behaviors, terminateOnSignals } from '@troupe/actor'
       const system = ActorSystem.create(Behaviors.receive(() => { throw new Error('as planned') }), 'sys')
@@ -146,7 +146,7 @@ describe('a process with an actor system', () => {
     await expect(failure).rejects.toMatchObject({ code: 1, stderr: '' })
   })
 
-  it('ends when nobody wanted its system to, whatever is open, and says what', async () => {
+  it('exits with code 1 despite open handles when the root actor fails, and logs the handles', async () => {
     const failure = run(`
       import { ActorSystem, Behaviors, terminateOnSignals } from '@troupe/actor'
       const system = ActorSystem.create(Behaviors.receive(() => { throw new Error('as planned') }), 'sys')
@@ -161,7 +161,7 @@ describe('a process with an actor system', () => {
     })
   })
 
-  it('fails as ever when something else goes wrong while it ends', async () => {
+  it('exits with code 1 if an unrelated uncaught error occurs during shutdown', async () => {
     const failure = run(`
       import { ActorSystem, Behaviors, terminateOnSignals } from '@troupe/actor'
       const system = ActorSystem.create(Behaviors.empty, 'sys')
@@ -177,7 +177,7 @@ describe('a process with an actor system', () => {
     })
   })
 
-  it('logs failures as JSON lines to its standard output', async () => {
+  it('logs an actor failure as a JSON line', async () => {
     const output = await run(`
       import { ActorSystem, Behaviors } from '@troupe/actor'
       const system = ActorSystem.create(Behaviors.receive(() => {

@@ -4,7 +4,7 @@ import { ClusterSharding, EntityType } from '@troupe/sharding'
 import { CapturedLogs } from '@troupe/testkit'
 import { expect, it, onTestFinished } from 'vitest'
 
-it('messages keep their own trace in the buffers of shards and singletons', async () => {
+it('messages keep their own trace context while they are buffered for a shard or a singleton', async () => {
   let trace: unknown
   const within = <T>(next: unknown, run: () => T): T => {
     trace = next

@@ -7,7 +7,7 @@ afterEach(() => vi.restoreAllMocks())
 it.each([
   { name: 'busy polling is on with busyPollMs', settings: { busyPollMs: 0.2 }, isAwake: true },
   { name: 'busy polling is off by default', settings: {}, isAwake: false },
-])('$name', async ({ settings, isAwake }) => {
+])('cluster nodes busy-poll only if busyPollMs is set: $name', async ({ settings, isAwake }) => {
   const arrived = vi.spyOn(BusyPoll.prototype, 'arrived')
 
   const nodes = await startCluster(2, settings)

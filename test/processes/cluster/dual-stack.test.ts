@@ -41,22 +41,26 @@ async function expectJoined(cluster: Cluster): Promise<void> {
   expect(cluster.state.members).toHaveLength(2)
 }
 
-it('a node that advertises IPv4 asks for no AAAA records', { tags: 'long' }, async () => {
-  const resolve6 = vi.fn(async () => ['::1'])
-  const seeds = await (await runningAt('127.0.0.1', resolve6)).lookup()
+it(
+  'a node that advertises IPv4 joins through DNS discovery without querying AAAA records',
+  { tags: 'long' },
+  async () => {
+    const resolve6 = vi.fn(async () => ['::1'])
+    const seeds = await (await runningAt('127.0.0.1', resolve6)).lookup()
 
-  await expectJoined(await startNode(newSystem().system, '127.0.0.1', seeds))
-  expect(resolve6).not.toHaveBeenCalled()
-})
+    await expectJoined(await startNode(newSystem().system, '127.0.0.1', seeds))
+    expect(resolve6).not.toHaveBeenCalled()
+  },
+)
 
 describe.skipIf(!hasIpv6)('a node that advertises IPv6', () => {
-  it('joins through the result of a lookup', async () => {
+  it('joins a cluster through the seeds that dnsDiscovery returns', async () => {
     const seeds = await (await runningAt('::1')).lookup()
 
     await expectJoined(await startNode(newSystem().system, '::1', seeds))
   })
 
-  it('joins through bootstrapSeeds, which counts a dual-stack node once', async () => {
+  it('joins through bootstrapSeeds, which returns one seed for a node with both A and AAAA records', async () => {
     const { system } = newSystem()
     const options = { requiredContactPoints: 1, stableMs: 0 }
     const seeds = await bootstrapSeeds(system, await runningAt('::1'), options)

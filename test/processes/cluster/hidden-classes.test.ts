@@ -12,7 +12,7 @@ async function run(program: string): Promise<unknown> {
   return JSON.parse(stdout)
 }
 
-it('decodes messages into the young generation after a burst has waited in a mailbox', async () => {
+it("PayloadCodec still allocates decoded messages in V8's young generation after a burst of long-lived messages", async () => {
   const program = `
     import { PayloadCodec } from './packages/cluster/dist/serialization/payload-codec.js'
     const [sender, receiver] = [new PayloadCodec({}), new PayloadCodec({})]
@@ -34,7 +34,7 @@ it('decodes messages into the young generation after a burst has waited in a mai
   expect(await run(program)).toEqual([100, 100, 100])
 })
 
-it('decodes a field named constructor while Object.prototype is frozen', async () => {
+it('PayloadCodec decodes a field named constructor while Object.prototype is frozen', async () => {
   const program = `
     import { PayloadCodec } from './packages/cluster/dist/serialization/payload-codec.js'
     const [sender, receiver] = [new PayloadCodec({}), new PayloadCodec({})]
@@ -45,7 +45,7 @@ it('decodes a field named constructor while Object.prototype is frozen', async (
   expect(await run(program)).toEqual(Array.from({ length: 20 }, () => 'Ferrari'))
 })
 
-it('gives all messages of one shape that request sends the same hidden class', async () => {
+it('request() gives messages with the same fields the same V8 hidden class', async () => {
   const program = `
     import { ActorSystem, Behaviors, request } from '@troupe/actor'
     const system = ActorSystem.create(Behaviors.empty, 'shop')

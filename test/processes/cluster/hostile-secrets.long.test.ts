@@ -35,8 +35,8 @@ function refusals({ logs }: RealNode): readonly unknown[] {
   return logs.withPhrase('link refused').map(({ fields }) => fields['reason'])
 }
 
-describe('a secret', () => {
-  it('is changed while the cluster runs: nodes that know both stand between old and new ones', async () => {
+describe('the cluster secret', () => {
+  it('can be rotated in a running cluster without refused links if some nodes have both the old and the new secret', async () => {
     await using a = await first({ secret: [OLD, NEW] })
     const seeds = [`127.0.0.1:${a.port}`]
     await using b = await startNode({ seeds, secret: OLD })
@@ -51,7 +51,7 @@ describe('a secret', () => {
     expect([...refusals(a), ...refusals(c)]).toEqual([])
   })
 
-  it('that was taken out of use opens nothing any more', async () => {
+  it('keeps a node that has only the previous secret from joining the cluster', async () => {
     await using a = await first({ secret: NEW })
     await using thief = await startNode({ seeds: [`127.0.0.1:${a.port}`], secret: OLD })
 
@@ -62,7 +62,7 @@ describe('a secret', () => {
   })
 })
 
-describe('frames between nodes with a secret', () => {
+describe('a node with a cluster secret', () => {
   const flipped = (frame: Uint8Array): Uint8Array => {
     const changed = frame.slice()
     changed[3] = (changed[3] ?? 0) ^ 1
@@ -74,7 +74,7 @@ describe('frames between nodes with a secret', () => {
     ['repeated', (frame) => [frame, frame]],
     ['left out', () => []],
     ['added', (frame) => [Uint8Array.of(0, 1, 0x61, 16, 0), frame]],
-  ])('are believed no more from the first one on that was %s on the way', async (_, change) => {
+  ])('closes a link with an HMAC failure when a frame is %s in transit', async (_, change) => {
     await using a = await first({ secret: OLD })
     let changes = 0
     const network = tapped((frame, n) => {
@@ -95,7 +95,7 @@ describe('frames between nodes with a secret', () => {
     expect(a.cluster.metrics.dropped.get('Undecodable')).toBeUndefined()
   })
 
-  it('have to be sealed, unless a node is told to tolerate others', async () => {
+  it('refuses a peer without frame authentication unless tolerateUnsealedFrames is set', async () => {
     await using strict = await first({ secret: OLD })
     await using tolerant = await first({ secret: OLD, tolerateUnsealedFrames: true })
     const old = { secret: OLD, disabledFeatures: ['FrameMac'] as const }
@@ -110,10 +110,10 @@ describe('frames between nodes with a secret', () => {
   })
 })
 
-describe('the news that a node was removed, on links with a secret', () => {
+describe('a node with a cluster secret that receives notice of its own removal', () => {
   const REMOVED = 'this incarnation was removed from the cluster; restart it'
 
-  it('is believed from nobody who sits in the middle', async () => {
+  it('ignores the notice if it is only an unauthenticated close reason, and reconnects', async () => {
     await using a = await first({ secret: OLD })
     const network = webSocketNetwork()
     const links: { readonly link: Link; readonly handlers: LinkHandlers }[] = []
@@ -140,7 +140,7 @@ describe('the news that a node was removed, on links with a secret', () => {
     for (const { link } of links) link.close(1000, 'over')
   })
 
-  it('reaches the node from a member, and the node stops', async () => {
+  it('shuts down if the notice comes from a member that quarantined the node', async () => {
     await using a = await first({ secret: OLD })
     await using b = await startNode({ seeds: [`127.0.0.1:${a.port}`], secret: OLD })
     await b.cluster.whenUp({ timeoutMs: 5_000 })
@@ -155,8 +155,8 @@ describe('the news that a node was removed, on links with a secret', () => {
   })
 })
 
-describe('a node without protection', () => {
-  it('warns at every start that it is open to anybody', async () => {
+describe('the security checks at node startup', () => {
+  it('log a warning at each start of an insecure node that listens on all interfaces', async () => {
     for (let start = 0; start < 2; start++) {
       await using node = await startNode({
         host: '0.0.0.0',
@@ -176,10 +176,13 @@ describe('a node without protection', () => {
     ['too short', 'short', 'WEAK_SECRET'],
     ['one of two too short', [OLD, 'short'] as const, 'WEAK_SECRET'],
     ['three', [OLD, NEW, OLD] as never, 'INVALID_SETTING'],
-  ])('is refused a secret that is %s, without repeating it', async (_, secret, code) => {
-    const failure: unknown = await startNode({ secret }).catch((error: unknown) => error)
+  ])(
+    'reject an invalid secret setting without revealing the secret in the error: %s',
+    async (_, secret, code) => {
+      const failure: unknown = await startNode({ secret }).catch((error: unknown) => error)
 
-    expect(failure).toMatchObject({ code })
-    expect(String(failure)).not.toContain(OLD)
-  })
+      expect(failure).toMatchObject({ code })
+      expect(String(failure)).not.toContain(OLD)
+    },
+  )
 })

@@ -18,7 +18,7 @@ const authority = certificateAuthority()
 const LOCAL = authority.issue(['127.0.0.1', 'localhost'])
 const SECRET = 'a secret of sixteen'
 
-describe('a cluster with certificates', () => {
+describe('a cluster with TLS', () => {
   const nodes: RealNode[] = []
   afterEach(async () => {
     await Promise.all(nodes.splice(0).map((node) => node.system.terminate()))
@@ -27,13 +27,13 @@ describe('a cluster with certificates', () => {
   it.each([
     ['alone', {}],
     ['and a secret', { secret: SECRET }],
-  ])('%s forms over TLS', async (_, settings) => {
+  ])('forms from two nodes with certificates (%s)', async (_, settings) => {
     nodes.push(...(await startCluster(2, { tls: LOCAL, ...settings })))
 
     expect(nodes.map((node) => upMembers(node).length)).toEqual([2, 2])
   })
 
-  it('shows neither its key nor its secret in settings, logs and errors', async () => {
+  it('reveals neither the private key nor the secret in its settings, logs and errors', async () => {
     nodes.push(await startNode({ tls: LOCAL, secret: [SECRET, 'another of sixteen'] }))
     const [node] = nodes as [RealNode]
     const failure: unknown = await startNode({ tls: { ...LOCAL, cert: 'no certificate' } }).catch(
@@ -49,7 +49,7 @@ describe('a cluster with certificates', () => {
   })
 })
 
-describe('a node with a certificate that strangers knock at', () => {
+describe('a node with TLS', () => {
   let node: RealNode
   let port: number
 
@@ -69,7 +69,7 @@ describe('a node with a certificate that strangers knock at', () => {
     })
   }
 
-  it('opens to a certificate of the cluster', async () => {
+  it("accepts a connection with a certificate from the cluster's certificate authority", async () => {
     expect(await knock({ ...LOCAL })).toBe('open')
   })
 
@@ -82,12 +82,12 @@ describe('a node with a certificate that strangers knock at', () => {
       /hang up|certificate expired/,
     ],
     ['an older TLS', { ...LOCAL, maxVersion: 'TLSv1.2' as const }, /protocol version|alert/],
-  ])('refuses %s', async (_, credentials, reason) => {
+  ])('rejects the TLS handshake of an unacceptable client: %s', async (_, credentials, reason) => {
     expect(await knock({ ...credentials, ca: authority.certificate })).toMatch(reason)
     expect(node.cluster.metrics.linksAccepted).toBe(0)
   })
 
-  it('answers no plain text', async () => {
+  it('drops a WebSocket connection that does not use TLS', async () => {
     const socket = new WebSocket(`ws://127.0.0.1:${port}/troupe`, 'troupe.v1')
 
     const failure = await new Promise<Error>((resolve) => socket.on('error', resolve))
@@ -95,7 +95,7 @@ describe('a node with a certificate that strangers knock at', () => {
     expect(failure.message).toMatch(/hang up|ECONNRESET/)
   })
 
-  it('cuts off who never begins with TLS', async () => {
+  it('closes a connection that never starts the TLS handshake', async () => {
     const socket = createConnection({ port, host: '127.0.0.1' })
 
     await new Promise((resolve) => socket.on('close', resolve))
@@ -103,7 +103,7 @@ describe('a node with a certificate that strangers knock at', () => {
     expect(node.cluster.metrics.linksAccepted).toBe(0)
   }, 20_000)
 
-  it('refuses a member of the cluster that claims the address of another host', async () => {
+  it("refuses a peer whose certificate does not cover the peer's advertised IP address", async () => {
     const seeds = [`127.0.0.1:${port}`]
     const tls = authority.issue(['node-7.example'])
     await using liar = await startNode({ seeds, tls })
@@ -116,7 +116,7 @@ describe('a node with a certificate that strangers knock at', () => {
     expect(upMembers(node)).toEqual(seeds)
   })
 
-  it('is not dialled by who expects another host there, nor taken for it with a wildcard', async () => {
+  it("fails an outbound link if the listener's certificate is for another host or for a wildcard IP address", async () => {
     const failures = await Promise.all(
       ['node-7.example', '*.0.0.1'].map(async (host) => {
         const tls = authority.issue([host])
@@ -131,7 +131,7 @@ describe('a node with a certificate that strangers knock at', () => {
     )
   })
 
-  it('refuses a DNS name that is not in the certificate, on both sides of a link', async () => {
+  it("refuses a peer whose DNS name is not in the peer's certificate, on inbound and outbound links", async () => {
     const tls = authority.issue(['node-7.example'])
     await using other = await startNode({
       seeds: [`127.0.0.1:${port}`],
@@ -145,7 +145,7 @@ describe('a node with a certificate that strangers knock at', () => {
     expect((await dial(other, LOCAL, 'localhost')).failure).toContain('not for localhost')
   })
 
-  it('names an expired certificate on both sides', async () => {
+  it('refuses a peer with an expired certificate, and both sides report the expiry', async () => {
     const { failure } = await dial(node, authority.issue(['127.0.0.1'], { from: 2_001, to: 2_002 }))
     await until(() => refusals().length > 0, 20_000)
 
@@ -177,7 +177,7 @@ function dial(
   })
 }
 
-describe('settings of TLS', () => {
+describe('the tls setting', () => {
   const other = authority.issue(['127.0.0.1'])
 
   it.each<readonly [string, Partial<ClusterSettings>, string]>([
@@ -189,14 +189,14 @@ describe('settings of TLS', () => {
       'tls.ca must be a PEM-encoded string',
     ],
     ['a key in no format', { tls: { ...LOCAL, key: 'x' } }, 'tls.key must be a PEM-encoded string'],
-  ])('refuse %s', async (_, settings, message) => {
+  ])('is rejected with INVALID_SETTING if it contains %s', async (_, settings, message) => {
     await expect(startNode(settings)).rejects.toMatchObject({
       code: 'INVALID_SETTING',
       message: expect.stringContaining(message) as string,
     })
   })
 
-  it('refuse a network that would carry the links without TLS', async () => {
+  it('is rejected with INVALID_SETTING if it is combined with a custom network that has no TLS', async () => {
     const network = webSocketNetwork()
     expect(nodePlatform()).not.toHaveProperty('network')
 
@@ -205,7 +205,7 @@ describe('settings of TLS', () => {
     })
   })
 
-  it('allow to listen beyond loopback', async () => {
+  it('allows a node without a secret to listen on a non-loopback address', async () => {
     const tls = authority.issue(['127.0.0.1'])
     await using node = await startNode({ host: '0.0.0.0', advertisedHost: '127.0.0.1', tls })
 

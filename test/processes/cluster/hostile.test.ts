@@ -46,7 +46,7 @@ function connected(): Stranger {
   return remember(new Stranger(port))
 }
 
-describe('a request that opens no link', () => {
+describe('an HTTP request to the cluster port', () => {
   it.each<readonly [string, string, number]>([
     ['without an upgrade', 'GET /troupe HTTP/1.1\r\nHost: x\r\n\r\n', 426],
     ['to another path', upgrade({ path: '/' }), 404],
@@ -65,16 +65,19 @@ describe('a request that opens no link', () => {
     ['with 64 KiB of header', upgrade({ more: `X: ${'x'.repeat(65_536)}\r\n` }), 431],
     ['with 5,000 headers', upgrade({ more: 'X: 1\r\n'.repeat(5_000) }), 431],
     ['in no HTTP', 'hello\r\n\r\n', 400],
-  ])('%s is answered in a line, and its socket is closed', async (_, request, status) => {
-    const stranger = connected()
-    stranger.say(request)
+  ])(
+    'gets an error status and a closed socket if it is an invalid request %s',
+    async (_, request, status) => {
+      const stranger = connected()
+      stranger.say(request)
 
-    // A socket that closes with unread input is reset, and only Linux is known to deliver the reply before that.
-    const mayBeLost = status === 431 && process.platform !== 'linux'
-    expect(mayBeLost ? [status, 0] : [status]).toContain(await stranger.status())
-    await stranger.closed
-    expect(stranger.isClosed).toBe(true)
-  })
+      // A socket that closes with unread input is reset, and only Linux is known to deliver the reply before that.
+      const mayBeLost = status === 431 && process.platform !== 'linux'
+      expect(mayBeLost ? [status, 0] : [status]).toContain(await stranger.status())
+      await stranger.closed
+      expect(stranger.isClosed).toBe(true)
+    },
+  )
 
   it.each([
     [
@@ -82,17 +85,20 @@ describe('a request that opens no link', () => {
       `${'GET / HTTP/1.1\r\nHost: x\r\nExpect: x\r\n\r\n'.repeat(5)}${reversal()}`,
     ],
     ['with a late body', reversal().replace('\r\n', '\r\nContent-Length: 2\r\n')],
-  ])('with the roles reversed %s ends only its connection', async (_, request) => {
-    const stranger = connected()
-    stranger.say(request)
-    await stranger.status()
-    stranger.say('body')
+  ])(
+    'closes only its own connection if it is a malformed request for a reversed WebSocket handshake (%s)',
+    async (_, request) => {
+      const stranger = connected()
+      stranger.say(request)
+      await stranger.status()
+      stranger.say('body')
 
-    await stranger.closed
-    expect(remember(await Stranger.upgraded(port)).isClosed).toBe(false)
-  })
+      await stranger.closed
+      expect(remember(await Stranger.upgraded(port)).isClosed).toBe(false)
+    },
+  )
 
-  it('with an offer to compress gets a link without compression', async () => {
+  it('is upgraded to a WebSocket without compression even if it offers permessage-deflate', async () => {
     const stranger = connected()
     stranger.say(upgrade({ more: 'Sec-WebSocket-Extensions: permessage-deflate\r\n' }))
 
@@ -102,7 +108,7 @@ describe('a request that opens no link', () => {
   })
 })
 
-describe('who has the roles reversed and then', () => {
+describe('a client that requests a reversed WebSocket handshake, in which it acts as the server', () => {
   const switching = 'HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\n'
 
   it.each([
@@ -114,7 +120,7 @@ describe('who has the roles reversed and then', () => {
       `${switching}Upgrade: websocket\r\nSec-WebSocket-Accept: x\r\n\r\n`,
     ],
     ['sends 64 KiB of header', `${switching}X: ${'x'.repeat(65_536)}\r\n\r\n`],
-  ])('%s gets no link', async (_, answer) => {
+  ])('is disconnected if it then %s', async (_, answer) => {
     const stranger = connected()
     stranger.say(reversal())
     expect(await stranger.status()).toBe(101)
@@ -125,7 +131,7 @@ describe('who has the roles reversed and then', () => {
   })
 })
 
-describe('a link is closed', () => {
+describe('a link from an untrusted client', () => {
   const empty = Buffer.alloc(0)
   const notFinal = { isFinal: false }
 
@@ -206,14 +212,14 @@ describe('a link is closed', () => {
     ['a hello to somebody else', () => [frame(hello({ to: 'bank.example:1' }))], 4005],
     ['a hello in our name', () => [frame(hello({ from: 'own address' }))], 4005],
     ['a hello without sealed frames', () => [frame(hello({ features: 0 }))], 4004],
-  ])('after %s', async (_, frames, code) => {
+  ])('is closed with the matching close code after invalid input: %s', async (_, frames, code) => {
     const stranger = remember(await Stranger.upgraded(port))
     for (const each of frames()) stranger.say(each)
 
     expect(await stranger.closeCode()).toBe(code)
   })
 
-  it('with a reason of at most 123 bytes, whatever it repeats', async () => {
+  it('is closed with a reason of at most 123 bytes, even if the reason quotes a long multibyte cluster name', async () => {
     const stranger = remember(await Stranger.upgraded(port))
     stranger.say(frame(hello({ cluster: '\u4e2d'.repeat(33) })))
 
@@ -223,7 +229,7 @@ describe('a link is closed', () => {
     expect(Buffer.byteLength(reason)).toBeLessThanOrEqual(123)
   })
 
-  it('when pings come faster than their answers are read', async () => {
+  it('is closed if the client sends pings faster than it reads the pongs', async () => {
     const stranger = remember(await Stranger.upgraded(port))
     stranger.socket.pause()
     const pings = Buffer.concat(
@@ -237,7 +243,7 @@ describe('a link is closed', () => {
   })
 
   it(
-    'in time linear in what came, when 4 MiB come in 16,000 pieces (actor-ts #588)',
+    'receives a 4 MiB frame in 16,000 chunks in linear CPU time (actor-ts #588)',
     { tags: 'long' },
     async () => {
       // Without a secret anybody gets so far as to be listened to.
@@ -266,9 +272,9 @@ describe('a link is closed', () => {
   )
 })
 
-describe('who takes its time', () => {
+describe('a slow client of the cluster port', () => {
   it(
-    'is cut off: silent ones, half headers, bodies that never come, links without a hello',
+    'is disconnected if it does not complete its HTTP request or the link handshake in time',
     { tags: 'long' },
     async () => {
       const friend = await openedLink()
@@ -305,7 +311,7 @@ describe('who takes its time', () => {
     },
   )
 
-  it('is not waited for after a refusal, though it keeps its end open', async () => {
+  it('is disconnected after a rejected request even if it keeps its side of the socket open', async () => {
     const socket = createConnection({ port, host: '127.0.0.1', allowHalfOpen: true })
     strangers.add(socket)
     const failed = new Promise<Error>((resolve) => socket.on('error', resolve))
@@ -320,9 +326,9 @@ describe('who takes its time', () => {
   })
 })
 
-describe('many connections of one address', () => {
+describe('a flood of idle connections from one address', () => {
   it(
-    'that ask for nothing push out each other, the oldest first, and nobody else',
+    'makes the node close the oldest idle connections, and does not keep a legitimate node from joining',
     { tags: 'long' },
     async () => {
       const flood = Array.from({ length: 200 }, () => connected())
@@ -337,8 +343,8 @@ describe('many connections of one address', () => {
   )
 })
 
-describe('after all that', () => {
-  it('the node has counted every refused link', async () => {
+describe('metrics.linksRefused', () => {
+  it('counts the links that the node refused for invalid input in the preceding tests', async () => {
     const stranger = remember(await Stranger.upgraded(port))
     stranger.say(frame(hello({ cluster: 'x\u001b[31m\nfake line' })))
     await stranger.closed

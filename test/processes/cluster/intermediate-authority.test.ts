@@ -32,15 +32,15 @@ async function outcomeOf(listener: Certified, dialer: Certified, reloaded?: Cert
   return await outcome
 }
 
-describe('with an intermediate authority in tls.ca', () => {
+describe('TLS links with an intermediate CA in tls.ca', () => {
   it.each([
     ['only their own certificate', () => own.issue(['127.0.0.1'])],
     ['their whole chain', () => nodeOf(own)],
-  ])('nodes link that present %s', async (_, node) => {
+  ])('are established between nodes that present %s', async (_, node) => {
     expect(await outcomeOf(node(), node())).toBe('linked')
   })
 
-  it('nodes link after a reload that adds it beside another authority', async () => {
+  it('are established after a reload adds the intermediate CA next to another CA', async () => {
     const old = certificateAuthority('old')
     const both = nodeOf(own, (old.certificate + own.certificate).replaceAll('\n', '\r\n'))
     expect(await outcomeOf(old.issue(['127.0.0.1']), both, both)).toBe('linked')
@@ -50,28 +50,28 @@ describe('with an intermediate authority in tls.ca', () => {
     ['the root', root],
     ['a sibling', root.delegate('billing')],
     ['a sibling of the same name', root.delegate('cluster')],
-  ])('a certificate signed by %s', (_, issuer) => {
-    it('is refused by the listener', async () => {
+  ])('a certificate signed by a CA other than the intermediate (%s)', (_, issuer) => {
+    it('is rejected by the listening node', async () => {
       expect(await outcomeOf(nodeOf(own), nodeOf(issuer))).toMatch(/certificate was rejected/)
     })
 
-    it('is refused by the dialer', async () => {
+    it('is rejected by the connecting node', async () => {
       expect(await outcomeOf(nodeOf(issuer), nodeOf(own))).toMatch(/self.signed|signature/)
     })
   })
 
-  it('nodes do not link once it has expired', async () => {
+  it('fail if the intermediate CA has expired', async () => {
     const expired = root.delegate('expired', { from: 2_001, to: 2_002 }).issue(['127.0.0.1'])
     expect(await outcomeOf(expired, expired)).toMatch(/expired/)
   })
 
-  it('a listener refuses its certificates once it has expired, also beside a valid one', async () => {
+  it("are refused by the listener if the peer's intermediate CA has expired, even if tls.ca also holds a valid CA", async () => {
     const expired = root.delegate('expired', { from: 2_001, to: 2_002 })
     const ca = own.certificate + expired.certificate
     expect(await outcomeOf(nodeOf(own, ca), nodeOf(expired, ca))).toMatch(/was rejected/)
   })
 
-  it('a dialer refuses it under an expired root that is also in tls.ca', async () => {
+  it("fail if the connecting node's tls.ca also holds the intermediate's root, and that root has expired", async () => {
     const validity = { from: 2_001, to: 2_002 }
     const old = certificateAuthority('old', { validity })
     const { key, cert, ca } = old.delegate('cluster').issue(['127.0.0.1'])
@@ -79,7 +79,7 @@ describe('with an intermediate authority in tls.ca', () => {
     expect(await outcomeOf({ key, cert, ca }, dialer)).toMatch(/expired/)
   })
 
-  it('a root beside it still admits all of its certificates', async () => {
+  it('are established with a peer certified by a sibling CA if tls.ca also holds the root', async () => {
     const ca = own.certificate + root.certificate
     expect(await outcomeOf(nodeOf(own, ca), nodeOf(root.delegate('billing'), ca))).toBe('linked')
   })

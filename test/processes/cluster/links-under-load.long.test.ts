@@ -48,8 +48,8 @@ async function pairOf(network?: Network, settings = {}): Promise<readonly [RealN
   return nodes
 }
 
-describe('a peer that reads no more', () => {
-  it('costs 2 MiB at most, the newest messages, and no heartbeat (actor-ts #931)', async () => {
+describe('a link to a peer that has stopped reading', () => {
+  it('buffers at most 2 MiB and drops the newest messages, while heartbeats continue (actor-ts #931)', async () => {
     const slow = stallable()
     const [a, b] = await pairOf(slow.network)
     await using _a = a
@@ -144,8 +144,8 @@ describe('a peer that reads no more', () => {
   const ORDINARY = 1
 })
 
-describe('a question behind a burst', () => {
-  it('of 100 messages is answered at once: nothing waits for a timer of TCP (actor-ts)', async () => {
+describe('an ask that follows a burst of 100 messages', () => {
+  it("gets its reply without waiting for TCP's delayed acknowledgment (actor-ts)", async () => {
     const [a, b] = await pairOf()
     await using _a = a
     await using _b = b
@@ -168,8 +168,8 @@ describe('a question behind a burst', () => {
   })
 })
 
-describe('large messages over a path of their own (LargeMessageClusterSpec)', () => {
-  it('arrive whole, and heartbeats go on beside them', async () => {
+describe('large messages to an actor in largeMessagePaths (LargeMessageClusterSpec)', () => {
+  it('arrive in order over a separate stream, and the peer stays reachable', async () => {
     const settings = { largeMessagePaths: ['/system/counter'] }
     const [a, b] = await pairOf(undefined, settings)
     await using _a = a
@@ -190,7 +190,7 @@ describe('large messages over a path of their own (LargeMessageClusterSpec)', ()
   }, 20_000)
 })
 
-describe('what an observer sends along', () => {
+describe('the context that an Observer attaches to a message', () => {
   const TRACE = { traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' }
 
   /** A node whose observer sends `carried` along and writes down what comes. */
@@ -215,34 +215,37 @@ describe('what an observer sends along', () => {
   it.each([
     ['crosses to the other node when it is a small record of texts', TRACE, TRACE],
     ['stays at home when it is anything else', { span: 5 }, { here: 'b' }],
-  ])('%s', async (_, carried, expected) => {
-    const ports = await freePorts(2)
-    const seeds = ports.map((port) => `127.0.0.1:${port}`)
-    const [first = 0, second = 0] = ports
-    const a = await observedNode(first, seeds, carried)
-    const b = await observedNode(second, seeds, { here: 'b' })
-    try {
-      await until(() => b.cluster.state.members.length === 2, 10_000)
-      const numbers: number[] = []
-      const counter = b.system.systemActorOf(
-        Behaviors.receive<Numbered>(({ number }) => {
-          numbers.push(number)
-          return Behaviors.same
-        }),
-        'counter',
-      )
-      const local = internal(counter) as LocalRef
-      local.publish()
-      const { remoting } = a.cluster
+  ])(
+    'reaches a remote node only if it is a record of strings: %s',
+    async (_, carried, expected) => {
+      const ports = await freePorts(2)
+      const seeds = ports.map((port) => `127.0.0.1:${port}`)
+      const [first = 0, second = 0] = ports
+      const a = await observedNode(first, seeds, carried)
+      const b = await observedNode(second, seeds, { here: 'b' })
+      try {
+        await until(() => b.cluster.state.members.length === 2, 10_000)
+        const numbers: number[] = []
+        const counter = b.system.systemActorOf(
+          Behaviors.receive<Numbered>(({ number }) => {
+            numbers.push(number)
+            return Behaviors.same
+          }),
+          'counter',
+        )
+        const local = internal(counter) as LocalRef
+        local.publish()
+        const { remoting } = a.cluster
 
-      remoting
-        .remoteRef(b.cluster.self, local.path, local.uid)
-        .tell({ type: 'Numbered', number: 1 })
-      await until(() => numbers.length === 1, 3_000)
+        remoting
+          .remoteRef(b.cluster.self, local.path, local.uid)
+          .tell({ type: 'Numbered', number: 1 })
+        await until(() => numbers.length === 1, 3_000)
 
-      expect(b.seen.map((each) => ({ ...(each as object) }))).toEqual([expected])
-    } finally {
-      await Promise.all([a.system.terminate(), b.system.terminate()])
-    }
-  })
+        expect(b.seen.map((each) => ({ ...(each as object) }))).toEqual([expected])
+      } finally {
+        await Promise.all([a.system.terminate(), b.system.terminate()])
+      }
+    },
+  )
 })

@@ -55,7 +55,7 @@ describe('three nodes over real WebSockets', () => {
     return nodes as unknown as readonly [RealNode, RealNode, RealNode]
   }
 
-  it('answer a question across', async () => {
+  it('deliver an ask to a remote actor and return its reply', async () => {
     const [a, b] = three()
     const ref = a.refTo(b, b.spawn(parrot('b'), 'parrot'))
 
@@ -68,7 +68,7 @@ describe('three nodes over real WebSockets', () => {
   })
 
   it(
-    'pass refs on inside messages: a third node answers the first one directly',
+    'pass actor refs inside messages, so that a third node can reply to the first',
     { tags: 'long' },
     async () => {
       const [a, b, c] = three()
@@ -84,77 +84,89 @@ describe('three nodes over real WebSockets', () => {
     },
   )
 
-  it('keep the order of what one actor says to another', { tags: 'long' }, async () => {
-    const [a, b] = three()
-    const numbers: number[] = []
-    const counter = b.spawn(
-      Behaviors.receive<Command>((message) => {
-        if (message.type === 'Count') numbers.push(message.number)
-        return Behaviors.same
-      }),
-      'counter',
-    )
-    const ref = a.refTo(b, counter)
-
-    for (let number = 0; number < 5_000; number++) ref.tell({ type: 'Count', number })
-
-    await until(() => numbers.length === 5_000, 5_000)
-    expect(numbers).toEqual(Array.from({ length: 5_000 }, (_, number) => number))
-  })
-
-  it('hear of the end of a watched actor, after everything it said', { tags: 'long' }, async () => {
-    const [a, b] = three()
-    const heard: string[] = []
-    const watcher = a.spawn(
-      Behaviors.setup<Echoed | ActorRef<never>>((context) =>
-        Behaviors.receive(
-          (message) => {
-            if ('type' in message) heard.push(message.text)
-            else context.watch(message)
-            return Behaviors.same
-          },
-          (signal) => {
-            heard.push(signal.type)
-            return Behaviors.same
-          },
-        ),
-      ),
-      'watcher',
-    )
-    const ref = a.refTo(b, b.spawn(parrot('b'), 'mortal'))
-    watcher.tell(ref)
-    ref.tell({ type: 'Echo', text: 'one', replyTo: watcher })
-    ref.tell({ type: 'Echo', text: 'two', replyTo: watcher })
-
-    ref.tell({ type: 'Stop' })
-
-    await until(() => heard.includes('Terminated'), 3_000)
-    expect(heard).toEqual(['one', 'two', 'Terminated'])
-  })
-
-  it('lose a message that cannot be encoded, and no other', { tags: 'long' }, async () => {
-    const [a, b] = three()
-    const ref = a.refTo(b, b.spawn(parrot('b'), 'parrot'))
-    const questions = [0, 1, 2].map((number) => {
-      const reply = ref.ask<Echoed>(
-        (replyTo) => ({ type: 'Echo', text: `${number}`, replyTo }),
-        WITHIN,
+  it(
+    'deliver 5,000 messages to a remote actor in the order in which they were sent',
+    { tags: 'long' },
+    async () => {
+      const [a, b] = three()
+      const numbers: number[] = []
+      const counter = b.spawn(
+        Behaviors.receive<Command>((message) => {
+          if (message.type === 'Count') numbers.push(message.number)
+          return Behaviors.same
+        }),
+        'counter',
       )
-      ref.tell({ type: 'Count', number: (() => 1) as unknown as number })
-      ref.tell({ type: 'Count', text: 'x'.repeat(300_000) } as unknown as Command)
-      return reply
-    })
+      const ref = a.refTo(b, counter)
 
-    const replies = await Promise.all(questions)
+      for (let number = 0; number < 5_000; number++) ref.tell({ type: 'Count', number })
 
-    expect(replies.map(({ text }) => text)).toEqual(['0', '1', '2'])
-    expect(a.cluster.metrics.dropped.get('NotSerializable')).toBe(3)
-    expect(a.cluster.metrics.dropped.get('MessageTooLarge')).toBe(3)
-    expect(a.system.deadLetters.counts.get('NotSerializable')).toBe(3)
-  })
+      await until(() => numbers.length === 5_000, 5_000)
+      expect(numbers).toEqual(Array.from({ length: 5_000 }, (_, number) => number))
+    },
+  )
+
+  it(
+    'deliver Terminated for a watched remote actor after all messages that the actor sent',
+    { tags: 'long' },
+    async () => {
+      const [a, b] = three()
+      const heard: string[] = []
+      const watcher = a.spawn(
+        Behaviors.setup<Echoed | ActorRef<never>>((context) =>
+          Behaviors.receive(
+            (message) => {
+              if ('type' in message) heard.push(message.text)
+              else context.watch(message)
+              return Behaviors.same
+            },
+            (signal) => {
+              heard.push(signal.type)
+              return Behaviors.same
+            },
+          ),
+        ),
+        'watcher',
+      )
+      const ref = a.refTo(b, b.spawn(parrot('b'), 'mortal'))
+      watcher.tell(ref)
+      ref.tell({ type: 'Echo', text: 'one', replyTo: watcher })
+      ref.tell({ type: 'Echo', text: 'two', replyTo: watcher })
+
+      ref.tell({ type: 'Stop' })
+
+      await until(() => heard.includes('Terminated'), 3_000)
+      expect(heard).toEqual(['one', 'two', 'Terminated'])
+    },
+  )
+
+  it(
+    'drop an unserializable or oversized message and still deliver the messages around it',
+    { tags: 'long' },
+    async () => {
+      const [a, b] = three()
+      const ref = a.refTo(b, b.spawn(parrot('b'), 'parrot'))
+      const questions = [0, 1, 2].map((number) => {
+        const reply = ref.ask<Echoed>(
+          (replyTo) => ({ type: 'Echo', text: `${number}`, replyTo }),
+          WITHIN,
+        )
+        ref.tell({ type: 'Count', number: (() => 1) as unknown as number })
+        ref.tell({ type: 'Count', text: 'x'.repeat(300_000) } as unknown as Command)
+        return reply
+      })
+
+      const replies = await Promise.all(questions)
+
+      expect(replies.map(({ text }) => text)).toEqual(['0', '1', '2'])
+      expect(a.cluster.metrics.dropped.get('NotSerializable')).toBe(3)
+      expect(a.cluster.metrics.dropped.get('MessageTooLarge')).toBe(3)
+      expect(a.system.deadLetters.counts.get('NotSerializable')).toBe(3)
+    },
+  )
 })
 
-describe('a node that strangers knock at', () => {
+describe('the cluster port of a node', () => {
   let node: RealNode
   let port: number
   const strangers: { terminate(): void }[] = []
@@ -179,7 +191,7 @@ describe('a node that strangers knock at', () => {
     return { socket, closed }
   }
 
-  it('closes text, garbage and frames without end before anything is decoded', async () => {
+  it('closes a link whose first frame is text, garbage, oversized or empty, and delivers no message', async () => {
     const [text, garbage, large, empty] = await Promise.all([knock(), knock(), knock(), knock()])
     text.socket.send('hello')
     garbage.socket.send(new Uint8Array(500).fill(0xff))
@@ -194,7 +206,7 @@ describe('a node that strangers knock at', () => {
     expect(node.cluster.metrics.messagesReceived).toBe(0)
   })
 
-  it('closes a link on which nobody says hello in time', async () => {
+  it('closes a link that sends no Hello within helloTimeoutMs', async () => {
     await using impatient = await startNode({ helloTimeoutMs: 100 })
 
     const { closed } = await knock(impatient.cluster.self.address)
@@ -203,7 +215,7 @@ describe('a node that strangers knock at', () => {
     expect(impatient.cluster.metrics.linksRefused).toBe(1)
   })
 
-  it('refuses another cluster and another secret, and says so in its log', async () => {
+  it('refuses a node with another cluster name or another secret, and reports the reason', async () => {
     const seeds = [`127.0.0.1:${port}`]
     await using other = await startNode({ seeds, secret: 'a secret of sixteen' }, 'other')
     await using thief = await startNode({ seeds, secret: 'a guess of sixteen!' })
@@ -218,7 +230,7 @@ describe('a node that strangers knock at', () => {
     await expect(other.cluster.whenUp({ timeoutMs: 100 })).rejects.toThrow(/another cluster/)
   })
 
-  it('is not convinced by a proof that was overheard', { tags: 'long' }, async () => {
+  it('rejects a replayed handshake of a legitimate node', { tags: 'long' }, async () => {
     const network = webSocketNetwork()
     const overheard: Uint8Array[] = []
     const tapped: Network = {
@@ -238,7 +250,7 @@ describe('a node that strangers knock at', () => {
     expect(await closed).toBe(4004)
   })
 
-  it('answers plain requests, browsers and other paths with a sentence and nothing else', async () => {
+  it('returns an HTTP error for a plain request, a browser origin, a wrong path or a missing subprotocol', async () => {
     const response = await fetch(`http://127.0.0.1:${port}/`)
     expect(response.status).toBe(426)
 
@@ -255,17 +267,21 @@ describe('a node that strangers knock at', () => {
     expect(await firstLine(silent)).toContain('400')
   })
 
-  it('lets friends in while strangers hold hundreds of links open', { tags: 'long' }, async () => {
-    const flood = await Promise.all(Array.from({ length: 300 }, () => knock()))
-    const seeds = [`127.0.0.1:${port}`]
+  it(
+    'lets a legitimate node join after unauthenticated clients have opened 300 links',
+    { tags: 'long' },
+    async () => {
+      const flood = await Promise.all(Array.from({ length: 300 }, () => knock()))
+      const seeds = [`127.0.0.1:${port}`]
 
-    await using friend = await startNode({ seeds, secret: 'a secret of sixteen' })
-    await friend.cluster.whenUp({ timeoutMs: 5_000 })
+      await using friend = await startNode({ seeds, secret: 'a secret of sixteen' })
+      await friend.cluster.whenUp({ timeoutMs: 5_000 })
 
-    expect(upMembers(friend)).toHaveLength(2)
-    await Promise.all(flood.map(({ closed }) => closed))
-    expect(node.cluster.metrics.linksRefused).toBe(300)
-  })
+      expect(upMembers(friend)).toHaveLength(2)
+      await Promise.all(flood.map(({ closed }) => closed))
+      expect(node.cluster.metrics.linksRefused).toBe(300)
+    },
+  )
 
   /** Writes down the first two frames: a whole handshake, as seen from the dialling side. */
   function tap(link: Link, overheard: Uint8Array[]): Link {
@@ -287,36 +303,40 @@ describe('a node that strangers knock at', () => {
   }
 })
 
-describe('a friend that breaks the protocol', () => {
-  it('is cut off, and everybody else goes on', { tags: 'long' }, async () => {
-    const [a, b] = (await startCluster(2)) as [RealNode, RealNode]
-    await using _a = a
-    await using _b = b
-    const ref = a.refTo(b, b.spawn(parrot('b'), 'parrot'))
-    const stranger = new WebSocket(`ws://${b.cluster.self.address}/troupe`, 'troupe.v1')
-    const closed = new Promise<number>((resolve) => stranger.on('close', resolve))
-    await new Promise((resolve) => stranger.on('open', resolve))
-    const answer = new Promise((resolve) => stranger.once('message', resolve))
-    stranger.send(hello(b.cluster.self.address))
-    await answer
-    stranger.send(Uint8Array.of(2, 0))
-    // Longer than any stranger's frame may be: the limit of strangers is lifted for friends.
-    const large = new ByteWriter()
-    large.uint(3)
-    large.string('a/user/nobody#7')
-    large.bytes(new Uint8Array(200_000))
-    stranger.send(large.finish())
-    await until(() => b.cluster.metrics.dropped.get('Undecodable') === 1, 2_000)
+describe('a peer that violates the protocol after the handshake', () => {
+  it(
+    'is disconnected, and messages between the other nodes are still delivered',
+    { tags: 'long' },
+    async () => {
+      const [a, b] = (await startCluster(2)) as [RealNode, RealNode]
+      await using _a = a
+      await using _b = b
+      const ref = a.refTo(b, b.spawn(parrot('b'), 'parrot'))
+      const stranger = new WebSocket(`ws://${b.cluster.self.address}/troupe`, 'troupe.v1')
+      const closed = new Promise<number>((resolve) => stranger.on('close', resolve))
+      await new Promise((resolve) => stranger.on('open', resolve))
+      const answer = new Promise((resolve) => stranger.once('message', resolve))
+      stranger.send(hello(b.cluster.self.address))
+      await answer
+      stranger.send(Uint8Array.of(2, 0))
+      // Longer than any stranger's frame may be: the limit of strangers is lifted for friends.
+      const large = new ByteWriter()
+      large.uint(3)
+      large.string('a/user/nobody#7')
+      large.bytes(new Uint8Array(200_000))
+      stranger.send(large.finish())
+      await until(() => b.cluster.metrics.dropped.get('Undecodable') === 1, 2_000)
 
-    stranger.send(Uint8Array.of(200, 1))
+      stranger.send(Uint8Array.of(200, 1))
 
-    expect(await closed).toBe(4002)
-    const reply = await ref.ask<Echoed>(
-      (replyTo) => ({ type: 'Echo', text: 'hi', replyTo }),
-      WITHIN,
-    )
-    expect(reply.text).toBe('hi')
-  })
+      expect(await closed).toBe(4002)
+      const reply = await ref.ask<Echoed>(
+        (replyTo) => ({ type: 'Echo', text: 'hi', replyTo }),
+        WITHIN,
+      )
+      expect(reply.text).toBe('hi')
+    },
+  )
 
   /** A Hello as `test` without a secret says it, written by hand. */
   function hello(to: string): Uint8Array {
@@ -336,8 +356,8 @@ describe('a friend that breaks the protocol', () => {
   }
 })
 
-describe('starting a node', () => {
-  it('on a port in use fails with a sentence that says so', async () => {
+describe('Cluster.start', () => {
+  it('rejects with ADDRESS_IN_USE and names the address if the port is in use', async () => {
     const port = (await freePorts(1))[0] ?? 0
     await using _first = await startNode({ port })
 
@@ -353,28 +373,32 @@ describe('starting a node', () => {
     })
   })
 
-  it('beyond loopback without a secret is refused, with a sentence that says what to set', async () => {
+  it('rejects with INSECURE_BIND for a non-loopback host without a secret, and names the missing setting', async () => {
     await expect(startNode({ host: '0.0.0.0' })).rejects.toMatchObject({
       code: 'INSECURE_BIND',
       message: expect.stringContaining('set `secret`'),
     })
   })
 
-  it('with a seed that calls itself otherwise says how to write it', { tags: 'long' }, async () => {
-    await using seed = await startNode()
-    const { address } = seed.cluster.self
-    const written = address.replace('127.0.0.1', 'localhost')
-    await using node = await startNode({ seeds: [written] })
+  it(
+    "with a seed under another host name makes whenUp time out with an error that names the seed's advertised address",
+    { tags: 'long' },
+    async () => {
+      await using seed = await startNode()
+      const { address } = seed.cluster.self
+      const written = address.replace('127.0.0.1', 'localhost')
+      await using node = await startNode({ seeds: [written] })
 
-    await expect(node.cluster.whenUp({ timeoutMs: 1_000 })).rejects.toMatchObject({
-      code: 'JOIN_TIMED_OUT',
-      message: expect.stringContaining(
-        `${written}: this is ${address}, not ${written}; seeds must use the advertised address`,
-      ) as string,
-    })
-  })
+      await expect(node.cluster.whenUp({ timeoutMs: 1_000 })).rejects.toMatchObject({
+        code: 'JOIN_TIMED_OUT',
+        message: expect.stringContaining(
+          `${written}: this is ${address}, not ${written}; seeds must use the advertised address`,
+        ) as string,
+      })
+    },
+  )
 
-  it('twice in one system is refused (DisallowJoinOfTwoClustersSpec)', async () => {
+  it('rejects a second call for the same system with ALREADY_STARTED (DisallowJoinOfTwoClustersSpec)', async () => {
     await using node = await startNode()
 
     await expect(Cluster.start(node.system)).rejects.toMatchObject({ code: 'ALREADY_STARTED' })

@@ -4,7 +4,7 @@ import { pipeline } from 'node:stream'
 import { expect, it, onTestFinished } from 'vitest'
 import { freePorts, startNode, upMembers } from '../support/real-nodes.ts'
 
-it('a node behind a port mapping is joined at its advertisedPort', async () => {
+it('a node behind a port mapping accepts a joining node at its advertisedPort', async () => {
   const [port = 0, advertisedPort = 0] = await freePorts(2)
   const mapping = createServer((outer) =>
     pipeline(outer, connect(port, '127.0.0.1'), outer, () => {}),
@@ -19,6 +19,9 @@ it('a node behind a port mapping is joined at its advertisedPort', async () => {
   expect(upMembers(other)).toContain(`127.0.0.1:${advertisedPort}`)
 })
 
-it.each([0, 1.5, 65_536])('advertisedPort %s is refused', async (advertisedPort) => {
-  await expect(startNode({ advertisedPort })).rejects.toMatchObject({ code: 'INVALID_SETTING' })
-})
+it.each([0, 1.5, 65_536])(
+  'Cluster.start rejects an invalid advertisedPort: %s',
+  async (advertisedPort) => {
+    await expect(startNode({ advertisedPort })).rejects.toMatchObject({ code: 'INVALID_SETTING' })
+  },
+)

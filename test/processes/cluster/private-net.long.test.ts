@@ -6,7 +6,7 @@ import { until } from '../support/real-nodes.ts'
 const { obstacle } = PrivateNet
 if (obstacle !== undefined) console.warn(`skipped: ${obstacle}`)
 
-describe.skipIf(obstacle !== undefined)('three processes on a net that fails', () => {
+describe.skipIf(obstacle !== undefined)('a cluster of three processes on a faulty network', () => {
   const HOSTS = ['127.0.0.2', '127.0.0.3', '127.0.0.4'] as const
   const [a, b, c] = HOSTS
   const PORT = 2551
@@ -35,7 +35,7 @@ describe.skipIf(obstacle !== undefined)('three processes on a net that fails', (
     return node.up().join() === expected.join() && node.unreachable().length === 0
   }
 
-  it('stay together through loss, resets and silence, and are one cluster after each split', async () => {
+  it('keeps all members through packet loss and resets, and converges to one cluster after each partition', async () => {
     net = await PrivateNet.open()
     nodes = new Map()
     for (const host of HOSTS) start(host)

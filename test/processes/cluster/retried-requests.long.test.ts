@@ -18,7 +18,7 @@ export default defineApp({
 })`
 
 // In the simulator, sharding learns of a removal before the retry does.
-it('requests with retryTimeouts: false survive the crash of a real process', async () => {
+it("requests with retryTimeouts: false succeed on the surviving node after the entities' host process is killed", async () => {
   const folder = sampleFolder()
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
   writeFileSync(join(folder, 'app.ts'), APP)

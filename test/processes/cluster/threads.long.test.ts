@@ -42,7 +42,7 @@ const ask = (ref: ActorRef<Question>, question: Omit<Question, 'replyTo'>): Prom
   ref.ask<Answer>((replyTo) => ({ ...question, replyTo }), { timeoutMs: 5_000 })
 
 describe('nodes in threads of one process', () => {
-  it('are a cluster like any other, without a socket', async () => {
+  it("form a cluster without a TCP listener, and replace a terminated thread's node with a new node at its address", async () => {
     await using node = await startNode({ transport: 'local' })
     const thread = startThread(node, { port: 2_551 })
 
@@ -60,7 +60,7 @@ describe('nodes in threads of one process', () => {
     await until(() => upMembers(node).length === 2, 20_000)
   })
 
-  it('cannot have the same address twice', async () => {
+  it('fail to start with ADDRESS_IN_USE if another node has the same address', async () => {
     await using _ = await startNode({ transport: 'local', port: 2_552 })
 
     await expect(startNode({ transport: 'local', port: 2_552 })).rejects.toMatchObject({
@@ -68,7 +68,7 @@ describe('nodes in threads of one process', () => {
     })
   })
 
-  it('cost 2 MiB at most while their thread computes, and then get what fitted, in order', async () => {
+  it('buffer at most 2 MiB for a blocked thread, drop the excess, and deliver the buffered messages in order', async () => {
     const patient = { acceptablePauseMs: 60_000, stallLimitMs: 60_000 }
     await using node = await startNode({ transport: 'local', ...patient })
     await using _ = startThread(node, patient)

@@ -41,7 +41,7 @@ function newFolder(): string {
 }
 
 it.skipIf(!hasPrometheus || programs === undefined)(
-  'Prometheus raises no alert for healthy apps, and reports a store outage and a stopped app until they end',
+  'Prometheus raises no alert for healthy apps, and alerts on a store outage and a stopped app until they recover',
   { timeout: 600_000 },
   async () => {
     const postgres = await startPostgres(programs!)
@@ -158,7 +158,7 @@ it.skipIf(!hasPrometheus || programs === undefined)(
 )
 
 it.skipIf(!hasPrometheus)(
-  'the heap alerts fire while a real node hoards replicated data, and clear when it is deleted',
+  'the heap alerts fire while a real node accumulates replicated data, and clear when the data is deleted',
   async () => {
     const node = await startNode(newFolder(), {
       SAMPLE: 'hoard',
@@ -359,51 +359,54 @@ const SCENARIOS: readonly Scenario[] = [
   },
 ]
 
-describe.skipIf(!hasPrometheus)('promtool, on the metrics of a simulated app,', () => {
-  it.for(SCENARIOS.map((each) => [each.alerts.join(', '), each.fault, each] as const))(
-    'sees %s fire when %s, and clear afterwards',
-    async ([, , scenario]) => {
-      const { alerts, minutes, minutesToClear = 3, seconds = 15, bug, traffic } = scenario
-      const simulation = await simulate(scenario.nodes ?? 1)
-      const { t, bugs } = simulation
-      const stepSeconds = traffic ? 5 : seconds
-      const registries = new WeakMap<object, Registry>()
-      const recording = new Recording(seconds)
-      async function record(minutes: number, isFaulty: boolean): Promise<void> {
-        for (let scrapes = (minutes * 60) / seconds; scrapes > 0; scrapes--) {
-          for (let passed = 0; passed < seconds; passed += stepSeconds) {
-            traffic?.(simulation, isFaulty)
-            await t.clock.advance(stepSeconds * 1_000)
-          }
-          const pages: Record<string, string> = {}
-          for (const { name, system } of t.nodes.filter(({ isRunning }) => isRunning)) {
-            if (!registries.has(system)) {
-              registries.set(system, new Registry())
-              registerActorMetrics(registries.get(system)!, system)
+describe.skipIf(!hasPrometheus)(
+  'the alert rules, evaluated by promtool on the metrics of a simulated app',
+  () => {
+    it.for(SCENARIOS.map((each) => [each.alerts.join(', '), each.fault, each] as const))(
+      'raise the alerts %s during a fault (%s), and clear them afterward',
+      async ([, , scenario]) => {
+        const { alerts, minutes, minutesToClear = 3, seconds = 15, bug, traffic } = scenario
+        const simulation = await simulate(scenario.nodes ?? 1)
+        const { t, bugs } = simulation
+        const stepSeconds = traffic ? 5 : seconds
+        const registries = new WeakMap<object, Registry>()
+        const recording = new Recording(seconds)
+        async function record(minutes: number, isFaulty: boolean): Promise<void> {
+          for (let scrapes = (minutes * 60) / seconds; scrapes > 0; scrapes--) {
+            for (let passed = 0; passed < seconds; passed += stepSeconds) {
+              traffic?.(simulation, isFaulty)
+              await t.clock.advance(stepSeconds * 1_000)
             }
-            pages[name] = await registries.get(system)!.metrics()
+            const pages: Record<string, string> = {}
+            for (const { name, system } of t.nodes.filter(({ isRunning }) => isRunning)) {
+              if (!registries.has(system)) {
+                registries.set(system, new Registry())
+                registerActorMetrics(registries.get(system)!, system)
+              }
+              pages[name] = await registries.get(system)!.metrics()
+            }
+            recording.add(pages)
           }
-          recording.add(pages)
         }
-      }
 
-      await record(1, false)
-      if (bug) bugs.add(bug)
-      await scenario.begin?.(simulation)
-      await record(minutes, true)
-      recording.expectFiring(alerts)
-      bugs.clear()
-      await scenario.end?.(simulation)
-      await record(minutesToClear, false)
-      recording.expectFiring([])
-      recording.expectFired(alerts)
+        await record(1, false)
+        if (bug) bugs.add(bug)
+        await scenario.begin?.(simulation)
+        await record(minutes, true)
+        recording.expectFiring(alerts)
+        bugs.clear()
+        await scenario.end?.(simulation)
+        await record(minutesToClear, false)
+        recording.expectFiring([])
+        recording.expectFired(alerts)
 
-      expect(await recording.failures()).toBeUndefined()
-    },
-  )
-})
+        expect(await recording.failures()).toBeUndefined()
+      },
+    )
+  },
+)
 
-it('each alert of the template has a scenario in which it fires and clears', () => {
+it('each alert rule of the template is covered by a test scenario in this file', () => {
   const simulated = SCENARIOS.flatMap(({ alerts }) => alerts)
 
   expect(new Set([NO_NODE, ...STORE_OUTAGE, ...FULL_HEAP, ...simulated])).toEqual(new Set(ALERTS))

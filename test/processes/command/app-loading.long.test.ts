@@ -148,31 +148,34 @@ const PROJECT: Files = {
     }`)}`,
 }
 
-it.each(['module', undefined])('loads a project of type %s', async (type) => {
-  const folder = write(join(scratch, String(type)), {
-    ...PROJECT,
-    'package.json': { type, sideEffects: false, imports: { '#pool': './src/pool.js' } },
-  })
-  for (const name of ['shared', 'linked'])
-    symlinkSync(join(folder, name), join(folder, 'node_modules', name))
-  const [app, view] = [join(folder, 'app.ts'), join(folder, 'src/view.tsx')]
-  expect(await seenIn(folder)).toEqual({
-    order: ['test', false],
-    packages: [true, 7, 1, 8, 'function', 'ERR_MODULE_NOT_FOUND', 'MODULE_NOT_FOUND'],
-    identity: [true, true, true, true],
-    types: [2, ['Size']],
-    commonJs: [1, 2, 2, 2, 2, 3, 3],
-    babel: type === 'module' ? { __esModule: true, default: 'inner' } : 'inner',
-    required: [4, true],
-    data: [80, true, true, 'Dear "you"', '<p>'],
-    syntax: ['main', 6, ['add', 'disposed'], 'own', '/'],
-    computed: [true, true, 'main', 'de'],
-    places: [folder, app, pathToFileURL(app).href, pathToFileURL(view).href, view],
-    frame: expect.stringContaining(`${join(folder, 'src/syntax.ts')}:7:31`),
-  })
-})
+it.each(['module', undefined])(
+  'troupe start loads an app that mixes ES modules, CommonJS, path aliases and assets, with package type %s',
+  async (type) => {
+    const folder = write(join(scratch, String(type)), {
+      ...PROJECT,
+      'package.json': { type, sideEffects: false, imports: { '#pool': './src/pool.js' } },
+    })
+    for (const name of ['shared', 'linked'])
+      symlinkSync(join(folder, name), join(folder, 'node_modules', name))
+    const [app, view] = [join(folder, 'app.ts'), join(folder, 'src/view.tsx')]
+    expect(await seenIn(folder)).toEqual({
+      order: ['test', false],
+      packages: [true, 7, 1, 8, 'function', 'ERR_MODULE_NOT_FOUND', 'MODULE_NOT_FOUND'],
+      identity: [true, true, true, true],
+      types: [2, ['Size']],
+      commonJs: [1, 2, 2, 2, 2, 3, 3],
+      babel: type === 'module' ? { __esModule: true, default: 'inner' } : 'inner',
+      required: [4, true],
+      data: [80, true, true, 'Dear "you"', '<p>'],
+      syntax: ['main', 6, ['add', 'disposed'], 'own', '/'],
+      computed: [true, true, 'main', 'de'],
+      places: [folder, app, pathToFileURL(app).href, pathToFileURL(view).href, view],
+      frame: expect.stringContaining(`${join(folder, 'src/syntax.ts')}:7:31`),
+    })
+  },
+)
 
-it('loads a CommonJS entry, with source lines in its stacks', async () => {
+it('troupe start loads a CommonJS entry file, and stack traces show the original source lines', async () => {
   const folder = write(join(scratch, 'cjs'), {
     'rate.ts': 'export default 19 as number',
     'app.cts': `import rate from './rate'
@@ -191,30 +194,32 @@ it('loads a CommonJS entry, with source lines in its stacks', async () => {
 it.each([
   ['static', `import './main'`],
   ['computed', `await import(['./main.ts'][0])`],
-])('loads import cycles and CommonJS barrels behind a %s import', async (name, app) => {
-  const folder = write(join(scratch, `cycles-${name}`), {
-    'app.ts': app,
-    'package.json': { type: 'module' },
-    'node_modules/esm/package.json': { type: 'module', exports: './index.js' },
-    'node_modules/esm/index.js': 'export default 5',
-    'order.ts': `import './stock'
+])(
+  'troupe start loads import cycles and re-exports of CommonJS modules that are reached through a %s import',
+  async (name, app) => {
+    const folder = write(join(scratch, `cycles-${name}`), {
+      'app.ts': app,
+      'package.json': { type: 'module' },
+      'node_modules/esm/package.json': { type: 'module', exports: './index.js' },
+      'node_modules/esm/index.js': 'export default 5',
+      'order.ts': `import './stock'
       let calls: number
       export function count() { return (calls = (calls ?? 0) + 1) }
       export class Order { text = \`\n}\nconst order\` }
       export namespace Order { export const max = 9 }
       export const order = 1`,
-    'stock.ts': `import { count, order, Order } from './order'
+      'stock.ts': `import { count, order, Order } from './order'
       export const early = [typeof order, typeof Order, count()]`,
-    'user.ts': `import five from 'esm'
+      'user.ts': `import five from 'esm'
       import { nameOf } from './session.cjs'
       export default { name: 'ann', greet: () => nameOf() + five }`,
-    'session.cjs': `const user = require('./user')\nexports.nameOf = () => user.default.name`,
-    'one.cjs': 'module.exports = { one: 1 }',
-    'two.cjs': 'module.exports = { two: 2 }',
-    'service.cjs': 'module.exports = new (class { get() { return 3 } })()',
-    'größe.ts': 'export type Maß = 1\nexport const größe = 4',
-    'barrel.ts': `export * from './one.cjs'\nexport * from './two.cjs'\nexport { Maß, größe } from './größe'`,
-    'main.ts': `import { Order } from './order'
+      'session.cjs': `const user = require('./user')\nexports.nameOf = () => user.default.name`,
+      'one.cjs': 'module.exports = { one: 1 }',
+      'two.cjs': 'module.exports = { two: 2 }',
+      'service.cjs': 'module.exports = new (class { get() { return 3 } })()',
+      'größe.ts': 'export type Maß = 1\nexport const größe = 4',
+      'barrel.ts': `export * from './one.cjs'\nexport * from './two.cjs'\nexport { Maß, größe } from './größe'`,
+      'main.ts': `import { Order } from './order'
       import { early } from './stock'
       import user from './user'
       import { one, two, größe } from './barrel'
@@ -222,14 +227,15 @@ it.each([
       ${report(`{
         early, late: [new Order().text, Order.max], mixed: user.greet(), names: [one, two, service.get(), größe],
       }`)}`,
-  })
-  expect(await seenIn(folder)).toEqual({
-    early: ['undefined', 'undefined', 1],
-    late: ['\n}\nconst order', 9],
-    mixed: 'ann5',
-    names: [1, 2, 3, 4],
-  })
-})
+    })
+    expect(await seenIn(folder)).toEqual({
+      early: ['undefined', 'undefined', 1],
+      late: ['\n}\nconst order', 9],
+      mixed: 'ann5',
+      names: [1, 2, 3, 4],
+    })
+  },
+)
 
 /** Each `main.ts` exports `value`. */
 const NEEDS_BUNDLE: Record<string, [Files, unknown]> = {
@@ -273,27 +279,30 @@ const NEEDS_BUNDLE: Record<string, [Files, unknown]> = {
   ],
 }
 
-it.each(Object.entries(NEEDS_BUNDLE))('bundles %s, as 0.2.0 did', async (name, [files, value]) => {
-  const folder = write(join(scratch, name), {
-    ...files,
-    'package.json': { type: 'module', imports: { '#once': './src/once.js' } },
-    'src/once.js': `globalThis.runs = (globalThis.runs ?? 0) + 1
+it.each(Object.entries(NEEDS_BUNDLE))(
+  'troupe start loads an app that needs bundling, as 0.2.0 did: %s',
+  async (name, [files, value]) => {
+    const folder = write(join(scratch, name), {
+      ...files,
+      'package.json': { type: 'module', imports: { '#once': './src/once.js' } },
+      'src/once.js': `globalThis.runs = (globalThis.runs ?? 0) + 1
       export const [file, stack] = [import.meta.filename, new Error().stack]`,
-    'src/plugins/a.ts': `export { file } from '#once'`,
-    'app.ts': `import { stack } from './src/once.js'
+      'src/plugins/a.ts': `export { file } from '#once'`,
+      'app.ts': `import { stack } from './src/once.js'
       import { defineApp } from 'troupe'
       import { value } from './main'
       const { file } = await import(\`./src/plugins/\${'a'.trim()}.ts\`)
       ${report(`{ value, runs, file, troupe: typeof defineApp, frame: stack.split('\\n')[1] }`)}`,
-  })
-  expect(await seenIn(folder)).toEqual({
-    value,
-    runs: 1,
-    file: join(folder, 'src/once.js'),
-    troupe: 'function',
-    frame: expect.stringContaining(`${join(folder, 'src/once.js')}:2:`),
-  })
-})
+    })
+    expect(await seenIn(folder)).toEqual({
+      value,
+      runs: 1,
+      file: join(folder, 'src/once.js'),
+      troupe: 'function',
+      frame: expect.stringContaining(`${join(folder, 'src/once.js')}:2:`),
+    })
+  },
+)
 
 const NEEDS_NO_BUNDLE: Record<string, Files> = {
   'a require of a package that has top-level await only behind import()': {
@@ -313,56 +322,62 @@ const NEEDS_NO_BUNDLE: Record<string, Files> = {
   },
 }
 
-it.each(Object.entries(NEEDS_NO_BUNDLE))('does not bundle %s', async (name, files) => {
-  const folder = write(join(scratch, name), {
-    ...files,
-    'node_modules/mailer/index.js': 'exports.mode = process.env.MAIL',
-    'env.ts': 'process.env.MAIL = "test"',
-    'app.ts': `import './env'
+it.each(Object.entries(NEEDS_NO_BUNDLE))(
+  'troupe start loads an app without bundling if it contains %s',
+  async (name, files) => {
+    const folder = write(join(scratch, name), {
+      ...files,
+      'node_modules/mailer/index.js': 'exports.mode = process.env.MAIL',
+      'env.ts': 'process.env.MAIL = "test"',
+      'app.ts': `import './env'
       import { mode } from 'mailer'
       import './main'
       ${report('{ mode, resolve: typeof import.meta.resolve }')}`,
-  })
-  expect(await seenIn(folder)).toEqual({ mode: 'test', resolve: 'function' })
-})
+    })
+    expect(await seenIn(folder)).toEqual({ mode: 'test', resolve: 'function' })
+  },
+)
 
 it.each([
   ['separate files', { 'main.ts': '' }],
   ['a bundle', NEEDS_BUNDLE['a require cycle with export let']![0]],
-])('shows the names of packages to a monitoring agent, in %s', async (name, files) => {
-  const folder = write(join(scratch, `agent with ${name}`), {
-    ...files,
-    'agent.mjs': `import Module from 'node:module'
+])(
+  'troupe start lets a preloaded monitoring agent intercept package imports by name when the app is loaded as %s',
+  async (name, files) => {
+    const folder = write(join(scratch, `agent with ${name}`), {
+      ...files,
+      'agent.mjs': `import Module from 'node:module'
       Module.register('./hooks.mjs', import.meta.url)
       const { require } = Module.prototype
       Module.prototype.require = function (id) { return id === 'queue' ? 'traced' : require.call(this, id) }`,
-    'hooks.mjs': `export async function resolve(specifier, context, next) {
+      'hooks.mjs': `export async function resolve(specifier, context, next) {
         const result = await next(specifier, context)
         return specifier === 'mailer' ? { ...result, url: result.url + '?traced' } : result
       }`,
-    'tsconfig.json': { compilerOptions: { paths: { old: ['./node_modules/new/index.js'] } } },
-    'node_modules/mailer/package.json': { type: 'module', exports: './index.js' },
-    'node_modules/mailer/index.js': `export default import.meta.url.split('?')[1]`,
-    'node_modules/queue/index.js': '',
-    'node_modules/old/index.js': `module.exports = 'old'`,
-    'node_modules/new/index.js': `module.exports = 'new'`,
-    'inner/node_modules/queue/index.js': `module.exports = 'inner'`,
-    'inner/index.ts': `export { default } from 'queue'`,
-    'app.ts': `import './main'
+      'tsconfig.json': { compilerOptions: { paths: { old: ['./node_modules/new/index.js'] } } },
+      'node_modules/mailer/package.json': { type: 'module', exports: './index.js' },
+      'node_modules/mailer/index.js': `export default import.meta.url.split('?')[1]`,
+      'node_modules/queue/index.js': '',
+      'node_modules/old/index.js': `module.exports = 'old'`,
+      'node_modules/new/index.js': `module.exports = 'new'`,
+      'inner/node_modules/queue/index.js': `module.exports = 'inner'`,
+      'inner/index.ts': `export { default } from 'queue'`,
+      'app.ts': `import './main'
       import mailer from 'mailer'
       import alias from 'old'
       import inner from './inner'
       ${report(`{ mailer, queue: require('queue'), aliases: [alias, require('old')], inner }`)}`,
-  })
-  expect(await seenIn(folder, 'app.ts', '--no-deprecation --import ./agent.mjs')).toEqual({
-    mailer: 'traced',
-    queue: 'traced',
-    aliases: ['new', 'new'],
-    inner: 'inner',
-  })
-})
+    })
+    expect(await seenIn(folder, 'app.ts', '--no-deprecation --import ./agent.mjs')).toEqual({
+      mailer: 'traced',
+      queue: 'traced',
+      aliases: ['new', 'new'],
+      inner: 'inner',
+    })
+  },
+)
 
-it('reloads a bundled app', async () => {
+it('troupe dev reloads a bundled app when a source file changes', async () => {
   const folder = write(join(scratch, 'bundled-dev'), {
     'names.cjs': `exports['a'.trim()] = 1`,
     'barrel.ts': `export * from './names.cjs'`,
@@ -379,7 +394,7 @@ it('reloads a bundled app', async () => {
   await expect.poll(served, { timeout: 60_000 }).toEqual({ b: 2 })
 })
 
-it('emits decorator metadata, also for types that are imported without "type"', async () => {
+it('troupe start emits decorator metadata, even for types that are imported without the "type" modifier', async () => {
   const folder = write(join(scratch, 'metadata'), {
     'tsconfig.json': {
       compilerOptions: {
@@ -443,7 +458,7 @@ describe('troupe dev', () => {
       })`,
   })
 
-  it('keeps the last good version, and watches every loaded file', async () => {
+  it('keeps serving the last good version after a compile error, and reloads when an imported file or the tsconfig changes', async () => {
     await using dev = await troupeDev(folder, '--nodes', '1')
     const served = async (): Promise<string> => (await fetch(dev.url)).text()
     const serves = (text: string) => expect.poll(served, { timeout: 60_000 }).toBe(text)
@@ -474,7 +489,7 @@ describe('troupe dev', () => {
 
 // Module hooks without `registerHooks` have a thread, in which Node.js itself runs the files of `--require` again.
 it.each('registerHooks' in Module ? ['--import', '--require'] : ['--import'])(
-  'compiles a computed import under its conditions, although %s preloads a file that only one thread can run',
+  'troupe start applies --conditions to a computed import, even if %s preloads a file that runs only on the main thread',
   async (flag) => {
     const folder = write(join(scratch, `preload with ${flag}`), {
       'package.json': { imports: { '#mode': { sandbox: './sandbox.ts', default: './live.ts' } } },

@@ -75,92 +75,104 @@ async function findings(folder: string, store: string, ...flags: string[]) {
   return found.map((each) => `${each.code} ${each.type} ${each.name} ${each.count}`)
 }
 
-describe.each(storeKinds(KINDS))('on a %s store', { timeout: 120_000 }, (kind) => {
-  it('checks a release, and finishes its migration with a backfill', async () => {
-    const store = await newStore(kind)
-    const v1 = project()
-    {
-      await using node = await serve(v1, store)
-      await Promise.all(IDS.map((id, i) => node.client.order(id).add(i + 1)))
-      await node.client.note('n').add()
-      // The work of the first fits into its record, and that of the second needs rows.
-      await node.client.order('o00').work(2)
-      await node.client.order('o01').work(100)
-      expect(await findings(v1, store)).toEqual([])
-    }
-    const before = contentOf(await exported(store))
-    const broken = project(
-      `state: { cents: 0, count: 0 }, collections: {}, streams: {}, reminders: {}, tasks: {},
+describe.each(storeKinds(KINDS))(
+  'troupe check and troupe backfill on a %s store',
+  { timeout: 120_000 },
+  (kind) => {
+    it("report a release's incompatibilities with the stored data, and migrate all entities to a new state version", async () => {
+      const store = await newStore(kind)
+      const v1 = project()
+      {
+        await using node = await serve(v1, store)
+        await Promise.all(IDS.map((id, i) => node.client.order(id).add(i + 1)))
+        await node.client.note('n').add()
+        // The work of the first fits into its record, and that of the second needs rows.
+        await node.client.order('o00').work(2)
+        await node.client.order('o01').work(100)
+        expect(await findings(v1, store)).toEqual([])
+      }
+      const before = contentOf(await exported(store))
+      const broken = project(
+        `state: { cents: 0, count: 0 }, collections: {}, streams: {}, reminders: {}, tasks: {},
       version: 2, indexVersion: 1, migrate: ({ cents }) => cents === 30 ? fail() : { cents: Math.max(cents, 4) }`,
-      'order',
-    )
-    expect(await findings(broken, store)).toEqual([
-      'TYPE_MISSING note null 1',
-      'FIELD_MISSING order count 29',
-      'HANDLER_MISSING order expire 2',
-      'HANDLER_MISSING order fail 2',
-      'HANDLER_MISSING order ship 2',
-      'INDEX_CHANGED order byCents 3',
-      'MIGRATE_FAILS order null 1',
-      'ROWS_UNDECLARED order lines 2',
-      'ROWS_UNDECLARED order log 2',
-    ])
-    const renamed = project(
-      `state: { cents: 0, credits: 0 }, version: 2, indexVersion: 1, migrate: ({ cents, points }) => ({ cents, credits: points })`,
-    )
-    expect(await findings(renamed, store)).toEqual(['FIELD_LOST order credits 30'])
-    const ignored = ['note', 'order.count', 'HANDLER_MISSING', 'log'].flatMap((name) => [
-      '--ignore',
-      name,
-    ])
-    expect(await findings(broken, store, '--limit', '1', ...ignored)).toEqual([
-      'INDEX_CHANGED order byCents 1',
-      'ROWS_UNDECLARED order lines 1',
-    ])
-    expect(contentOf(await exported(store))).toEqual(before)
+        'order',
+      )
+      expect(await findings(broken, store)).toEqual([
+        'TYPE_MISSING note null 1',
+        'FIELD_MISSING order count 29',
+        'HANDLER_MISSING order expire 2',
+        'HANDLER_MISSING order fail 2',
+        'HANDLER_MISSING order ship 2',
+        'INDEX_CHANGED order byCents 3',
+        'MIGRATE_FAILS order null 1',
+        'ROWS_UNDECLARED order lines 2',
+        'ROWS_UNDECLARED order log 2',
+      ])
+      const renamed = project(
+        `state: { cents: 0, credits: 0 }, version: 2, indexVersion: 1, migrate: ({ cents, points }) => ({ cents, credits: points })`,
+      )
+      expect(await findings(renamed, store)).toEqual(['FIELD_LOST order credits 30'])
+      const ignored = ['note', 'order.count', 'HANDLER_MISSING', 'log'].flatMap((name) => [
+        '--ignore',
+        name,
+      ])
+      expect(await findings(broken, store, '--limit', '1', ...ignored)).toEqual([
+        'INDEX_CHANGED order byCents 1',
+        'ROWS_UNDECLARED order lines 1',
+      ])
+      expect(contentOf(await exported(store))).toEqual(before)
 
-    const shape = 'state: { cents: 0, count: 0 }, version: 2, indexVersion: 1'
-    const v2 = project(`${shape}, defaults: { count: 0 }, migrate: (old) => old`)
-    expect(await troupe(v2, ['check', '--store', store]).ended).toMatchObject({
-      code: 0,
-      output: expect.stringContaining(
-        'Note on order: 30 entities ("o00", "o01", "o02", "o03", "o04", …)',
-      ),
+      const shape = 'state: { cents: 0, count: 0 }, version: 2, indexVersion: 1'
+      const v2 = project(`${shape}, defaults: { count: 0 }, migrate: (old) => old`)
+      expect(await troupe(v2, ['check', '--store', store]).ended).toMatchObject({
+        code: 0,
+        output: expect.stringContaining(
+          'Note on order: 30 entities ("o00", "o01", "o02", "o03", "o04", …)',
+        ),
+      })
+      await using node = await serve(v2, store)
+      expect(await node.run('backfill', 'order').ended).toEqual({
+        code: 0,
+        output: 'Backfilled order: 30 entities done, 0 failed.',
+      })
+      expect(await findings(project(`${shape}, migrate: fail`), store)).toEqual([])
+      expect(await findings(v1, store)).toEqual(['STATE_TOO_NEW order null 30'])
     })
-    await using node = await serve(v2, store)
-    expect(await node.run('backfill', 'order').ended).toEqual({
-      code: 0,
-      output: 'Backfilled order: 30 entities done, 0 failed.',
-    })
-    expect(await findings(project(`${shape}, migrate: fail`), store)).toEqual([])
-    expect(await findings(v1, store)).toEqual(['STATE_TOO_NEW order null 30'])
-  })
-})
+  },
+)
 
-it('shows the release in the log and the status', { timeout: 60_000 }, async () => {
-  await using node = await serve(project(), newPath(), { TROUPE_APP_VERSION: 'v2' })
-  const [table, json] = await Promise.all([
-    node.run('status').ended,
-    node.run('status', '--json').ended,
-  ])
-  expect.soft(table.output).toMatch(/SHARDS +RELEASE\n.* v2$/m)
-  expect.soft(JSON.parse(json.output).members).toMatchObject([{ appVersion: 'v2' }])
-  expect((await node.stop()).output).toMatch(/"appVersion":"v2".*node is ready/)
-})
+it(
+  'a node shows TROUPE_APP_VERSION in its log and in troupe status',
+  { timeout: 60_000 },
+  async () => {
+    await using node = await serve(project(), newPath(), { TROUPE_APP_VERSION: 'v2' })
+    const [table, json] = await Promise.all([
+      node.run('status').ended,
+      node.run('status', '--json').ended,
+    ])
+    expect.soft(table.output).toMatch(/SHARDS +RELEASE\n.* v2$/m)
+    expect.soft(JSON.parse(json.output).members).toMatchObject([{ appVersion: 'v2' }])
+    expect((await node.stop()).output).toMatch(/"appVersion":"v2".*node is ready/)
+  },
+)
 
-it('explains what a new index would do during a deploy', { timeout: 60_000 }, async () => {
-  const store = newPath()
-  await using node = await serve(project(), store)
-  await node.client.order('a').add(1)
-  const next = project(
-    'state: { cents: 0, notes: [] }, indexes: { byNotes: (state) => [state.notes.length], all: () => [0] }',
-  )
-  const { output } = await troupe(next, ['check', '--store', store]).ended
-  expect.soft(output).toMatch(/INDEX_CHANGED order.byNotes.*\n.*FIELD_MISSING/)
-  expect(output).toMatch(/Note on order.all.*\n.*UNKNOWN_INDEX/)
-})
+it(
+  'troupe check warns that a new index can cause FIELD_MISSING or UNKNOWN_INDEX errors during a deploy',
+  { timeout: 60_000 },
+  async () => {
+    const store = newPath()
+    await using node = await serve(project(), store)
+    await node.client.order('a').add(1)
+    const next = project(
+      'state: { cents: 0, notes: [] }, indexes: { byNotes: (state) => [state.notes.length], all: () => [0] }',
+    )
+    const { output } = await troupe(next, ['check', '--store', store]).ended
+    expect.soft(output).toMatch(/INDEX_CHANGED order.byNotes.*\n.*FIELD_MISSING/)
+    expect(output).toMatch(/Note on order.all.*\n.*UNKNOWN_INDEX/)
+  },
+)
 
-it('names the records that it did not check, and still exits with 0', async () => {
+it('troupe check lists the stored records that it could not check, and still exits with code 0', async () => {
   const [folder, store] = [project(), newPath()]
   const purse = EntityType.create('purse', ({ id, epoch }) => account(`purse|${id}`, { epoch }))
   const node = await start(defineApp({ name: 'shop', entities: { purse } }), { store })
@@ -172,26 +184,30 @@ it('names the records that it did not check, and still exits with 0', async () =
   })
 })
 
-it('resumes an interrupted backfill, and calls each entity once', { timeout: 60_000 }, async () => {
-  await using node = await serve(project(), newPath())
-  await Promise.all(IDS.map((id) => node.client.order(id).add(1)))
-  const first = node.run('backfill', 'order', 'slowly', '10', '--concurrency', '2')
-  await first.line('failed o03: NO')
-  const { code, output } = await first.stop('SIGINT')
-  const [, after] = /repeat the command with --after (\w+)/.exec(output)!
-  const rest = await node.run('backfill', 'order', 'slowly', '10', '--after', after!).ended
-  expect([code, rest.code]).toEqual([130, 0])
-  expect(await Promise.all(IDS.map((id) => node.client.order(id).add(0)))).toEqual(
-    IDS.map((id) => (id === 'o03' ? 1 : 11)),
-  )
-  expect(await node.run('backfill', 'order', 'typo').ended).toMatchObject({
-    code: 1,
-    output: expect.stringMatching(/^UNKNOWN_METHOD[^\n]*$/),
-  })
-})
+it(
+  'troupe backfill resumes with --after following an interrupt, and calls each entity once',
+  { timeout: 60_000 },
+  async () => {
+    await using node = await serve(project(), newPath())
+    await Promise.all(IDS.map((id) => node.client.order(id).add(1)))
+    const first = node.run('backfill', 'order', 'slowly', '10', '--concurrency', '2')
+    await first.line('failed o03: NO')
+    const { code, output } = await first.stop('SIGINT')
+    const [, after] = /repeat the command with --after (\w+)/.exec(output)!
+    const rest = await node.run('backfill', 'order', 'slowly', '10', '--after', after!).ended
+    expect([code, rest.code]).toEqual([130, 0])
+    expect(await Promise.all(IDS.map((id) => node.client.order(id).add(0)))).toEqual(
+      IDS.map((id) => (id === 'o03' ? 1 : 11)),
+    )
+    expect(await node.run('backfill', 'order', 'typo').ended).toMatchObject({
+      code: 1,
+      output: expect.stringMatching(/^UNKNOWN_METHOD[^\n]*$/),
+    })
+  },
+)
 
 it(
-  'moves shards only to the release that started last, and backfills only after the deploy',
+  'during a deploy, shards move only to the release that started last, and troupe backfill is refused',
   { timeout: 120_000 },
   async () => {
     const [v1, store] = [project(), newPath()]
@@ -220,7 +236,7 @@ it.each([
   ['a URL in place of the app', '', ['postgres://u:hunter2@127.0.0.1/db', '--store', 's']],
   ['an app that exits', 'state: process.exit(1)', ['--store', 's']],
 ])(
-  'check exits with 2 and prints no password for %s',
+  'troupe check exits with code 2 and prints no password for %s',
   { timeout: 30_000 },
   async (_, options, args) => {
     const { code, output } = await troupe(project(options), ['check', ...args]).ended
@@ -229,7 +245,7 @@ it.each([
   },
 )
 
-it('check keeps what the app prints out of its JSON', async () => {
+it("troupe check --json redirects the app's own output to stderr, so that stdout is valid JSON", async () => {
   const store = newPath()
   await (await start(defineApp({ name: 'shop', entities: {} }), { store })).stop()
   const command = [join(root, 'packages/troupe/bin/troupe.js'), 'check', '--json', '--store', store]

@@ -31,7 +31,7 @@ async function call(preload: string, listener: RequestListener, ...flags: string
 const echo: RequestListener = (request, reply) =>
   void text(request).then((body) => reply.end(`{"result":${body.slice(1, -1)}}`))
 
-it('calls this machine without fetch, and repeats a request whose reply was cut off', async () => {
+it('troupe call reaches a local server without the global fetch, and retries a request whose response was truncated', async () => {
   let requests = 0
   const output = await call('delete globalThis.fetch', (request, reply) =>
     ++requests > 1 ? echo(request, reply) : reply.write('{', () => reply.destroy()),
@@ -39,7 +39,7 @@ it('calls this machine without fetch, and repeats a request whose reply was cut 
   expect([output, requests]).toEqual(['"é"\n', 2])
 })
 
-it('follows a redirect', async () => {
+it('troupe call follows an HTTP redirect', async () => {
   const output = await call('', (request, reply) =>
     request.url === '/new'
       ? echo(request, reply)
@@ -48,21 +48,24 @@ it('follows a redirect', async () => {
   expect(output).toBe('"é"\n')
 })
 
-it.each(['Bun', 'Deno'])('says that it needs Node.js only when it fails under %s', async (name) => {
-  const preload = `process.versions.${name.toLowerCase()} = '1'`
-  await expect(troupe(preload, 'status', '--url', 'none')).rejects.toThrow(
-    new RegExp(`needs Node.js.*${name}`),
-  )
-  await expect(troupe(preload, 'check', '--store', 'no://store')).rejects.toThrow('needs Node.js')
-  expect((await troupe(preload, '--version')).stderr).toBe('')
-})
+it.each(['Bun', 'Deno'])(
+  'the troupe command reports that it needs Node.js when it fails under %s, but not when it succeeds',
+  async (name) => {
+    const preload = `process.versions.${name.toLowerCase()} = '1'`
+    await expect(troupe(preload, 'status', '--url', 'none')).rejects.toThrow(
+      new RegExp(`needs Node.js.*${name}`),
+    )
+    await expect(troupe(preload, 'check', '--store', 'no://store')).rejects.toThrow('needs Node.js')
+    expect((await troupe(preload, '--version')).stderr).toBe('')
+  },
+)
 
 it.each([
   ['cli/main', ['commander']],
   ['cli/remote', []],
   ['cli/dev', ['dotenv']],
   ['launcher/front', ['@hono', 'hono', 'httpxy', 'ws']],
-])('%s loads only the packages %j', async (entry, expected) => {
+])('the entry point %s statically imports only the packages %j', async (entry, expected) => {
   const packages = new Set()
   await build({
     entryPoints: [join(root, `packages/troupe/dist/${entry}.js`)],

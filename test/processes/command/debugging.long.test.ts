@@ -61,7 +61,9 @@ const runsIn = (output: string) => output.match(/ran \w+ \w+/g)?.toSorted()
 const portsOf = (nodes: readonly LocalNode[]) => nodes.map(({ inspectPort }) => inspectPort)
 
 describe.concurrent('troupe dev with a debugger', () => {
-  it('waits at a breakpoint on three nodes, and still injects faults', async ({ expect }) => {
+  it('keeps a three-node cluster intact while one node is paused at a breakpoint, and can still inject faults afterward', async ({
+    expect,
+  }) => {
     await using cluster = await dev(project(), ['--inspect-port', '0', '--verbose'])
     const { client, nodes, url } = cluster
     const nextPause = await breakOn(nodes)
@@ -94,7 +96,7 @@ describe.concurrent('troupe dev with a debugger', () => {
     expect(output.slice(0, output.indexOf('"message":"pause"'))).not.toMatch(/WARN|ERROR|exited/)
   }, 300_000)
 
-  it('debugs one node, and reloads and stops at a breakpoint', async () => {
+  it('resumes a call after a long pause, and can reload or shut down while its only node is paused at a breakpoint', async () => {
     const folder = project()
     const store = postgres === undefined ? [] : ['--store', postgres.url]
     const variables = { NODE_OPTIONS: '--inspect=127.0.0.1:0' }
@@ -135,7 +137,7 @@ describe.concurrent('troupe dev with a debugger', () => {
 })
 
 describe('troupe dev', () => {
-  it('loads .env for the nodes only, and prints no escape sequences', async () => {
+  it('applies and reloads .env for the nodes but not for itself, and escapes control characters in its output', async () => {
     const folder = project()
     const write = (text: string) => writeFileSync(join(folder, '.env'), text)
     write('\uFEFFMAILER="test one"\r\nREAL=file\r\nTROUPE_STORE=from-file\r\n')
@@ -162,7 +164,7 @@ describe('troupe dev', () => {
     expect((await cluster.stop()).output).not.toMatch(/[^\P{Cc}\n]/u)
   })
 
-  it('withholds what a file that overrides .env also sets from an app with a loader, and reads Latin-1', async () => {
+  it('omits .env variables that a file such as .env.local also sets if the app loads env files itself, and reads Latin-1', async () => {
     const folder = project()
     const write = (name: string, text: string) => writeFileSync(join(folder, name), text, 'latin1')
     write('.env', 'MAIL=live\nPAY=live\nCITY=Köln\n')
@@ -189,7 +191,7 @@ describe('troupe dev', () => {
     expect(output).not.toContain('sandbox')
   })
 
-  it('names a busy inspector port', async () => {
+  it('exits with code 1 and names the inspector port if that port is in use', async () => {
     await using busy = createServer().listen(0, '127.0.0.1')
     await once(busy, 'listening')
     const { port } = busy.address() as AddressInfo

@@ -54,15 +54,18 @@ describe("the template's Dockerfile", () => {
     ['pnpm-lock.yaml', '', 'pnpm install'],
     ['yarn.lock', '# yarn lockfile v1', 'yarn install'],
     ['yarn.lock', '__metadata:', 'yarn workspaces focus'],
-  ])('installs a project with %s %j through %s', async (lock, text, command) => {
-    expect((await build({ [lock]: text }, 'echo "$0" "$@"')).output).toContain(command)
-  })
+  ])(
+    'chooses the install command from the lockfile %s with content %j: %s',
+    async (lock, text, command) => {
+      expect((await build({ [lock]: text }, 'echo "$0" "$@"')).output).toContain(command)
+    },
+  )
 
-  it('fails if the install fails', async () => {
+  it('fails the build if the dependency install fails', async () => {
     await expect(build({}, 'exit 7')).rejects.toThrow('exited with 7')
   })
 
-  it('gives the install its settings, patches and tarballs, but no source file', async () => {
+  it("copies the package manager's settings, patches and tarballs before the install step, but no source file", async () => {
     const needed = [
       'package.json',
       'package-lock.json',
@@ -87,14 +90,14 @@ describe("the template's Dockerfile", () => {
     ['a workspace', empty('packages/shared/package.json')],
     ['a tarball outside vendor/', empty('libs/local.tgz')],
     ['a patch outside patches/', empty('fixes/a.patch')],
-  ])('gives the install all files of a project with %s', async (_, files) => {
+  ])('copies all project files before the install step if the project has %s', async (_, files) => {
     const { lines } = await build(files)
     expect(lines.toSorted()).toEqual(
       Object.keys({ ...PROJECT, ...files, Dockerfile: '' }).toSorted(),
     )
   })
 
-  it('keeps a file as an install script has rewritten it', async () => {
+  it('does not overwrite a file that an install script has modified', async () => {
     const files = { 'package.json': '{ "scripts": { "install": "generate" } }', 'client.ts': 'old' }
     const { app } = await build(files, 'printf new >client.ts')
     expect(readFileSync(join(app, 'client.ts'), 'utf8')).toBe('new')
@@ -110,7 +113,7 @@ describe("the template's Dockerfile", () => {
     expect(paths.filter((path) => /npmrc|yarnrc/.test(path))).toEqual([])
   })
 
-  it('lets every user read the files of the image, and only their owner write them', async () => {
+  it("makes the app's files readable by all users and writable only by their owner", async () => {
     const { app } = await build({})
     const modeOf = (path: string) => (statSync(join(app, path)).mode & 0o777).toString(8)
     const paths = ['app.ts', 'package.json', 'src', 'src/order.ts']
@@ -130,7 +133,7 @@ describe("the template's Kubernetes manifest", () => {
     ])
   })
 
-  it('lets a drain evict one ready pod at a time, and every pod that is not ready', () => {
+  it('lets a drain evict one ready pod at a time, and always allows evicting a pod that is not ready', () => {
     expect(specOf('PodDisruptionBudget')).toMatchObject({
       maxUnavailable: 1,
       unhealthyPodEvictionPolicy: 'AlwaysAllow',

@@ -59,19 +59,25 @@ async function traceAndStop(head: string, collect: (body: string) => Promise<unk
 it.each([
   ['has closed its handles', ''],
   ['leaves a handle open', OPEN_HANDLE],
-])("the manual's tracing.mjs exports the last spans of an app that %s", async (_, head) => {
-  let exported = ''
-  const { code } = await traceAndStop(head, async (body) => (exported += body))
-  expect(exported).toContain('/last-order')
-  expect(code).toBe(0)
-})
+])(
+  "the manual's tracing.mjs exports the pending spans at shutdown for an app that %s",
+  async (_, head) => {
+    let exported = ''
+    const { code } = await traceAndStop(head, async (body) => (exported += body))
+    expect(exported).toContain('/last-order')
+    expect(code).toBe(0)
+  },
+)
 
-it.each(['', OPEN_HANDLE])('a node exits although its collector never replies %s', async (head) => {
-  const { code } = await traceAndStop(head, () => new Promise(() => {}))
-  expect(code).toBe(0)
-})
+it.each(['', OPEN_HANDLE])(
+  'a node exits with code 0 even if its trace collector never replies (extra app code: "%s")',
+  async (head) => {
+    const { code } = await traceAndStop(head, () => new Promise(() => {}))
+    expect(code).toBe(0)
+  },
+)
 
-it("with defaults '0.9' and an open handle, a beforeExit listener cannot change the exit code", async () => {
+it("a beforeExit listener cannot change the exit code of a node with defaults '0.9' and an open handle", async () => {
   const head = `${OPEN_HANDLE}; process.on('beforeExit', () => process.exit(3))`
   await using node = await troupeStart(project(head, "defaults: '0.9'"))
   expect((await node.stop()).code).toBe(0)
@@ -98,13 +104,13 @@ async function logAndStop() {
   return { output: child.stdout, exited }
 }
 
-it('a stopped node waits for the reader of its log', async () => {
+it('a stopped node waits to exit until a slow reader has consumed all of its log output', async () => {
   const { output } = await logAndStop()
   await sleep(1_500)
   expect((await text(output)).match(/"msg":"step"/g)).toHaveLength(3_000)
 })
 
-it('a stopped node exits although its log is never read', async () => {
+it('a stopped node exits with code 0 even if its log output is never read', async () => {
   const { output, exited } = await logAndStop()
   expect(await exited).toEqual([0, null])
   output.destroy()

@@ -29,7 +29,7 @@ interface Span {
 const programs = postgresPrograms()
 
 it.skipIf(!programs)(
-  'exports one trace from a route through an entity to its own query',
+  "a node exports one OpenTelemetry trace that links an HTTP request, an entity call and the entity's SQL query",
   async () => {
     const database = await startPostgres(programs!)
     onTestFinished(() => database.stop())
@@ -89,14 +89,14 @@ it.skipIf(!programs)(
   },
 )
 
-it('warns about an unused PORT, and keeps idle connections as long as it is told', async () => {
+it('troupe start warns about an unused PORT variable, and sets the keep-alive timeout from TROUPE_KEEP_ALIVE_MS', async () => {
   const folder = project({ 'app.ts': template('app.ts') })
   await using node = await troupeStart(folder, { PORT: '8080', TROUPE_KEEP_ALIVE_MS: '620000' })
   expect((await fetch(`${node.url}/_troupe/alive`)).headers.get('keep-alive')).toBe('timeout=620')
   expect((await node.stop()).output).toMatch(/"level":40.*"PORT":"8080".*PORT is set/)
 })
 
-it('gives Temporal.Now the virtual time in methods, and the real time afterwards', async ({
+it('Temporal.Now returns virtual time in entity methods under testApp, and real time after the app stops', async ({
   skip,
 }) => {
   const node = [process.execPath, ...('Temporal' in globalThis ? [] : ['--harmony-temporal'])]

@@ -29,7 +29,7 @@ function operatorOf(url: string) {
 }
 
 it.skipIf(programs === undefined)(
-  'repairs an entity under troupe start on PostgreSQL',
+  'the repair commands list and drop a failing send and purge its entity, under troupe start on PostgreSQL',
   async () => {
     const postgres = await startPostgres(programs!)
     await using _ = { [Symbol.asyncDispose]: () => postgres.stop() }
@@ -83,13 +83,13 @@ it.skipIf(programs === undefined)(
   },
 )
 
-describe('under troupe dev', () => {
+describe('repairs under troupe dev', () => {
   let dev: Awaited<ReturnType<typeof troupeDev>>
   beforeAll(async () => void (dev = await troupeDev(folder, '--nodes', '2')))
   afterAll(() => dev.stop())
 
   it.skipIf(spawnSync('script', ['-qec', 'true', '/dev/null']).status !== 0)(
-    'asks on a terminal before it purges',
+    'troupe purge prompts on a terminal, and deletes the entity only after confirmation',
     async () => {
       const { run, client } = operatorOf(dev.url)
       const purge = async (answer: string) => {
@@ -109,7 +109,7 @@ describe('under troupe dev', () => {
   )
 
   it.skipIf(chromiumPath === undefined)(
-    'shows stuck work as text on the dashboard, and retries and drops it',
+    'the dashboard shows a failing send with its HTML escaped, and can retry and drop the send',
     async () => {
       const { client } = operatorOf(dev.url)
       await client.order('<b>17').pay('first', HOSTILE)
@@ -133,7 +133,7 @@ describe('under troupe dev', () => {
     },
   )
 
-  it('drops a reminder that ends its node', async () => {
+  it('troupe work drop removes a reminder that crashes its node', async () => {
     const { run, work, client } = operatorOf(dev.url)
     await client.order('deadly').plan('exit', 200, 1)
     await expect.poll(() => work('--failing'), PATIENT).toMatchObject([{ id: 'deadly' }])
@@ -143,7 +143,7 @@ describe('under troupe dev', () => {
     expect(await work()).toEqual([])
   })
 
-  it('retries a send that has ended the node of its target, by the id of a later send', async () => {
+  it("troupe work retry, given the ID of a later send, first retries the earlier send that crashed the target's node", async () => {
     const { run, work, client } = operatorOf(dev.url)
     await client.order('bug').pay('first', 'exit')
     await client.order('bug').pay('second', '')

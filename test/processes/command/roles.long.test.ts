@@ -8,7 +8,7 @@ import { sampleFolder, troupe, troupeDev, troupeStart } from '../support/troupe-
 const folder = sampleFolder('roles-sample.ts')
 afterAll(() => rmSync(folder, { recursive: true }))
 
-it('troupe dev gives roles to its nodes, and shows them and a missing one', async () => {
+it('troupe dev assigns roles with --role, and status and the readiness probe report a role that no member has', async () => {
   await using dev = await troupeDev(folder, '--nodes', '2', '--role', 'api=1', '--role', 'worker=2')
   const report = connect<typeof app>(dev.url).report('1')
   await report.print()
@@ -35,12 +35,12 @@ it.each([
   [['dev', '--role', 'worker'], '--role takes a role and the numbers of its nodes'],
   [['dev', '--role', 'worker=4'], 'the role worker is given to the unknown node 4'],
   [['start', '--roles', 'api worker', '--host', '127.0.0.1'], 'got "api worker"'],
-])('troupe %j is refused', async (args, text) => {
+])('the troupe command exits with code 1 for an invalid role argument: %j', async (args, text) => {
   const { code, output } = await troupe(folder, [...args, '--port', '0']).ended
   expect([code, output]).toEqual([1, expect.stringContaining(text)])
 })
 
-it('troupe start warns of a TROUPE_ROLES in another format, and starts as 0.6.1 did', async () => {
+it('troupe start ignores a malformed TROUPE_ROLES with a warning, and still starts, as 0.6.1 did', async () => {
   await using node = await troupeStart(folder, { TROUPE_ROLES: 'api worker', TROUPE_STORE: 'own' })
   expect((await node.stop()).output).toMatch(/api worker.*TROUPE_ROLES is ignored/)
 })

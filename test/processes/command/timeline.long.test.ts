@@ -90,7 +90,7 @@ function projectOf(app: string) {
 }
 
 describe.skipIf(chromiumPath === undefined)('the timeline of troupe dev', () => {
-  it('follows one order through three entities and a failover', async () => {
+  it('traces one order through three entities, including the retry after a node is killed', async () => {
     const folder = projectOf(APP)
     await using dev = await troupeDev(folder)
     await using browser = await launchChromium()
@@ -139,7 +139,7 @@ describe.skipIf(chromiumPath === undefined)('the timeline of troupe dev', () => 
     expect(problems).toEqual([])
   })
 
-  it('draws the messages of behaviors across nodes, and a write with its acknowledgements', async () => {
+  it('draws a flow of actor messages across nodes, including a majority write and its acknowledgments', async () => {
     await using dev = await troupeDev(projectOf(ACTORS))
     await using browser = await launchChromium()
     const page = await browser.newPage()
@@ -177,7 +177,7 @@ describe.skipIf(chromiumPath === undefined)('the timeline of troupe dev', () => 
     expect([byDefault.includes('door'), byDefault.includes('relay')]).toEqual([true, false])
   })
 
-  it('lists a reply that is a bare number as a reply, and shows its value', async () => {
+  it('labels a reply that is a plain number as a reply, and shows its value', async () => {
     await using dev = await troupeDev(projectOf(ASKING), '--nodes', '1')
     await using browser = await launchChromium()
     const page = await browser.newPage()

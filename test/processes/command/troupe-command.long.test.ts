@@ -18,13 +18,13 @@ describe('troupe dev', () => {
   const post = (path: string, body: string, headers = {}) =>
     fetch(`${dev.url}/_troupe/entities/${path}`, { method: 'POST', body, headers })
 
-  it("serves the app's routes from all nodes", async () => {
+  it("distributes requests for the app's routes over all nodes", async () => {
     const names = await Promise.all([1, 2, 3].map(async () => (await fetch(dev.url)).text()))
     expect(names.toSorted()).toEqual(dev.nodes.map(({ name }) => name))
     expect(await dev.client.counter('a').file()).toMatch(/\/app\.ts$/)
   })
 
-  it('carries any id, rich values and user errors to a client', async () => {
+  it('round-trips IDs with special characters, non-JSON values and a UserError between a client and an entity', async () => {
     const ids = ['..', 'a/b?c#d', '%2F', '100%', '注文 😀']
     for (const id of ids) {
       const note = new Map([[id, [new Date(1), 2n, undefined, Uint8Array.of(3)]]])
@@ -39,7 +39,7 @@ describe('troupe dev', () => {
     )
   })
 
-  it('applies a call once when its reply is lost', async () => {
+  it('applies a call once when the client retries it after lost replies', async () => {
     let requests = 0
     await using proxy = createServer(({ headers }, response) => {
       void post('counter/lost/add', '[1]', { 'troupe-call-id': headers['troupe-call-id'] }).then(
@@ -55,7 +55,7 @@ describe('troupe dev', () => {
     expect(requests).toBe(3)
   })
 
-  it('does not apply a delayed first attempt after its retry has changed nothing', async () => {
+  it('does not apply a delayed first attempt of a call whose retry has already been rejected', async () => {
     const id = { 'troupe-call-id': 'delayed-first-attempt' }
     const retry = await post('counter/late/take', '[]', { ...id, 'troupe-retry': '1' })
     await dev.client.counter('late').add(1)
@@ -65,7 +65,7 @@ describe('troupe dev', () => {
     ])
   })
 
-  it('refuses bad requests and changes nothing', async () => {
+  it("rejects invalid requests with a 4xx status, and leaves the entity's state unchanged", async () => {
     for (const [path, body, status, code] of [
       ['nothing/bad/add', '[1]', 404, 'UNKNOWN_ENTITY'],
       ['__proto__/bad/add', '[1]', 404, 'UNKNOWN_ENTITY'],
@@ -94,7 +94,7 @@ describe('troupe dev', () => {
     expect(await dev.client.counter('bad').get()).toEqual({ count: 0, note: null })
   })
 
-  it('is used through call, inspect and status', async () => {
+  it('serves the commands troupe call, troupe inspect and troupe status', async () => {
     for (const _ of [1, 2])
       expect(await dev.run('call', 'counter', 'c', 'add', '5', '--idempotency-key', 'k')).toEqual({
         code: 0,
@@ -110,7 +110,7 @@ describe('troupe dev', () => {
     )
   })
 
-  it('takes TYPE/ID in call, also with a slash in the id', async () => {
+  it('accepts TYPE/ID as the target of troupe call, even if the ID contains a slash', async () => {
     expect(await dev.run('call', 'counter/a/b', 'add', '2')).toEqual({ code: 0, output: '2' })
     expect((await dev.run('call', 'counter/a/b', 'get')).output).toContain('"count":2')
     expect((await dev.client.counter('a/b').get()).count).toBe(2)
@@ -121,13 +121,13 @@ describe('troupe dev', () => {
     })
   })
 
-  it('passes on the flushed headers of a response that has no body yet', async () => {
+  it('forwards the flushed headers of a response before its body starts', async () => {
     const response = await fetch(`${dev.url}/quiet`, { signal: AbortSignal.timeout(30_000) })
     expect(response.status).toBe(200)
     await response.body?.cancel()
   })
 
-  it('says in one line why it cannot start', async () => {
+  it('exits with a one-line error if the port or data folder is in use, or the app file is missing or has no default export', async () => {
     writeFileSync(join(folder, 'empty.ts'), 'export const app = 1')
     for (const [args, text] of [
       [['--port', new URL(dev.url).port], 'is in use; stop the program'],
@@ -149,7 +149,7 @@ describe('troupe dev', () => {
     expect(existsSync(join(folder, 'other/state.mdb'))).toBe(false)
   })
 
-  it('reloads on save and keeps the state', async () => {
+  it("reloads the app when its file is saved, and keeps the entities' state", async () => {
     await dev.client.counter('kept').add(3)
     const file = join(folder, 'app.ts')
     writeFileSync(file, readFileSync(file, 'utf8').replace('release 1', 'release 2'))
@@ -160,7 +160,7 @@ describe('troupe dev', () => {
     ]).toEqual(['release 2', 4])
   })
 
-  it('names a member by its node in the log, also after its process has ended', async () => {
+  it('logs a downed member by its node name, even after its process was killed', async () => {
     await dev.run('node', 'kill', 'node-3')
     await expect(
       dev.line('member downed actor="/system/cluster" member="node-3"'),
@@ -172,7 +172,7 @@ describe('troupe start', () => {
   const statuses = (url: string, paths: string[]) =>
     Promise.all(paths.map(async (path) => (await fetch(`${url}/_troupe/${path}`)).status))
 
-  it('serves only probes and metrics without a token', async () => {
+  it('serves only the probes and metrics under /_troupe if TROUPE_TOKEN is not set', async () => {
     await using node = await troupeStart(folder, { TROUPE_STORE: 'closed' })
     expect(await statuses(node.url, ['alive', 'ready', 'metrics', '', 'status'])).toEqual([
       200, 200, 200, 404, 404,
@@ -192,7 +192,7 @@ describe('troupe start', () => {
     expect((await node.stop()).code).toBe(0)
   })
 
-  it('requires the token, hides unexpected errors and has no fault controls', async () => {
+  it('requires the configured token, hides the details of unexpected errors from clients, and refuses fault injection', async () => {
     await using node = await troupeStart(folder, { TROUPE_STORE: 'open', TROUPE_TOKEN: 'right' })
     await expect(
       connect<typeof sample>(node.url, { token: 'wrong' }).counter('a').add(1),

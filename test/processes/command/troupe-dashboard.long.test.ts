@@ -31,7 +31,7 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
     rmSync(folder, { recursive: true })
   })
 
-  it('shows an entity whose id and state are HTML as text, and calls it by keyboard', async () => {
+  it("escapes HTML in an entity's ID and state, and lets the user call the entity with the keyboard alone", async () => {
     const html = '<img src=x onerror=alert(1)>'
     await dev.client.counter(html).note(`</pre>${html}`)
     for (const name of ['Entities', html]) {
@@ -50,7 +50,7 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
     expect(await page.locator('img').count()).toBe(0)
   })
 
-  it("shows each node's replica, and explains dead letters", async () => {
+  it("shows each node's replica of a replicated key, and the reason for a dead letter", async () => {
     await dev.client.counter('a').view()
     await fetch(`${dev.url}/drop`)
     await page.getByRole('link', { name: 'Replicated data' }).click()
@@ -60,7 +60,7 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
     await shows(/MailboxFull.*overloaded.*Lost to/)
   })
 
-  it('pages through many entities without loading them all', async () => {
+  it('paginates a list of thousands of entities, and keeps the rendered page small', async () => {
     const count = IS_SHORT_RUN ? 11_000 : 100_000
     expect((await fetch(`${dev.url}/fill/${count}`)).status).toBe(200)
     await page.getByRole('link', { name: 'Entities' }).click()
@@ -73,7 +73,7 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
     expect(await page.locator('.shard').count()).toBeGreaterThan(80)
   })
 
-  it('kills and adds nodes, and shows shards moving', async () => {
+  it('kills and adds nodes with its buttons, and shows that the new node receives shards', async () => {
     await button('kill node-1').click()
     await shows('node-1 (down)')
     expect(await page.locator('.link.broken').count()).toBe(2)
@@ -81,7 +81,7 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
     await shows(/node-4\tup.*?\t[1-9]/)
   })
 
-  it('asks for the token in production, and has no fault buttons or timeline there', async () => {
+  it('asks for the token under troupe start, and offers no fault buttons or timeline', async () => {
     await using node = await troupeStart(folder, {
       TROUPE_STORE: 'production',
       TROUPE_TOKEN: 'right',

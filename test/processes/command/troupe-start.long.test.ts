@@ -14,7 +14,7 @@ function project() {
   return folder
 }
 
-it('names its folder, warns about an unused DATABASE_URL, and takes the cluster flags', async () => {
+it('troupe start logs its store folder, warns about an unused DATABASE_URL, and applies the cluster variables', async () => {
   const folder = project()
   await using node = await troupeStart(folder, {
     DATABASE_URL: 'postgres://shop:PASSWORD@127.0.0.1/shop',
@@ -37,7 +37,7 @@ it('names its folder, warns about an unused DATABASE_URL, and takes the cluster 
 })
 
 it.each(['PROMETHEUS', 'OPENMETRICS'])(
-  'serves the metrics of @prometheus-io/client, and a name in both registries from prom-client, as %s',
+  "troupe start merges the metrics of @prometheus-io/client and prom-client in format %s, and prefers prom-client's on a conflict",
   async (format) => {
     const folder = project()
     const library = join(root, 'node_modules/prom-client')
@@ -83,7 +83,7 @@ it.each(['PROMETHEUS', 'OPENMETRICS'])(
   },
 )
 
-it('serves one valid OpenMetrics document when the app has switched to that format', async () => {
+it('troupe start serves one valid OpenMetrics document if the app has switched its registry to that format', async () => {
   const folder = project()
   const library = join(root, 'node_modules/prom-client/index.js')
   writeFileSync(
@@ -106,7 +106,7 @@ it('serves one valid OpenMetrics document when the app has switched to that form
 })
 
 it.skipIf(!hasNginx || chromiumPath === undefined)(
-  'serves the dashboard under the prefix of a proxy',
+  'the dashboard of troupe start works behind a reverse proxy with a path prefix',
   async () => {
     const folder = project()
     const file = join(folder, 'app.ts')
@@ -130,7 +130,7 @@ it.skipIf(!hasNginx || chromiumPath === undefined)(
 )
 
 it.skipIf(PrivateNet.obstacle !== undefined)(
-  'forms a cluster on a network with only IPv6, with the variables of the templates',
+  'troupe start forms a cluster on an IPv6-only network with the TROUPE_HOST of the deployment templates',
   async () => {
     const folder = project()
     const template = (name: string) =>
@@ -163,7 +163,7 @@ it.skipIf(PrivateNet.obstacle !== undefined)(
   },
 )
 
-it("applies the app's settings, unless a flag was given", async () => {
+it("troupe start applies the app's settings, unless environment variables override them", async () => {
   const folder = project()
   writeFileSync(
     join(folder, 'app.ts'),

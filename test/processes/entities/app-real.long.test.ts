@@ -37,7 +37,7 @@ function folder() {
   return path
 }
 
-it('runs a test app with real I/O through a crash, a partition and a restart', async () => {
+it('testApp with real: true allows real I/O, and keeps entity state through a partition, a crash and a restart', async () => {
   await using server = createServer((_, response) => response.end('hello')).listen(0, '127.0.0.1')
   await once(server, 'listening')
   await using t = await testApp(app, { real: true, store: folder() })
@@ -69,7 +69,7 @@ it('runs a test app with real I/O through a crash, a partition and a restart', a
   expect(await t.client.counter('a').add()).toBe(0)
 })
 
-it('keeps state and reminders in a folder across starts', async () => {
+it('a node with a folder store keeps entity state and reminders across a restart', async () => {
   const store = folder()
   const first = await start(app, { store, logger })
   await first.client.counter('a').add()
@@ -82,13 +82,13 @@ it('keeps state and reminders in a folder across starts', async () => {
   await expect.poll(reset, { timeout: 30_000 }).toMatchObject({ value: 'b' })
 })
 
-it('refuses a mistyped store URL without repeating its password', async () => {
+it('start() rejects a mistyped store URL without revealing its password', async () => {
   await expect(start(app, { store: 'postgress://me:secret@127.0.0.1/shop' })).rejects.toMatchObject(
     { code: 'INVALID_SETTING', message: expect.not.stringContaining('secret') },
   )
 })
 
-it('runs stored work in the trace that caused it, also after a restart', async () => {
+it('sends and reminders run in the trace of the call that created them, even after a restart', async () => {
   const current = new AsyncLocalStorage<unknown>()
   const spans: unknown[] = []
   const observer: Observer = {

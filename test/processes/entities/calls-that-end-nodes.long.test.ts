@@ -68,7 +68,7 @@ async function startNode(variables: Record<string, string>) {
 }
 
 it.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
-  'refuses a call that has blocked one node, on %s',
+  "a call that has blocked one node's event loop is rejected with CALL_ENDS_NODE instead of being rerun, on %s",
   async (kind) => {
     const server = kind === 'PostgreSQL' ? await startPostgres(programs!) : undefined
     onTestFinished(() => server?.stop())
@@ -88,7 +88,7 @@ it.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
   },
 )
 
-it('refuses a call whose callback has ended two nodes of troupe dev', async () => {
+it('a call whose timer callback crashes nodes of troupe dev is rejected with CALL_ENDS_NODE after at most two runs', async () => {
   await using dev = await troupeDev(folder)
   const client = dev.client as unknown as Reports
   await expect(client.report('annual', PATIENT).parse()).rejects.toMatchObject({
@@ -102,7 +102,7 @@ it('refuses a call whose callback has ended two nodes of troupe dev', async () =
 it.each([
   ['whose nested call has ended their common node', 'delegate', {}],
   ['whose tags function has ended a node', 'reset', { 'troupe-retry': '1' }],
-])('refuses a call %s', async (_, method, firstHeaders) => {
+])('a node rejects with CALL_ENDS_NODE the retry of a call %s', async (_, method, firstHeaders) => {
   const variables = { TROUPE_STORE: join(folder, 'store'), TROUPE_TOKEN: TOKEN }
   const attempt = async (headers: Record<string, string>) => {
     const { url } = await startNode(variables)
@@ -121,7 +121,7 @@ it.each([
   expect(runs()).toBe(1)
 })
 
-it('postpones a repeating reminder whose callback ends the node after the commit', async () => {
+it('a repeating reminder is postponed after a timer that it started has crashed two nodes', async () => {
   const variables = { TROUPE_STORE: join(folder, 'store'), TROUPE_TOKEN: TOKEN }
   const first = await startNode(variables)
   await (first.client as unknown as Reports).report('feed').watch()
@@ -134,7 +134,7 @@ it('postpones a repeating reminder whose callback ends the node after the commit
   expect(runs()).toBe(before)
 })
 
-it('refuses an entity whose migrate has ended a node, until that function changes', async () => {
+it('an entity whose migrate function has crashed a node fails with STATE_UNREADABLE until the function changes', async () => {
   const variables = { TROUPE_STORE: join(folder, 'store'), TROUPE_TOKEN: TOKEN }
   const reportOn = async (settings: string) => {
     writeFileSync(join(folder, 'app.ts'), APP.replace('state: 0,', `state: 0, ${settings}`))

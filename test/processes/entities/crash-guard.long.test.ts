@@ -59,13 +59,16 @@ describe.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
           ['otherCodeExits', 'retry', 3, undefined],
         ] as const
       ).filter(onEachStore),
-    )('%s, %s attempt: exit code %i, blame %s', async (scenario, attempt, code, reason) => {
-      await using node = guardedProcess(store, scenario, attempt)
-      const ended = await node.ended
-      expect(ended.code).toBe(code)
-      expect(errorsIn(ended.output)).toMatchObject(reason ? [{ method: 'render', reason }] : [])
-      expect(await reasonFor(node.call)).toBe(reason)
-    })
+    )(
+      'blames a call only for a crash attributable to it (scenario %s, %s attempt, exit code %i, reason: %s)',
+      async (scenario, attempt, code, reason) => {
+        await using node = guardedProcess(store, scenario, attempt)
+        const ended = await node.ended
+        expect(ended.code).toBe(code)
+        expect(errorsIn(ended.output)).toMatchObject(reason ? [{ method: 'render', reason }] : [])
+        expect(await reasonFor(node.call)).toBe(reason)
+      },
+    )
 
     it.each(
       (
@@ -75,13 +78,16 @@ describe.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
           ['microtaskLoop', 'retry'],
         ] as const
       ).filter(onEachStore),
-    )('records %s, %s attempt, while the node is blocked', async (scenario, attempt) => {
-      await using node = guardedProcess(store, scenario, attempt)
-      await expect.poll(() => reasonFor(node.call), PATIENTLY).toBe(BLOCKED)
-    })
+    )(
+      'records the call that blocks the event loop while the node is still blocked (scenario %s, %s attempt)',
+      async (scenario, attempt) => {
+        await using node = guardedProcess(store, scenario, attempt)
+        await expect.poll(() => reasonFor(node.call), PATIENTLY).toBe(BLOCKED)
+      },
+    )
 
     if (kind === 'PostgreSQL') {
-      it('lets the process end, and rejects a look-up, while the store is away', async () => {
+      it('lets a crashing process exit while the store is down, and blame() rejects during the outage', async () => {
         await using node = guardedProcess(store, 'onSignal', 'retry')
         await node.line('waiting')
         await server!.crash()
@@ -94,7 +100,7 @@ describe.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
       return
     }
 
-    it('logs an endless loop from the watchdog thread', async () => {
+    it('logs the entity and method of an endless loop from the watchdog thread', async () => {
       await using node = guardedProcess(store, 'loop', 'first')
       expect(JSON.parse(await node.line('blocked the event loop'))).toMatchObject({
         entity: 'report|annual',
@@ -103,27 +109,30 @@ describe.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
       expect(await reasonFor(node.call)).toBe(BLOCKED)
     })
 
-    it('withdraws an exception that the application handles and survives', async () => {
+    it('withdraws its blame for an uncaught exception if the app handles the exception and the process survives', async () => {
       await using node = guardedProcess(store, 'handlerGoesOn', 'retry')
       await node.line('handled')
       await expect.poll(() => reasonFor(node.call), PATIENTLY).toBe(THREW)
       await expect.poll(() => reasonFor(node.call), PATIENTLY).toBeUndefined()
     })
 
-    it.each(['otherCodeBlocks', 'debugged', 'paused'])('blames nothing: %s', async (scenario) => {
-      await using node = guardedProcess(store, scenario, 'retry')
-      if (scenario === 'paused') {
-        await node.line('pausing')
-        await sleep(4_000)
-        void node.stop('SIGCONT')
-      }
-      await node.line('finished')
-      expect(await reasonFor(node.call)).toBeUndefined()
-      const { output } = await node.stop('SIGKILL')
-      expect(errorsIn(output)).toEqual([])
-      expect(output.match(/while the inspector is open/g) ?? []).toHaveLength(
-        scenario === 'debugged' ? 1 : 0,
-      )
-    })
+    it.each(['otherCodeBlocks', 'debugged', 'paused'])(
+      'does not blame a running call for an event loop stall that the call did not cause: %s',
+      async (scenario) => {
+        await using node = guardedProcess(store, scenario, 'retry')
+        if (scenario === 'paused') {
+          await node.line('pausing')
+          await sleep(4_000)
+          void node.stop('SIGCONT')
+        }
+        await node.line('finished')
+        expect(await reasonFor(node.call)).toBeUndefined()
+        const { output } = await node.stop('SIGKILL')
+        expect(errorsIn(output)).toEqual([])
+        expect(output.match(/while the inspector is open/g) ?? []).toHaveLength(
+          scenario === 'debugged' ? 1 : 0,
+        )
+      },
+    )
   },
 )

@@ -19,7 +19,7 @@ afterAll(async () => {
 
 describe('the crash guard', () => {
   it(
-    'records a retry whose timer throws, without ids or the message, and lets Node.js end as usual',
+    'blames a retried call whose timer throws, stores no IDs or error message, and lets the process crash as usual',
     { tags: 'long' },
     async () => {
       await using node = guardedProcess(store, 'timer', 'retry')
@@ -38,7 +38,7 @@ describe('the crash guard', () => {
   )
 
   it(
-    'does not blame a retry that is running when other code throws',
+    'does not blame a running retried call when unrelated code throws',
     { tags: 'long' },
     async () => {
       await using node = guardedProcess(store, 'otherCodeThrows', 'retry')
@@ -49,7 +49,7 @@ describe('the crash guard', () => {
   )
 
   it(
-    'records a blocking first attempt from the sources, and withdraws it when the node survives',
+    'blames a first attempt that blocks the event loop, and withdraws the blame when the node recovers',
     { tags: 'long' },
     async () => {
       await using node = await localNode(store)

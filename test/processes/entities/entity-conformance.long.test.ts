@@ -15,10 +15,10 @@ afterAll(async () => {
   rmSync(scratch, { recursive: true, force: true })
 })
 
-describe('in a folder', () =>
+describe('entity conformance on a folder store', () =>
   conformance(async () => ({ real: true, nodes: 1, store: join(scratch, String(++count)) })))
 
-describe.skipIf(server === undefined)('on PostgreSQL', () =>
+describe.skipIf(server === undefined)('entity conformance on PostgreSQL', () =>
   conformance(async () => {
     const url = new URL(server?.url ?? '')
     const admin = new pg.Client(url.href)

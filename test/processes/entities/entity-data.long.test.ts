@@ -67,7 +67,7 @@ it('a loop of reads from a folder does not block the event loop', async () => {
 })
 
 it.skipIf(programs === undefined)(
-  'rows, hidden rows, index entries and tasks move to PostgreSQL and back',
+  'export and import move collections, streams, index entries and tasks to PostgreSQL and back, and keep deleted rows hidden',
   async () => {
     const first = await newStore('folder')
     await writeSample(first)

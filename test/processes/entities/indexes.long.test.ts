@@ -22,7 +22,7 @@ async function using<T>(
 }
 
 it.each(KINDS.flatMap((from) => KINDS.map((to) => [from, to] as const)))(
-  'entries and completeness are exported from %s and imported into %s',
+  'an export from %s and an import into %s preserve index entries and whether each index is complete',
   async (from, to) => {
     const source = await newStore(from)
     await using(source, async (indexes, store) => {
@@ -51,7 +51,7 @@ it.each(KINDS.flatMap((from) => KINDS.map((to) => [from, to] as const)))(
   },
 )
 
-describe('in a folder', () => {
+describe('state indexes in a folder store', () => {
   /** Deletes an entity as release 0.2.0 does, which knows only the older tables. */
   async function oldDelete(folder: string, id: string) {
     const root = open({ path: join(folder, 'state.mdb'), ...lmdbLayout.MODE })
@@ -64,7 +64,7 @@ describe('in a folder', () => {
     await root.close()
   }
 
-  it('a commit of release 0.2.0 ends every round, also after later commits and in an export', async () => {
+  it('become incomplete after a write by release 0.2.0, and stay incomplete in an export and after later writes', async () => {
     const folder = await newStore('folder')
     await using(folder, async (indexes, store) => {
       for (const id of ['t|a', 't|b']) await store.write(indexed(id, 0, id === 't|a' ? '01' : '02'))

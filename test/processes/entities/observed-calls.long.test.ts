@@ -25,7 +25,7 @@ function options() {
   return { store, logger: new CapturedLogs().logger }
 }
 
-describe('the span of a call', () => {
+describe('the OpenTelemetry span of an entity call', () => {
   const order = entity('order', {
     state: 0,
     methodTimeout: '200ms',
@@ -82,12 +82,15 @@ describe('the span of a call', () => {
     ['bare', 'ERROR', '_OTHER', expect.stringContaining('cannot be converted')],
     ['hang', 'ERROR', 'METHOD_TIMED_OUT', expect.stringContaining('methodTimeout')],
     ['refuse', 'UNSET', undefined, 'none left'],
-  ])('of %s has the status %s and the exception', async (method, status, type, message) => {
-    const span = { name: 'Call', status, type, exceptions: [message] }
-    expect(await marked(method)).toEqual([span, span])
-  })
+  ])(
+    'records the exception of the failing method %s, and has the status %s',
+    async (method, status, type, message) => {
+      const span = { name: 'Call', status, type, exceptions: [message] }
+      expect(await marked(method)).toEqual([span, span])
+    },
+  )
 
-  it('has no error if the method returns', async () => {
+  it('has no error status or event if the method returns normally', async () => {
     expect(await marked('work')).toEqual([])
   })
 
@@ -97,13 +100,16 @@ describe('the span of a call', () => {
       'a filter omits it',
       { spans: 'Traced', filter: (m) => Reflect.get(m as object, 'type') !== 'Call' },
     ],
-  ])("does not pass the error to its sender's span if %s", async (_, tracing) => {
-    expect(await marked('fail', tracing)).toEqual([])
-  })
+  ])(
+    "does not mark the caller's span with the method's error if the call has no span of its own because %s",
+    async (_, tracing) => {
+      expect(await marked('fail', tracing)).toEqual([])
+    },
+  )
 })
 
 it.each([1, 2])(
-  "a query that waits for its entity's shard runs in its own async context or in none, on %i nodes",
+  "a query that is buffered for its shard does not run in another caller's async context, on %i nodes",
   async (nodes) => {
     const storage = new AsyncLocalStorage<unknown>()
     const page = entity('page', {

@@ -66,7 +66,7 @@ it.concurrent.for([
   ['block', 1, 'blocked the event loop'],
   ['parse', 2, 'threw an uncaught exception'],
 ] as const)(
-  'fails task %s after %i ended nodes, and restarts the others',
+  'a task that crashes or blocks nodes fails with CALL_ENDS_NODE, while other tasks restart (task %s, %i nodes lost)',
   async ([name, ended, reason], context) => {
     const { expect } = context
     const { folder, startNode } = appFolder(context)
@@ -85,7 +85,7 @@ it.concurrent.for([
   },
 )
 
-it.concurrent('moves tasks with an export, and shows them to an operator', async (context) => {
+it.concurrent('tasks survive an export and import, and appear in troupe work, troupe inspect and the dashboard', async (context) => {
   const { expect } = context
   const { folder, startNode } = appFolder(context)
   const first = await startNode()
@@ -116,7 +116,7 @@ it.concurrent('moves tasks with an export, and shows them to an operator', async
   await shows(/Tasks \(1\)[^]*innocent\s+<b>k\s+attempt 2, running since/)
 })
 
-it('runs a task and its commits in the trace that started it', async (context) => {
+it('a task and its commits run in the trace of the call that started the task', async (context) => {
   const { expect } = context
   const { folder } = appFolder(context)
   const current = new AsyncLocalStorage<unknown>()

@@ -10,51 +10,55 @@ let folder: string
 beforeEach(() => void (folder = sampleFolder()))
 afterEach(() => rmSync(folder, { recursive: true }))
 
-it('applies every call once through each fault of troupe node', { timeout: 240_000 }, async () => {
-  await using dev = await troupeDev(folder)
-  const ids = Array.from({ length: 20 }, (_, id) => `${id}`)
-  let rounds = 0
-  let isOver = false
-  const load = (async () => {
-    while (!isOver) {
-      expect(await Promise.all(ids.map((id) => dev.client.counter(id).add(1)))).toEqual(
-        ids.map(() => rounds + 1),
-      )
-      rounds++
-      await sleep(IS_SHORT_RUN ? 300 : 50)
+it(
+  'each call is applied exactly once while the "troupe node" command kills, pauses, isolates, restarts and adds nodes',
+  { timeout: 240_000 },
+  async () => {
+    await using dev = await troupeDev(folder)
+    const ids = Array.from({ length: 20 }, (_, id) => `${id}`)
+    let rounds = 0
+    let isOver = false
+    const load = (async () => {
+      while (!isOver) {
+        expect(await Promise.all(ids.map((id) => dev.client.counter(id).add(1)))).toEqual(
+          ids.map(() => rounds + 1),
+        )
+        rounds++
+        await sleep(IS_SHORT_RUN ? 300 : 50)
+      }
+    })()
+    const memberCounts = async () => {
+      const { result } = JSON.parse(await (await fetch(`${dev.url}/_troupe/status`)).text())
+      return result.nodes
+        .map(({ answer }: { answer?: { members: [] } }) => answer?.members.length ?? 0)
+        .join('')
     }
-  })()
-  const memberCounts = async () => {
-    const { result } = JSON.parse(await (await fetch(`${dev.url}/_troupe/status`)).text())
-    return result.nodes
-      .map(({ answer }: { answer?: { members: [] } }) => answer?.members.length ?? 0)
-      .join('')
-  }
-  for (const [faults, counts] of [
-    ['kill 1', '022'],
-    ['restart', '333'],
-    ['pause 2', '202'],
-    ['resume', '333'],
-    ['isolate 3', '220'],
-    ['heal', '333'],
-    ['kill 1,kill 2,kill 3,restart 2', '010'],
-    ['add', '0202'],
-  ] as const) {
-    for (const fault of faults.split(','))
-      expect(await dev.run('node', ...fault.split(' '))).toMatchObject({ code: 0 })
-    await expect
-      .poll(memberCounts, { timeout: 60_000, interval: 200, message: faults })
-      .toBe(counts)
-    await Promise.race([
-      load,
-      expect.poll(() => rounds, { timeout: 60_000 }).toBeGreaterThan(rounds + 1),
-    ])
-  }
-  isOver = true
-  await load
-})
+    for (const [faults, counts] of [
+      ['kill 1', '022'],
+      ['restart', '333'],
+      ['pause 2', '202'],
+      ['resume', '333'],
+      ['isolate 3', '220'],
+      ['heal', '333'],
+      ['kill 1,kill 2,kill 3,restart 2', '010'],
+      ['add', '0202'],
+    ] as const) {
+      for (const fault of faults.split(','))
+        expect(await dev.run('node', ...fault.split(' '))).toMatchObject({ code: 0 })
+      await expect
+        .poll(memberCounts, { timeout: 60_000, interval: 200, message: faults })
+        .toBe(counts)
+      await Promise.race([
+        load,
+        expect.poll(() => rounds, { timeout: 60_000 }).toBeGreaterThan(rounds + 1),
+      ])
+    }
+    isOver = true
+    await load
+  },
+)
 
-it('keeps the last good version through a broken save, also on a restarted node', async () => {
+it('troupe dev keeps serving the last good version after a broken file is saved, even on a restarted node', async () => {
   await using dev = await troupeDev(folder, '--nodes', '1')
   const file = join(folder, 'app.ts')
   const good = readFileSync(file, 'utf8').replace('release 1', 'release 2')
@@ -79,7 +83,7 @@ it('keeps the last good version through a broken save, also on a restarted node'
 })
 
 it.each(['SIGTERM', 'SIGKILL'] as const)(
-  'leaves no paused or stuck node behind after %s',
+  'troupe dev leaves no paused or blocked node process running after it receives %s',
   async (signal) => {
     await using dev = await troupeDev(folder)
     void dev.client
@@ -94,7 +98,7 @@ it.each(['SIGTERM', 'SIGKILL'] as const)(
   },
 )
 
-it('sells the stock of every node again right after a save', async () => {
+it("a BoundedCounter's allowance from all nodes can be spent right after troupe dev reloads the app", async () => {
   const file = join(folder, 'app.ts')
   const source = `
     import { defineApp } from 'troupe'

@@ -20,14 +20,14 @@ const snippets = blocks.flatMap(({ kind, text }, index) =>
 describe('the compiler errors in docs/troubleshooting.md', () => {
   const said = compile()
 
-  it('shows the five commonest mistakes, and more', () => {
+  it('include more than five mistakes and at least one fix, and their shared protocol compiles', () => {
     expect(snippets.filter(({ kind }) => kind === 'mistake').length).toBeGreaterThan(5)
     expect(snippets.filter(({ kind }) => kind === 'repair').length).toBeGreaterThan(0)
     expect(said.get('protocol.ts')).toBeUndefined()
   })
 
   it.each(snippets.filter(({ kind }) => kind === 'mistake'))(
-    'quotes what the compiler says: $text',
+    "match the compiler's actual output for the mistake: $text",
     ({ file, said: quoted }) => {
       expect(quoted?.kind).toBe('text')
       expect(said.get(file)).toBe(quoted?.text)
@@ -35,7 +35,7 @@ describe('the compiler errors in docs/troubleshooting.md', () => {
   )
 
   it.each(snippets.filter(({ kind }) => kind === 'repair'))(
-    'shows a repair that compiles: $text',
+    'are followed by fixes that compile: $text',
     ({ file }) => {
       expect(said.get(file)).toBeUndefined()
     },

@@ -69,38 +69,42 @@ describe.each([
   ['7', 'node_modules'],
   ['5.9', 'scripts/api-docs/node_modules'],
 ])('Behaviors.handle on TypeScript %s', (version, modules) => {
-  it('gives each mistake an error whose first line leads to the cure', { tags: 'long' }, () => {
-    const folder = join(root, `test/.examples/handle-errors-${version}`)
-    const lines = [
-      "import { actor, type ActorRef, Behaviors, EntityType, type HandlerForEachType, SupervisorStrategy } from 'troupe'",
-      "type Command = { type: 'Add'; amount: number; replyTo: ActorRef<number> } | { type: 'Reset' }",
-      ...MISTAKES.map(([, program]) => program),
-      ...CORRECT,
-    ]
-    const compilerOptions = {
-      strict: true,
-      module: 'nodenext',
-      target: 'esnext',
-      noEmit: true,
-      skipLibCheck: true,
-      types: ['node'],
-    }
-    mkdirSync(folder, { recursive: true })
-    writeFileSync(join(folder, 'app.mts'), lines.join('\n'))
-    writeFileSync(
-      join(folder, 'tsconfig.json'),
-      JSON.stringify({ compilerOptions, files: ['app.mts'] }),
-    )
-    const tsc = join(root, modules, 'typescript/bin/tsc')
-    const { stdout } = spawnSync(process.execPath, [tsc, '--pretty', 'false'], {
-      encoding: 'utf8',
-      cwd: folder,
-    })
+  it(
+    'reports one compile error for each common mistake, with a helpful first line, and none for correct code',
+    { tags: 'long' },
+    () => {
+      const folder = join(root, `test/.examples/handle-errors-${version}`)
+      const lines = [
+        "import { actor, type ActorRef, Behaviors, EntityType, type HandlerForEachType, SupervisorStrategy } from 'troupe'",
+        "type Command = { type: 'Add'; amount: number; replyTo: ActorRef<number> } | { type: 'Reset' }",
+        ...MISTAKES.map(([, program]) => program),
+        ...CORRECT,
+      ]
+      const compilerOptions = {
+        strict: true,
+        module: 'nodenext',
+        target: 'esnext',
+        noEmit: true,
+        skipLibCheck: true,
+        types: ['node'],
+      }
+      mkdirSync(folder, { recursive: true })
+      writeFileSync(join(folder, 'app.mts'), lines.join('\n'))
+      writeFileSync(
+        join(folder, 'tsconfig.json'),
+        JSON.stringify({ compilerOptions, files: ['app.mts'] }),
+      )
+      const tsc = join(root, modules, 'typescript/bin/tsc')
+      const { stdout } = spawnSync(process.execPath, [tsc, '--pretty', 'false'], {
+        encoding: 'utf8',
+        cwd: folder,
+      })
 
-    const errors = stdout.split('\n').filter((line) => line.includes('error TS'))
-    expect(errors).toEqual(MISTAKES.map(([, , cure]) => expect.stringContaining(cure)))
-    expect(errors.map((line) => /\((\d+),/.exec(line)?.[1])).toEqual(
-      MISTAKES.map((_, i) => `${i + 3}`),
-    )
-  })
+      const errors = stdout.split('\n').filter((line) => line.includes('error TS'))
+      expect(errors).toEqual(MISTAKES.map(([, , cure]) => expect.stringContaining(cure)))
+      expect(errors.map((line) => /\((\d+),/.exec(line)?.[1])).toEqual(
+        MISTAKES.map((_, i) => `${i + 3}`),
+      )
+    },
+  )
 })

@@ -53,7 +53,7 @@ beforeAll(async () => {
 })
 afterAll(() => rmSync(scratch, { recursive: true, force: true }))
 
-it('creates a project whose test and type check pass, and overwrites nothing', async () => {
+it('troupe init creates a project whose tests and type check pass, and overwrites no file when run again', async () => {
   expect(await succeed(shop, ['npm', 'test'])).toContain('2 passed')
   await succeed(shop, ['npm', 'run', 'types'])
   writeFileSync(join(shop, '.gitignore'), 'mine')
@@ -62,14 +62,14 @@ it('creates a project whose test and type check pass, and overwrites nothing', a
   await expectToWork(shop)
 })
 
-it('leaves the development tools out of a production install', () => {
+it('the lockfile of a new project marks vitest and typescript as development-only dependencies', () => {
   const { packages } = JSON.parse(readFileSync(join(shop, 'package-lock.json'), 'utf8'))
   // `npm ci --omit=dev` keeps a tool that is also an optional peer, which is marked `devOptional`.
   for (const name of ['vitest', 'typescript'])
     expect(packages[`node_modules/${name}`], name).toMatchObject({ dev: true })
 })
 
-it('installs the changelog and the security page, also from the copy that init makes', () => {
+it("the troupe package in a new project contains the repository's CHANGELOG.md and SECURITY.md", () => {
   for (const name of ['CHANGELOG.md', 'SECURITY.md']) {
     expect(readFileSync(join(shop, 'node_modules/troupe', name), 'utf8')).toBe(
       readFileSync(join(root, name), 'utf8'),
@@ -78,39 +78,42 @@ it('installs the changelog and the security page, also from the copy that init m
 })
 
 // `tool` has the tarball of the checkout, and `shop` the one that init packs from that installation.
-it.each(PROJECTS)('installs every file that a page or a source map names, in %s', (name) => {
-  const troupe = join(scratch, name, 'node_modules/troupe')
-  const files = readdirSync(troupe, { recursive: true, encoding: 'utf8' }).filter(
-    (file) => !file.includes('node_modules'),
-  )
-  // The pages in lib/ are copied into new projects.
-  const pages = files.filter((file) => file.endsWith('.md') && !file.startsWith('lib'))
-  const maps = files.filter((file) => file.endsWith('.map'))
-  expect(pages).toContain('docs/three-actors.md')
-  expect(maps).toContain('lib/packages/actor/dist/index.d.ts.map')
+it.each(PROJECTS)(
+  'the installed troupe package contains every file that its docs or source maps refer to, in the project %s',
+  (name) => {
+    const troupe = join(scratch, name, 'node_modules/troupe')
+    const files = readdirSync(troupe, { recursive: true, encoding: 'utf8' }).filter(
+      (file) => !file.includes('node_modules'),
+    )
+    // The pages in lib/ are copied into new projects.
+    const pages = files.filter((file) => file.endsWith('.md') && !file.startsWith('lib'))
+    const maps = files.filter((file) => file.endsWith('.map'))
+    expect(pages).toContain('docs/three-actors.md')
+    expect(maps).toContain('lib/packages/actor/dist/index.d.ts.map')
 
-  for (const page of pages) {
-    expect
-      .soft(
-        linksOf(page, troupe).filter((link) => isBroken(link, page, troupe)),
-        page,
-      )
-      .toEqual([])
-  }
-  const sources = maps.flatMap((map) =>
-    JSON.parse(readFileSync(join(troupe, map), 'utf8')).sources.map((source: string) =>
-      join(dirname(map), source),
-    ),
-  )
-  expect(sources.filter((source) => !existsSync(join(troupe, source)))).toEqual([])
-  expect(files.filter((file) => /^(packages|apps).*\.test[.-]/.test(file))).toEqual([])
-})
+    for (const page of pages) {
+      expect
+        .soft(
+          linksOf(page, troupe).filter((link) => isBroken(link, page, troupe)),
+          page,
+        )
+        .toEqual([])
+    }
+    const sources = maps.flatMap((map) =>
+      JSON.parse(readFileSync(join(troupe, map), 'utf8')).sources.map((source: string) =>
+        join(dirname(map), source),
+      ),
+    )
+    expect(sources.filter((source) => !existsSync(join(troupe, source)))).toEqual([])
+    expect(files.filter((file) => /^(packages|apps).*\.test[.-]/.test(file))).toEqual([])
+  },
+)
 
-it('gives a new project bufferutil, and adds it to no other', async () => {
+it('bufferutil is installed in a project that troupe init creates, but not by installing troupe alone', async () => {
   for (const name of PROJECTS) await expectBufferutil(join(scratch, name), name === 'shop')
 })
 
-it('warns once of a second copy of troupe, and names both folders', async () => {
+it('troupe warns once when a second copy of the package is loaded, and names both folders', async () => {
   const [own, other] = ['shop', 'tool'].map((name) =>
     realpathSync(join(scratch, name, 'node_modules/troupe')),
   )
@@ -144,22 +147,25 @@ expect(probe).not.toHaveReceived('1')
 it.each([
   ['shop', 'vitest@4'],
   ['tool', 'vitest@5'],
-])('compiles every entry point without skipLibCheck, in %s with %s', async (name, vitest) => {
-  const folder = join(scratch, name)
-  if (name === 'tool') await succeed(folder, [...INSTALL, vitest, '@types/node@24'])
-  const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-  const imports = Object.keys(exports)
-    .filter((entry) => !entry.endsWith('.json'))
-    .map((entry, i) => `export * as entry${i} from 'troupe${entry.slice(1)}'\n`)
-  writeFileSync(join(folder, 'entries.ts'), imports.join('') + MATCHERS)
-  onTestFinished(() => rmSync(join(folder, 'entries.ts')))
-  const tsc = [process.execPath, join(root, 'node_modules/typescript/bin/tsc'), '--ignoreConfig']
-  const flags = ['--strict', '--noEmit', '--module', 'nodenext', '--types', 'node']
+])(
+  'every entry point of troupe type-checks without skipLibCheck, in the project %s with %s',
+  async (name, vitest) => {
+    const folder = join(scratch, name)
+    if (name === 'tool') await succeed(folder, [...INSTALL, vitest, '@types/node@24'])
+    const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+    const imports = Object.keys(exports)
+      .filter((entry) => !entry.endsWith('.json'))
+      .map((entry, i) => `export * as entry${i} from 'troupe${entry.slice(1)}'\n`)
+    writeFileSync(join(folder, 'entries.ts'), imports.join('') + MATCHERS)
+    onTestFinished(() => rmSync(join(folder, 'entries.ts')))
+    const tsc = [process.execPath, join(root, 'node_modules/typescript/bin/tsc'), '--ignoreConfig']
+    const flags = ['--strict', '--noEmit', '--module', 'nodenext', '--types', 'node']
 
-  expect(await succeed(folder, [...tsc, ...flags, 'entries.ts'])).toBe('')
-})
+    expect(await succeed(folder, [...tsc, ...flags, 'entries.ts'])).toBe('')
+  },
+)
 
-it("finds races through Drizzle, Kysely and Knex, and runs the manual's example of that", async () => {
+it("an installed project finds race conditions in Drizzle, Kysely and Knex queries, and runs the manual's example", async () => {
   const manual = readFileSync(join(root, 'docs/exploring.md'), 'utf8')
   writeFileSync(join(shop, 'manual.spec.ts'), /^```ts drizzle\n(.*?)^```$/ms.exec(manual)![1]!)
   cpSync(join(import.meta.dirname, 'query-builders.spec.js'), join(shop, 'query-builders.spec.js'))
@@ -172,7 +178,7 @@ it("finds races through Drizzle, Kysely and Knex, and runs the manual's example 
 })
 
 it.skipIf(!postgresPrograms())(
-  "finds races at the sockets of a real PostgreSQL, and disposes the manual's pool",
+  "an installed project passes the race detection tests against a real PostgreSQL server, with the manual's example app",
   async () => {
     const [port] = await freePorts(1)
     const server = await startPostgres(postgresPrograms()!, 'off', '127.0.0.1', port)

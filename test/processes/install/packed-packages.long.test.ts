@@ -29,7 +29,7 @@ const NEEDS_ANOTHER_PACKAGE: ReadonlySet<string> = new Set([
   'testkit/vitest',
 ])
 
-describe('the packed packages', () => {
+describe('the @troupe packages, installed from tarballs', () => {
   const project = mkdtempSync(join(tmpdir(), 'troupe-consumer-'))
   const readme = readmeOf('sharding')
   const example = exampleOf(readmeOf('actor'))
@@ -53,7 +53,7 @@ describe('the packed packages', () => {
 
   afterAll(() => rmSync(project, { recursive: true, force: true }))
 
-  it('run the example of the actor README from JavaScript', () => {
+  it('run the example of the actor README as plain JavaScript', () => {
     const { code } = transformSync('example.ts', example, {})
     writeFileSync(join(project, 'example.js'), code)
 
@@ -61,7 +61,7 @@ describe('the packed packages', () => {
     expect(prints.length).toBeGreaterThan(0)
   })
 
-  it('have types that satisfy a strict compiler, and run when compiled by it', () => {
+  it('have types that pass a strict type check of the README example, whose compiled output runs', () => {
     mkdirSync(join(project, 'src'))
     writeFileSync(join(project, 'src/example.ts'), example)
     for (const types of ['node', 'undici-types']) {
@@ -92,7 +92,7 @@ describe('the packed packages', () => {
     expect(printed(run(process.execPath, ['out/example.js'], project))).toEqual(prints)
   })
 
-  it('can be installed from their folders, as the sharding README says', () => {
+  it('can also be installed from their source folders, as the sharding README describes', () => {
     const own = join(project, 'own')
     mkdirSync(own)
     writeFileSync(join(own, 'package.json'), JSON.stringify({ name: 'own', type: 'module' }))
@@ -107,7 +107,7 @@ describe('the packed packages', () => {
   })
 
   it.each(PACKAGES)(
-    '@troupe/%s loads through every entry it names, and through no other path',
+    'let @troupe/%s be imported through its exported entry points (except optional integrations), but not by a deep path',
     (name) => {
       const manifest = JSON.parse(
         readFileSync(join(root, 'packages', name, 'package.json'), 'utf8'),
@@ -131,7 +131,7 @@ describe('the packed packages', () => {
     },
   )
 
-  it('contain no tests and nothing but what is meant to be published', () => {
+  it('contain only dist, src, package.json, README.md and LICENSE, and no test files', () => {
     expect(packed).toHaveLength(PACKAGES.length)
     for (const { name, files } of packed) {
       const odd = files

@@ -31,7 +31,7 @@ beforeAll(async () => {
 }, 400_000)
 afterAll(() => rmSync(scratch, { recursive: true, force: true }))
 
-it('installs the six runtime packages, in at most 25 packages and 12 MB', () => {
+it('the runtime-only install has the six runtime packages, and totals at most 25 packages and 12 MB', () => {
   const modules = join(project, 'node_modules')
   const { packages } = JSON.parse(readFileSync(join(modules, '.package-lock.json'), 'utf8'))
   const bytes = readdirSync(modules, { recursive: true, encoding: 'utf8' })
@@ -50,7 +50,7 @@ it('installs the six runtime packages, in at most 25 packages and 12 MB', () => 
   expect(bytes).toBeLessThanOrEqual(12e6)
 })
 
-it('runs sharded actors and a majority write on three processes', async () => {
+it('the runtime-only install runs sharded actors and a majority write on three processes', async () => {
   const nodes: RuntimeNode[] = []
   for (const name of ['a', 'b', 'c']) {
     const seeds = nodes.map(({ address }) => address)
@@ -72,7 +72,7 @@ it.each([
   [[], 'name one folder for the tarballs'],
   [['--help'], 'name one folder for the tarballs'],
   [['package.json/vendor'], 'cannot create'],
-])('npm run pack:runtime refuses %j', async (args, advice) => {
+])('npm run pack:runtime exits with code 2 for the invalid arguments %j', async (args, advice) => {
   const { ended } = program(root, ['npm', 'run', '--silent', 'pack:runtime', '--', ...args])
   expect(await ended).toEqual({ code: 2, output: expect.stringContaining(advice) })
 })

@@ -30,7 +30,7 @@ function checkout(files: Record<string, string | object>): string {
   return folder
 }
 
-describe('the install', () => {
+describe('the install step of scripts/setup.mjs', () => {
   const setUp = (folder: string) => succeed(folder, [process.execPath, 'scripts/setup.mjs'])
 
   async function withTool(kind: string, manifest = {}): Promise<string> {
@@ -46,7 +46,7 @@ describe('the install', () => {
   }
 
   it.each(['npm prune --omit=dev', 'rm -r node_modules/tool'])(
-    'runs again after %s',
+    'reinstalls a dependency that was removed by %s',
     async (command) => {
       const folder = await withTool('devDependencies')
       await succeed(folder, command.split(' '))
@@ -56,7 +56,7 @@ describe('the install', () => {
     },
   )
 
-  it('does not run again for a binary that npm skips', async () => {
+  it('does not run again for an optional dependency that npm skips', async () => {
     const folder = await withTool('optionalDependencies', {
       os: [process.platform],
       engines: { node: '1' },
@@ -66,7 +66,7 @@ describe('the install', () => {
   })
 })
 
-describe('the build', () => {
+describe('the build step of the setup scripts', () => {
   const BUILD = [process.execPath, 'build.mjs']
   const sources = {
     'build.mjs': "import { build } from './scripts/lib/build.mjs'\nawait build()",
@@ -81,15 +81,18 @@ describe('the build', () => {
     'tsconfig.base.json': { compilerOptions: { composite: true, types: [], lib: ['es5'] } },
   }
 
-  it.each(['dist', 'dist/deep/main.js'])('restores a removed %s', async (path) => {
-    const folder = checkout(sources)
-    symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
-    await succeed(folder, BUILD)
-    rmSync(join(folder, 'apps/ad-server', path), { recursive: true })
-    expect(await succeed(folder, BUILD)).toBe('set-up: building ...')
-    expect(existsSync(join(folder, 'apps/ad-server/dist/deep/main.js'))).toBe(true)
-    expect(await succeed(folder, BUILD)).toBe('')
-  })
+  it.each(['dist', 'dist/deep/main.js'])(
+    'rebuilds after the output %s was removed',
+    async (path) => {
+      const folder = checkout(sources)
+      symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
+      await succeed(folder, BUILD)
+      rmSync(join(folder, 'apps/ad-server', path), { recursive: true })
+      expect(await succeed(folder, BUILD)).toBe('set-up: building ...')
+      expect(existsSync(join(folder, 'apps/ad-server/dist/deep/main.js'))).toBe(true)
+      expect(await succeed(folder, BUILD)).toBe('')
+    },
+  )
 
   it.each([
     [
@@ -102,11 +105,14 @@ describe('the build', () => {
       process.kill(process.ppid, 'SIGINT')
       setTimeout(() => {}, 60_000)`,
     ],
-  ])('prints %j without a stack', async (message, compiler) => {
-    const folder = checkout({ ...sources, 'node_modules/typescript/bin/tsc': compiler })
-    expect(await program(folder, BUILD).ended).toEqual({
-      code: 1,
-      output: `set-up: building ...\nset-up: ${message}`,
-    })
-  })
+  ])(
+    'exits with code 1 and no stack trace when the compiler fails or is interrupted: %j',
+    async (message, compiler) => {
+      const folder = checkout({ ...sources, 'node_modules/typescript/bin/tsc': compiler })
+      expect(await program(folder, BUILD).ended).toEqual({
+        code: 1,
+        output: `set-up: building ...\nset-up: ${message}`,
+      })
+    },
+  )
 })

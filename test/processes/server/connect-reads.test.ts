@@ -26,7 +26,7 @@ async function gateway(...steps: ((response: ServerResponse) => unknown)[]) {
 const page = (id: string, hasMore: boolean) => (response: ServerResponse) =>
   response.end(JSON.stringify({ result: { found: [{ id, cursor: '0a0b0c0d' }], hasMore } }))
 
-it('repeats a page of find after a broken connection and the error of a proxy', async () => {
+it('connect() retries a page of find after a broken connection and a 502 response', async () => {
   const url = await gateway(
     page('a', true),
     (response) => response.destroy(),
@@ -40,7 +40,7 @@ it('repeats a page of find after a broken connection and the error of a proxy', 
   expect(ids).toEqual(['a', 'b'])
 })
 
-it('ends open, pausing and later requests over HTTP when the client is closed', async () => {
+it('aborting the signal of connect() rejects in-flight, backing-off and later HTTP requests', async () => {
   let onRefused!: () => void
   const refused = new Promise<void>((resolve) => (onRefused = resolve))
   const url = await gateway(
@@ -75,42 +75,45 @@ const badGateway = (response: ServerResponse) => response.writeHead(502).end()
 it.each([
   ['replies with 502', Array<typeof badGateway>(1_000).fill(badGateway)],
   ['does not reply', []],
-])('ends reads at their timeout or signal while the proxy %s', async (_, steps) => {
-  const cards = connect<typeof app>(await gateway(...steps)).card
-  const read = (options: { timeout?: number; signal?: AbortSignal }) =>
-    Promise.all(
-      [
-        cards.list(options),
-        cards.find('byText', [], options),
-        cards.stream('a', 'edits', options),
-        cards.stream('a', 'edits', { ...options, as: { id: 'ann' } }),
-      ].map((each) => all<unknown>(each).catch((error: unknown) => error)),
-    )
-  const stop = new AbortController()
-  const { signal } = stop
-  setTimeout(() => stop.abort(), 50)
+])(
+  'list, find and stream of connect() stop at their timeout or abort signal while the proxy %s',
+  async (_, steps) => {
+    const cards = connect<typeof app>(await gateway(...steps)).card
+    const read = (options: { timeout?: number; signal?: AbortSignal }) =>
+      Promise.all(
+        [
+          cards.list(options),
+          cards.find('byText', [], options),
+          cards.stream('a', 'edits', options),
+          cards.stream('a', 'edits', { ...options, as: { id: 'ann' } }),
+        ].map((each) => all<unknown>(each).catch((error: unknown) => error)),
+      )
+    const stop = new AbortController()
+    const { signal } = stop
+    setTimeout(() => stop.abort(), 50)
 
-  const [timedOut, aborted] = await Promise.all([read({ timeout: 50 }), read({ signal })])
+    const [timedOut, aborted] = await Promise.all([read({ timeout: 50 }), read({ signal })])
 
-  const code = 'UNREACHABLE'
-  expect(timedOut).toMatchObject([{ code }, { code }, { code }, { code: 'CALL_TIMED_OUT' }])
-  expect(aborted).toEqual([signal.reason, signal.reason, [], []])
-})
+    const code = 'UNREACHABLE'
+    expect(timedOut).toMatchObject([{ code }, { code }, { code }, { code: 'CALL_TIMED_OUT' }])
+    expect(aborted).toEqual([signal.reason, signal.reason, [], []])
+  },
+)
 
-it('reports an outage, not an empty stream, when the signal times out', async () => {
+it('a stream read rejects with UNREACHABLE instead of ending empty when its signal times out during an outage', async () => {
   const stop = new AbortController()
   const url = await gateway(badGateway, () => stop.abort(new DOMException('', 'TimeoutError')))
   const edits = connect<typeof app>(url).card.stream('a', 'edits', { signal: stop.signal })
   await expect(all(edits)).rejects.toMatchObject({ code: 'UNREACHABLE' })
 })
 
-it('reads a stream with a polyfilled signal', async () => {
+it('a stream read of connect() accepts a polyfilled AbortSignal', async () => {
   const url = await gateway((response) => response.end('{ "result": { "entries": [] } }'))
   const signal = Object.assign(new EventTarget(), { aborted: false }) as AbortSignal
   expect(await all(connect<typeof app>(url).card.stream('a', 'edits', { signal }))).toEqual([])
 })
 
-it('warns once when services pass as: undefined', async () => {
+it('connect() warns only once when calls pass the option { as: undefined }', async () => {
   const url = await gateway()
   using warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
   connect<typeof app>(url).card('a', { timeout: '1s' })
@@ -121,7 +124,7 @@ it('warns once when services pass as: undefined', async () => {
   expect(warn.mock.calls).toEqual([[expect.stringContaining('card: the option as is undefined')]])
 })
 
-it("stays a client as Fastify's decoration, and still calls a type named getter", async () => {
+it('a connect() client works as a Fastify decorator, and can still call an entity type named getter', async () => {
   const reply = (response: ServerResponse) =>
     response.end(JSON.stringify({ result: response.req.url }))
   const client = connect<{ entities: Record<'card' | 'getter', typeof card> }>(

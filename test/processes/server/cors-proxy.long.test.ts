@@ -32,7 +32,7 @@ describe.skipIf(chromiumPath === undefined)('connect() on a page behind a CORS p
     { allow: '*, authorization', expose: '', aheadMs: -HOUR_MS, deadlines: [true, false, false] },
     { allow: '*, authorization', expose: '*', aheadMs: HOUR_MS, deadlines: [true, true, true] },
   ])(
-    'applies each call once: allow $allow, expose $expose, gateway $aheadMs ms ahead',
+    'applies each call once (allowed headers: $allow; exposed headers: $expose; gateway clock $aheadMs ms ahead)',
     async ({ deadlines, ...options }) => {
       const { deposit, seen } = await pageBehind(options)
 
@@ -41,7 +41,7 @@ describe.skipIf(chromiumPath === undefined)('connect() on a page behind a CORS p
     },
   )
 
-  it('marks no call as a retry because its preflight was refused', async () => {
+  it('does not mark a call as a retry when it resends the call after a rejected preflight request', async () => {
     const { deposit, control } = await pageBehind({ allow: OF_0_2, expose: '*' })
 
     const balances = await Promise.all(Array.from({ length: 12 }, () => deposit('ada')))
@@ -51,18 +51,24 @@ describe.skipIf(chromiumPath === undefined)('connect() on a page behind a CORS p
     expect(control.retries).toBe(0)
   })
 
-  it.each([0, 1])('keeps the deadline when call %i meets a network failure', async (earlier) => {
-    const { deposit, seen, control } = await pageBehind({ allow: '*, authorization', expose: '*' })
-    if (earlier > 0) await deposit('bob')
-    control.cuts = 3
+  it.each([0, 1])(
+    'keeps the deadline header on retries after a network failure (%i earlier calls)',
+    async (earlier) => {
+      const { deposit, seen, control } = await pageBehind({
+        allow: '*, authorization',
+        expose: '*',
+      })
+      if (earlier > 0) await deposit('bob')
+      control.cuts = 3
 
-    expect(await deposit('ada')).toBe(100)
+      expect(await deposit('ada')).toBe(100)
 
-    expect(control.retries).toBeGreaterThan(0)
-    expect(seen).not.toContain(false)
-  })
+      expect(control.retries).toBeGreaterThan(0)
+      expect(seen).not.toContain(false)
+    },
+  )
 
-  it('refuses a call without a deadline that has lost its query', async () => {
+  it('rejects a call if the proxy disallows the deadline header and also strips the query string', async () => {
     const { deposit } = await pageBehind({ allow: OF_0_2, expose: '', aheadMs: 0, hasQuery: false })
 
     await expect(deposit('acme/17')).rejects.toThrow('a proxy must pass the query on')

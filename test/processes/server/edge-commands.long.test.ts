@@ -20,7 +20,7 @@ async function totalAt(url: string) {
   return (await edge.whenReached(Views, () => true)).value
 }
 
-it('troupe dev serves edge clients through the loss of a node', async () => {
+it('troupe dev loses no update of its edge clients when a node is killed', async () => {
   await using dev = await troupeDev(project())
   const edges = await Promise.all(
     Array.from({ length: 6 }, () => openEdge(dev.url, { storage: memoryStorage() })),
@@ -43,7 +43,7 @@ it('troupe dev serves edge clients through the loss of a node', async () => {
   expect(await closeOf({ headers: { host: 'other.example' } })).toMatch(/^4401 .*foreign Host/)
 })
 
-it('troupe start keeps synced updates through SIGKILL, and stops with clients connected', async () => {
+it('troupe start keeps synced edge updates across SIGKILL, and stops cleanly while a client is connected', async () => {
   const folder = project()
   await using first = await troupeStart(folder)
   await using edge = await openEdge(first.url, { storage: memoryStorage() })
@@ -64,7 +64,7 @@ it('troupe start keeps synced updates through SIGKILL, and stops with clients co
   })
 })
 
-it('an app without the edge option accepts no edge client', async () => {
+it('an app without the edge option rejects edge connections with status 404', async () => {
   await using node = await troupeStart(project(false))
   await expect(once(new WebSocket(`${node.url}/_troupe/edge`), 'open')).rejects.toThrow('404')
 })

@@ -51,43 +51,47 @@ async function closeOf(url: string, act: (socket: WebSocket) => void, options = 
 }
 
 describe('serveEdge', () => {
-  it('closes a bad connection with a reason, and no other', { tags: 'long' }, async () => {
-    await using own = await ownServer()
-    await using edge = await openEdge(own.url, { storage: memoryStorage() })
-    await edge.whenSynced()
-    const statuses: string[] = []
-    edge.onStatus((status) => statuses.push(status))
-    const sendText = (socket: WebSocket) => socket.send('hello')
-    const flood = (socket: WebSocket) => {
-      for (let i = 0; i < 1_000; i++) socket.ping()
-      setTimeout(() => socket.readyState === WebSocket.OPEN && flood(socket))
-    }
+  it(
+    'closes a misbehaving connection with a reason, and leaves other clients connected',
+    { tags: 'long' },
+    async () => {
+      await using own = await ownServer()
+      await using edge = await openEdge(own.url, { storage: memoryStorage() })
+      await edge.whenSynced()
+      const statuses: string[] = []
+      edge.onStatus((status) => statuses.push(status))
+      const sendText = (socket: WebSocket) => socket.send('hello')
+      const flood = (socket: WebSocket) => {
+        for (let i = 0; i < 1_000; i++) socket.ping()
+        setTimeout(() => socket.readyState === WebSocket.OPEN && flood(socket))
+      }
 
-    expect(await closeOf(own.url, (socket) => socket.send(Buffer.alloc(16_385)))).toBe(
-      '1009 a frame is larger than 16384 bytes',
-    )
-    expect(await closeOf(own.url, (socket) => socket.send('x', { mask: false }))).toBe(
-      '1002 invalid WebSocket frame',
-    )
-    expect(await closeOf(own.url, flood)).toBe('1008 more than 1000 frames per second')
-    expect(await closeOf(own.url, sendText, { origin: 'https://other.example' })).toMatch(
-      /^4401 .*edge.origins/,
-    )
-    for (const origin of [own.url, 'https://partner.example'])
-      expect(await closeOf(own.url, sendText, { origin })).toBe('1002 expected a binary frame')
-    await edge.update(Views, (views) => views.increment())
-    await edge.whenSynced()
-    expect(statuses).toEqual(['synced', 'syncing', 'synced'])
-  })
+      expect(await closeOf(own.url, (socket) => socket.send(Buffer.alloc(16_385)))).toBe(
+        '1009 a frame is larger than 16384 bytes',
+      )
+      expect(await closeOf(own.url, (socket) => socket.send('x', { mask: false }))).toBe(
+        '1002 invalid WebSocket frame',
+      )
+      expect(await closeOf(own.url, flood)).toBe('1008 more than 1000 frames per second')
+      expect(await closeOf(own.url, sendText, { origin: 'https://other.example' })).toMatch(
+        /^4401 .*edge.origins/,
+      )
+      for (const origin of [own.url, 'https://partner.example'])
+        expect(await closeOf(own.url, sendText, { origin })).toBe('1002 expected a binary frame')
+      await edge.update(Views, (views) => views.increment())
+      await edge.whenSynced()
+      expect(statuses).toEqual(['synced', 'syncing', 'synced'])
+    },
+  )
 
-  it('admits at most clientsMax', async () => {
+  it('closes a new connection with code 1013 once edge.clientsMax is reached', async () => {
     await using own = await ownServer({ ...app, edge: { authorize: () => true, clientsMax: 1 } })
     await using edge = await openEdge(own.url, { storage: memoryStorage() })
     await edge.whenSynced()
     expect(await closeOf(own.url, () => {})).toBe('1013 the node has reached edge.clientsMax (1)')
   })
 
-  it("leaves the server's other requests and WebSockets alone", async () => {
+  it("does not interfere with the server's other requests and WebSockets", async () => {
     await using own = await ownServer()
     const offer = request(own.url, {
       method: 'POST',
@@ -104,9 +108,9 @@ describe('serveEdge', () => {
   })
 })
 
-describe('a storage folder', () => {
+describe('the storage folder of an edge client', () => {
   it(
-    'has one user at a time, and keeps the updates of a killed process',
+    'can be opened by only one client at a time, and keeps the updates of a killed process',
     { tags: 'long' },
     async () => {
       await using own = await ownServer()
@@ -134,7 +138,7 @@ describe('a storage folder', () => {
     },
   )
 
-  it('keeps its replica id, unless it was copied or restored', async () => {
+  it('keeps its replica ID when reopened, and loses no updates after it is copied or restored from a backup', async () => {
     await using own = await ownServer()
     const [storage, copy, backup] = [folder(), folder(), folder()]
     const id = await count(own.url, storage, 1)
@@ -146,7 +150,7 @@ describe('a storage folder', () => {
     expect(own.node.data.read(Views)?.value).toBe(1_111)
   })
 
-  it('of format version 1 opens; a damaged or later one is refused and left untouched', async () => {
+  it('opens in format version 1, but is rejected and left unmodified if it is damaged or has a newer format', async () => {
     await using own = await ownServer()
     const storage = join(folder(), 'device')
     mkdirSync(storage)
@@ -179,11 +183,11 @@ describe('openEdge', () => {
     ['http://localhost', {}, 'storage must be'],
     ['http://localhost', { storage: 'x', syncInterval: 5 }, 'unknown option syncInterval'],
     ['http://localhost', { storage: 'x', syncIntervalMs: -1 }, 'syncIntervalMs must be from 0'],
-  ])('refuses %j with %j', async (url, options, message) => {
+  ])('rejects an invalid URL or invalid options: %j with %j', async (url, options, message) => {
     await expect(openEdge(url, { offline: true, ...options } as never)).rejects.toThrow(message)
   })
 
-  it('bundles into at most 25 kB gzipped for a counter client', async () => {
+  it('fits in a 25 kB gzipped bundle for a client that uses one counter', async () => {
     const contents = `import { GCounterKey, openEdge } from 'troupe/edge'
       const edge = await openEdge(location.origin, { storage: 'ads' })
       await edge.update(GCounterKey.create('views'), (views) => views.increment())`

@@ -43,7 +43,7 @@ async function embed(server: Server, ofGateway?: UpgradeOptions, ofLive?: Upgrad
 }
 
 it(
-  'fails the liveness probe once the node is downed, until another one takes its place',
+  'an embedded node fails the liveness probe after it is downed, until a new node is attached to the same server',
   { tags: 'long' },
   async () => {
     const server = new Server()
@@ -61,7 +61,7 @@ it(
   },
 )
 
-it('passes the liveness probe after a deliberate stop', async () => {
+it('an embedded node still passes the liveness probe after node.stop()', async () => {
   const { node, url } = await embed(new Server())
   await node.stop()
   expect((await fetch(`${url}/_troupe/alive`)).status).toBe(200)
@@ -70,22 +70,25 @@ it('passes the liveness probe after a deliberate stop', async () => {
 it.each([
   ['hang up', (socket: Duplex) => socket.destroy()],
   ['403', (socket: Duplex) => socket.end('HTTP/1.1 403 Forbidden\r\n\r\n')],
-])('lets a listener of the app refuse an upgrade with a %s', async (error, refuse) => {
-  const chat = new WebSocketServer({ noServer: true })
-  const onChat = vi.fn<() => void>()
-  const server = new Server().on('upgrade', (request, socket, head) => {
-    if (request.headers.origin !== undefined) refuse(socket)
-    else setImmediate(() => chat.handleUpgrade(request, socket, head, onChat))
-  })
-  const { url } = await embed(server)
+])(
+  "an embedded node lets the app's own upgrade listener refuse a WebSocket (%s)",
+  async (error, refuse) => {
+    const chat = new WebSocketServer({ noServer: true })
+    const onChat = vi.fn<() => void>()
+    const server = new Server().on('upgrade', (request, socket, head) => {
+      if (request.headers.origin !== undefined) refuse(socket)
+      else setImmediate(() => chat.handleUpgrade(request, socket, head, onChat))
+    })
+    const { url } = await embed(server)
 
-  const foreign = new WebSocket(`${url}/_troupe/socket`, { origin: 'https://other.example' })
-  await expect(once(foreign, 'open')).rejects.toThrow(error)
-  expect(await connect<typeof app>(url, { userToken: 'ann' }).counter('a').add()).toBe(1)
-  expect(onChat).not.toHaveBeenCalled()
-})
+    const foreign = new WebSocket(`${url}/_troupe/socket`, { origin: 'https://other.example' })
+    await expect(once(foreign, 'open')).rejects.toThrow(error)
+    expect(await connect<typeof app>(url, { userToken: 'ann' }).counter('a').add()).toBe(1)
+    expect(onChat).not.toHaveBeenCalled()
+  },
+)
 
-it('refuses a handshake with an invalid key', async () => {
+it('an embedded node rejects a WebSocket handshake with an invalid key with status 400', async () => {
   const { url } = await embed(new Server())
   const headers = { connection: 'upgrade', upgrade: 'websocket', 'sec-websocket-key': 'short' }
   const [response] = await once(get(`${url}/_troupe/socket`, { headers }), 'response')
@@ -93,7 +96,7 @@ it('refuses a handshake with an invalid key', async () => {
 })
 
 it.each([{}, { path: '/chat' }])(
-  'shares its server with a WebSocketServer of %j',
+  'an embedded node shares its HTTP server with a WebSocketServer that has the options %j',
   async (options) => {
     const server = new Server()
     const paths: unknown[] = []
@@ -121,19 +124,22 @@ it.each([{}, { path: '/chat' }])(
 it.each([
   ['serveGateway', { exclusive: true }, {}],
   ['serveLive', {}, { exclusive: true }],
-])('shares its server with @fastify/websocket if %s is exclusive', async (_, ofGateway, ofLive) => {
-  const fastify = Fastify()
-  await fastify.register(websocket)
-  await fastify.get('/chat', { websocket: true }, (socket) => socket.close(4_000)).ready()
-  const { url } = await embed(fastify.server, ofGateway, ofLive)
+])(
+  'an embedded node shares its HTTP server with @fastify/websocket if %s gets exclusive: true',
+  async (_, ofGateway, ofLive) => {
+    const fastify = Fastify()
+    await fastify.register(websocket)
+    await fastify.get('/chat', { websocket: true }, (socket) => socket.close(4_000)).ready()
+    const { url } = await embed(fastify.server, ofGateway, ofLive)
 
-  await connect<typeof app>(url, { token, transport: 'websocket' }).counter('a').add()
-  expect(await connect<typeof app>(url, { userToken: 'ann' }).counter('a').add()).toBe(2)
-  expect((await once(new WebSocket(`${url}/chat`), 'close'))[0]).toBe(4_000)
-  await expect(once(new WebSocket(`${url}/unknown`), 'open')).rejects.toThrow('404')
-})
+    await connect<typeof app>(url, { token, transport: 'websocket' }).counter('a').add()
+    expect(await connect<typeof app>(url, { userToken: 'ann' }).counter('a').add()).toBe(2)
+    expect((await once(new WebSocket(`${url}/chat`), 'close'))[0]).toBe(4_000)
+    await expect(once(new WebSocket(`${url}/unknown`), 'open')).rejects.toThrow('404')
+  },
+)
 
-it("lets Fastify's injectWS reach a route of the app", async () => {
+it("an embedded node does not keep Fastify's injectWS from reaching a WebSocket route of the app", async () => {
   const fastify = Fastify()
   await fastify.register(websocket)
   await fastify
@@ -152,7 +158,7 @@ it("lets Fastify's injectWS reach a route of the app", async () => {
   expect(String((await once(socket, 'message'))[0])).toBe('hi')
 })
 
-it('leaves the socket timeout of an upgrade to the app', async () => {
+it("an embedded node does not close an upgrade that the app handles when the app's socket timeout fires", async () => {
   const server = new Server().on('upgrade', ({ socket }) => {
     socket.setTimeout(1)
     setTimeout(() => socket.end('HTTP/1.1 403 Forbidden\r\n\r\n'), 50)
@@ -162,7 +168,7 @@ it('leaves the socket timeout of an upgrade to the app', async () => {
   await expect(once(new WebSocket(`${url}/chat`), 'open')).rejects.toThrow('403')
 })
 
-it('accepts an upgrade that the app passes on with a stream of its own', async () => {
+it('an embedded node accepts an upgrade that the app forwards with a Duplex stream in place of the socket', async () => {
   const inner = new Server()
   await embed(inner)
   const outer = new Server().on('upgrade', (request, socket, head) =>
@@ -178,7 +184,7 @@ it('accepts an upgrade that the app passes on with a stream of its own', async (
   expect(await client.status()).toBe(101)
 })
 
-it('closes a WebSocket request whose body Node.js still parses', async () => {
+it('an embedded node closes a WebSocket request with a body on Node.js 26 and later, and upgrades it on earlier versions', async () => {
   const { url } = await embed(new Server())
   const client = new Stranger(Number(new URL(url).port))
   onTestFinished(() => void client.socket.destroy())
@@ -189,7 +195,7 @@ it('closes a WebSocket request whose body Node.js still parses', async () => {
   expect(await client.status()).toBe(parseInt(process.versions.node) >= 26 ? 0 : 101)
 })
 
-it('checks exclusive, and ignores any other third argument', async () => {
+it('serveLive rejects a non-boolean exclusive option, and ignores other values in its third argument', async () => {
   const { node } = await embed(new Server())
   const serve = (options: object) => () => serveLive(node, new Server(), options)
   expect(serve({ exclusive: 'yes' })).toThrow('exclusive must be true or false')
@@ -197,7 +203,7 @@ it('checks exclusive, and ignores any other third argument', async () => {
   expect(() => [new Server()].forEach(serveLive.bind(null, node))).not.toThrow()
 })
 
-it('answers a POST that offers h2c, also on a route of the server', async () => {
+it("an embedded node's server handles a POST that offers an h2c upgrade, on both the app's routes and the gateway's", async () => {
   const server = new Server((request, response) => {
     response.write(`${request.headers.upgrade} `)
     request.pipe(response)
@@ -210,7 +216,7 @@ it('answers a POST that offers h2c, also on a route of the server', async () => 
   )
 })
 
-it('tells a client that gets a 404 for its WebSocket of exclusive', async () => {
+it('connect() suggests { exclusive: true } when its WebSocket upgrade gets a 404 from Fastify', async () => {
   const fastify = Fastify()
   await fastify.register(websocket).ready()
   const { url } = await embed(fastify.server)
@@ -220,24 +226,27 @@ it('tells a client that gets a 404 for its WebSocket of exclusive', async () => 
   await expect(call).rejects.toThrow(/404.*pass \{ exclusive: true \} to serveGateway/)
 })
 
-it.each(['h2c', 'websocket'])('hides a declined offer of %s from the routes', async (offer) => {
-  const server = new Server(({ headers, headersDistinct, rawHeaders }, response) => {
-    // Hono reads the raw headers.
-    const raw = rawHeaders.filter((_, i) => i % 2 === 0)
-    const names = [Object.keys(headers), Object.keys(headersDistinct), raw]
-    response.end(JSON.stringify([...names.map((each) => each.sort().join()), headers.connection]))
-  })
-  const { url } = await embed(server)
+it.each(['h2c', 'websocket'])(
+  "an embedded node removes the Upgrade header before the app's routes see a declined %s upgrade",
+  async (offer) => {
+    const server = new Server(({ headers, headersDistinct, rawHeaders }, response) => {
+      // Hono reads the raw headers.
+      const raw = rawHeaders.filter((_, i) => i % 2 === 0)
+      const names = [Object.keys(headers), Object.keys(headersDistinct), raw]
+      response.end(JSON.stringify([...names.map((each) => each.sort().join()), headers.connection]))
+    })
+    const { url } = await embed(server)
 
-  const headers = { connection: 'upgrade', upgrade: offer, accept: ['a', 'b'] }
-  const [response] = await once(get(`${url}/chat`, { headers, agent: false }), 'response')
+    const headers = { connection: 'upgrade', upgrade: offer, accept: ['a', 'b'] }
+    const [response] = await once(get(`${url}/chat`, { headers, agent: false }), 'response')
 
-  const names = 'accept,connection,host'
-  expect(await json(response)).toEqual([names, names, `accept,${names}`, 'close'])
-  expect(server.listenerCount('request')).toBe(1)
-})
+    const names = 'accept,connection,host'
+    expect(await json(response)).toEqual([names, names, `accept,${names}`, 'close'])
+    expect(server.listenerCount('request')).toBe(1)
+  },
+)
 
-it('obeys the shouldUpgradeCallback of the server, where Node.js has that option', async () => {
+it("an embedded node respects the server's shouldUpgradeCallback if Node.js supports that option", async () => {
   const options: object = { shouldUpgradeCallback: ({ url }: IncomingMessage) => url !== '/plain' }
   const server = new Server(options, (_, response) => response.end())
   server.on('upgrade', (_, socket) => socket.end('HTTP/1.1 403 Forbidden\r\n\r\n'))
@@ -248,7 +257,7 @@ it('obeys the shouldUpgradeCallback of the server, where Node.js has that option
   expect(await refusal('/plain')).toContain('shouldUpgradeCallback' in server ? '200' : '403')
 })
 
-it('leaves an upgrade to a listener that was added earlier with once', async () => {
+it('an embedded node leaves an upgrade to an app listener that was registered earlier with once()', async () => {
   const routes = vi.fn<() => void>()
   const chat = new WebSocketServer({ noServer: true })
   const server = new Server(routes).once('upgrade', (request, socket, head) =>
@@ -264,7 +273,7 @@ it('leaves an upgrade to a listener that was added earlier with once', async () 
   expect(routes).not.toHaveBeenCalled()
 })
 
-it('closes an upgrade that no listener answers within 30 s, also on a reused connection', async () => {
+it('an embedded node closes an upgrade request that no listener handles within 30 s, even on a reused connection', async () => {
   const server = new Server((_, response) => response.end()).on('upgrade', () => {})
   const { url } = await embed(server)
   const client = new Stranger(Number(new URL(url).port))
@@ -281,7 +290,7 @@ it('closes an upgrade that no listener answers within 30 s, also on a reused con
 })
 
 it(
-  'closes an unanswered upgrade that was pipelined behind a slow request',
+  'an embedded node closes an unhandled upgrade request that was pipelined behind a slow request',
   { tags: 'long' },
   async () => {
     const server = new Server({ keepAliveTimeout: 0 }, (_, response) => {
@@ -296,7 +305,7 @@ it(
   },
 )
 
-it('makes a call in the context that a tracing agent sets in emit', async () => {
+it('an embedded node runs a gateway call in the async context that a tracing agent sets in Server.emit', async () => {
   const context = new AsyncLocalStorage<unknown>()
   onTestFinished(() => context.disable())
   class TracedServer extends Server {

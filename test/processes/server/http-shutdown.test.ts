@@ -54,8 +54,8 @@ function answerOf(port: number, agent: Agent): Promise<IncomingMessage> {
   })
 }
 
-describe('an HTTP server that closes with its system', () => {
-  it('answers what it has, and then no more, though the client would go on', async () => {
+describe('an HTTP server under closeWithSystem', () => {
+  it('completes an in-flight request with "Connection: close" at shutdown, and then refuses new connections', async () => {
     const { system, ask } = await service({ phaseTimeoutMs: 60_000 })
     const first = await ask()
     first.response.end()
@@ -69,7 +69,7 @@ describe('an HTTP server that closes with its system', () => {
     await expect(ask()).rejects.toMatchObject({ code: 'ECONNREFUSED' })
   })
 
-  it('finishes an answer that it has begun, and ends its connection', async () => {
+  it('finishes a partly written response at shutdown, and then accepts no further request', async () => {
     const { system, ask } = await service({ phaseTimeoutMs: 60_000 })
     const { received, response } = await ask()
     response.write('once upon a time')
@@ -81,7 +81,7 @@ describe('an HTTP server that closes with its system', () => {
     await expect(ask()).rejects.toThrow()
   })
 
-  it('first tells clients that keep connections alive to go elsewhere, and resets none', async () => {
+  it('keeps serving with "Connection: close" for drainMs, so that keep-alive clients see no reset', async () => {
     await using kit = ActorTestKit.create()
     const server = createServer((_request, response) => response.end('ok'))
     closeWithSystem(kit.system, server, { drainMs: 8_000 })
@@ -110,7 +110,7 @@ describe('an HTTP server that closes with its system', () => {
       'go on answering when its cluster has written it off',
       (system) => system.coordinatedShutdown.fail('downed by the cluster'),
     ],
-  ])('does not %s', async (_, end) => {
+  ])('closes without waiting for drainMs after %s', async (_, end) => {
     await using kit = ActorTestKit.create()
     const server = createServer((_request, response) => response.end('ok'))
     closeWithSystem(kit.system, server, { drainMs: 8_000 })
@@ -121,7 +121,7 @@ describe('an HTTP server that closes with its system', () => {
     await expect(answerOf(port, new Agent())).rejects.toMatchObject({ code: 'ECONNREFUSED' })
   })
 
-  it('tells WebSockets to go away, and waits for nobody then', async () => {
+  it('closes WebSockets with code 1001 at shutdown, without reaching the shutdown timeout', async () => {
     const { logs, system, server, port } = await service({ phaseTimeoutMs: 60_000 })
     const sockets = new WebSocketServer({ server })
     const client = new WebSocket(`ws://127.0.0.1:${port}`)
@@ -141,7 +141,7 @@ describe('an HTTP server that closes with its system', () => {
     ).toEqual([])
   })
 
-  it('cuts off a WebSocket whose client does not answer, and leaves other upgrades to others', async () => {
+  it('destroys an unresponsive upgraded connection at the shutdown timeout, and does not intercept upgrade requests', async () => {
     const { logs, system, server, port } = await service({ phaseTimeoutMs: 200 })
     const upgrade = 'GET / HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n'
     server.once('request', (_request, response: ServerResponse) => response.end('no socket'))
@@ -162,7 +162,7 @@ describe('an HTTP server that closes with its system', () => {
     ).toMatchObject([{ fields: { requests: 0, upgraded: 1 } }])
   })
 
-  it('cuts off what is not answered in time, and says so', async () => {
+  it('resets a request that is still open at the shutdown timeout, and logs the number of such requests', async () => {
     const { logs, system, ask } = await service({ phaseTimeoutMs: 200 })
     const { received } = await ask()
 

@@ -75,7 +75,7 @@ it.each([
   [95_000, 504],
   [48 * HOUR_MS, 504],
 ])(
-  'a first attempt that arrives %i ms after its retry gets %i, and is not applied',
+  'a first attempt that arrives %i ms after its retry gets status %i, and the call is not applied twice',
   async (delayMs, status) => {
     const { control, requests, client, balance } = await bank()
     control.holdsNext = true
@@ -92,7 +92,7 @@ it.each([
   },
 )
 
-it('the late first attempt of a client that sends no deadline is recognized for a day', async () => {
+it('a first attempt without a deadline is still deduplicated when it arrives 23 hours after its retry', async () => {
   const { control, requests, client, balance } = await bank()
   control.holdsNext = true
   control.dropped = ['troupe-deadline', 'troupe-time']
@@ -105,7 +105,7 @@ it('the late first attempt of a client that sends no deadline is recognized for 
 })
 
 it.each([5 * HOUR_MS, -5 * HOUR_MS])(
-  'a client whose clock is %i ms behind corrects it once',
+  "a client whose clock is off by %i ms needs one extra attempt to adjust to the gateway's clock, and none afterward",
   async (aheadMs) => {
     const { requests, client } = await bank(aheadMs)
 
@@ -118,7 +118,7 @@ it.each([5 * HOUR_MS, -5 * HOUR_MS])(
   },
 )
 
-it('an attempt that was refused as too early is not applied when its time comes', async () => {
+it('an attempt that was rejected for a deadline too far in the future is deduplicated if it is delivered again later', async () => {
   const { control, requests, client, balance } = await bank(-5 * HOUR_MS)
   await client.account('ada').deposit(100)
 
@@ -128,7 +128,7 @@ it('an attempt that was refused as too early is not applied when its time comes'
   expect(await balance()).toBe(100)
 })
 
-it('a call that a slow client clock cut short is repeated', async () => {
+it("a client retries a call that timed out early because the client's clock was behind", async () => {
   const { backend, client } = await bank(HOUR_MS / 2)
   const { call } = backend
   backend.call = () => {
@@ -140,7 +140,7 @@ it('a call that a slow client clock cut short is repeated', async () => {
 })
 
 it.each(['CALL_EXPIRED', 'CALL_TIMED_OUT'] as const)(
-  '%s is final if the clock was right',
+  "a client does not retry after %s if its clock agrees with the gateway's",
   async (code) => {
     const { backend, client, requests } = await bank()
     backend.call = () => Promise.reject(new TroupeError(code, 'from the node'))
@@ -153,7 +153,7 @@ it.each(['CALL_EXPIRED', 'CALL_TIMED_OUT'] as const)(
   },
 )
 
-it('a deadline needs no call id, and must be a number', async () => {
+it('the gateway accepts a deadline without a call ID, but rejects a non-numeric, expired or too distant deadline', async () => {
   const { url, balance } = await bank()
   const statusFor = async (deadline: unknown) => {
     const init = { method: 'POST', body: '[100]', headers: { 'troupe-deadline': String(deadline) } }

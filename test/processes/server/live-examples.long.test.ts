@@ -33,12 +33,12 @@ const HTML = '<img src=x onerror=alert(1)>'
 const problems: string[] = []
 let browser: Browser
 
-describe.skipIf(chromiumPath === undefined)('in Chromium, under troupe dev', () => {
+describe.skipIf(chromiumPath === undefined)('live pages in Chromium under troupe dev', () => {
   beforeAll(async () => void (browser = await launchChromium()))
   afterEach(() => expect(problems.splice(0)).toEqual([]))
   afterAll(() => browser.close())
 
-  it('chat pages get each message once and in order through a kill and a reload', async () => {
+  it('the chat example shows each message once and in order across a node kill and an app reload', async () => {
     const dev = await startExample('chat')
     const { room } = connect<typeof chat>(dev.url)
     const ann = await signIn(dev.url, 'ann')
@@ -105,7 +105,7 @@ describe.skipIf(chromiumPath === undefined)('in Chromium, under troupe dev', () 
     expect(await ann.locator('img').count()).toBe(0)
   })
 
-  it('the next chat user on a slow link sees and sends nothing as the previous one, through a kill', async () => {
+  it('the chat example leaks nothing from a signed-out user to the next user, on a slow link and across a node kill', async () => {
     const dev = await startExample('chat')
     const { room } = connect<typeof chat>(dev.url)
     const [asAnn, asBob] = [{ as: { id: 'ann' } }, { as: { id: 'bob' } }]
@@ -146,7 +146,7 @@ describe.skipIf(chromiumPath === undefined)('in Chromium, under troupe dev', () 
     expect(await page.evaluate('[window.wasLoaded, window.hasShownSecret]')).toEqual([true, false])
   })
 
-  it("the agent's answer is whole after a page reload and a kill, and cancel stops it", async () => {
+  it('the agent example shows a complete response after a page reload and a node kill, and its Stop button cancels a response', async () => {
     const dev = await startExample('agent', GATED_AGENT)
     const gate = join(dev.folder, 'gate')
     const page = await open(await otherOrigin('agent', dev.url))
@@ -188,7 +188,7 @@ describe.skipIf(chromiumPath === undefined)('in Chromium, under troupe dev', () 
     expect(await page.locator('img').count()).toBe(0)
   })
 
-  it("the dashboard's entity page shows new rows as text without its poll", async () => {
+  it("the dashboard's entity page shows new collection and stream rows without polling, and escapes their HTML", async () => {
     const dev = await startExample('chat', SHELF, '--nodes', '1')
     const put = (text: string) => dev.run('call', 'shelf', 's1', 'put', JSON.stringify(text))
     await put('first')

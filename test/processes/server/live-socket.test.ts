@@ -45,8 +45,8 @@ async function raw(token: string | undefined, path = 'live') {
   return { socket, frames, closed, send }
 }
 
-describe('a user', () => {
-  it('calls, watches and follows over one socket, until its access ends', async () => {
+describe('a client with a user token', () => {
+  it('can call methods, watch queries and follow streams, and its stream fails with FORBIDDEN when access is revoked', async () => {
     await service.room('a/../b').members(['ann', 'bob'])
     const [ann, bob] = [user('ann'), user('bob')]
     const online = bob.room.watch('a/../b').online()[Symbol.asyncIterator]()
@@ -68,7 +68,7 @@ describe('a user', () => {
     await online.return?.()
   })
 
-  it('has only the listed names in its type', () => {
+  it('has a type that exposes only the entities, methods and streams that are open to users', () => {
     const { room } = user('ann')
     expectTypeOf<keyof ReturnType<typeof user>>().toEqualTypeOf<'room'>()
     expectTypeOf<keyof typeof room>().toEqualTypeOf<'watch' | 'stream'>()
@@ -80,45 +80,49 @@ describe('a user', () => {
     expect(room.stream('r', 'audit')).toBeDefined()
   })
 
-  it('learns nothing from a refusal or an unexpected error', { tags: 'long' }, async () => {
-    await service.room('errors').members(['ann'])
-    const ann = user('ann') as unknown as typeof service
-    const room = ann.room('errors')
-    const attempts: [string, Promise<unknown>][] = [
-      ['UNAUTHENTICATED', user('wrong').room('errors').topic()],
-      ['UNAUTHENTICATED', first(user('').room.watch('errors').topic())],
-      [
-        'UNAUTHENTICATED',
-        user(undefined as never)
-          .room('errors')
-          .topic(),
-      ],
-      ['CALL_TIMED_OUT', user('broken').room('errors', { timeout: 300 }).topic()],
-      ['FORBIDDEN', user('eve').room('errors').topic()],
-      ['FORBIDDEN', room.hidden()],
-      ['FORBIDDEN', ann.vault('v').open()],
-      ['FORBIDDEN', (ann as never as { nope: typeof ann.vault }).nope('v').open()],
-      ['FORBIDDEN', ann.room('errors', { as: { id: 'root', plan: '' } }).topic()],
-      ['FORBIDDEN', first(ann.room.list())],
-      ['FORBIDDEN', first(ann.room.stream('errors', 'audit'))],
-      ['INVALID_ARGUMENTS', room.post(5 as never)],
-      ['INVALID_ARGUMENTS', room.wait(...([1] as never as []))],
-      ['INTERNAL', room.fail('plain')],
-      ['VALUE_TOO_LARGE', room.post('x'.repeat(2 ** 20))],
-    ]
-    const errors = await Promise.all(attempts.map(([, attempt]) => errorOf(attempt)))
-    expect(errors.map(({ code }) => code)).toEqual(attempts.map(([code]) => code))
-    expect(errors.map(({ message }) => message).join()).not.toMatch(/secret|members|rename/)
-    expect(await errorOf(room.fail('user'))).toMatchObject({
-      name: 'UserError',
-      code: 'DECLINED',
-      details: { at: new Date(5) },
-    })
-  })
+  it(
+    'gets error codes for refused and failed calls, with messages that reveal no internal details',
+    { tags: 'long' },
+    async () => {
+      await service.room('errors').members(['ann'])
+      const ann = user('ann') as unknown as typeof service
+      const room = ann.room('errors')
+      const attempts: [string, Promise<unknown>][] = [
+        ['UNAUTHENTICATED', user('wrong').room('errors').topic()],
+        ['UNAUTHENTICATED', first(user('').room.watch('errors').topic())],
+        [
+          'UNAUTHENTICATED',
+          user(undefined as never)
+            .room('errors')
+            .topic(),
+        ],
+        ['CALL_TIMED_OUT', user('broken').room('errors', { timeout: 300 }).topic()],
+        ['FORBIDDEN', user('eve').room('errors').topic()],
+        ['FORBIDDEN', room.hidden()],
+        ['FORBIDDEN', ann.vault('v').open()],
+        ['FORBIDDEN', (ann as never as { nope: typeof ann.vault }).nope('v').open()],
+        ['FORBIDDEN', ann.room('errors', { as: { id: 'root', plan: '' } }).topic()],
+        ['FORBIDDEN', first(ann.room.list())],
+        ['FORBIDDEN', first(ann.room.stream('errors', 'audit'))],
+        ['INVALID_ARGUMENTS', room.post(5 as never)],
+        ['INVALID_ARGUMENTS', room.wait(...([1] as never as []))],
+        ['INTERNAL', room.fail('plain')],
+        ['VALUE_TOO_LARGE', room.post('x'.repeat(2 ** 20))],
+      ]
+      const errors = await Promise.all(attempts.map(([, attempt]) => errorOf(attempt)))
+      expect(errors.map(({ code }) => code)).toEqual(attempts.map(([code]) => code))
+      expect(errors.map(({ message }) => message).join()).not.toMatch(/secret|members|rename/)
+      expect(await errorOf(room.fail('user'))).toMatchObject({
+        name: 'UserError',
+        code: 'DECLINED',
+        details: { at: new Date(5) },
+      })
+    },
+  )
 })
 
-describe('a service', () => {
-  it('needs the token, and may act as a user', async () => {
+describe('a client with the service token', () => {
+  it("can call on behalf of a user under that user's access rules, and is rejected if its token is wrong", async () => {
     const fast = connect<typeof sample>(node.url, { token: TOKEN, transport: 'websocket' })
     await fast.room('s').members(['ann'])
     expect(await service.room('s', { as: { id: 'ann', plan: '' } }).post('hi')).toBe(1)
@@ -140,24 +144,28 @@ describe('a service', () => {
     ])
   })
 
-  it('keeps its process alive only while it waits', { tags: 'long' }, async () => {
-    const script = `import { connect } from 'troupe/client'
+  it(
+    'keeps its process alive only while a call or a watch is pending',
+    { tags: 'long' },
+    async () => {
+      const script = `import { connect } from 'troupe/client'
       const client = connect('${node.url}', { token: '${TOKEN}', transport: 'websocket' })
       await client.room('p').wait()
       for await (const topic of client.room.watch('p').hidden()) { console.log(topic); break }
       process.on('exit', () => console.log(process.uptime() < 30 ? 'before the idle timeout' : 'late'))`
-    const output = await succeed(join(root, 'test'), [
-      process.execPath,
-      '--input-type=module',
-      '-e',
-      script,
-    ])
-    expect(output).toBe('secret\nbefore the idle timeout')
-  })
+      const output = await succeed(join(root, 'test'), [
+        process.execPath,
+        '--input-type=module',
+        '-e',
+        script,
+      ])
+      expect(output).toBe('secret\nbefore the idle timeout')
+    },
+  )
 })
 
-describe('a connection', () => {
-  it('is closed with a reason after a bad frame', async () => {
+describe('a WebSocket connection to the live endpoint', () => {
+  it('is closed with a code and a reason after an invalid frame', async () => {
     const call = { t: 'call', ref: 1, type: 'room', id: 'r', name: 'topic' }
     const cases: [string | undefined, string | Buffer, RegExp][] = [
       [undefined, '{"t":"ping"}', /^1002 wait for the welcome/],
@@ -208,7 +216,7 @@ describe('a connection', () => {
   })
 
   it(
-    'refuses calls and subscriptions beyond its limits, and serves the others',
+    'gets errors for calls and subscriptions beyond its limits, and replies to those within the limits',
     { tags: 'long' },
     async () => {
       await service.room('limits').members(['ann'])
@@ -234,7 +242,7 @@ describe('a connection', () => {
   )
 
   it(
-    'gets no more than a window of entries while it does not confirm them',
+    'receives at most 16 unacknowledged frames of stream entries, and does not slow down another reader',
     { tags: 'long' },
     async () => {
       await service.room('slow').members(['ann'])
@@ -254,7 +262,7 @@ describe('a connection', () => {
   )
 })
 
-it('serves the client to pages of any origin, in under 15 kB', async () => {
+it('a node serves /_troupe/client.js to pages of any origin, and the file is under 15 kB gzipped', async () => {
   const response = await fetch(`${node.url}/_troupe/client.js`)
   const text = await response.text()
   expect(response.headers.get('access-control-allow-origin')).toBe('*')

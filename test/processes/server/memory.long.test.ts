@@ -47,7 +47,7 @@ async function inParallel(count: number, act: (id: string) => Promise<unknown>) 
   )
 }
 
-describe.each([process.execPath, ...node24])('%s', (node) => {
+describe.each([process.execPath, ...node24])('a node with a 128 MB heap on %s', (node) => {
   async function serve() {
     const folder = mkdtempSync(join(tmpdir(), 'troupe-memory-'))
     writeFileSync(join(folder, 'app.mjs'), APP)
@@ -88,7 +88,7 @@ describe.each([process.execPath, ...node24])('%s', (node) => {
     return { url, doc, unrelated, survives, open: () => process.kill(server.pid!, 'SIGUSR2') }
   }
 
-  it('writes more states than fit, and refuses the watches that do not fit', async () => {
+  it('stores more entity state than fits in the heap, and rejects excess watches with TOO_MANY_SUBSCRIPTIONS', async () => {
     const { doc, unrelated, survives } = await serve()
     await survives(inParallel(1_200, (id) => doc(id).fill()))
     const stop = new AbortController()
@@ -111,7 +111,7 @@ describe.each([process.execPath, ...node24])('%s', (node) => {
     expect([await watch('0'), ...(await unrelated())]).toEqual(['watched', 200, 'pong'])
   })
 
-  it('ends the watches of states that grow beyond the heap', async () => {
+  it('ends some watches with TOO_MANY_SUBSCRIPTIONS when the watched states outgrow the heap', async () => {
     const { doc, unrelated, survives } = await serve()
     const stop = new AbortController()
     onTestFinished(() => stop.abort())
@@ -134,7 +134,7 @@ describe.each([process.execPath, ...node24])('%s', (node) => {
     expect(await unrelated()).toEqual([200, 'pong'])
   })
 
-  it('serves other requests beside one long queue, and refuses them before the heap is full', async () => {
+  it('keeps serving while one entity has a long queue, and rejects requests before the heap is full', async () => {
     const { url, unrelated, survives, open } = await serve()
     await fetch(`${url}/newsletter`)
     expect(await unrelated()).toEqual([200, 'pong'])
@@ -162,7 +162,7 @@ describe.each([process.execPath, ...node24])('%s', (node) => {
     await expect.poll(unrelated, { timeout: 30_000 }).toEqual([200, 'pong'])
   })
 
-  it('keeps more sends than fit in the store', async () => {
+  it('stays responsive with more pending sends than fit in the heap', async () => {
     const { doc, unrelated, survives } = await serve()
     await survives(inParallel(2_000, (id) => doc(id).post()))
 

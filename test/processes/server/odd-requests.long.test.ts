@@ -52,81 +52,89 @@ const ADS = [
   'WS /v1/serve',
 ]
 
-describe.concurrent('odd requests', { timeout: MAY_STALL ? 1_800_000 : 180_000 }, () => {
-  it('leave troupe start and its cluster port serving', async () => {
-    const flags = [...LOOPBACK, '--store', 'start', '--cluster-host', '127.0.0.1']
-    await using node = troupe(folder, ['start', SAMPLE, ...flags], ENV)
-    const { port, address } = JSON.parse(await node.line('node is ready'))
+describe.concurrent(
+  'seeded fuzzing with malformed HTTP and WebSocket requests',
+  { timeout: MAY_STALL ? 1_800_000 : 180_000 },
+  () => {
+    it('causes no errors or socket leaks on the HTTP and cluster ports of troupe start', async () => {
+      const flags = [...LOOPBACK, '--store', 'start', '--cluster-host', '127.0.0.1']
+      await using node = troupe(folder, ['start', SAMPLE, ...flags], ENV)
+      const { port, address } = JSON.parse(await node.line('node is ready'))
 
-    const problems = await problemsIn(node, [], `http://127.0.0.1:${port}/_troupe/ready`, [
-      { name: 'start', port, routes: APP },
-      {
-        name: 'cluster',
-        port: Number(address.split(':')[1]),
-        routes: ['WS /troupe', 'PTTH /troupe'],
-      },
-    ])
-    expect(problems).toEqual([])
-  })
+      const problems = await problemsIn(node, [], `http://127.0.0.1:${port}/_troupe/ready`, [
+        { name: 'start', port, routes: APP },
+        {
+          name: 'cluster',
+          port: Number(address.split(':')[1]),
+          routes: ['WS /troupe', 'PTTH /troupe'],
+        },
+      ])
+      expect(problems).toEqual([])
+    })
 
-  it('leave troupe dev and its node serving', async () => {
-    await using dev = troupe(
-      folder,
-      ['dev', SAMPLE, ...'--json --port 0 --nodes 1'.split(' ')],
-      ENV,
-    )
-    const { url, nodes } = JSON.parse(await dev.line('"event":"ready"'))
+    it('causes no errors or socket leaks in troupe dev and its node', async () => {
+      await using dev = troupe(
+        folder,
+        ['dev', SAMPLE, ...'--json --port 0 --nodes 1'.split(' ')],
+        ENV,
+      )
+      const { url, nodes } = JSON.parse(await dev.line('"event":"ready"'))
 
-    const problems = await problemsIn(dev, [nodes[0].pid], `${url}/echo`, [
-      { name: 'dev', port: Number(new URL(url).port), routes: APP },
-    ])
-    expect(problems).toEqual([])
-  })
+      const problems = await problemsIn(dev, [nodes[0].pid], `${url}/echo`, [
+        { name: 'dev', port: Number(new URL(url).port), routes: APP },
+      ])
+      expect(problems).toEqual([])
+    })
 
-  it('leave serveGateway serving, alone and beside the WebSockets of the app', async () => {
-    await using node = program(folder, [process.execPath, SAMPLE, 'embedded'], ENV)
-    const { plain, shared, exclusive, management } = JSON.parse(await node.line('"ports"')).ports
+    it("causes no errors or socket leaks in serveGateway, with or without the app's own WebSockets", async () => {
+      await using node = program(folder, [process.execPath, SAMPLE, 'embedded'], ENV)
+      const { plain, shared, exclusive, management } = JSON.parse(await node.line('"ports"')).ports
 
-    const problems = await problemsIn(node, [], `http://127.0.0.1:${shared}/_troupe/ready`, [
-      { name: 'plain', port: plain, routes: APP },
-      { name: 'shared', port: shared, routes: APP },
-      { name: 'exclusive', port: exclusive, routes: APP },
-      { name: 'management', port: management, routes: ['GET /cluster/members', 'PUT /ready'] },
-    ])
-    expect(problems).toEqual([])
-  })
+      const problems = await problemsIn(node, [], `http://127.0.0.1:${shared}/_troupe/ready`, [
+        { name: 'plain', port: plain, routes: APP },
+        { name: 'shared', port: shared, routes: APP },
+        { name: 'exclusive', port: exclusive, routes: APP },
+        { name: 'management', port: management, routes: ['GET /cluster/members', 'PUT /ready'] },
+      ])
+      expect(problems).toEqual([])
+    })
 
-  it('leave both ports of the ad server serving', async () => {
-    writeFileSync(join(folder, 'catalog.json'), JSON.stringify(scenarioOf(campaignOf('shoes'))))
-    const flags = `--store ads --catalog catalog.json --serve-port 0 --admin-token ${TOKEN}`
-    await using node = program(
-      folder,
-      [...AD_SERVER, 'node', ...LOOPBACK, ...flags.split(' ')],
-      ENV,
-    )
-    const { servePort } = JSON.parse(await node.line('"servePort"'))
-    const { port } = JSON.parse(await node.line('node is ready'))
-    const admin = ['GET /v1/admin/reports', 'PUT /v1/admin/campaigns/a', 'POST /v1/admin/sites']
+    it('causes no errors or socket leaks on either port of the ad server', async () => {
+      writeFileSync(join(folder, 'catalog.json'), JSON.stringify(scenarioOf(campaignOf('shoes'))))
+      const flags = `--store ads --catalog catalog.json --serve-port 0 --admin-token ${TOKEN}`
+      await using node = program(
+        folder,
+        [...AD_SERVER, 'node', ...LOOPBACK, ...flags.split(' ')],
+        ENV,
+      )
+      const { servePort } = JSON.parse(await node.line('"servePort"'))
+      const { port } = JSON.parse(await node.line('node is ready'))
+      const admin = ['GET /v1/admin/reports', 'PUT /v1/admin/campaigns/a', 'POST /v1/admin/sites']
 
-    const problems = await problemsIn(node, [], `http://127.0.0.1:${servePort}/readyz`, [
-      { name: 'ads', port, routes: [...ADS, ...admin, 'GET /_troupe/alive', 'WS /_troupe/socket'] },
-      { name: 'serving', port: servePort, routes: ADS },
-    ])
-    expect(problems).toEqual([])
-  })
+      const problems = await problemsIn(node, [], `http://127.0.0.1:${servePort}/readyz`, [
+        {
+          name: 'ads',
+          port,
+          routes: [...ADS, ...admin, 'GET /_troupe/alive', 'WS /_troupe/socket'],
+        },
+        { name: 'serving', port: servePort, routes: ADS },
+      ])
+      expect(problems).toEqual([])
+    })
 
-  it('leave the page of the demo serving', async () => {
-    const flags = '--page-port 0 --rate 0 --nodes 1'.split(' ')
-    await using demo = program(folder, [...AD_SERVER, ...flags], ENV)
-    const [url = '', port] = /http:\/\/127\.0\.0\.1:(\d+)/.exec(await demo.line('http://')) ?? []
-    await vi.waitFor(async () => expect((await fetch(`${url}/readyz`)).status).toBe(200), 90_000)
-    const routes = [...ADS, 'GET /', 'GET /landing/a', 'GET /beacon?path=/v1/imp?t', 'GET /ad']
+    it("causes no 500 response from the demo page's server, which stays ready", async () => {
+      const flags = '--page-port 0 --rate 0 --nodes 1'.split(' ')
+      await using demo = program(folder, [...AD_SERVER, ...flags], ENV)
+      const [url = '', port] = /http:\/\/127\.0\.0\.1:(\d+)/.exec(await demo.line('http://')) ?? []
+      await vi.waitFor(async () => expect((await fetch(`${url}/readyz`)).status).toBe(200), 90_000)
+      const routes = [...ADS, 'GET /', 'GET /landing/a', 'GET /beacon?path=/v1/imp?t', 'GET /ad']
 
-    // Its proxy keeps idle connections to the node, so leftover sockets cannot be told from those.
-    expect(await problemsOf({ name: 'page', port: Number(port), routes })).toEqual([])
-    expect((await fetch(`${url}/readyz`)).status).toBe(200)
-  })
-})
+      // Its proxy keeps idle connections to the node, so leftover sockets cannot be told from those.
+      expect(await problemsOf({ name: 'page', port: Number(port), routes })).toEqual([])
+      expect((await fetch(`${url}/readyz`)).status).toBe(200)
+    })
+  },
+)
 
 /** The problems that the requests cause. The process and its `children` must go on, log no error, and close every socket. */
 async function problemsIn(

@@ -73,7 +73,7 @@ async function serve() {
   return { app, node, server, url, fill, retries }
 }
 
-it('serves the gateway beside the routes of a server, and refuses both under overload', async () => {
+it("serveGateway shares a server with the app's routes, and both return 429 under overload", async () => {
   const { app, node, server, url, fill } = await serve()
   const post = (authorization: string) =>
     fetch(`${url}/_troupe/entities/counter/a/add`, {
@@ -97,7 +97,7 @@ it('serves the gateway beside the routes of a server, and refuses both under ove
   await release()
 })
 
-it('counts only the part of a body that has arrived, and answers probes after the node has stopped', async () => {
+it('the gateway charges only the received bytes of a body to its memory budget, and fails the readiness probe after a stop', async () => {
   const { node, url } = await serve()
   const headers = { authorization: `Bearer ${token}` }
   const upload = request(`${url}/_troupe/entities/counter/a/add`, { method: 'POST', headers })
@@ -114,7 +114,7 @@ it('counts only the part of a body that has arrived, and answers probes after th
 })
 
 it.each(['http', 'websocket'] as const)(
-  'connect over %s repeats a refused call, and not as a retry',
+  'connect() over %s resends a call that was rejected as overloaded, without marking it as a retry',
   async (transport) => {
     const { app, url, fill, retries } = await serve()
     const { counter } = connect<typeof app>(url, { token, transport })
@@ -131,7 +131,7 @@ it.each(['http', 'websocket'] as const)(
   },
 )
 
-it('exports every error code at 0 before its first failure, so that rate() sees it rise', async () => {
+it('troupe_app_failures_total exports every error code as 0 before its first failure, so that rate() sees the increase', async () => {
   const { node, url } = await serve()
   const source = readFileSync(join(root, 'packages/troupe/src/errors.ts'), 'utf8')
   const codes = Array.from(source.matchAll(/\| '(\w+)'/g), ([, code]) => code)
@@ -157,7 +157,7 @@ it.skipIf(!hasHistory).each([
   ['0.3.0', '26f12ded', { token, transport: 'websocket' }],
   ['0.3.0', '26f12ded', { userToken: 'ann' }],
 ])(
-  'connect of %s (%s) with %j gets through an overload, and each call applies once',
+  'a client of release %s (commit %s) with options %j waits out an overload, and each call is applied once',
   async (_, commit, options) => {
     const released = await releasedClient(commit)
     const { app, url, fill } = await serve()
@@ -196,7 +196,7 @@ async function releasedClient(commit: string): Promise<typeof import('troupe/cli
 }
 
 it.skipIf(spawnSync('prometheus', ['--version']).error)(
-  "the template's Grafana dashboard shows an app of entities and one of actors in Prometheus",
+  "the queries of the template's Grafana dashboard return data from Prometheus for an entity app and an actor app",
   async () => {
     const gate = EntityType.create('gate', () => Behaviors.ignore)
     const shop = await serve()
@@ -275,7 +275,7 @@ it.skipIf(spawnSync('prometheus', ['--version']).error)(
 )
 
 it.skipIf(postgresPrograms() === undefined)(
-  'opens no more connections than databaseConnections',
+  'a node opens no more PostgreSQL connections than databaseConnections allows',
   async () => {
     const server = await startPostgres(postgresPrograms()!)
     onTestFinished(() => server.stop())

@@ -21,46 +21,55 @@ it.concurrent.for([
   ['dev', 'fastify'],
   ['start', 'ws'],
   ['start', 'fastify'],
-] as const)('troupe %s serves the WebSocket routes of %s', async ([name, library]) => {
-  const folder = mkdtempSync(join(folders, name))
-  const args = [name, app, '--port', '0', ...FLAGS[name]]
-  await using command = troupe(folder, args, { LIBRARY: library })
-  const ready = JSON.parse(await command.line(name === 'dev' ? '"ready"' : 'node is ready'))
-  const url: string = ready.url ?? `http://127.0.0.1:${ready.port}`
-  const open = async (path: string) => {
-    const socket = new WebSocket(url + path)
-    await once(socket, 'open')
-    return socket
-  }
-  const count = async (socket: WebSocket) => {
-    socket.send('a')
-    return String((await once(socket, 'message'))[0])
-  }
+] as const)(
+  "troupe %s serves the app's own WebSocket routes, built with %s, and closes them cleanly at shutdown",
+  async ([name, library]) => {
+    const folder = mkdtempSync(join(folders, name))
+    const args = [name, app, '--port', '0', ...FLAGS[name]]
+    await using command = troupe(folder, args, { LIBRARY: library })
+    const ready = JSON.parse(await command.line(name === 'dev' ? '"ready"' : 'node is ready'))
+    const url: string = ready.url ?? `http://127.0.0.1:${ready.port}`
+    const open = async (path: string) => {
+      const socket = new WebSocket(url + path)
+      await once(socket, 'open')
+      return socket
+    }
+    const count = async (socket: WebSocket) => {
+      socket.send('a')
+      return String((await once(socket, 'message'))[0])
+    }
 
-  const [socket, failing, deaf] = [await open('/count'), await open('/count'), await open('/count')]
-  expect(await count(socket)).toBe(`${library} 1`)
-  for (const path of ['/_troupe/edge', '/_troupe/unknown']) {
-    const outcome = await open(path).then((own) => (own.close(), 'open'), String)
-    expect(outcome).toMatch(path.endsWith('edge') ? 'open' : '404')
-  }
-  await expect(open('/unknown')).rejects.toThrow('404')
-  const offer = get(`${url}/_troupe/alive`, { headers: { connection: 'upgrade', upgrade: 'h2c' } })
-  expect(((await once(offer, 'response'))[0] as IncomingMessage).resume().statusCode).toBe(200)
+    const [socket, failing, deaf] = [
+      await open('/count'),
+      await open('/count'),
+      await open('/count'),
+    ]
+    expect(await count(socket)).toBe(`${library} 1`)
+    for (const path of ['/_troupe/edge', '/_troupe/unknown']) {
+      const outcome = await open(path).then((own) => (own.close(), 'open'), String)
+      expect(outcome).toMatch(path.endsWith('edge') ? 'open' : '404')
+    }
+    await expect(open('/unknown')).rejects.toThrow('404')
+    const offer = get(`${url}/_troupe/alive`, {
+      headers: { connection: 'upgrade', upgrade: 'h2c' },
+    })
+    expect(((await once(offer, 'response'))[0] as IncomingMessage).resume().statusCode).toBe(200)
 
-  if (library === 'ws') await expect(open('/throw')).rejects.toThrow('500')
-  failing.send('throw')
-  await once(failing, 'close')
-  await command.line('thrown by a message handler')
-  const invalid = await open('/count')
-  invalid.send(Buffer.of(0xff), { binary: false })
-  await once(invalid, 'close')
-  if (library === 'ws') await command.line('received an invalid frame')
-  expect(await count(socket)).toBe(`${library} 2`)
+    if (library === 'ws') await expect(open('/throw')).rejects.toThrow('500')
+    failing.send('throw')
+    await once(failing, 'close')
+    await command.line('thrown by a message handler')
+    const invalid = await open('/count')
+    invalid.send(Buffer.of(0xff), { binary: false })
+    await once(invalid, 'close')
+    if (library === 'ws') await command.line('received an invalid frame')
+    expect(await count(socket)).toBe(`${library} 2`)
 
-  deaf.pause()
-  const closed = once(socket, 'close')
-  const { code, output } = await command.stop()
-  deaf.terminate()
-  expect([code, (await closed)[0]]).toEqual([0, 1001])
-  expect(output).not.toContain('still open at the shutdown timeout')
-})
+    deaf.pause()
+    const closed = once(socket, 'close')
+    const { code, output } = await command.stop()
+    deaf.terminate()
+    expect([code, (await closed)[0]]).toEqual([0, 1001])
+    expect(output).not.toContain('still open at the shutdown timeout')
+  },
+)

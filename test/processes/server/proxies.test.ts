@@ -38,22 +38,27 @@ function who(url: string, id: string, options = {}) {
   })
 }
 
-describe.skipIf(!hasNginx)('behind nginx', () => {
+describe.skipIf(!hasNginx)('the gateway behind nginx', () => {
   it.each([
     ['a prefix', 'location /shop/ { proxy_pass URL/; }'],
     ['a rewrite', 'location /shop/ { rewrite ^/shop(.*) $1 break; proxy_pass URL; }'],
     ['a capture', 'location ~ ^/shop(.*) { proxy_pass URL$1$is_args$args; }'],
-  ])('with %s, ids arrive exactly and redirects keep the prefix', async (_, location) => {
-    await using nginx = await startNginx(location.replace('URL', await listen(echo())))
-    const url = `${nginx.url}/shop`
-    const client = new GatewayClient(url, undefined)
+  ])(
+    'receives entity IDs unchanged and keeps the path prefix in redirects when nginx uses %s',
+    async (_, location) => {
+      await using nginx = await startNginx(location.replace('URL', await listen(echo())))
+      const url = `${nginx.url}/shop`
+      const client = new GatewayClient(url, undefined)
 
-    expect(await Promise.all(IDS.map((id) => who(url, id)))).toEqual(IDS)
-    expect(await Promise.all(IDS.map((id) => client.request(entityPath('user', id))))).toEqual(IDS)
-    expect((await fetch(`${url}/_troupe`)).url).toBe(`${url}/_troupe/`)
-  })
+      expect(await Promise.all(IDS.map((id) => who(url, id)))).toEqual(IDS)
+      expect(await Promise.all(IDS.map((id) => client.request(entityPath('user', id))))).toEqual(
+        IDS,
+      )
+      expect((await fetch(`${url}/_troupe`)).url).toBe(`${url}/_troupe/`)
+    },
+  )
 
-  it('a call whose query is dropped is refused', async () => {
+  it('rejects a call if nginx drops the query string that carries the entity ID', async () => {
     await using nginx = await startNginx(
       `location ~ ^/shop(.*) { proxy_pass ${await listen(echo())}$1; }`,
     )
@@ -61,7 +66,7 @@ describe.skipIf(!hasNginx)('behind nginx', () => {
   })
 })
 
-describe('the id of a request', () => {
+describe('the entity ID in a gateway URL', () => {
   it.each([
     ['alice', '?id=bob', undefined],
     ['alice', '?id=', undefined],
@@ -74,19 +79,22 @@ describe('the id of a request', () => {
     ['%40id', '', '@id'],
     ['@id', '', '@id'],
     ['a%2Fb', '', 'a/b'],
-  ])('with %s in the path and the query %j is %s', async (segment, query, result) => {
-    const url = `${await listen(echo())}/_troupe/entities/user/${segment}`
-    const replies = [
-      await fetch(url + query),
-      await fetch(`${url}/who${query}`, { method: 'POST' }),
-    ]
-    for (const reply of replies)
-      expect(await reply.json()).toMatchObject(
-        result ? { result } : { error: { code: 'BAD_REQUEST' } },
-      )
-  })
+  ])(
+    'is read from the path segment %s and the query %j, or rejected if they conflict (result: %s)',
+    async (segment, query, result) => {
+      const url = `${await listen(echo())}/_troupe/entities/user/${segment}`
+      const replies = [
+        await fetch(url + query),
+        await fetch(`${url}/who${query}`, { method: 'POST' }),
+      ]
+      for (const reply of replies)
+        expect(await reply.json()).toMatchObject(
+          result ? { result } : { error: { code: 'BAD_REQUEST' } },
+        )
+    },
+  )
 
-  it('is where a 0.2.0 gateway reads it: in the query, or else in the path', () => {
+  it('is encoded by entityPath so that a 0.2.0 gateway can read it from the query or the path', () => {
     const read = IDS.map((id) => {
       const { searchParams, pathname } = new URL(entityPath('user', id, 'who'), 'http://localhost')
       return searchParams.get('id') ?? decodeURIComponent(pathname.split('/')[3]!)
@@ -95,7 +103,7 @@ describe('the id of a request', () => {
   })
 })
 
-describe('a reply of the proxy itself', () => {
+describe('GatewayClient behind a proxy that returns errors', () => {
   type Reply = [status: number, body?: string, headers?: Record<string, string>]
 
   /** Sends `replies` first, and then passes requests to the gateway. */
@@ -117,7 +125,7 @@ describe('a reply of the proxy itself', () => {
     [429, '{"error":{"code":429,"message":"quota"}}'],
     [503, '{"error":{"code":"UPSTREAM_DOWN","message":"down"}}'],
     [503, '', { 'retry-after': 'soon' }],
-  ])('is retried under the id of the call: %i %s', async (...reply) => {
+  ])("retries with the same call ID after the proxy's response %i %s", async (...reply) => {
     const { url, seen } = await proxy([reply])
     expect(await who(url, 'ada')).toBe('ada')
     const id = seen[0]!.headers['troupe-call-id']
@@ -129,7 +137,7 @@ describe('a reply of the proxy itself', () => {
     )
   })
 
-  it('is not retried before its Retry-After', { tags: 'long' }, async () => {
+  it('waits for the Retry-After delay before it retries', { tags: 'long' }, async () => {
     const { url, seen } = await proxy([[429, '', { 'retry-after': '1' }]])
     expect(await who(url, 'ada')).toBe('ada')
     expect(seen[1]!.at - seen[0]!.at).toBeGreaterThan(990)
@@ -138,26 +146,26 @@ describe('a reply of the proxy itself', () => {
   it.each<Record<string, string>>([
     { 'retry-after': '3600' },
     { 'retry-after': 'Mon, 01 Jan 2001 01:00:00 GMT', date: 'Mon, 01 Jan 2001 00:00:00 GMT' },
-  ])('ends the call if Retry-After is past the deadline: %j', async (headers) => {
+  ])('fails the call without a retry if Retry-After is past the deadline: %j', async (headers) => {
     const { url, seen } = await proxy([[503, '', headers]])
     await expect(who(url, 'ada')).rejects.toThrow(/may or may not be applied.*retry after 3600 s/)
     expect(seen).toHaveLength(1)
   })
 
-  it('does not delay an abort', async () => {
+  it('rejects an aborted call without waiting for the Retry-After delay', async () => {
     const { url } = await proxy([[429, '', { 'retry-after': '1800' }]])
     const options = { timeout: '1h', signal: AbortSignal.timeout(200) }
     await expect(who(url, 'ada', options)).rejects.toMatchObject({ name: 'TimeoutError' })
   })
 
-  it('that refuses a retry says that the call may have been applied', async () => {
+  it('reports that the call may have been applied if a retry gets a 404, but not if the first attempt does', async () => {
     await expect(who((await proxy([[502], [404]])).url, 'ada')).rejects.toThrow(
       'may have been applied',
     )
     await expect(who((await proxy([[404]])).url, 'ada')).rejects.toThrow(/check the URL$/)
   })
 
-  it('differs from an error of a gateway, also one of 0.2.0, which is not retried', async () => {
+  it('does not retry an error that comes from the gateway itself, even in the format of 0.2.0', async () => {
     const failing = echo(() => Promise.reject(new TroupeError('CALL_ENDS_NODE', 'no')))
     const { url, seen } = await proxy([[429, '{"error":{"code":"MAILBOX_FULL"}}']], failing)
     await expect(who(url, 'ada')).rejects.toMatchObject({ code: 'MAILBOX_FULL' })

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { runSimulation } from '@troupe/testkit/simulator'
 import { expect, it, onTestFinished } from 'vitest'
 
-it('stops virtual time during fetch, and resumes callers in call order', async () => {
+it('runSimulation stops virtual time during a real fetch, and resumes the callers in call order', async () => {
   const server = createServer(({ url = '' }, response) => {
     if (url === '/reset') response.destroy()
     else {
@@ -44,29 +44,32 @@ it.each([
     () => Date.now(),
     expect.stringContaining('Date.now() was called'),
   ],
-])('%s between two responses', async (_, afterFirst, message) => {
-  let [hasSecond, hasResumed] = [false, false]
-  const server = createServer(({ url }, response) => {
-    hasSecond ||= url === '/second'
-    let turnsLeft = 20
-    const work = () => {
-      if (url === '/first' ? hasSecond : hasResumed) turnsLeft--
-      if (turnsLeft === 0) response.end('done')
-      else setImmediate(work)
-    }
-    work()
-  }).listen(0, '127.0.0.1')
-  onTestFinished(() => server.close().closeAllConnections())
-  await once(server, 'listening')
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+])(
+  'runSimulation guards the real clock only for simulated code while a fetch is pending: %s',
+  async (_, afterFirst, message) => {
+    let [hasSecond, hasResumed] = [false, false]
+    const server = createServer(({ url }, response) => {
+      hasSecond ||= url === '/second'
+      let turnsLeft = 20
+      const work = () => {
+        if (url === '/first' ? hasSecond : hasResumed) turnsLeft--
+        if (turnsLeft === 0) response.end('done')
+        else setImmediate(work)
+      }
+      work()
+    }).listen(0, '127.0.0.1')
+    onTestFinished(() => server.close().closeAllConnections())
+    await once(server, 'listening')
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 
-  const { error } = await runSimulation(1, { nodes: 1 }, async () => {
-    const [first, second] = [fetch(`${url}/first`), fetch(`${url}/second`)]
-    await (await first).text()
-    hasResumed = true
-    afterFirst()
-    await second
-  })
+    const { error } = await runSimulation(1, { nodes: 1 }, async () => {
+      const [first, second] = [fetch(`${url}/first`), fetch(`${url}/second`)]
+      await (await first).text()
+      hasResumed = true
+      afterFirst()
+      await second
+    })
 
-  expect((error as Error | undefined)?.message).toEqual(message)
-})
+    expect((error as Error | undefined)?.message).toEqual(message)
+  },
+)

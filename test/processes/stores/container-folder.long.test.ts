@@ -22,11 +22,11 @@ function container(folder: string, args: string[]) {
 }
 
 describe.skipIf(spawnSync('unshare', ['-Urpf', 'true']).status !== 0)(
-  'a folder that a node with the same process id has open',
+  'a store folder that another container has open under the same process ID',
   () => {
     const CAUSE = /another process with the id 1 has it open.* LMDB needs different process ids; /
 
-    it('is refused by start, migrate and export, with the cause, and that node keeps running', async () => {
+    it('makes troupe start, migrate and export fail with an explanation, while the first node keeps running', async () => {
       const folder = project()
       await using first = container(folder, [TROUPE, ...START])
       const { port } = JSON.parse(await first.line('node is ready'))
@@ -47,7 +47,7 @@ describe.skipIf(spawnSync('unshare', ['-Urpf', 'true']).status !== 0)(
       expect(await exported.ended).toMatchObject({ code: 0 })
     })
 
-    it('is refused by the store of durable keys, with the cause', async () => {
+    it('makes the LMDB store of durable keys fail to load, with an explanation', async () => {
       const folder = project()
       writeFileSync(
         join(folder, 'keys.mjs'),
@@ -74,7 +74,7 @@ describe('a store folder that cannot be written', () => {
   const ADVICE = 'set --store or TROUPE_STORE to a PostgreSQL URL, or to a folder'
 
   it.each([START, ['migrate']])(
-    'fails troupe %s with advice if it is below a file',
+    'makes troupe %s fail with advice if a parent of the folder is a regular file',
     async (...args) => {
       const { code, output } = await troupe(project(), [...args, '--store', 'app.ts/data']).ended
       expect(output).toMatch(/the store \(\S+data\): cannot write to its folder \(ENOTDIR/)
@@ -87,21 +87,24 @@ describe('a store folder that cannot be written', () => {
     ['its parent', 'locked'],
     ['the folder', 'locked/data'],
     ['its records', 'locked/data/coordination'],
-  ])('fails the start with advice if the user may not write to %s', async (_, readOnly) => {
-    const folder = project()
-    chmodSync(folder, 0o755)
-    mkdirSync(join(folder, readOnly), { recursive: true })
-    chmodSync(join(folder, readOnly), 0o555)
-    writeFileSync(
-      join(folder, 'main.mjs'),
-      `import { defineApp, start } from 'troupe'
+  ])(
+    'makes start() fail with advice if the user has no write permission for %s',
+    async (_, readOnly) => {
+      const folder = project()
+      chmodSync(folder, 0o755)
+      mkdirSync(join(folder, readOnly), { recursive: true })
+      chmodSync(join(folder, readOnly), 0o555)
+      writeFileSync(
+        join(folder, 'main.mjs'),
+        `import { defineApp, start } from 'troupe'
       // Root may write to any folder.
       if (process.getuid() === 0) process.setuid(65534)
       await start(defineApp({ name: 'shop' }), { store: 'locked/data' }).catch((error) =>
         console.log(error.code, error.message))`,
-    )
-    const output = await succeed(folder, [process.execPath, 'main.mjs'])
-    expect(output).toMatch(/START_FAILED .*data\): cannot write to its folder \(EACCES/)
-    expect(output).toContain(ADVICE)
-  })
+      )
+      const output = await succeed(folder, [process.execPath, 'main.mjs'])
+      expect(output).toMatch(/START_FAILED .*data\): cannot write to its folder \(EACCES/)
+      expect(output).toContain(ADVICE)
+    },
+  )
 })

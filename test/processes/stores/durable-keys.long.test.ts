@@ -41,7 +41,7 @@ function writeAndKill(path: string, acknowledged: Map<string, number>) {
 
 describe('durable keys in an LMDB file', () => {
   it(
-    'have every acknowledged write after the process was killed in the midst of writing',
+    'keep every acknowledged write when the process is killed while writing',
     { timeout: 60_000 + KILLS * 10_000 },
     async () => {
       const path = join(folder, 'killed.mdb')
@@ -60,7 +60,7 @@ describe('durable keys in an LMDB file', () => {
 
   const mayMount = spawnSync('unshare', ['--user', '--map-root-user', '--mount', 'true']).status
   it.skipIf(mayMount !== 0)(
-    'answer StoreFailure while the disk is full, lose nothing, and go on when there is room',
+    'return StoreFailure while the disk is full, lose no acknowledged write, and accept writes again once there is space',
     { timeout: 60_000 + FILLS * 5_000 },
     async () => {
       const node = ['node', ...NODE, 'test/processes/support/disk-filler.ts', folder, String(FILLS)]

@@ -200,8 +200,8 @@ function snapshotOf(setting: string): unknown {
     .map((name) => [name, fs.readFileSync(join(setting, name), 'base64')])
 }
 
-describe.each(DIRECTIONS)('from %s to %s', (from, to) => {
-  it('everything arrives, without the fences, leases and identity of the old cluster', async () => {
+describe.each(DIRECTIONS)('an export from %s and an import into %s', (from, to) => {
+  it('copy all data, but not the fences, leases and store identity of the source cluster', async () => {
     const source = await sampleStore(from)
     const file = await exported(source)
     const target = await imported(await newStore(to), file)
@@ -233,10 +233,10 @@ describe.each(DIRECTIONS)('from %s to %s', (from, to) => {
     })
   })
 
-  describe.each(['persistence', 'durable-keys'] as const)('a %s store', (format) => {
+  describe.each(['persistence', 'durable-keys'] as const)('a store in the %s format', (format) => {
     // The directions between different stores already read each old format, and write to each store.
     it.each(setsOf(format).slice(from === to && !RUNS_ALL_RELEASES ? -1 : 0))(
-      'of release %s arrives, and is not changed',
+      'is copied completely if release %s wrote it, and the source is not modified',
       async (release) => {
         const { folder, expected } = unpack(
           release,
@@ -264,13 +264,13 @@ describe.each(DIRECTIONS)('from %s to %s', (from, to) => {
   })
 })
 
-describe.each(KINDS)('%s', (kind) => {
-  it('imports the frozen file of format 1', async () => {
+describe.each(KINDS)('export and import on a %s store', (kind) => {
+  it('import restores all data from the checked-in export file of format 1', async () => {
     const target = await imported(await newStore(kind), FROZEN)
     expect(await observed(target, 1)).toEqual(await observed(await sampleStore(kind), 9))
   })
 
-  it('exports one snapshot while entities and durable keys are written', async () => {
+  it('export takes a consistent snapshot while entities and durable keys are being written', async () => {
     const source = await imported(await newStore(kind), largeFile())
     const store = await openStore(source)
     const keys = await keyStoreOf(source, 'busy')
@@ -314,7 +314,7 @@ describe.each(KINDS)('%s', (kind) => {
     expect(first).toBeLessThan(steps)
   })
 
-  it('copies a value of many pages, and many rows of one entity', async () => {
+  it('export and import copy an entity with a 3 MB state and 20,000 rows', async () => {
     const rows = Array.from({ length: 20_000 }, (_, i) => ({
       type: 'Put' as const,
       key: `k${i}`,
@@ -333,7 +333,7 @@ describe.each(KINDS)('%s', (kind) => {
     })
   })
 
-  it('refuses a store that an app has claimed, or that has data', async () => {
+  it('import refuses a target store that an app has claimed or that contains data, and leaves it unchanged', async () => {
     const [claimed, written, keyed] = [
       await newStore(kind),
       await newStore(kind),
@@ -353,7 +353,7 @@ describe.each(KINDS)('%s', (kind) => {
     }
   })
 
-  it('changes nothing if the end of the file is damaged', async () => {
+  it('import leaves the store unchanged if the end of the file is damaged', async () => {
     const [store, file] = [await newStore(kind), largeFile()]
     fs.writeFileSync(file, fs.readFileSync(file, 'utf8').replace('"a|2999"', '"a|2998"'))
     const before = snapshotOf(store)
@@ -363,7 +363,7 @@ describe.each(KINDS)('%s', (kind) => {
     expect(snapshotOf(store)).toEqual(before)
   })
 
-  it('admits no node after an interrupted import, until an import succeeds', async () => {
+  it('an interrupted import blocks node starts and exports until a later import succeeds', async () => {
     const store = await newStore(kind)
     await expect(imported(store, largeFile(), failLate)).rejects.toThrow('No node starts')
     const advice = /import .*has not finished.*run troupe import again/
@@ -380,7 +380,7 @@ describe.each(KINDS)('%s', (kind) => {
     await claim(store)
   })
 
-  it('lets one of two imports succeed', async () => {
+  it('only one of two concurrent imports into the same store succeeds', async () => {
     const store = await newStore(kind)
     const files = [largeFile(), fileOf(itemsIn(largeFile()).slice(0, -7))]
     const results = await Promise.all(
@@ -391,7 +391,7 @@ describe.each(KINDS)('%s', (kind) => {
     expect(contentOf(await exported(store))).toEqual(contentOf(files[winner]!))
   })
 
-  it('refuses either the import or a process that claims the store during it', async () => {
+  it('if another process claims the store during an import, either the import or the claim fails', async () => {
     for (const phase of ['Checking', 'Importing']) {
       const store = await newStore(kind)
       let stderr: string | undefined
@@ -414,7 +414,7 @@ describe.each(KINDS)('%s', (kind) => {
     }
   })
 
-  it('keeps an earlier export, and leaves no other file, if an export fails', async () => {
+  it('a failed export keeps the previous export file and leaves no temporary file', async () => {
     const [store, folder] = [await imported(await newStore(kind), largeFile()), newPath()]
     fs.mkdirSync(folder)
     const out = join(folder, 'store.jsonl')
@@ -430,7 +430,7 @@ describe.each(KINDS)('%s', (kind) => {
     expect(fs.statSync(out).mode & 0o777).toBe(0o600)
   })
 
-  it('does not export a store that does not exist', async () => {
+  it('export fails for a store that does not exist, and does not create the store', async () => {
     const store = await newStore(kind)
     await expect(exported(store)).rejects.toMatchObject({
       code: 'EXPORT_FAILED',
@@ -440,7 +440,7 @@ describe.each(KINDS)('%s', (kind) => {
   })
 })
 
-it('replaces no other file, and takes no name of the store', async () => {
+it('exportStore refuses to overwrite a file that is not an export, or to use a file name that the store reserves', async () => {
   const store = await sampleStore('folder')
   const exportTo = (name: string) =>
     exportStore(store, join(store, name), { createdAt: '', progress() {} })
@@ -452,7 +452,7 @@ it('replaces no other file, and takes no name of the store', async () => {
   await exportTo('backup.jsonl')
 })
 
-it('does not show a URL that was given as the file', async () => {
+it('export and import reject a database URL given as the file path, without revealing its credentials', async () => {
   const url = 'postgres://app:hunter2@127.0.0.1/shop'
   const refusal = /^the export file must be a local path[^@]*$/
 
@@ -462,7 +462,7 @@ it('does not show a URL that was given as the file', async () => {
   await expect(imported(newPath(), url)).rejects.toThrow(refusal)
 })
 
-it('moves the data of a running app to a new cluster, with the command', async () => {
+it('troupe export and troupe import copy the data of a running app to a new, independent cluster', async () => {
   const folder = sampleFolder()
   onTestFinished(() => fs.rmSync(folder, { recursive: true }))
   const store = await newStore(KINDS.at(-1)!)
@@ -486,7 +486,7 @@ it('moves the data of a running app to a new cluster, with the command', async (
 })
 const TOKEN = 'a-token-that-is-long-enough'
 
-it('a folder has no LMDB table that export and import do not know', async () => {
+it('a folder store has only the LMDB tables that export and import are known to handle', async () => {
   const folder = await sampleStore('folder')
   const file = open({ path: join(folder, 'state.mdb'), ...lmdbLayout.MODE, readOnly: true })
   onTestFinished(() => file.close())
@@ -509,7 +509,7 @@ it('a folder has no LMDB table that export and import do not know', async () => 
   ])
 })
 
-describe.skipIf(programs === undefined)('PostgreSQL', () => {
+describe.skipIf(programs === undefined)('export and import with PostgreSQL', () => {
   it.each<[Kind, Kind, string, Partial<Write>, string]>([
     ['folder', 'postgres', 'a|\0', {}, String.raw`"a|\u0000" does not fit: its id has a NUL`],
     [
@@ -542,7 +542,7 @@ describe.skipIf(programs === undefined)('PostgreSQL', () => {
       '"a|1" does not fit: in a folder, its id and the tag "ttt',
     ],
   ])(
-    'and a folder name what only one of them holds (%#)',
+    'import rejects an item that the target kind of store cannot hold, and names the item (case %#)',
     async (from, to, id, change, message) => {
       const file = await exported(await write(await newStore(from), [writeOf(id, change)]))
       const target = await newStore(to)
@@ -554,14 +554,14 @@ describe.skipIf(programs === undefined)('PostgreSQL', () => {
     },
   )
 
-  it('in another encoding than UTF8 is refused by the first text beyond ASCII', async () => {
+  it('import into a non-UTF8 database fails at the first non-ASCII text, and reports its line', async () => {
     await sql(server().url, `create database latin encoding 'LATIN1' template template0`)
     await expect(imported(server().url.replace('/postgres?', '/latin?'), FROZEN)).rejects.toThrow(
       /line 8: .*"web-1\/é" does not fit: .*UTF8.*Nothing was imported/,
     )
   })
 
-  it('has no column that export and import do not know', async () => {
+  it('the schema has only the columns that export handles, and export refuses a schema from a newer release', async () => {
     const store = await newStore('postgres')
     await claim(store)
     const rows = await sql(
@@ -587,7 +587,7 @@ describe.skipIf(programs === undefined)('PostgreSQL', () => {
     await expect(exported(store)).rejects.toThrow('run a newer release')
   })
 
-  it.skipIf(pgBouncer() === undefined)('works through PgBouncer', async () => {
+  it.skipIf(pgBouncer() === undefined)('export and import work through PgBouncer', async () => {
     const store = await imported(await server().pooled(), FROZEN)
     expect(contentOf(await exported(store))).toEqual(contentOf(FROZEN))
   })

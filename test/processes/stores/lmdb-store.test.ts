@@ -14,10 +14,10 @@ aDurableStore('a store in an LMDB file', () => {
   return () => lmdbStore({ path })
 })
 
-it('that cannot be opened is not loaded, and named', async () => {
+it("lmdbStore's load rejects with an error that names the path if the file cannot be opened", async () => {
   await expect(lmdbStore({ path: folder }).load()).rejects.toThrow(folder)
 })
 
-it('a store without a file is refused: it would be gone with its process', () => {
+it('lmdbStore throws for an empty path', () => {
   expect(() => lmdbStore({ path: '' })).toThrow('path must name a file, got ""')
 })

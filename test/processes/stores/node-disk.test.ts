@@ -8,7 +8,7 @@ const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 const textOf = (content: Uint8Array | undefined): string | undefined =>
   content && new TextDecoder().decode(content)
 
-describe('the disk of a Node process', () => {
+describe('the disk API of nodePlatform', () => {
   let folder: string
 
   beforeEach(() => {
@@ -18,7 +18,7 @@ describe('the disk of a Node process', () => {
 
   const diskIn = (name: string) => nodePlatform({ folder: join(folder, name) }).disk
 
-  it('makes its folder when something is first written, not before', async () => {
+  it('creates its folder on the first write, not on a read', async () => {
     const disk = diskIn('data')
 
     expect(await disk.read('shard/1')).toBeUndefined()
@@ -28,14 +28,14 @@ describe('the disk of a Node process', () => {
     expect(readFileSync(join(folder, 'data/shard/1'), 'utf8')).toBe('x')
   })
 
-  it('is read by the next process', async () => {
+  it('reads data that another instance wrote to the same folder', async () => {
     await diskIn('data').replace('a', bytes('one'))
     await diskIn('data').append('a', bytes(' two'))
 
     expect(textOf(await diskIn('data').read('a'))).toBe('one two')
   })
 
-  it('replaces as a whole, and leaves no other files behind', async () => {
+  it("replaces a file's whole content, and leaves no temporary file", async () => {
     const disk = diskIn('data')
 
     await disk.replace('a', bytes('a long old content'))
@@ -45,7 +45,7 @@ describe('the disk of a Node process', () => {
     expect(readdirSync(join(folder, 'data'))).toEqual(['a'])
   })
 
-  it('is not disturbed by what a crash left in the middle of a replacement', async () => {
+  it('ignores the temporary file that a crash left during a replace, and removes it on the next replace', async () => {
     const disk = diskIn('data')
     await disk.replace('a', bytes('old'))
     writeFileSync(join(folder, 'data/a.new'), 'half of the ne')
@@ -57,7 +57,7 @@ describe('the disk of a Node process', () => {
     expect(readdirSync(join(folder, 'data'))).toEqual(['a'])
   })
 
-  it('keeps the order of requests that nobody waits for', async () => {
+  it('runs operations in call order even if the caller does not await them', async () => {
     const disk = diskIn('data')
 
     const all = [
@@ -72,7 +72,7 @@ describe('the disk of a Node process', () => {
     await Promise.all(all)
   })
 
-  it('goes on after a request that failed', async () => {
+  it('keeps working after an operation fails', async () => {
     const disk = diskIn('data')
     await disk.replace('a', bytes('x'))
 
@@ -81,7 +81,7 @@ describe('the disk of a Node process', () => {
     expect(textOf(await disk.read('a'))).toBe('x')
   })
 
-  it('removes files, also those that are not there', async () => {
+  it('removes a file, and does not fail if the file is already gone', async () => {
     const disk = diskIn('data')
     await disk.replace('a', bytes('x'))
 

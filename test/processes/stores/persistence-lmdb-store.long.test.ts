@@ -19,20 +19,20 @@ aPersistenceStore('a store of states in an LMDB file', () =>
   lmdbStore({ path: join(folder, 'states.mdb') }),
 )
 
-it('that cannot be opened says so', async () => {
+it("lmdbStore's open rejects with the path and the reason if the path is a directory", async () => {
   const path = join(folder, 'a-folder')
   mkdirSync(path)
 
   await expect(lmdbStore({ path }).open()).rejects.toThrow(`cannot open ${path}: it is a directory`)
 })
 
-it('needs a path: without one LMDB would keep everything in a file that it removes', () => {
+it('lmdbStore throws if path is undefined', () => {
   const path = process.env['NOT_SET'] as string
 
   expect(() => lmdbStore({ path })).toThrow('path must name a file, got undefined')
 })
 
-it('keeps every write while other processes open the file', async () => {
+it('lmdbStore loses no write while other processes repeatedly open the same file', async () => {
   // Memory, where there is some: the more writes a second, the sooner one is lost.
   const memory = '/dev/shm'
   const place = mkdtempSync(join(existsSync(memory) ? memory : tmpdir(), 'troupe-shared-'))
@@ -60,7 +60,7 @@ it('keeps every write while other processes open the file', async () => {
   }
 })
 
-it('commits nothing while an opener holds the gate', async () => {
+it('lmdbStore commits no write while another opener of the file holds the gate lock', async () => {
   const path = join(folder, 'gated.mdb')
   const store = lmdbStore({ path })
   await store.open()
@@ -91,7 +91,7 @@ async function opened(path: string) {
 
 const LONG = 'x'.repeat(64)
 
-it('lists ids and tags with control characters, whatever their length', async () => {
+it('lmdbStore lists short and long IDs and tags that contain control characters', async () => {
   const store = await opened(join(folder, 'control.mdb'))
   const endings = ['', '\0', '\0b', '\0\x14', '\x01b', '\x04b', '\x1B', 'é😀']
   const texts = [
@@ -123,7 +123,7 @@ it('lists ids and tags with control characters, whatever their length', async ()
   expect((await store.rows?.expiring(query))?.map(({ id }) => id)).toEqual(texts.toReversed())
 })
 
-it('keeps the events of a long id apart from those of an id that continues it with NUL', async () => {
+it('lmdbStore keeps the events of two long IDs separate if one ID extends the other with a NUL character', async () => {
   const store = await opened(join(folder, 'events.mdb'))
   const longer = `${LONG}\0\x14\x01`
   const events = [{ bytes: Uint8Array.of(1), version: 1 }]
@@ -137,7 +137,7 @@ it('keeps the events of a long id apart from those of an id that continues it wi
   expect(await store.events(longer, 0, 9)).toEqual([])
 })
 
-it('leaves nothing of an id that was read or removed', async () => {
+it('lmdbStore keeps no records for an ID that was only read or was removed', async () => {
   const path = join(folder, 'clean.mdb')
   const store = await opened(path)
   const fence = { group: 'g', generation: 0 }
@@ -159,7 +159,7 @@ it('leaves nothing of an id that was read or removed', async () => {
 })
 
 it.each(setsOf('persistence'))(
-  'adds rows to a file of %s, whose writers leave them intact',
+  "lmdbStore adds rows to a file of release %s, and the rows survive a write in that release's format",
   async (release) => {
     const path = join(unpack(release, 'persistence').folder, 'state.mdb')
     const store = await opened(path)

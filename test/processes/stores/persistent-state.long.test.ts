@@ -42,7 +42,7 @@ function countAndKill(path: string, confirmed: number[]): Promise<readonly numbe
 
 describe('the state of actors in an LMDB file', () => {
   it(
-    'has every confirmed change after the process was killed in the midst of writing, and none twice',
+    'keeps every confirmed change, and applies none twice, when the process is killed while writing',
     { timeout: 60_000 + KILLS * 10_000 },
     async () => {
       const confirmed = Array.from({ length: 32 }, () => 0)
@@ -59,7 +59,7 @@ describe('the state of actors in an LMDB file', () => {
 
   const mayMount = spawnSync('unshare', ['--user', '--map-root-user', '--mount', 'true']).status
   it.skipIf(mayMount !== 0)(
-    'is not confirmed while the disk is full, is intact, and is written again when there is room',
+    'reports failed writes while the disk is full, loses no confirmed change, and is writable again once there is space',
     { timeout: 60_000 + FILLS * 5_000 },
     async () => {
       const node = [

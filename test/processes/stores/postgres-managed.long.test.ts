@@ -88,8 +88,8 @@ async function started(store: string) {
   return { client: node.client, logs, warnings: warnings.map(({ phrase }) => phrase) }
 }
 
-describe.skipIf(programs === undefined)('synchronous_commit', () => {
-  it('off on the server loses no confirmed write in a crash', async () => {
+describe.skipIf(programs === undefined)('the PostgreSQL stores and synchronous_commit', () => {
+  it('lose no confirmed write in a server crash even if the server has synchronous_commit = off', async () => {
     await sql(
       'alter system set synchronous_commit = off',
       "alter system set wal_writer_delay = '10s'",
@@ -128,7 +128,7 @@ describe.skipIf(programs === undefined)('synchronous_commit', () => {
     ['remote_write', 'remote_write'],
     ['remote_apply', 'remote_apply'],
   ])(
-    '%s on the role commits as %s through PgBouncer, and stays for other clients',
+    "commit through PgBouncer with the role's setting %s applied as %s, and leave the setting unchanged for other clients",
     async (setting, used) => {
       const schema = `commit_${setting}`
       await sql(`alter role postgres set synchronous_commit = ${setting}`)
@@ -164,8 +164,8 @@ describe.skipIf(programs === undefined)('synchronous_commit', () => {
   )
 })
 
-describe.skipIf(programs === undefined)('a starting node', () => {
-  it('names its database without the password, and has no warning for a sound one', async () => {
+describe.skipIf(programs === undefined)('a node that starts on PostgreSQL', () => {
+  it('logs its database without the password, and logs no warning for a well-configured database', async () => {
     await sql(
       "create role with_password login password 'SECRET'",
       'create database sound owner with_password',
@@ -178,7 +178,7 @@ describe.skipIf(programs === undefined)('a starting node', () => {
     expect(warnings).toEqual([])
   })
 
-  it('warns about fsync, standbys that are skipped, and a low connection limit', async () => {
+  it('warns about fsync = off, a synchronous_commit that skips standbys, and a low connection limit', async () => {
     const risky = await startPostgres(programs as string, 'off')
     onTestFinished(() => risky.stop())
     const admin = postgresPool(risky.url)
@@ -207,124 +207,138 @@ describe.skipIf(programs === undefined)('a starting node', () => {
     ])
   })
 
-  it.each(['LATIN1', 'SQL_ASCII'])('serves what a database in %s can store', async (encoding) => {
-    await sql(`create database "${encoding}" encoding '${encoding}' template template0`)
-    const { client, warnings } = await started(urlOf(encoding))
+  it.each(['LATIN1', 'SQL_ASCII'])(
+    'stores any text that the database encoding %s can represent, and rejects other IDs and tags',
+    async (encoding) => {
+      await sql(`create database "${encoding}" encoding '${encoding}' template template0`)
+      const { client, warnings } = await started(urlOf(encoding))
 
-    await client.note('José').put('Łódź 🎭')
-    await expect
-      .poll(() => client.note('José').get(), { timeout: 60_000 })
-      .toEqual({ text: 'Łódź 🎭', tag: 'déjà' })
-    const ids: string[] = []
-    for await (const id of client.note.list({ tag: 'déjà' })) ids.push(id)
-    expect(ids).toEqual(['José'])
+      await client.note('José').put('Łódź 🎭')
+      await expect
+        .poll(() => client.note('José').get(), { timeout: 60_000 })
+        .toEqual({ text: 'Łódź 🎭', tag: 'déjà' })
+      const ids: string[] = []
+      for await (const id of client.note.list({ tag: 'déjà' })) ids.push(id)
+      expect(ids).toEqual(['José'])
 
-    const outcomes = await Promise.allSettled([
-      client.note('Łukasz').tag('a'),
-      client.note('José').tag('Ł'),
-      client.note('ada').tag('a'),
-    ])
-    const refused = (code: string) => ({
-      reason: { code, message: expect.stringContaining('a database with the encoding UTF8') },
+      const outcomes = await Promise.allSettled([
+        client.note('Łukasz').tag('a'),
+        client.note('José').tag('Ł'),
+        client.note('ada').tag('a'),
+      ])
+      const refused = (code: string) => ({
+        reason: { code, message: expect.stringContaining('a database with the encoding UTF8') },
+      })
+      expect({ warnings, outcomes }).toMatchObject(
+        encoding === 'LATIN1'
+          ? {
+              warnings: [expect.stringContaining('not in UTF8')],
+              outcomes: [refused('INVALID_ENTITY_ID'), refused('STATE_REFUSED'), { value: 'a' }],
+            }
+          : { warnings: [], outcomes: [{ value: 'a' }, { value: 'Ł' }, { value: 'a' }] },
+      )
+    },
+  )
+})
+
+describe.skipIf(programs === undefined)(
+  'the error of postgresStore when no connection is available',
+  () => {
+    async function holding(address: string) {
+      const pool = postgresPool(address, { max: 1 })
+      const client = (await pool.connect()).on('error', () => {})
+      await client.query('select 1')
+      onTestFinished(() => (client.release(), pool.end()))
+      return pool
+    }
+
+    it("mentions CONNECTION LIMIT if the role's limit is reached", async () => {
+      await sql('create role limited login connection limit 0')
+      await expect(opened({ url: urlOf('postgres', 'limited') })).rejects.toThrow(
+        /too many connections.*CONNECTION LIMIT/,
+      )
     })
-    expect({ warnings, outcomes }).toMatchObject(
-      encoding === 'LATIN1'
-        ? {
-            warnings: [expect.stringContaining('not in UTF8')],
-            outcomes: [refused('INVALID_ENTITY_ID'), refused('STATE_REFUSED'), { value: 'a' }],
-          }
-        : { warnings: [], outcomes: [{ value: 'a' }, { value: 'Ł' }, { value: 'a' }] },
-    )
-  })
-})
 
-describe.skipIf(programs === undefined)('too few connections', () => {
-  async function holding(address: string) {
-    const pool = postgresPool(address, { max: 1 })
-    const client = (await pool.connect()).on('error', () => {})
-    await client.query('select 1')
-    onTestFinished(() => (client.release(), pool.end()))
-    return pool
-  }
-
-  it('are named for a role', async () => {
-    await sql('create role limited login connection limit 0')
-    await expect(opened({ url: urlOf('postgres', 'limited') })).rejects.toThrow(
-      /too many connections.*CONNECTION LIMIT/,
-    )
-  })
-
-  it("are named for the application's pool", async () => {
-    await expect(opened({ pool: await holding(url) }, 200)).rejects.toThrow("raise the pool's max")
-  })
-
-  it.skipIf(pgBouncer() === undefined).each([
-    ['', 500, /did not respond.*use transaction mode/],
-    ['max_client_conn = 1', 60_000, /no more connections.*raise the pooler's/],
-    ['query_wait_timeout = 0.1', 60_000, /query_wait_timeout.*raise the pooler's/],
-  ])('are named for PgBouncer in session mode with %j', async (setting, timeoutMs, error) => {
-    const pooled = await server.pooled('session', 1, setting)
-    await holding(pooled)
-    await expect(opened({ url: pooled }, timeoutMs)).rejects.toThrow(error)
-  })
-})
-
-it.skipIf(programs === undefined)('TLS problems are named, with a remedy that works', async () => {
-  const [port] = await freePorts(1)
-  const secure = await startPostgres(programs as string, 'off', '127.0.0.1', port)
-  const folder = mkdtempSync(join(tmpdir(), 'troupe-ca-'))
-  onTestFinished(() => secure.stop().then(() => rmSync(folder, { recursive: true })))
-  const authority = certificateAuthority()
-  const file = join(folder, 'ca.crt')
-  writeFileSync(file, authority.certificate)
-  const admin = postgresPool(secure.url)
-  await admin.query('create role with_tls login superuser')
-  await admin.end()
-  const open = async (query: string) => {
-    const store = await opened({
-      url: `${secure.url.replace('postgres@', 'with_tls@')}?${query.replace('FILE', file)}`,
+    it("suggests raising the pool's max if the application's pool is exhausted", async () => {
+      await expect(opened({ pool: await holding(url) }, 200)).rejects.toThrow(
+        "raise the pool's max",
+      )
     })
-    await store.close()
-  }
-  const fails = (query: string, remedy: string) =>
-    expect.soft(open(query), query).rejects.toThrow(remedy)
-  const VERIFIED = 'sslmode=verify-full&sslrootcert=FILE'
 
-  await fails('sslmode=verify-full', 'sslmode=disable')
-  await open('sslmode=disable')
-
-  await secure.useTls(authority.issue(['127.0.0.1']))
-  await fails('', 'if the server requires TLS')
-  await fails('sslmode=require', VERIFIED)
-  await fails(`${VERIFIED}.missing`, 'files that the node can read')
-  await fails(`${VERIFIED}&sslcert=${file}&sslkey=${file}`, 'client certificate')
-  await open(VERIFIED)
-  await open('sslmode=no-verify')
-
-  const withSystem = async (variables: object) =>
-    (
-      await troupe(folder, ['migrate', '--store', `${secure.url}?sslrootcert=system`], variables)
-        .ended
-    ).output
-  const trusting = { NODE_OPTIONS: '--use-openssl-ca', SSL_CERT_FILE: file }
-  expect(await withSystem(trusting)).toContain('is up to date')
-  expect(await withSystem({ PGSSLMODE: 'no-verify' })).toContain('unknown authority')
-  await fails('sslmode=verify-full&sslrootcert=system', 'unknown authority')
-  for (const mode of ['disable', 'require', 'verify-ca', 'no-verify'])
-    await fails(`sslrootcert=system&sslmode=${mode}`, 'needs sslmode=verify-full')
-
-  await secure.useTls(authority.issue(['db.internal']))
-  const onlyAuthority = 'uselibpqcompat=true&sslmode=verify-ca&sslrootcert=FILE'
-  await fails(VERIFIED, onlyAuthority)
-  await open(onlyAuthority)
-  expect(await withSystem(trusting)).toContain(onlyAuthority)
-
-  await secure.useTls(authority.issue(['127.0.0.1'], { from: 2_000, to: 2_001 }))
-  await fails(VERIFIED, "renew the server's TLS certificate")
-})
+    it.skipIf(pgBouncer() === undefined).each([
+      ['', 500, /did not respond.*use transaction mode/],
+      ['max_client_conn = 1', 60_000, /no more connections.*raise the pooler's/],
+      ['query_wait_timeout = 0.1', 60_000, /query_wait_timeout.*raise the pooler's/],
+    ])(
+      'suggests a fix for an exhausted PgBouncer in session mode with the setting %j',
+      async (setting, timeoutMs, error) => {
+        const pooled = await server.pooled('session', 1, setting)
+        await holding(pooled)
+        await expect(opened({ url: pooled }, timeoutMs)).rejects.toThrow(error)
+      },
+    )
+  },
+)
 
 it.skipIf(programs === undefined)(
-  'troupe migrate says when a lock or its role made it skip a step',
+  'postgresStore explains each TLS connection failure, and the URL options that it suggests work',
+  async () => {
+    const [port] = await freePorts(1)
+    const secure = await startPostgres(programs as string, 'off', '127.0.0.1', port)
+    const folder = mkdtempSync(join(tmpdir(), 'troupe-ca-'))
+    onTestFinished(() => secure.stop().then(() => rmSync(folder, { recursive: true })))
+    const authority = certificateAuthority()
+    const file = join(folder, 'ca.crt')
+    writeFileSync(file, authority.certificate)
+    const admin = postgresPool(secure.url)
+    await admin.query('create role with_tls login superuser')
+    await admin.end()
+    const open = async (query: string) => {
+      const store = await opened({
+        url: `${secure.url.replace('postgres@', 'with_tls@')}?${query.replace('FILE', file)}`,
+      })
+      await store.close()
+    }
+    const fails = (query: string, remedy: string) =>
+      expect.soft(open(query), query).rejects.toThrow(remedy)
+    const VERIFIED = 'sslmode=verify-full&sslrootcert=FILE'
+
+    await fails('sslmode=verify-full', 'sslmode=disable')
+    await open('sslmode=disable')
+
+    await secure.useTls(authority.issue(['127.0.0.1']))
+    await fails('', 'if the server requires TLS')
+    await fails('sslmode=require', VERIFIED)
+    await fails(`${VERIFIED}.missing`, 'files that the node can read')
+    await fails(`${VERIFIED}&sslcert=${file}&sslkey=${file}`, 'client certificate')
+    await open(VERIFIED)
+    await open('sslmode=no-verify')
+
+    const withSystem = async (variables: object) =>
+      (
+        await troupe(folder, ['migrate', '--store', `${secure.url}?sslrootcert=system`], variables)
+          .ended
+      ).output
+    const trusting = { NODE_OPTIONS: '--use-openssl-ca', SSL_CERT_FILE: file }
+    expect(await withSystem(trusting)).toContain('is up to date')
+    expect(await withSystem({ PGSSLMODE: 'no-verify' })).toContain('unknown authority')
+    await fails('sslmode=verify-full&sslrootcert=system', 'unknown authority')
+    for (const mode of ['disable', 'require', 'verify-ca', 'no-verify'])
+      await fails(`sslrootcert=system&sslmode=${mode}`, 'needs sslmode=verify-full')
+
+    await secure.useTls(authority.issue(['db.internal']))
+    const onlyAuthority = 'uselibpqcompat=true&sslmode=verify-ca&sslrootcert=FILE'
+    await fails(VERIFIED, onlyAuthority)
+    await open(onlyAuthority)
+    expect(await withSystem(trusting)).toContain(onlyAuthority)
+
+    await secure.useTls(authority.issue(['127.0.0.1'], { from: 2_000, to: 2_001 }))
+    await fails(VERIFIED, "renew the server's TLS certificate")
+  },
+)
+
+it.skipIf(programs === undefined)(
+  'troupe migrate reports a step that it skipped because of a table lock or missing privileges',
   async () => {
     await sql('create database skipped', 'create role guest login')
     const report = new pg.Client(urlOf('skipped'))
@@ -347,7 +361,7 @@ it.skipIf(programs === undefined)(
 )
 
 it.skipIf(programs === undefined)(
-  'a node reads part of a state only from an unwrapped store',
+  'peek returns only the requested prefix of a state from a plain store, and the whole state from a wrapped store',
   async () => {
     const inner = await opened({ url, schema: 'heads' })
     await inner.load('a', 0)

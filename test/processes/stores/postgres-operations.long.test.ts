@@ -69,19 +69,22 @@ it.each([
   '"postgresql://shop:SECRET@db/shop"',
   'postgresql://shop:12/SECRET@db/shop',
   'postgresql://shop:SECRET#1@db/shop',
-])('the password of %s is in neither the place nor the error', (spelling) => {
-  let text: string | undefined
-  try {
-    text = postgresStore({ url: spelling }).place
-  } catch (error) {
-    text = String(error)
-  }
-  expect(text).not.toContain('SECRET')
-})
+])(
+  'postgresStore reveals the password in neither its place property nor its error for the URL %s',
+  (spelling) => {
+    let text: string | undefined
+    try {
+      text = postgresStore({ url: spelling }).place
+    } catch (error) {
+      text = String(error)
+    }
+    expect(text).not.toContain('SECRET')
+  },
+)
 
-describe.skipIf(server === undefined)('both PostgreSQL stores', () => {
+describe.skipIf(server === undefined)('the PostgreSQL stores for entities and durable keys', () => {
   it.each(['order', 'Shop-EU ü', `a"b'c\\ $& $function$ SCHEMA %s`])(
-    'work in the schema %s',
+    'work in a schema with the unusual name %s',
     (schema) => expectBothWork({ url, schema }),
   )
 
@@ -110,7 +113,7 @@ describe.skipIf(server === undefined)('both PostgreSQL stores', () => {
     ['session', 20],
     ['transaction', 1],
   ] as const)(
-    'keep three services apart behind PgBouncer in %s mode',
+    'keep the data of three schemas separate behind PgBouncer in %s mode',
     async (mode, connections) => {
       const pooled = (await server?.pooled(mode, connections)) ?? ''
       const schemas = ['shop', 'bank', 'mail'].map((name) => `${name}_${mode}`)
@@ -123,7 +126,7 @@ describe.skipIf(server === undefined)('both PostgreSQL stores', () => {
     },
   )
 
-  it('persistence: a failed batch is one failure for the circuit breaker', async () => {
+  it('a failed batch of entity writes counts as one failure for the circuit breaker', async () => {
     let failures = 0
     const pool = intercepted((client, text, values) =>
       failures-- > 0
@@ -148,7 +151,7 @@ describe.skipIf(server === undefined)('both PostgreSQL stores', () => {
     await expect(f.persistence.load('a', 0)).rejects.toMatchObject({ code: 'CIRCUIT_OPEN' })
   })
 
-  it("lose only the empty records of one type to the manual's SQL", async () => {
+  it("the manual's cleanup SQL deletes only the empty records of one entity type", async () => {
     const manual = readFileSync(join(root, 'docs/persistence.md'), 'utf8')
     const [sql] = /^delete from troupe\.entities.*/m.exec(manual)!
     const store = await opened({ url, schema: 'purged' })
@@ -176,7 +179,7 @@ describe.skipIf(server === undefined)('both PostgreSQL stores', () => {
     await expectBothWork({ url: urlOf('tenant'), schema: 'tenant' })
   })
 
-  it('work with tables created beforehand, and name a missing privilege', async () => {
+  it('work with tables that were created in advance, and name a missing privilege in the error', async () => {
     await admin.query('create role app login')
     const options = { url: urlOf('app'), schema: 'prepared' }
     await expect(opened(options)).rejects.toThrow(
@@ -193,7 +196,7 @@ describe.skipIf(server === undefined)('both PostgreSQL stores', () => {
     await expect(loaded(options)).rejects.toThrow('role "app" lacks DELETE on replica_records')
   })
 
-  it('name the cause when they cannot be opened', async () => {
+  it('explain why they cannot open: a newer schema, a wrong user, database or host, or a read-only database', async () => {
     await expectBothWork({ url, schema: 'newer' })
     await admin.query(
       'insert into newer.migrations values (9); insert into newer.replica_migrations values (9)',
@@ -213,7 +216,7 @@ describe.skipIf(server === undefined)('both PostgreSQL stores', () => {
     }
   })
 
-  it('durable keys: migrate unversioned tables, and ignore statements that arrive late', async () => {
+  it('the store of durable keys migrates unversioned tables, and ignores delayed statements of an earlier write', async () => {
     await admin.query(`create schema late;
       create table late.replicas (node text primary key, opening bigint not null);
       create table late.replica_records (node text, id bigint, bytes bytea not null, primary key (node, id));
@@ -233,7 +236,7 @@ describe.skipIf(server === undefined)('both PostgreSQL stores', () => {
     expect([...(await keys.load())].map(String).toSorted()).toEqual(['1,new', '2,next', '9,old'])
   })
 
-  it('persistence: a locked row delays no other entity of its batch', async () => {
+  it('a locked entity row does not delay the other writes of the same batch', async () => {
     const store = await opened({ url, schema: 'locked' })
     await store.write(write)
     const session = await admin.connect()
@@ -247,7 +250,7 @@ describe.skipIf(server === undefined)('both PostgreSQL stores', () => {
   })
 
   it.each(['read\\ committed', 'serializable'])(
-    'persistence: batches in opposite order store each revision once (%s)',
+    'concurrent batches that write the same entities in opposite order store each revision once (isolation level %s)',
     async (level) => {
       const options = { url: urlWith(`default_transaction_isolation=${level}`), schema: level }
       const [one, other] = await Promise.all([opened(options), opened(options)])
@@ -262,7 +265,7 @@ describe.skipIf(server === undefined)('both PostgreSQL stores', () => {
     },
   )
 
-  it('persistence: every call reads few pages of large tables, with stale or fresh statistics', async () => {
+  it('each query of the entity store reads fewer than 120 pages of large tables, with stale or fresh statistics', async () => {
     const pages: number[] = []
     const pool = intercepted(async (client, text, values) => {
       if (text.startsWith('select * from')) {

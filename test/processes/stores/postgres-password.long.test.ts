@@ -64,7 +64,7 @@ const startNode = () =>
     TROUPE_LOG_LEVEL: 'debug',
   })
 
-describe.skipIf(programs === undefined)('a password file', () => {
+describe.skipIf(programs === undefined)('a PostgreSQL password file', () => {
   beforeEach(async () => {
     folder = sampleFolder()
     file = join(folder, NAME)
@@ -74,7 +74,7 @@ describe.skipIf(programs === undefined)('a password file', () => {
   })
   afterEach(() => rmSync(folder, { recursive: true }))
 
-  it('takes three nodes under traffic through a rotation and a restart of PostgreSQL', async () => {
+  it('lets three nodes under load survive password rotations and a PostgreSQL restart without losing a call', async () => {
     await using a = await startNode()
     await using b = await startNode()
     await using c = await startNode()
@@ -134,7 +134,7 @@ describe.skipIf(programs === undefined)('a password file', () => {
     }
   }, 300_000)
 
-  it("reaches the crash guard's thread", async () => {
+  it("is also used by the crash guard's watchdog thread after a rotation", async () => {
     const node = await startNode()
     onTestFinished(async () => void (await node.stop('SIGKILL')))
     await rotate('second-secret')
@@ -147,7 +147,7 @@ describe.skipIf(programs === undefined)('a password file', () => {
     await expect.poll(culprits, WAIT).toHaveLength(1)
   })
 
-  it('reaches every other command that opens a store', async () => {
+  it('is used by troupe migrate, dev, check, export and import', async () => {
     const flags = ['--store', store, '--store-password-file', NAME]
     const run = async (...args: string[]) =>
       (await troupe(folder, args, { TROUPE_STORE: store, TROUPE_STORE_PASSWORD_FILE: NAME }).ended)
@@ -165,7 +165,7 @@ describe.skipIf(programs === undefined)('a password file', () => {
     expect(await run('dev', '--port', '0', '--store', store)).toContain('authentication failed')
   })
 
-  it("is an option of start, and that store's dump can be restored by another owner", async () => {
+  it("can be passed to start() as storePasswordFile, and the store's pg_dump can be restored under another owner", async () => {
     const { logger } = new CapturedLogs()
     {
       await using node = await start(app, { store, storePasswordFile: file, logger })
@@ -188,13 +188,13 @@ describe.skipIf(programs === undefined)('a password file', () => {
     expect(await node.client.counter('a').add(1)).toBe(3)
   })
 
-  it('is refused with a store object', async () => {
+  it('is rejected by start() if store is an object instead of a URL', async () => {
     await expect(start(app, { store: memoryStore(), storePasswordFile: file })).rejects.toThrow(
       'cannot be used with a store object',
     )
   })
 
-  it('may have any line end or byte order mark, and overrides each kind of URL', async () => {
+  it('may have CRLF line endings or a byte order mark, and overrides any password in the URL', async () => {
     const wide = () => Buffer.from(`\ufeff${FIRST}\r\n`, 'utf16le')
     for (const content of [FIRST, `\ufeff${FIRST}\r\n`, `${FIRST}\n \n`, wide(), wide().swap16()]) {
       writeFileSync(file, content)
@@ -208,7 +208,7 @@ describe.skipIf(programs === undefined)('a password file', () => {
       await expect(open(url)).resolves.toBeUndefined()
   })
 
-  it('fails the start by name if it is unusable, even if the server asks for no password', async () => {
+  it("makes openStore fail with the file's path and the reason if it is unusable, even if the server needs no password", async () => {
     const fails = (reason: string) =>
       expect(open(asAdmin(store))).rejects.toThrow(`password file ${file}: ${reason}`)
     for (const [content, reason] of [

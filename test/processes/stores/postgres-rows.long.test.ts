@@ -85,7 +85,7 @@ async function expectRowsWork(store: PersistenceStore) {
 }
 
 describe.skipIf(server === undefined)('group fences in PostgreSQL', () => {
-  it('a load that raises the epoch waits for a creation in the old epoch, and returns it', async () => {
+  it('a load with a newer epoch waits for an uncommitted create from the old epoch, and returns the created entity', async () => {
     const store = await opened({ url, schema: 'creating' })
     await store.load('other', 1, READING)
     const loaded = await overlap(
@@ -98,20 +98,23 @@ describe.skipIf(server === undefined)('group fences in PostgreSQL', () => {
     expect(await store.write(change('a', 1, { fence }))).toEqual({ type: 'Fenced', epoch: 2 })
   })
 
-  it.each([0, 1])('a creation waits for a load that raises the epoch from %i', async (epoch) => {
-    const schema = `raising${epoch}`
-    const store = await opened({ url, schema })
-    await store.load('other', epoch, READING)
-    const outcome = await overlap(
-      schema,
-      (next) => next.load('a', 2, READING),
-      () => store.write(change('a', 0, { fence })),
-    )
+  it.each([0, 1])(
+    'a create waits for a concurrent load that raises the epoch from %i, and is then fenced',
+    async (epoch) => {
+      const schema = `raising${epoch}`
+      const store = await opened({ url, schema })
+      await store.load('other', epoch, READING)
+      const outcome = await overlap(
+        schema,
+        (next) => next.load('a', 2, READING),
+        () => store.write(change('a', 0, { fence })),
+      )
 
-    expect(outcome).toEqual({ type: 'Fenced', epoch: 2 })
-  })
+      expect(outcome).toEqual({ type: 'Fenced', epoch: 2 })
+    },
+  )
 
-  it('a repeated creation waits for a removal, and does not undo it', async () => {
+  it('a retried create waits for a concurrent removal, and then conflicts instead of undoing the removal', async () => {
     const store = await opened({ url, schema: 'removing' })
     await store.write(change('a', 0, { fence }))
     const outcome = await overlap(
@@ -123,7 +126,7 @@ describe.skipIf(server === undefined)('group fences in PostgreSQL', () => {
     expect(outcome).toEqual({ type: 'Conflict', revision: 0, generation: 1 })
   })
 
-  it('a claim that overlaps a removal creates its record in the next generation', async () => {
+  it('a load with claimsId that overlaps a removal creates its record in the next generation', async () => {
     const store = await opened({ url, schema: 'claiming' })
     await store.write(change('a', 0, { fence }))
     await store.load('other', 2, READING)
@@ -140,7 +143,7 @@ describe.skipIf(server === undefined)('group fences in PostgreSQL', () => {
     })
   })
 
-  it('a locked group delays only the creations in it, and a locked record not its group', async () => {
+  it('a lock on a group does not block updates in it, and a lock on a record does not block creates in its group', async () => {
     const store = await opened({ url, schema: 'locked' })
     const elsewhere = { fence: { group: 'h', generation: 0 } }
     await store.write(change('a', 0, { fence }))
@@ -162,7 +165,7 @@ describe.skipIf(server === undefined)('group fences in PostgreSQL', () => {
   })
 
   it.each(['read\\ committed', 'serializable'])(
-    'three owners create, remove and claim without a deadlock or a lost write (%s)',
+    'three stores concurrently create, remove and claim entities without a deadlock or a lost write (isolation level %s)',
     async (level) => {
       // A deadlock is detected before the brief wait for a lock ends.
       const settings = `-c default_transaction_isolation=${level} -c deadlock_timeout=20ms`
@@ -213,8 +216,8 @@ describe.skipIf(server === undefined)('group fences in PostgreSQL', () => {
   )
 })
 
-describe.skipIf(server === undefined)('rows in PostgreSQL', () => {
-  it('an id that was read, removed or deleted in SQL leaves nothing', async () => {
+describe.skipIf(server === undefined)('entity rows in PostgreSQL', () => {
+  it('no table keeps data for an ID that was only read, was removed, or was deleted with SQL', async () => {
     const store = await opened({ url, schema: 'clean' })
     await store.load('read', 1, READING)
     await store.write(full('a'))
@@ -230,7 +233,7 @@ describe.skipIf(server === undefined)('rows in PostgreSQL', () => {
     }
   })
 
-  it('a small write does not wait for writes of many rows', async () => {
+  it('a small write does not wait for blocked writes of many rows', async () => {
     const store = await opened({ url, schema: 'bulk' })
     const client = await connected()
     await client.query('begin; lock table bulk.entity_rows')
@@ -241,7 +244,7 @@ describe.skipIf(server === undefined)('rows in PostgreSQL', () => {
     for (const write of large) expect(await write).toEqual(WRITTEN)
   })
 
-  it('a load that raises nothing writes nothing, and updates stay heap-only', async () => {
+  it('a load with an unchanged epoch writes nothing, and entity updates are heap-only tuple (HOT) updates', async () => {
     const client = await connected()
     const pool = poolOf((text, values) => client.query(text, values))
     const store = await opened({ pool, schema: 'quiet' })
@@ -264,18 +267,20 @@ describe.skipIf(server === undefined)('rows in PostgreSQL', () => {
     expect((await hot()) - before).toBe(2)
   })
 
-  it.skipIf(pgBouncer() === undefined)('work behind PgBouncer', async () =>
-    expectRowsWork(await opened({ url: (await server?.pooled('transaction', 1)) ?? '' })),
+  it.skipIf(pgBouncer() === undefined)(
+    'rows can be written, read and removed through PgBouncer',
+    async () =>
+      expectRowsWork(await opened({ url: (await server?.pooled('transaction', 1)) ?? '' })),
   )
 
-  it('refuse a newer version of their tables', async () => {
+  it('the store refuses to open if the row tables have a newer schema version', async () => {
     await opened({ url, schema: 'newer' })
     await admin.query('insert into newer.row_migrations values (99)')
 
     await expect(opened({ url, schema: 'newer' })).rejects.toThrow('run a newer release')
   })
 
-  it('every call reads few pages of large tables, with stale or fresh statistics', async () => {
+  it('each query reads fewer than 120 pages of large tables, with stale or fresh statistics', async () => {
     const client = await connected()
     const pages: number[] = []
     const pool = poolOf(async (text, values) => {
@@ -334,7 +339,7 @@ describe.skipIf(server === undefined)('rows in PostgreSQL', () => {
 
 describe.skipIf(programs === undefined)('the migration to schema 4', () => {
   it.each(setsOf('persistence'))(
-    'adds rows to a store of %s without rewriting its entities',
+    'adds row support to a store of release %s without rewriting the entities table',
 
     async (release) => {
       const old = await restore(release, 'persistence', programs as string)
@@ -350,7 +355,7 @@ describe.skipIf(programs === undefined)('the migration to schema 4', () => {
     },
   )
 
-  it('lets a node of 0.2.0 write with its old grants, and a new one after the new grants', async () => {
+  it('lets a 0.2.0 node keep writing with its old grants, and requires new grants for a current node', async () => {
     const old = await restore('0.2.0', 'persistence', programs as string)
     const owner = await connected(old.url)
     await owner.query(`create role app login; grant usage on schema troupe to app;

@@ -41,19 +41,22 @@ const TABLES_OF_VERSION_1 = `
   insert into old.entities values ('show', 1, 0, true, '{sold,sold}', '1', 1, 1);
   insert into old.events values ('show', 1, 1, '1')`
 
-it.skipIf(server === undefined)('a process pause does not time a statement out', async () => {
-  const store = postgresStore({ url, schema: 'paused' })
-  await store.open()
-  await store.open({ callTimeoutMs: 1_000 })
-  const loading = store.peek?.('a')
-  await new Promise((resolve) => setImmediate(resolve))
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_300)
+it.skipIf(server === undefined)(
+  'postgresStore does not time out a statement because its own process was paused',
+  async () => {
+    const store = postgresStore({ url, schema: 'paused' })
+    await store.open()
+    await store.open({ callTimeoutMs: 1_000 })
+    const loading = store.peek?.('a')
+    await new Promise((resolve) => setImmediate(resolve))
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_300)
 
-  await expect(loading).resolves.toMatchObject({ revision: 0 })
-  await store.close()
-})
+    await expect(loading).resolves.toMatchObject({ revision: 0 })
+    await store.close()
+  },
+)
 
-it('a database that hangs up while its tables are made ends no process', async () => {
+it("postgresStore's open rejects without crashing the process if the database disconnects during setup", async () => {
   // Lets everybody in and is ready, and hangs up at the first question.
   const welcome = Buffer.from('R\0\0\0\x08\0\0\0\0Z\0\0\0\x05I', 'latin1')
   const database = createServer((socket) => {
@@ -71,10 +74,10 @@ it('a database that hangs up while its tables are made ends no process', async (
   await new Promise((resolve) => database.close(resolve))
 })
 
-describe.skipIf(server === undefined)('PostgreSQL', () => {
+describe.skipIf(server === undefined)('postgresStore', () => {
   aPersistenceStore('as a store', () => postgresStore({ url }), [1, 2, 3, 4])
 
-  it('makes its tables once, though many nodes start at the same time', async () => {
+  it('opens from five instances at once when its tables do not exist yet', async () => {
     const stores = Array.from({ length: 5 }, () => postgresStore({ url, schema: 'crowded' }))
     await Promise.all(stores.map((store) => store.open()))
 
@@ -82,7 +85,7 @@ describe.skipIf(server === undefined)('PostgreSQL', () => {
     await Promise.all(stores.map((store) => store.close()))
   })
 
-  it('refuses for good what it can never store, and is as it was', async () => {
+  it('returns Refused for a tag with a NUL character, and leaves the entity unchanged', async () => {
     const store = postgresStore({ url })
     await store.open()
     const state = { bytes: new Uint8Array(1), version: 1 }
@@ -93,7 +96,7 @@ describe.skipIf(server === undefined)('PostgreSQL', () => {
     await store.close()
   })
 
-  it('can be read by people: JSON, with the time at which it was written', async () => {
+  it('stores states and events as JSON that SQL can read, with a written_at time', async () => {
     const store = postgresStore({ url, schema: 'read' })
     await store.open()
     const events = ['A1', 'A2'].map((seat) => ({ bytes: json({ type: 'Sold', seat }), version: 1 }))
@@ -113,7 +116,7 @@ describe.skipIf(server === undefined)('PostgreSQL', () => {
     expect(await query(states)).toEqual([{ state: { sold: 2 }, isNew: true }])
   })
 
-  it('brings tables of an older release up to date, and that release may go on writing', async () => {
+  it("migrates the tables of schema version 1, and still accepts writes in that version's format", async () => {
     await query(TABLES_OF_VERSION_1)
     const store = postgresStore({ url, schema: 'old' })
     await store.open()
@@ -131,7 +134,7 @@ describe.skipIf(server === undefined)('PostgreSQL', () => {
   })
 
   it.each(['lone', 'untuned'])(
-    'checks epoch, revision and generation of a lone write (%s)',
+    'checks the epoch, revision and generation of an unbatched write, with or without the write_state function (%s)',
     async (schema) => {
       // pool.end() resolves before its connections close. If the server stops then, the pool emits an error.
       const pooled = postgresPool(url)
@@ -180,7 +183,7 @@ describe.skipIf(server === undefined)('PostgreSQL', () => {
     },
   )
 
-  it('needs a url, and tells where it is without the password', () => {
+  it('throws without a url, and omits the password from its place property', () => {
     const noUrl = process.env['NOT_SET'] as string
 
     expect(() => postgresStore({ url: noUrl })).toThrow('url must be like postgresql://')
@@ -195,7 +198,7 @@ describe.skipIf(server === undefined)('PostgreSQL', () => {
 })
 
 it.skipIf(server === undefined)(
-  'drops the unused index of a released schema once no transaction is in the way, and adds no version',
+  'postgresStore drops the obsolete entities_by_tag index once no transaction blocks it, without a new schema version',
   async () => {
     const reopen = async () => {
       const store = postgresStore({ url, schema: 'tuned' })

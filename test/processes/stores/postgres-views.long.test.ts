@@ -79,8 +79,8 @@ const shown = (value: unknown, key = 'k') => ({
   streams: [['shop', '1', 'log', '2', new Date(1_700_000_000_123), value]],
 })
 
-describe.skipIf(programs === undefined)('the SQL views', () => {
-  it('keep their columns', async () => {
+describe.skipIf(programs === undefined)('the SQL views of entity data', () => {
+  it('have the expected column names and types', async () => {
     const { sql } = await created('columns')
 
     expect(
@@ -94,7 +94,7 @@ describe.skipIf(programs === undefined)('the SQL views', () => {
     ])
   })
 
-  it('follow what an entity writes, trims and deletes', async () => {
+  it("reflect an entity's writes, stream trims and deletion", async () => {
     const shop = entity('shop', {
       state: { opened: new Date(0) },
       collections: { items: 0 },
@@ -137,7 +137,7 @@ describe.skipIf(programs === undefined)('the SQL views', () => {
     })
   })
 
-  it('show only the states of entities, and the current rows of each', async () => {
+  it('omit deleted entities, records of other kinds, and stale or trimmed rows', async () => {
     const { put, contents } = await created('visible')
     await put('a|x|y', '{"troupe":1,"outbox":[{"state":1}],"state":null}')
     await put('a-b|}', '{"troupe":1,"state":2}')
@@ -174,7 +174,7 @@ describe.skipIf(programs === undefined)('the SQL views', () => {
     })
   })
 
-  it("evaluate a report's conditions only on the rows that it selects", async () => {
+  it("apply a query's casts only to the rows of the selected type, so that other rows cause no cast error", async () => {
     const { sql, put } = await created('conditions')
     await put('other|1', ...whole('"text"'))
     await put('shop|1', whole('5')[0], [
@@ -218,46 +218,51 @@ describe.skipIf(programs === undefined)('the SQL views', () => {
     )
   })
 
-  it.each(['UTF8', 'LATIN1', 'SQL_ASCII'])('survive any bytes in %s', async (encoding) => {
-    const { sql, put, contents } = await created(`bytes_${encoding.toLowerCase()}`, encoding)
-    const odd = fc.oneof(
-      fc.uint8Array({ maxLength: 4 }),
-      fc.constantFrom('\0', '\\', '"', '{', '}', '[', ']', ',', '€'),
-      fc.constantFrom('\\u0000', '\\ud800', '\\u20ac', 'e999999', 'e-999999'),
-      fc.constantFrom('e400', 'e-400', '9'.repeat(30), '-', 'null', '[]', '{}', '.5'),
-    )
-    const damaged = (text: string) =>
-      fc
-        .tuple(fc.nat(text.length), fc.nat(3), odd)
-        .map(([at, cut, insert]) =>
-          Buffer.concat(
-            [text.slice(0, at), insert, text.slice(at + cut)].map((x) => Buffer.from(x)),
-          ),
-        )
-    const often = (text: string) => fc.oneof(fc.constant(text), damaged(text))
-    const [record, rows] = whole('{"n":1}')
-    const entities = fc.tuple(
-      often(record),
-      fc.tuple(...rows.map(([key, value]) => fc.tuple(often(key), damaged(value)))),
-    )
-    for (const [i, entity] of fc.sample(entities, { seed: 1, numRuns: 400 }).entries())
-      await put(`odd|${i}`, ...entity)
-    const nested = '['.repeat(200_000) + ']'.repeat(200_000)
-    for (const [i, json] of ['1', '{}', '[1]', '[[]]', '[["log",0,"a",{}]]', nested].entries())
-      await put(`odd|s${i}`, `{"troupe":2,"data":{"era":"new","streams":${json}}}`, rows)
-    for (const [i, at] of ['1e400', '-1e400', '1e-400', '9e15', '"x"', 'null'].entries())
-      await put(`odd|t${i}`, record, [[entryKey(2), `[${at},1]`]])
-    await put('shop|1', ...whole(JSON.stringify('a\0€'), 'é'))
+  it.each(['UTF8', 'LATIN1', 'SQL_ASCII'])(
+    'can be queried despite corrupt bytes in stored records, in a database with the encoding %s',
+    async (encoding) => {
+      const { sql, put, contents } = await created(`bytes_${encoding.toLowerCase()}`, encoding)
+      const odd = fc.oneof(
+        fc.uint8Array({ maxLength: 4 }),
+        fc.constantFrom('\0', '\\', '"', '{', '}', '[', ']', ',', '€'),
+        fc.constantFrom('\\u0000', '\\ud800', '\\u20ac', 'e999999', 'e-999999'),
+        fc.constantFrom('e400', 'e-400', '9'.repeat(30), '-', 'null', '[]', '{}', '.5'),
+      )
+      const damaged = (text: string) =>
+        fc
+          .tuple(fc.nat(text.length), fc.nat(3), odd)
+          .map(([at, cut, insert]) =>
+            Buffer.concat(
+              [text.slice(0, at), insert, text.slice(at + cut)].map((x) => Buffer.from(x)),
+            ),
+          )
+      const often = (text: string) => fc.oneof(fc.constant(text), damaged(text))
+      const [record, rows] = whole('{"n":1}')
+      const entities = fc.tuple(
+        often(record),
+        fc.tuple(...rows.map(([key, value]) => fc.tuple(often(key), damaged(value)))),
+      )
+      for (const [i, entity] of fc.sample(entities, { seed: 1, numRuns: 400 }).entries())
+        await put(`odd|${i}`, ...entity)
+      const nested = '['.repeat(200_000) + ']'.repeat(200_000)
+      for (const [i, json] of ['1', '{}', '[1]', '[[]]', '[["log",0,"a",{}]]', nested].entries())
+        await put(`odd|s${i}`, `{"troupe":2,"data":{"era":"new","streams":${json}}}`, rows)
+      for (const [i, at] of ['1e400', '-1e400', '1e-400', '9e15', '"x"', 'null'].entries())
+        await put(`odd|t${i}`, record, [[entryKey(2), `[${at},1]`]])
+      await put('shop|1', ...whole(JSON.stringify('a\0€'), 'é'))
 
-    const all = Object.entries(await contents())
-    const own = all.map(([view, rows]) => [view, rows.filter(([type]) => type === 'shop')])
-    expect(Object.fromEntries(own)).toEqual(shown(encoding === 'LATIN1' ? 'a??' : 'a\uFFFD€', 'é'))
-    for (const [, rows] of all) expect(rows.length).toBeGreaterThan(100)
-    await sql('set parallel_setup_cost = 0; set min_parallel_table_scan_size = 0')
-    expect(Object.entries(await contents())).toEqual(all)
-  })
+      const all = Object.entries(await contents())
+      const own = all.map(([view, rows]) => [view, rows.filter(([type]) => type === 'shop')])
+      expect(Object.fromEntries(own)).toEqual(
+        shown(encoding === 'LATIN1' ? 'a??' : 'a\uFFFD€', 'é'),
+      )
+      for (const [, rows] of all) expect(rows.length).toBeGreaterThan(100)
+      await sql('set parallel_setup_cost = 0; set min_parallel_table_scan_size = 0')
+      expect(Object.entries(await contents())).toEqual(all)
+    },
+  )
 
-  it('refuse writes, also by a superuser', async () => {
+  it('reject inserts, updates and deletes, even from a superuser', async () => {
     const { sql, put, contents } = await created('read_only')
     await put('shop|1', ...whole('1'))
 
@@ -272,7 +277,7 @@ describe.skipIf(programs === undefined)('the SQL views', () => {
     expect(await contents()).toEqual(shown(1))
   })
 
-  it("can be read by the app's role, and by a role that may read nothing else", async () => {
+  it("can be read by the app's role, and by a reporting role that has no access to the underlying tables", async () => {
     const { sql, put } = await created(
       'roles',
       'UTF8',
@@ -291,7 +296,7 @@ describe.skipIf(programs === undefined)('the SQL views', () => {
       await expect(reporting.sql(`select from troupe.${table}`)).rejects.toThrow('denied')
   })
 
-  it('are added while a write is open, and belong to the owner of the tables', async () => {
+  it('can be created while a write transaction is open, and belong to the owner of the tables', async () => {
     const admin = await created('upgrade', 'UTF8', 'create role keeper login')
     await admin.sql('grant create on database upgrade to keeper')
     const keeper = await connected('upgrade', 'keeper')
@@ -309,7 +314,7 @@ describe.skipIf(programs === undefined)('the SQL views', () => {
     await keeper.sql('drop function troupe.view_json cascade')
   })
 
-  it('come back from pg_dump', async () => {
+  it('work after a pg_dump and restore', async () => {
     await (await created('dumped')).put('shop|1', ...whole('"\\u0000"'))
     const restored = await created('restored', 'UTF8', '')
     const input = execFileSync(join(programs ?? '', 'pg_dump'), [urlOf('dumped')])
@@ -320,7 +325,7 @@ describe.skipIf(programs === undefined)('the SQL views', () => {
     expect(await restored.contents()).toEqual(shown('\uFFFD'))
   })
 
-  it('read only the type, and decode only the entity, that a report names', async () => {
+  it('read few pages and decode only the matching entities when a query filters by type or ID', async () => {
     const { sql } = await created('plans')
     const fill = (type: string, count: number) =>
       sql(`set session_replication_role = replica;

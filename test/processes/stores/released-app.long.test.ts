@@ -40,18 +40,18 @@ const programs = postgresPrograms()
 const troupe = [process.execPath, join(root, 'packages/troupe/bin/troupe.js')]
 const POLL = { timeout: 50_000 }
 
-describe.each(setsOf('app'))('release %s', (release) => {
-  it('left an app in a folder that continues after a crash', () =>
+describe.each(setsOf('app'))("an app's data written by release %s", (release) => {
+  it('lets the current code resume the app from a folder after a crash', () =>
     expectAppContinues(unpack(release, 'app')))
 
   it.skipIf(programs === undefined)(
-    'left an app in PostgreSQL that continues after a crash',
+    'lets the current code resume the app from PostgreSQL after a crash',
     async () => expectAppContinues(await restore(release, 'app', programs as string)),
   )
 
   if (!RUNS_ALL_RELEASES && release !== setsOf('app').at(-1)) return
   it.skipIf(programs === undefined)(
-    'left an app that continues after export and import',
+    'lets the current code resume the app after an export and import',
     async () => {
       const { url, ...fixture } = await restore(release, 'app', programs as string)
       await succeed(fixture.folder, [...troupe, 'export', '--store', url, '--out', 'shop.jsonl'])
@@ -61,8 +61,8 @@ describe.each(setsOf('app'))('release %s', (release) => {
   )
 })
 
-describe.each(setsOf('ad-admin'))('release %s', (release) => {
-  it('left an ad server folder whose catalog, spend and click links hold', async () => {
+describe.each(setsOf('ad-admin'))('an ad server folder written by release %s', (release) => {
+  it('keeps its catalog, spend and working click links under the current code', async () => {
     const { folder, expected } = unpack(release, 'ad-admin')
     const server = await startAdServer(root, folder)
     onTestFinished(() => server.stop())
@@ -78,7 +78,7 @@ describe.each(setsOf('ad-admin'))('release %s', (release) => {
 
   if (!isAtLeast(release, '0.9.0')) return
   // A retired entry expires in scenario time, which resumes where the fixture stopped.
-  it('left an ad catalog that keeps its retired campaigns through the next change', async () => {
+  it('keeps its list of retired campaigns when the catalog next changes', async () => {
     const { folder } = unpack(release, 'ad-admin')
     const recorded = await retiredIn(folder)
     expect(recorded).toEqual([['house|compat-removed', expect.any(Number)]])
@@ -94,18 +94,24 @@ describe.each(setsOf('ad-admin'))('release %s', (release) => {
   })
 })
 
-describe.each(setsOf('ad-takedowns'))('release %s', (release) => {
-  it.each([
-    [RELOADING_NODE, { 'paused-at-start': 'Active', 'removed-by-reload': 'Active' }],
-    ['other', { 'paused-at-start': 'Active' }],
-  ])('left an ad catalog in which the file of node %s undoes only %o', async (name, undone) => {
-    const { folder, expected } = unpack(release, 'ad-takedowns')
-    expect(expected).toEqual({ 'paused-at-start': 'Paused', 'paused-by-api-too': 'Paused' })
-    const server = await startWithFile(root, folder, name, ALL_ACTIVE)
-    onTestFinished(() => server.stop())
-    expect(await server.statuses()).toEqual({ ...expected, ...undone })
-  })
-})
+describe.each(setsOf('ad-takedowns'))(
+  'an ad catalog with paused and removed campaigns, written by release %s',
+  (release) => {
+    it.each([
+      [RELOADING_NODE, { 'paused-at-start': 'Active', 'removed-by-reload': 'Active' }],
+      ['other', { 'paused-at-start': 'Active' }],
+    ])(
+      'lets the catalog file of node %s reactivate only these campaigns: %o',
+      async (name, undone) => {
+        const { folder, expected } = unpack(release, 'ad-takedowns')
+        expect(expected).toEqual({ 'paused-at-start': 'Paused', 'paused-by-api-too': 'Paused' })
+        const server = await startWithFile(root, folder, name, ALL_ACTIVE)
+        onTestFinished(() => server.stop())
+        expect(await server.statuses()).toEqual({ ...expected, ...undone })
+      },
+    )
+  },
+)
 
 /** Reads `retired` from the stored head of a stopped ad server's catalog. */
 async function retiredIn(folder: string) {

@@ -26,7 +26,7 @@ import { postgresPrograms } from '../support/postgres-server.ts'
 const programs = postgresPrograms()
 const POLL = { timeout: 50_000 }
 
-it('continues from the rows that the current code would record', async () => {
+it('an app resumes from a crash copy of the entity rows that the current code writes', async () => {
   const scratch = mkdtempSync(join(tmpdir(), 'troupe-rows-'))
   onTestFinished(() => rmSync(scratch, { recursive: true }))
   const [live, folder] = [join(scratch, 'live'), join(scratch, 'copy')]
@@ -37,12 +37,12 @@ it('continues from the rows that the current code would record', async () => {
   await expectDepotContinues({ folder, expected: { ...expected, recordedAt } })
 })
 
-describe.each(setsOf('rows'))('release %s', (release) => {
-  it('left rows in a folder that continue after a crash', () =>
+describe.each(setsOf('rows'))('entity rows written by release %s', (release) => {
+  it('let the current code resume the app from a folder after a crash', () =>
     expectDepotContinues(unpack(release, 'rows')))
 
   it.skipIf(programs === undefined)(
-    'left rows in PostgreSQL that continue after a crash',
+    'let the current code resume the app from PostgreSQL after a crash',
     async () => expectDepotContinues(await restore(release, 'rows', programs as string)),
   )
 })

@@ -7,24 +7,28 @@ import { postgresPrograms } from '../support/postgres-server.ts'
 
 const programs = postgresPrograms()
 
-describe.each(['persistence', 'durable-keys'] as const)('a %s store', (format) => {
-  describe.each(setsOf(format))('of release %s', (release) => {
-    it('opens whole and accepts writes in LMDB', () =>
+describe.each(['persistence', 'durable-keys'] as const)('a store in the %s format', (format) => {
+  describe.each(setsOf(format))('written by release %s', (release) => {
+    it('opens with all its data and accepts writes in LMDB', () =>
       expectCompatible(format, unpack(release, format)))
 
-    it.skipIf(programs === undefined)('opens whole and accepts writes in PostgreSQL', async () =>
-      expectCompatible(format, await restore(release, format, programs as string)),
+    it.skipIf(programs === undefined)(
+      'opens with all its data and accepts writes in PostgreSQL',
+      async () => expectCompatible(format, await restore(release, format, programs as string)),
     )
   })
 })
 
-describe.each(setsOf('ad-server'))('release %s', (release) => {
-  it('the ad server continues from a --data folder', async () => {
-    const { folder, expected } = unpack(release, 'ad-server')
-    const { spent, scenarioMs } = await runAdServer(root, folder, '--for 3s --rate 2 --speed 1')
-    expect(scenarioMs).toBeGreaterThan(expected.scenarioMs)
-    for (const [campaign, micros] of Object.entries<number>(expected.spent)) {
-      expect(spent[campaign], campaign).toBeGreaterThanOrEqual(micros)
-    }
-  })
-})
+describe.each(setsOf('ad-server'))(
+  'a --data folder written by the ad server of release %s',
+  (release) => {
+    it('lets the current ad server resume with the stored spend and scenario time', async () => {
+      const { folder, expected } = unpack(release, 'ad-server')
+      const { spent, scenarioMs } = await runAdServer(root, folder, '--for 3s --rate 2 --speed 1')
+      expect(scenarioMs).toBeGreaterThan(expected.scenarioMs)
+      for (const [campaign, micros] of Object.entries<number>(expected.spent)) {
+        expect(spent[campaign], campaign).toBeGreaterThanOrEqual(micros)
+      }
+    })
+  },
+)

@@ -11,13 +11,13 @@ const url = server?.url ?? ''
 afterAll(() => server?.stop())
 let nodes = 0
 
-describe.skipIf(server === undefined)('durable keys in PostgreSQL', () => {
+describe.skipIf(server === undefined)('the PostgreSQL store of durable keys', () => {
   aDurableStore('as a store', () => {
     const node = `node-${++nodes}`
     return () => postgresStore({ url, node })
   })
 
-  it('are those of one node, though many start at the same time', async () => {
+  it("keeps each node's records separate when several nodes start at the same time", async () => {
     const stores = ['a', 'b', 'c'].map((node) => postgresStore({ url, node, schema: 'crowded' }))
     await Promise.all(stores.map((store) => store.load()))
     await Promise.all(stores.map((store, i) => store.write(new Map([[1, Uint8Array.of(i)]]))))
@@ -27,7 +27,7 @@ describe.skipIf(server === undefined)('durable keys in PostgreSQL', () => {
     await Promise.all(stores.map((store) => store.close()))
   })
 
-  it('are not written by a process whose place another one has taken', async () => {
+  it("rejects a write from a process after another process has loaded the same node's records", async () => {
     const [old, successor] = [1, 2].map(() => postgresStore({ url, node: 'web-0' })) as [S, S]
     await old.load()
     await old.write(new Map([[1, Uint8Array.of(1)]]))
@@ -45,7 +45,7 @@ describe.skipIf(server === undefined)('durable keys in PostgreSQL', () => {
     await Promise.all([old.close(), successor.close()])
   })
 
-  it('cannot be loaded without their database', async () => {
+  it('fails to load, with an error that names the node, if the database is unreachable', async () => {
     const store = postgresStore({ url: `${url}-elsewhere`, node: 'web-0' })
 
     await expect(store.load()).rejects.toThrow('the records of node "web-0" in PostgreSQL cannot')
@@ -53,7 +53,7 @@ describe.skipIf(server === undefined)('durable keys in PostgreSQL', () => {
   })
 })
 
-it('what it is given is checked', () => {
+it("the replicator's postgresStore throws for an empty url, an empty node or a reserved schema", () => {
   expect(() => postgresStore({ url: '', node: 'a' })).toThrow('url must be like postgresql://')
   expect(() => postgresStore({ url: 'x', node: '' })).toThrow(
     'node must be a non-empty string, got ""',

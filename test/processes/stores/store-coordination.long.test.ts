@@ -55,11 +55,11 @@ async function newDatabase() {
 }
 
 describe.each(programs ? ['a folder', 'PostgreSQL'] : ['a folder'])(
-  'coordination through %s',
+  'cluster coordination through %s',
   (kind) => {
     const newStore = async () => (kind === 'a folder' ? join(folder, `${++stores}`) : newDatabase())
 
-    it('forms a cluster without an app through storeArbiter, and removes a silent node of two', async () => {
+    it('forms a two-node cluster with storeArbiter and no app, and removes the node that stops responding', async () => {
       const store = await newStore()
       async function member() {
         const arbiter = await storeArbiter(store)
@@ -80,7 +80,7 @@ describe.each(programs ? ['a folder', 'PostgreSQL'] : ['a folder'])(
       }
     })
 
-    it('lets exactly one of several concurrent swaps succeed', async () => {
+    it('lets exactly one of several concurrent compare-and-swap writes succeed for each version', async () => {
       const store = await newStore()
       const won: number[] = []
       const compete = async () => {
@@ -97,7 +97,7 @@ describe.each(programs ? ['a folder', 'PostgreSQL'] : ['a folder'])(
       expect(won.toSorted((a, b) => a - b)).toEqual(won.map((_, i) => i))
     })
 
-    it('gives unnamed nodes one cluster and different names', async () => {
+    it('joins two unnamed nodes into one cluster and assigns them distinct names', async () => {
       const store = await newStore()
       const nodes = await Promise.all([node(store), node(store)])
       expect(nodes.map(({ name }) => name).sort()).toEqual(['node-1', 'node-2'])
@@ -105,7 +105,7 @@ describe.each(programs ? ['a folder', 'PostgreSQL'] : ['a folder'])(
       await Promise.all(nodes.map((each) => each.stop()))
     })
 
-    it('refuses an app with another name until the store is handed over', async () => {
+    it("refuses an app with another name until troupe migrate --rename-app has renamed the store's app", async () => {
       const store = await newStore()
       const first = await node(store)
       await first.client.counter('a').add()
@@ -119,7 +119,7 @@ describe.each(programs ? ['a folder', 'PostgreSQL'] : ['a folder'])(
       expect(await renamed.client.counter('a').add()).toBe(2)
     })
 
-    it('runs a singleton under a lease that no other owner gets', async () => {
+    it('runs a singleton under a store lease that another owner can acquire only after the node stops', async () => {
       const store = await newStore()
       const leases = await storeLeases(store)
       const running = await node(store)
@@ -140,7 +140,7 @@ describe.each(programs ? ['a folder', 'PostgreSQL'] : ['a folder'])(
   },
 )
 
-describe.skipIf(!programs)('a start on PostgreSQL', () => {
+describe.skipIf(!programs)('start() on PostgreSQL', () => {
   const as = (url: string, user: string) => url.replace('//postgres@', `//${user}@`)
   const contents = (url: string) =>
     sql(
@@ -156,7 +156,7 @@ describe.skipIf(!programs)('a start on PostgreSQL', () => {
     expect(await contents(url)).toEqual(before)
   }
 
-  it('names a wrong setting and changes nothing', async () => {
+  it('rejects a wrong setting with a one-line explanation, and leaves the database unchanged', async () => {
     const url = await newDatabase()
     await refused(url, () => node(''), /store must be a folder or a URL/)
     await refused(url, () => node(`${url}-missing`), /check the host and port/)
@@ -172,7 +172,7 @@ describe.skipIf(!programs)('a start on PostgreSQL', () => {
   })
 
   it.each(['migrations', 'row_migrations', 'replica_migrations', 'coordination_migrations'])(
-    'refuses a newer version in %s before it migrates anything',
+    'refuses a newer schema version in the table %s before it migrates anything',
     async (table) => {
       const url = await newDatabase()
       await sql(url, `create schema troupe; create table troupe.${table} as select 99 as version`)
@@ -181,7 +181,7 @@ describe.skipIf(!programs)('a start on PostgreSQL', () => {
   )
 
   it.each(['applied', 'printed'])(
-    'needs only the grants that troupe migrate has %s',
+    'works with only the grants that troupe migrate --role has %s, and fails if one is revoked',
     async (how) => {
       const url = await newDatabase()
       const { code, output } = await migrate(

@@ -82,16 +82,19 @@ async function survivesCrashes(store: string) {
 }
 
 describe('troupe start without seeds', () => {
-  it('forms one cluster on a folder, survives two crashes of three, and keeps durable keys under new names', () =>
+  it('forms one cluster on a folder store, survives the crash of two of three nodes, and keeps durable keys under new node names', () =>
     survivesCrashes('data'))
 
-  it.skipIf(!programs || !pgBouncer())('does the same through PgBouncer', async () => {
-    const server = await startPostgres(programs!)
-    cleanUps.push(() => server.stop())
-    await survivesCrashes(await server.pooled())
-  })
+  it.skipIf(!programs || !pgBouncer())(
+    'forms one cluster through PgBouncer, survives the crash of two of three nodes, and keeps durable keys under new node names',
+    async () => {
+      const server = await startPostgres(programs!)
+      cleanUps.push(() => server.stop())
+      await survivesCrashes(await server.pooled())
+    },
+  )
 
-  it('refuses a wrong or missing secret, and the running node is not affected', async () => {
+  it('fails to start with a wrong or missing secret, and does not disturb the running node', async () => {
     const folder = project()
     const first = await node(folder)
     for (const TROUPE_SECRET of ['another secret of 16 or more', undefined]) {
@@ -106,7 +109,7 @@ describe('troupe start without seeds', () => {
     expect((await first.stop()).output).not.toMatch(/evicted|expelling/)
   })
 
-  it('stops gracefully on SIGTERM during startup, and leaves no lease behind', async () => {
+  it('stops gracefully on SIGTERM during startup, so that the next node has no stale member to evict', async () => {
     const folder = project()
     await using starting = troupe(folder, START, { HANG: '1' })
     await starting.line('in setup')
@@ -117,7 +120,7 @@ describe('troupe start without seeds', () => {
     expect((await (await node(folder)).stop()).output).not.toContain('evicted')
   })
 
-  it('reloads certificates for both ends of a link, and keeps them when the new ones are broken', async () => {
+  it('reloads changed TLS certificates for inbound and outbound links, and keeps the current ones if the new files are invalid', async () => {
     const folder = project()
     const install = (files: object) =>
       Object.entries(files).forEach(([name, pem]) => writeFileSync(join(folder, name), pem))

@@ -55,8 +55,8 @@ async function running() {
   }
 }
 
-describe.skipIf(programs === undefined)('running nodes', () => {
-  it('stop after pg_restore --clean, and a new node serves the backup', async () => {
+describe.skipIf(programs === undefined)('running nodes on PostgreSQL', () => {
+  it('shut down after pg_restore --clean, and a new node serves the restored data', async () => {
     const { run, url, node, moveOn, expectAllStop } = await running()
     await run('pg_dump', '-Fc', '-f', 'backup.dump', url)
     await moveOn()
@@ -65,7 +65,7 @@ describe.skipIf(programs === undefined)('running nodes', () => {
     expect(await (await node()).client.counter('ada').get()).toBe(1)
   })
 
-  it('stop when an older server takes the place of theirs, and write nothing to it', async () => {
+  it('shut down without writing when their server is replaced by an older backup', async () => {
     const servers = await running()
     await servers.baseBackup(servers.url, 'older')
     await servers.moveOn()
@@ -81,7 +81,7 @@ describe.skipIf(programs === undefined)('running nodes', () => {
     ])
   })
 
-  it('keep running through a crash and a synchronous failover, and renew no lease on the old primary', async () => {
+  it('keep running through a server crash and a synchronous failover, and renew no lease on the old primary', async () => {
     const servers = await running()
     const { url, nodes, ada } = servers
     await servers.stop('primary')

@@ -48,12 +48,12 @@ async function expectRefused(path: string, use: (path: string) => Promise<void>,
   expect(readFileSync(path).equals(before)).toBe(true)
 }
 
-describe.each(['persistence', 'keys'] as const)('an LMDB file of %s', (kind) => {
+describe.each(['persistence', 'keys'] as const)('the LMDB file of the %s store', (kind) => {
   it.each([
     ['not an LMDB file', () => Buffer.from('text\n'.repeat(5_000))],
     ['truncated', (file: Buffer) => file.subarray(0, file.length / 2)],
     ['damaged', (file: Buffer) => file.fill(0xab, 2 * file.readUInt32LE(48))],
-  ])('that is %s is refused and left unchanged', async (reason, damage) => {
+  ])('is rejected and left unchanged if it is %s', async (reason, damage) => {
     const path = newPath()
     await fill[kind](path)
     writeFileSync(path, damage(readFileSync(path)))
@@ -61,7 +61,7 @@ describe.each(['persistence', 'keys'] as const)('an LMDB file of %s', (kind) => 
     await expectRefused(path, fill[kind], reason)
   })
 
-  it('is checked whatever its size', async () => {
+  it('is checked for damage even if its size is 1 GiB', async () => {
     const path = newPath()
     await fill[kind](path)
     const file = readFileSync(path)
@@ -74,7 +74,7 @@ describe.each(['persistence', 'keys'] as const)('an LMDB file of %s', (kind) => 
   })
 })
 
-describe('a persistence file whose check takes many turns of the event loop', () => {
+describe('a large LMDB persistence file whose integrity check spans many event loop turns', () => {
   function large() {
     const path = newPath()
     const file = open({ path, overlappingSync: false, maxDbs: 16 })
@@ -87,7 +87,7 @@ describe('a persistence file whose check takes many turns of the event loop', ()
     return { path, file, rewrite }
   }
 
-  it('is refused and left unchanged when a late page is damaged', async () => {
+  it('is rejected and left unchanged if a page near its end is damaged', async () => {
     const { path, file } = large()
     await file.close()
     const content = readFileSync(path)
@@ -97,7 +97,7 @@ describe('a persistence file whose check takes many turns of the event loop', ()
     await expectRefused(path, (at) => fill.persistence(at), 'damaged')
   })
 
-  it('opens while another writer replaces all its pages', async () => {
+  it('opens while another writer rewrites all its pages during the check', async () => {
     const { path, file, rewrite } = large()
     const store = lmdbStore({ path })
     const opening = store.open()
@@ -109,7 +109,7 @@ describe('a persistence file whose check takes many turns of the event loop', ()
     await Promise.all([store.close(), file.close()])
   })
 
-  it('can be closed meanwhile, and makes no call time out', async () => {
+  it("can be closed during the check, and the check does not count toward a call's timeout", async () => {
     const { path, file } = large()
     await file.close()
     const store = lmdbStore({ path })
@@ -122,7 +122,7 @@ describe('a persistence file whose check takes many turns of the event loop', ()
   })
 })
 
-it('persistence refuses a newer format, and a file of durable keys', async () => {
+it('the LMDB persistence store rejects a file of a newer format or a file of durable keys, and leaves it unchanged', async () => {
   for (const mark of ['format', 'extended-format']) {
     const newer = newPath()
     const file = open({ path: newer, maxDbs: 16 })
@@ -136,7 +136,7 @@ it('persistence refuses a newer format, and a file of durable keys', async () =>
   await expectRefused(keys, (path) => fill.persistence(path), 'holds durable keys')
 })
 
-it('persistence migrates format 1, whose writers leave the due-time index intact', async () => {
+it('the LMDB persistence store migrates format 1, and its due-time index stays correct after a format 1 write', async () => {
   const path = newPath()
   const file = open({ path, overlappingSync: false, maxDbs: 16 })
   const heads = file.openDB({ name: 'heads' })
@@ -154,7 +154,7 @@ it('persistence migrates format 1, whose writers leave the due-time index intact
   await file.close()
 })
 
-it('processes that share a file lose no confirmed write when they are killed or exit during a commit', async () => {
+it('processes that share an LMDB file lose no confirmed write when they are killed or exit during a commit', async () => {
   const path = newPath()
   const store = lmdbStore({ path })
   await store.open()
@@ -180,7 +180,7 @@ it('processes that share a file lose no confirmed write when they are killed or 
   await store.close()
 })
 
-it('a file of durable keys is refused to a second node until the first has closed it', async () => {
+it('an LMDB file of durable keys cannot be loaded by a second node until the first node has closed it', async () => {
   const path = newPath()
   const [first, second] = [keyStore({ path }), keyStore({ path })]
   await first.load()
@@ -194,7 +194,7 @@ it('a file of durable keys is refused to a second node until the first has close
   await second.close()
 })
 
-it('a durable queue refuses to write after another queue has written its file', async () => {
+it('DiskProducerQueue refuses to write after another queue has written to the same file', async () => {
   const queue = () =>
     new DiskProducerQueue(nodePlatform({ folder }).disk, 'orders', jsonCodec<string>())
   const entry = (message: string) =>

@@ -4,7 +4,7 @@ import { root } from '../../repo/repository.ts'
 import { acceptanceTests } from '../../acceptance/index.ts'
 
 describe('npm run acceptance', () => {
-  it('lists them, also in a clone in which nothing was built', () => {
+  it('lists all acceptance tests when it gets no arguments', () => {
     const { stdout, stderr } = spawnSync('npm', ['run', '--silent', 'acceptance'], {
       cwd: root,
       encoding: 'utf8',
@@ -17,14 +17,11 @@ describe('npm run acceptance', () => {
   it.each([
     ['hostile-input', '1', 'hostile-input has no parts'],
     ['convergence', '9000-20000', 'convergence has 10000 parts'],
-  ])(
-    'does not run %s as a whole when part %s of it is wanted, which is not there',
-    (name, part, why) => {
-      const args = ['run', '--silent', 'acceptance', '--', name, '--part', part]
-      const { stderr, status } = spawnSync('npm', args, { cwd: root, encoding: 'utf8' })
+  ])('exits with code 2 instead of running the test %s if it has no part %s', (name, part, why) => {
+    const args = ['run', '--silent', 'acceptance', '--', name, '--part', part]
+    const { stderr, status } = spawnSync('npm', args, { cwd: root, encoding: 'utf8' })
 
-      expect(stderr.split('\n')[0]).toBe(why)
-      expect(status).toBe(2)
-    },
-  )
+    expect(stderr.split('\n')[0]).toBe(why)
+    expect(status).toBe(2)
+  })
 })

@@ -26,7 +26,7 @@ const bench = (...args: string[]) => run([join(root, 'scripts/bench.mjs'), ...ar
 
 // What is checked is that the work was done, not how fast: so they may run beside each other.
 describe.concurrent('npm run bench', () => {
-  it('names its suites', async () => {
+  it('lists its suites with --list', async () => {
     const { code, out } = await bench('--list')
 
     expect(code).toBe(0)
@@ -38,15 +38,18 @@ describe.concurrent('npm run bench', () => {
     [['--fast'], /^bench: unknown option --fast; there are --json, .*\n$/],
     [['--case', 'tell-1to1'], /^bench: --case needs one suite, as in: .*\n$/],
     [['local', '--case'], /^bench: .*'--case <value>' argument missing\n$/],
-  ])('refuses %j with one sentence and exit code 2', async (args, sentence) => {
-    const { code, out, err } = await bench(...args)
+  ])(
+    'exits with code 2 and a one-line error for the invalid arguments %j',
+    async (args, sentence) => {
+      const { code, out, err } = await bench(...args)
 
-    expect(err).toMatch(sentence)
-    expect(out).toBe('')
-    expect(code).toBe(2)
-  })
+      expect(err).toMatch(sentence)
+      expect(out).toBe('')
+      expect(code).toBe(2)
+    },
+  )
 
-  it('refuses a case that its suite does not have, and names those that it has', async () => {
+  it('rejects an unknown case, and lists the cases of the suite', async () => {
     const { code, out, err } = await bench('local', '--case', 'nope', '--quick')
 
     expect(err).toMatch(/^bench: there is no case nope in local; there are tell-1to1, .*\n$/)
@@ -54,7 +57,7 @@ describe.concurrent('npm run bench', () => {
     expect(code).toBe(2)
   })
 
-  it('prints one object a line with --json, the goal and whether it was met included', async () => {
+  it('prints one JSON object per line with --json, including each goal and whether it was met', async () => {
     const { code, out, err } = await bench(
       'local',
       '--case',
@@ -82,7 +85,7 @@ describe.concurrent('npm run bench', () => {
     expect(code).toBe(0)
   })
 
-  it('has every case that the suite local promises, and each does its work', async () => {
+  it('runs every expected case of the local suite without errors', async () => {
     const { code, out, err } = await bench('local', '--json', '--quick')
 
     expect(err).toBe('')
@@ -94,7 +97,7 @@ describe.concurrent('npm run bench', () => {
     expect(code).toBe(0)
   }, 300_000)
 
-  it('prints a table of Markdown with --markdown', async () => {
+  it('prints a Markdown table with --markdown', async () => {
     const { out } = await bench('local', '--case', 'fan-in', '--markdown', '--quick')
 
     expect(out).toMatch(
@@ -103,7 +106,7 @@ describe.concurrent('npm run bench', () => {
   })
 })
 
-describe('a suite', () => {
+describe('the benchmark harness', () => {
   let folder: string
   beforeAll(() => {
     folder = mkdtempSync(join(tmpdir(), 'troupe-bench-'))
@@ -119,7 +122,7 @@ describe('a suite', () => {
     return run(['--import', hook, sources, main, file, 'planted', '--quick', ...flags])
   }
 
-  it('whose work did not happen fails, and the other cases are still measured', async () => {
+  it('exits with code 1 if a case throws, and still measures the other cases', async () => {
     const { code, out, err } = await runSuite(
       `{ name: 'lazy', unit: 'ns/op', ours: () => { throw new Error('nothing was sent') } },
        { name: 'fine', unit: 'ns/op', ours: () => 4, raw: () => 2 }`,
@@ -133,14 +136,14 @@ describe('a suite', () => {
     )
   })
 
-  it('fails when a round measures nothing', async () => {
+  it('exits with code 1 if a round measures NaN', async () => {
     const { code, err } = await runSuite(`{ name: 'empty', unit: 'ns/op', ours: () => 0 / 0 }`)
 
     expect(code).toBe(1)
     expect(err).toContain('a round measured NaN')
   })
 
-  it('takes medians, and pairs ours with raw round by round', async () => {
+  it('reports medians, and computes the ratio to the baseline within each round', async () => {
     const { code, out } = await runSuite(
       `(() => {
         let round = 0
@@ -163,7 +166,7 @@ describe('a suite', () => {
     [['--markdown'], /\| 20 \| 10 to 60 \|.*\| 5 \| 2 to 6 \|.*\n.*p99 \| 200 \| 100 to 600 \|/],
     [['--json'], /"range":\[10,60\].*"ratioRange":\[2,6\].*"alsoRanges":\{"p99":\[100,600\]\}/],
   ])(
-    'gives each figure the range of its rounds without the warm-up, with %j',
+    "reports each figure's range over the rounds, excluding the warm-up, with the flags %j",
     async (flags, text) => {
       const { out } = await runSuite(
         `(() => {
@@ -182,7 +185,7 @@ describe('a suite', () => {
     },
   )
 
-  it('says of each goal what was reached, and fails nothing that misses one', async () => {
+  it('reports the measured value for each goal, and exits with code 0 even if a goal is missed', async () => {
     const goals = JSON.stringify(join(root, 'test/bench/harness/goals.ts'))
     const { code, out } = await runSuite(
       `await (async () => {
@@ -210,7 +213,7 @@ describe('a suite', () => {
     })
   })
 
-  it('opens before the first round and closes after the last, also after a failure', async () => {
+  it("calls a case's open before its first round, and its close even if a round throws", async () => {
     const { out } = await runSuite(
       `{
         name: 'careful',

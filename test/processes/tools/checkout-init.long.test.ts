@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { copyTree } from '../../../scripts/lib/copy-tree.mjs'
 import { succeed } from '../support/troupe-command.ts'
 
-it("init packs the checkout's current code although ignore-scripts is set", async () => {
+it("troupe init packs the checkout's current code even if npm's ignore-scripts is set", async () => {
   const folder: string = copyTree()
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const variables = { npm_config_ignore_scripts: 'true' }

@@ -6,7 +6,7 @@ import { root } from '../../repo/repository.ts'
 import { expectToWork, INSTALL, project } from '../support/installed-project.ts'
 import { succeed } from '../support/troupe-command.ts'
 
-it('installs from git', { timeout: 400_000 }, async () => {
+it('troupe works in a project that installs it from a git URL', { timeout: 400_000 }, async () => {
   const scratch = mkdtempSync(join(tmpdir(), 'troupe-install-'))
   onTestFinished(() => rmSync(scratch, { recursive: true, force: true }))
   const source = join(scratch, 'source')

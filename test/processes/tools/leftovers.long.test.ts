@@ -12,18 +12,21 @@ if (innerFolder === undefined) {
   it.each([
     ['troupeStart', (folder: string) => troupeStart(folder)],
     ['troupeDev', (folder: string) => troupeDev(folder, '--nodes', '1')],
-  ])('%s leaves no process when the app does not become ready in time', async (_, start) => {
-    const folder = hangingApp()
-    const started = start(folder)
-    const pid = await pidIn(folder)
-    onTestFinished(() => void vi.useRealTimers())
-    vi.setSystemTime(Date.now() + 3_600_000)
+  ])(
+    'the test helper %s leaves no process running if the app does not become ready in time',
+    async (_, start) => {
+      const folder = hangingApp()
+      const started = start(folder)
+      const pid = await pidIn(folder)
+      onTestFinished(() => void vi.useRealTimers())
+      vi.setSystemTime(Date.now() + 3_600_000)
 
-    await expect(started).rejects.toThrow('no line with')
-    await gone([pid], 30_000)
-  })
+      await expect(started).rejects.toThrow('no line with')
+      await gone([pid], 30_000)
+    },
+  )
 
-  it('leaves no process when a test times out', async () => {
+  it('the test helper troupeStart leaves no process running if its test times out', async () => {
     const folder = hangingApp()
     const file = relative(root, import.meta.filename)
     const vitest = [process.execPath, 'node_modules/vitest/vitest.mjs', 'run', file]
@@ -35,7 +38,11 @@ if (innerFolder === undefined) {
 } else {
   const started = troupeStart(innerFolder)
   await pidIn(innerFolder)
-  it('times out', { timeout: 1 }, () => expect(started).resolves.toBeDefined())
+  it(
+    'a test that awaits troupeStart times out on purpose (runs only in a nested vitest process)',
+    { timeout: 1 },
+    () => expect(started).resolves.toBeDefined(),
+  )
 }
 
 /** Creates an app that writes its process id, and takes five minutes to load. */

@@ -8,7 +8,7 @@ import { program, succeed } from '../support/troupe-command.ts'
 const list = (...flags: string[]) =>
   program(root, [process.execPath, 'scripts/mutants.mjs', '--list', ...flags]).ended
 
-it('draws the same sample of mutants for the same seed, and another for another seed', async () => {
+it('scripts/mutants.mjs draws the same sample for the same seed, and a different sample for another seed', async () => {
   const sample = async (seed: string) =>
     (await list('--sample', '5', '--sample-seed', seed)).output.match(/^\S.*/gm)
   const first = await sample('a')
@@ -18,7 +18,7 @@ it('draws the same sample of mutants for the same seed, and another for another 
   expect(await sample('b')).not.toEqual(first)
 })
 
-it('refuses an empty sample', async () => {
+it('scripts/mutants.mjs rejects --sample 0 with exit code 2', async () => {
   expect(await list('--sample', '0')).toEqual({
     code: 2,
     output: expect.stringContaining('--sample needs a whole number'),
@@ -80,7 +80,7 @@ async function smallRepository(mutants: Record<string, [file: string, replacemen
   return { write, recordRelease, run }
 }
 
-it('draws only mutants whose file has changed since the latest release', async () => {
+it('scripts/mutants.mjs --changed selects only mutants whose file has changed since the latest release', async () => {
   const { write, recordRelease, run } = await smallRepository({
     changed: ['add.ts', 'a'],
     unchanged: ['other.ts', 'a'],
@@ -102,7 +102,7 @@ it('draws only mutants whose file has changed since the latest release', async (
   })
 })
 
-it('does not count a mutant that does not compile as killed', async () => {
+it('scripts/mutants.mjs counts a mutant that does not compile as broken, not as killed', async () => {
   const { run } = await smallRepository({
     'unused parameter': ['add.ts', 'a'],
     'bad syntax': ['add.ts', 'a + )'],

@@ -10,7 +10,7 @@ const vitest = (folder: string, ...args: string[]) =>
     { NO_COLOR: '1' },
   )
 
-it("runs test files by their path from a package's folder", async () => {
+it("vitest runs test files given by relative path from a package's folder", async () => {
   const files = ['src/max-register.test.ts', '../../test/crdt/printing.test.ts']
 
   expect(await vitest('packages/crdt', 'run', ...files)).toMatch(/Test Files +2 passed/)
@@ -19,7 +19,7 @@ it("runs test files by their path from a package's folder", async () => {
 it.each([
   ['packages/crdt', ['packages/crdt', 'test/crdt']],
   ['apps/ad-server/src', ['apps/ad-server', 'test/apps']],
-])('selects in %s only the tests of %j', async (folder, expected) => {
+])('vitest started in the folder %s selects only the tests in %j', async (folder, expected) => {
   const listed: { file: string }[] = JSON.parse(
     await vitest(folder, 'list', '--filesOnly', '--json'),
   )

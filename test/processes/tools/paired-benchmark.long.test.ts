@@ -7,7 +7,7 @@ const compare = (...args: string[]) =>
   promisify(execFile)(process.execPath, ['test/bench/pekko/race.mjs', ...args], { cwd: root })
 
 it.runIf(process.platform === 'linux')(
-  'reports the median ratio of paired rounds against another checkout',
+  'the benchmark script race.mjs reports the median ratio of paired rounds against another checkout',
   { timeout: 180_000 },
   async () => {
     const { stdout } = await compare('local', '--against', '.', '--quick', '--json')
@@ -24,7 +24,7 @@ it.runIf(process.platform === 'linux')(
   },
 )
 
-it('refuses to compare with a folder that is not a built checkout', async () => {
+it('the benchmark script race.mjs rejects an --against folder that is not a built checkout', async () => {
   await expect(compare('--against', 'docs')).rejects.toMatchObject({
     code: 2,
     stderr: expect.stringContaining('docs is not a built checkout'),

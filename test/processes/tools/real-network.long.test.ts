@@ -23,7 +23,7 @@ function obstacle(): string | undefined {
 }
 
 it.for(NAMED_FAULTS)(
-  '%s',
+  'a cluster on a real network reaches the expected outcome after a network fault: %s',
   { timeout: 240_000 },
   async ([, fault], { skip, onTestFailed, onTestFinished }) => {
     const reason = obstacle()

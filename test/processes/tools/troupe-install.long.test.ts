@@ -40,9 +40,10 @@ beforeAll(async () => {
 })
 afterAll(() => rmSync(scratch, { recursive: true, force: true }))
 
-it('works on other versions of Node.js', () => expectToWork(shop, otherNodes))
+it('a project created by troupe init works on the current Node.js and on any versions in TROUPE_TEST_NODES', () =>
+  expectToWork(shop, otherNodes))
 
-it('has an API reference with each entry point and its exports, under the name that imports it', async () => {
+it('the API reference documents every entry point under its import name, with all exports that are not @internal', async () => {
   const folder = project(join(scratch, 'reference'))
   const read = (file: string) => JSON.parse(readFileSync(join(folder, file), 'utf8'))
   await succeed(folder, [...INSTALL, tarball, 'vitest@4', '@opentelemetry/api@1'])
@@ -85,7 +86,7 @@ it('has an API reference with each entry point and its exports, under the name t
   ])
 })
 
-it('creates each example with its packages, and its type check and SQL test pass', async () => {
+it('troupe init --example creates each example with its dependencies, and its type check and SQL test pass', async () => {
   const programs = postgresPrograms()
   const server = programs === undefined ? undefined : await startPostgres(programs)
   onTestFinished(() => server?.stop())
@@ -114,7 +115,7 @@ it('creates each example with its packages, and its type check and SQL test pass
   )
 })
 
-it('creates nothing for an unknown example, or beside another app', async () => {
+it('troupe init --example creates nothing for an unknown example, or in a folder that holds another app', async () => {
   const init = (folder: string, example: string) =>
     program(scratch, ['tool/node_modules/.bin/troupe', 'init', folder, '--example', example]).ended
 
@@ -129,7 +130,7 @@ it('creates nothing for an unknown example, or beside another app', async () => 
   expect([join(scratch, 'unknown'), join(shop, 'webhook.ts')].filter(existsSync)).toEqual([])
 })
 
-it('runs testApp under Jest', async () => {
+it('testApp works under Jest in an installed project', async () => {
   // Jest copies the named exports of built-in modules, so only the default export can follow the seed.
   writeFileSync(
     join(shop, 'jest.spec.js'),
@@ -151,7 +152,7 @@ it('runs testApp under Jest', async () => {
 /** Later versions of pnpm fail by default if an install script is neither allowed nor denied. */
 const PNPM = [join(scratch, 'tool/node_modules/.bin/pnpm'), '--config.strict-dep-builds=true']
 
-it('creates a project that installs with pnpm, and has bufferutil', async () => {
+it('troupe init creates a project that installs with pnpm and includes bufferutil', async () => {
   const folder = join(scratch, 'pnpm')
   cpSync(join(shop, 'vendor'), join(folder, 'vendor'), { recursive: true })
   writeFileSync(join(folder, 'pnpm-lock.yaml'), '')
@@ -161,7 +162,7 @@ it('creates a project that installs with pnpm, and has bufferutil', async () => 
   await expectBufferutil(folder, true)
 })
 
-it('installs with the pnpm settings that release 0.4.0 wrote', async () => {
+it('troupe installs with the pnpm settings that troupe init of release 0.4.0 wrote', async () => {
   const folder = project(join(scratch, 'pnpm-released'))
   const denied = ['esbuild', 'lmdb', 'msgpackr-extract'].map((name) => `  ${name}: false\n`)
   writeFileSync(
@@ -172,7 +173,7 @@ it('installs with the pnpm settings that release 0.4.0 wrote', async () => {
   await expectToWork(folder)
 })
 
-it('warns once if a program loads both troupe and the runtime packages', async () => {
+it('a program that loads both troupe and the @troupe runtime packages gets one TROUPE_MIXED_INSTALLS warning', async () => {
   await installRuntime(shop)
   async function warningsOf(...entries: string[]) {
     const imports = entries.map((entry) => `import '${entry}'`).join('\n')
