@@ -25,7 +25,7 @@ async function answering(model: Model = scriptedModel) {
   return { t, conversation, events, answer }
 }
 
-it('gives the whole answer to a page that opens in the middle of it', async () => {
+it('a client that follows a conversation in the middle of a response receives the whole response', async () => {
   const { t } = await answering()
   let text = ''
   const options = { ...ann, follow: true }
@@ -37,7 +37,7 @@ it('gives the whole answer to a page that opens in the middle of it', async () =
   expect(text).toBe(scriptedAnswer('Why?'))
 })
 
-it('starts again after a crash, and keeps only the latest attempt', async () => {
+it('a conversation generates its response again after a crash, and the transcript shows only the latest attempt', async () => {
   const { t, events, answer } = await answering()
   expect(await answer()).toContain('You asked')
   await t.restart()
@@ -47,7 +47,7 @@ it('starts again after a crash, and keeps only the latest attempt', async () => 
   expect(await answer()).toBe(scriptedAnswer('Why?'))
 })
 
-it('aborts the model on cancel, and stores no further word', async () => {
+it('cancel() aborts the model call, and no further text is stored', async () => {
   const model = vi.fn(scriptedModel)
   const { t, conversation, events } = await answering(model)
   await conversation.cancel()
@@ -57,7 +57,7 @@ it('aborts the model on cancel, and stores no further word', async () => {
   expect((await events()).at(-1)).toEqual({ type: 'end', outcome: 'cancelled' })
 })
 
-it('takes one question at a time, and passes the earlier ones to the model', async () => {
+it('a conversation rejects a prompt with BUSY while it is responding, and passes earlier messages to the model', async () => {
   const model = vi.fn(scriptedModel)
   const { t, conversation } = await answering(model)
   await expect(conversation.ask('And then?')).rejects.toMatchObject({ code: 'BUSY' })
@@ -72,7 +72,7 @@ it('takes one question at a time, and passes the earlier ones to the model', asy
   ])
 })
 
-it('gives up after three failures of the model', async () => {
+it('a conversation ends the response as failed after the model has failed three times', async () => {
   const model = vi.fn<Model>(() => {
     throw new Error('the model is overloaded')
   })
@@ -84,7 +84,7 @@ it('gives up after three failures of the model', async () => {
   expect(t.errors.splice(0)).toMatchObject([{ message: 'the model is overloaded' }])
 })
 
-it('lets no other user read, ask or cancel', async () => {
+it('a conversation forbids other users to read it, send prompts to it or cancel it', async () => {
   const { conversation } = (await answering()).t.client
   const FORBIDDEN = { code: 'FORBIDDEN' }
 

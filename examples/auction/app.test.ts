@@ -20,7 +20,7 @@ async function start() {
 const served = (t: Pick<Cluster, 'nodes'>) =>
   t.nodes.map((node) => findAds(node, 'news')[0]?.campaign)
 
-it('puts the winners of an auction on every node', async () => {
+it('the top winner of an auction is served on every node', async () => {
   await using t = await start()
   const probe = t.createProbe<AuctionResult>() // an actor that collects what it receives
 
@@ -30,7 +30,7 @@ it('puts the winners of an auction on every node', async () => {
   expect(served(t)).toEqual(['tea', 'tea', 'tea'])
 })
 
-it('ends an auction without a lost bid, and asks again in the next one', async () => {
+it('an auction completes without a campaign whose bid request is lost, and the next auction includes that campaign', async () => {
   await using t = await start()
   const probe = t.createProbe<AuctionResult>()
   const auctioneer = t.client.auctioneer('news')
@@ -45,7 +45,7 @@ it('ends an auction without a lost bid, and asks again in the next one', async (
   await probe.expectMessage({ winners: ['tea', 'coffee'], missing: [] })
 })
 
-it('does not bring a paused campaign back with a late Put', async () => {
+it('a delayed Put to the serve index does not bring back the ad of a paused campaign', async () => {
   await using t = await start()
   const put = await t.intercept(
     ({ from, message }) => from === 'auctioneer/news' && message.type === 'Put',
@@ -63,7 +63,7 @@ it('does not bring a paused campaign back with a late Put', async () => {
   expect(served(t)).toEqual(['tea', 'tea', 'tea'])
 })
 
-it('serves on both sides of a partition, and removes an ad everywhere once it heals', async () => {
+it('both sides of a partition serve ads, and a paused ad is removed everywhere once the partition heals', async () => {
   await using t = await start()
   const { node } = await t.inspect('campaign', 'tea')
   const owner = t.nodes.find(({ name }) => name === node)!
@@ -80,7 +80,7 @@ it('serves on both sides of a partition, and removes an ad everywhere once it he
   expect(served(t)).toEqual(['coffee', 'coffee', 'coffee'])
 })
 
-it('retries a removal, and confirms it only with a majority', async () => {
+it('the serve index retries a removal, and confirms it only when it reaches a majority', async () => {
   await using t = await start()
   const probe = t.createProbe<string>()
   const remove = { type: 'Remove', campaign: 'tea', belowVersion: 2, replyTo: probe.ref } as const
@@ -96,7 +96,7 @@ it('retries a removal, and confirms it only with a majority', async () => {
   await probe.expectMessage('Removed')
 })
 
-it('continues the auctions after the node of the auctioneer has crashed', async () => {
+it("auctions continue after the auctioneer's node has crashed", async () => {
   await using t = await start()
   const { node } = await t.inspect('auctioneer', 'news')
 
@@ -106,7 +106,7 @@ it('continues the auctions after the node of the auctioneer has crashed', async 
   expect(await (await t.fetch('/ads/news')).json()).toMatchObject({ campaign: 'tea' })
 })
 
-it('keeps the spend and a pause, and refills the index, after every node has crashed', async () => {
+it('after all nodes crash, a campaign keeps its spend and stays paused, and the serve index is refilled', async () => {
   await using t = await start()
   await t.fetch('/ads/news')
   await t.clock.advance('1s')
@@ -119,7 +119,7 @@ it('keeps the spend and a pause, and refills the index, after every node has cra
   expect(await t.client.campaign('tea').get()).toMatchObject({ spentCents: 5, isPaused: true })
 })
 
-it('never charges more than the budget, and then serves the runner-up', async () => {
+it('a campaign is charged no more than its budget, and the runner-up is served once the budget is spent', async () => {
   await using t = await start()
 
   await Promise.all(Array.from({ length: 15 }, () => t.fetch('/ads/news')))
@@ -129,7 +129,7 @@ it('never charges more than the budget, and then serves the runner-up', async ()
   expect(served(t)).toEqual(['coffee', 'coffee', 'coffee'])
 })
 
-it('lets an ad expire that no auction renews', async () => {
+it('an ad that no auction renews expires after five minutes', async () => {
   await using t = await start()
   const ad = { campaign: 'juice', version: 1, text: 'Juice', priceCents: 9 }
 
@@ -143,7 +143,7 @@ it('lets an ad expire that no auction renews', async () => {
   expect(bucketsOf('news').filter((key) => t.nodes[0].data.read(key)?.has('juice'))).toEqual([])
 })
 
-it('refuses bad requests and bad terms, and charges nothing for them', async () => {
+it('the auction app rejects invalid HTTP requests and a negative price, and charges nothing for them', async () => {
   await using t = await start()
   const tea = t.client.campaign('tea')
 
@@ -159,7 +159,7 @@ it('refuses bad requests and bad terms, and charges nothing for them', async () 
 })
 
 // exploreApp runs the scenario again for each message: it is overtaken, lost or late, replication lags, or a node crashes.
-it('charges once at most and removes a paused ad, under every single fault', async () => {
+it('an ad is charged at most once, and is removed when its campaign is paused, under each single injected fault', async () => {
   let isChecking = false // the auctions that follow on the timer get no faults
   const others = /blog|coffee|cocoa/ // their messages would only repeat the runs of news and tea
 

@@ -18,7 +18,7 @@ async function shopWithOrders() {
   return t
 }
 
-it('pages through open orders, newest first, while others are placed and paid', async () => {
+it('ordersOf pages through open orders, newest first, while other orders are placed and paid', async () => {
   const { client } = await shopWithOrders()
   const first = await ordersOf(client, 'ada', 'open')
   await client.order('26').place('ada')
@@ -33,7 +33,7 @@ it('pages through open orders, newest first, while others are placed and paid', 
   expect((await ordersOf(client, 'ada', 'paid')).orders).toMatchObject([{ id: '3' }])
 })
 
-it('books each order and payment once, although every node crashed', async () => {
+it('the ledger records each order and payment once, although every node crashed', async () => {
   const t = await shopWithOrders()
   await t.client.order('25').pay()
   await t.restart()
@@ -45,7 +45,7 @@ it('books each order and payment once, although every node crashed', async () =>
   expect(earlier.map(({ entry }) => entry.owedCents)).toEqual([1, 3, 6, 10, 15, 21])
 })
 
-it('keeps the total in step with the lines', async () => {
+it("an order's total follows changes to its lines, and a negative quantity is rejected", async () => {
   await using t = await testApp(app)
   const order = t.client.order('1')
   await order.setLine('mug', 1, 900)
@@ -58,7 +58,7 @@ it('keeps the total in step with the lines', async () => {
   expect((await t.inspect('order', '1')).state).toMatchObject({ cents: 1800 })
 })
 
-it('serves its routes, and says that totals need PostgreSQL', async () => {
+it("the back office's HTTP routes return ledgers and orders, 400 for invalid queries, and 501 for totals without PostgreSQL", async () => {
   await using t = await testApp(app, {
     deps: { reports: openReports(undefined) },
   })
@@ -80,28 +80,31 @@ it('serves its routes, and says that totals need PostgreSQL', async () => {
 // The test creates a database on this server, and drops it again.
 const server = process.env['TEST_DATABASE_URL']
 
-it.skipIf(!server)('sums the lines of orders in SQL', async () => {
-  const url = await newDatabase(server as string)
-  await using reports = openReports(url)
-  await using t = await testApp(app, {
-    real: true,
-    nodes: 1,
-    store: url,
-    deps: { reports },
-  })
-  for (const id of ['1', '2', '3']) {
-    await t.client.order(id).setLine('mug', 2, 900)
-    await t.client.order(id).setLine('pin', Number(id), 100)
-    await t.client.order(id).place('ada')
-  }
-  await t.client.order('2').pay()
+it.skipIf(!server)(
+  'reports.totals() sums the lines of open orders by SKU in PostgreSQL',
+  async () => {
+    const url = await newDatabase(server as string)
+    await using reports = openReports(url)
+    await using t = await testApp(app, {
+      real: true,
+      nodes: 1,
+      store: url,
+      deps: { reports },
+    })
+    for (const id of ['1', '2', '3']) {
+      await t.client.order(id).setLine('mug', 2, 900)
+      await t.client.order(id).setLine('pin', Number(id), 100)
+      await t.client.order(id).place('ada')
+    }
+    await t.client.order('2').pay()
 
-  expect(await reports.totals('open')).toEqual([
-    { sku: 'mug', quantity: 4, cents: 3600 },
-    { sku: 'pin', quantity: 4, cents: 400 },
-  ])
-  expect(await reports.totals("' or true --")).toEqual([])
-})
+    expect(await reports.totals('open')).toEqual([
+      { sku: 'mug', quantity: 4, cents: 3600 },
+      { sku: 'pin', quantity: 4, cents: 400 },
+    ])
+    expect(await reports.totals("' or true --")).toEqual([])
+  },
+)
 
 async function newDatabase(server: string): Promise<string> {
   const admin = new pg.Pool({ connectionString: server })

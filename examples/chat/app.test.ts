@@ -25,7 +25,7 @@ function reader<T>(values: AsyncIterable<T>): () => Promise<T> {
   return async () => (await iterator.next()).value
 }
 
-it('admits only invited users, and lets only the owner remove them', async () => {
+it('a chat room admits only invited users, and forbids a member that is not the owner to remove others', async () => {
   const { room } = await chat()
   await room('tea', bob).join()
 
@@ -36,12 +36,12 @@ it('admits only invited users, and lets only the owner remove them', async () =>
   expect(await room('tea', bob).people()).toMatchObject({ owner: 'ann', members: ['ann', 'bob'] })
 })
 
-it('refuses an empty message', async () => {
+it('a chat room rejects a blank message', async () => {
   const { room } = await chat()
   await expect(room('tea', ann).post(' ')).rejects.toMatchObject({ code: 'INVALID_ARGUMENTS' })
 })
 
-it('reads the last 50 messages, and then the earlier ones', async () => {
+it("a chat room's stream returns the last 50 messages, and earlier messages with `before`", async () => {
   const { room } = await chat()
   for (let n = 1; n <= 60; n++) await room('tea', ann).post(`message ${n}`)
   async function history(before?: number) {
@@ -55,7 +55,7 @@ it('reads the last 50 messages, and then the earlier ones', async () => {
   expect(await history(11)).toEqual(['message 1', 'message 10'])
 })
 
-it('delivers each message once and in order, although every node crashes', async () => {
+it('a follower of a chat room receives each message once and in order, although every node crashes', async () => {
   const { t, room } = await chat()
   const next = reader(room.stream('tea', 'messages', { ...bob, follow: true }))
   await room('tea', ann).post('before')
@@ -66,7 +66,7 @@ it('delivers each message once and in order, although every node crashes', async
   expect(await next()).toMatchObject({ seq: 2, entry: { from: 'ann', text: 'after' } })
 })
 
-it('delivers nothing more to a removed member', async () => {
+it("a removed member's stream fails with FORBIDDEN instead of delivering later messages", async () => {
   const { room } = await chat()
   const next = reader(room.stream('tea', 'messages', { ...bob, follow: true }))
   await room('tea', ann).post('welcome')
@@ -77,7 +77,7 @@ it('delivers nothing more to a removed member', async () => {
   await expect(next()).rejects.toMatchObject(FORBIDDEN)
 })
 
-it('shows a member as online while their subscription is open', async () => {
+it("a chat room shows a member as online only while that member's subscription is open", async () => {
   const { t, room } = await chat()
   const page = new AbortController()
   await reader(room.watch('tea', { ...bob, signal: page.signal }).people())()
@@ -88,7 +88,7 @@ it('shows a member as online while their subscription is open', async () => {
   expect(await room('tea', ann).people()).toMatchObject({ online: [] })
 })
 
-it('accepts a token for a week, and no invented one', async () => {
+it('findUser accepts a new session token, and rejects an unknown token or one that is over a week old', async () => {
   const { t } = await chat()
   const token = await signIn(t.client, 'ann')
   expect(await findUser(t.client, token)).toEqual({ id: 'ann' })

@@ -49,7 +49,7 @@ async function shopWithOrder() {
   return { ...service, t, order, mugs }
 }
 
-it('charges once, although a reply is lost and the webhook comes twice', async () => {
+it("an order is charged once, although the payment service's reply is lost and the webhook arrives twice", async () => {
   const { t, order, mugs, charges, refunds } = await shopWithOrder()
   await order.paid('p1')
   await order.paid('p1')
@@ -61,7 +61,7 @@ it('charges once, although a reply is lost and the webhook comes twice', async (
   expect(refunds()).toEqual([])
 })
 
-it('cancels at the deadline although every node crashed, and refunds a late payment', async () => {
+it('an unpaid order is canceled at its deadline although every node crashed, and a late payment is refunded', async () => {
   const { t, order, mugs, refunds } = await shopWithOrder()
   await t.restart()
   await t.clock.advance('15m')
@@ -75,7 +75,7 @@ it('cancels at the deadline although every node crashed, and refunds a late paym
   expect(refunds()).toEqual(['p1'])
 })
 
-it('refunds a paid order once', async () => {
+it('a paid order is refunded once, and a second refund fails with NOT_PAID', async () => {
   const { t, order, mugs, refunds } = await shopWithOrder()
   await order.paid('p1')
   await order.refund()
@@ -86,7 +86,7 @@ it('refunds a paid order once', async () => {
   expect(refunds()).toEqual(['p1'])
 })
 
-it('returns the stock of a declined payment once', async () => {
+it('an order returns its stock once, even if its payment is reported as declined twice', async () => {
   const { t, order, mugs } = await shopWithOrder()
   await order.declined()
   await order.declined()
@@ -95,14 +95,14 @@ it('returns the stock of a declined payment once', async () => {
   expect(await mugs.get()).toMatchObject({ available: 3 })
 })
 
-it('refuses a negative quantity', async () => {
+it('an order rejects a negative quantity', async () => {
   const { t } = await shopWithOrder()
   await expect(t.client.order('2').place('mug', -1)).rejects.toMatchObject({
     code: 'INVALID_NUMBER',
   })
 })
 
-it('keeps stock and money right through crashes, partitions and store outages', async () => {
+it('stock, charges and refunds stay consistent with the orders through crashes, partitions and store outages', async () => {
   const { payments, charges, refunds, reset } = flakyPayments()
   const options = { seeds: 2, deps: { payments } } as const
   await simulateApp(app, options, async (t) => {
@@ -136,7 +136,7 @@ it('keeps stock and money right through crashes, partitions and store outages', 
   })
 }, 120_000)
 
-it('accepts only signed webhooks', async () => {
+it('the webhook route marks an order as paid only for a correctly signed "paid" event', async () => {
   await using t = await testApp(app, {
     deps: { payments: flakyPayments().payments },
   })

@@ -36,7 +36,7 @@ describe('the ad counter on three nodes', () => {
     expect(report.linkMessages).toBeGreaterThan(0)
   })
 
-  it('shows each ad up to its limit, and only a little more, while everybody is online', async () => {
+  it('stops each ad at its limit while all clients are online, and exceeds the limit only in the offline round', async () => {
     await using t = await begin(8, { pauseMs: 100 })
 
     const { rounds } = await t.report()
@@ -49,7 +49,7 @@ describe('the ad counter on three nodes', () => {
     expect(rounds[1]?.ads[0]?.beyondLimit).toBeGreaterThan(0)
   })
 
-  it('loses nothing when the network is cut in between', async () => {
+  it('loses no view when the network is partitioned during the run', async () => {
     await using t = await begin(9, { pauseMs: 50, limit: 3 })
 
     const running = t.report()
@@ -65,7 +65,7 @@ describe('the ad counter on three nodes', () => {
     expect(t.nodes.every(({ cluster }) => !cluster.isShutDown)).toBe(true)
   })
 
-  it('is the same story for the same seed', { tags: 'long' }, async () => {
+  it('produces the same report for the same seed', { tags: 'long' }, async () => {
     const tell = async () => {
       await using t = await begin(3, { pauseMs: 1 })
       return await t.report()
@@ -75,7 +75,7 @@ describe('the ad counter on three nodes', () => {
   })
 })
 
-it('the app of troupe dev withdraws an ad once a device that was cut off has synced, also after a restart', async () => {
+it('the ad counter app withdraws an ad once an offline device has synced its views, and keeps it withdrawn after a restart', async () => {
   const [round] = roundsOf(defaultConfig)
   await using t = await testApp(app, { arbiter: true, strict: 'warnings' })
   await using device = await t.openEdge()

@@ -15,7 +15,7 @@ import { campaignOf, scenarioOf } from './ad-server-cluster.ts'
 const ASK = { timeoutMs: 30_000 }
 
 describe('AuctioneerEntity', () => {
-  it('asks the campaigns for bids, and puts those above the floor into the index of every node', async () => {
+  it('collects bids from the campaigns, and puts those above the floor price into the index of every node', async () => {
     const { cluster, node } = await startAds(
       scenarioOf(
         campaignOf('shoes', { maxCpmMicros: 5e6 }),
@@ -37,7 +37,7 @@ describe('AuctioneerEntity', () => {
 
 describe('CampaignEntity', () => {
   it(
-    'charges a lease once, although all nodes crash and the report is repeated',
+    'charges a lease once, although all nodes crash and the spend report is repeated',
     { tags: 'long' },
     async () => {
       const { cluster } = await startAds(scenarioOf(campaignOf('shoes')))

@@ -8,7 +8,7 @@ const SHOES = scenarioOf(campaignOf('shoes'))
 const [EVERYWHERE, NOWHERE] = ['shoes-1,shoes-1,shoes-1', '-,-,-']
 
 it(
-  'serves what was entered through any node, also after a crash of all nodes',
+  "the ad server serves catalog changes made through any node's admin API, even after all nodes crash",
   { tags: 'long' },
   async () => {
     const { admin, cluster, shown, wait } = await startAds(SHOES)
@@ -41,22 +41,26 @@ it(
   },
 )
 
-it('reaches Put, Append, UpdateCpm and Remove, and fills ctrStats', { tags: 'long' }, async () => {
-  const { admin, node, shown, wait } = await startAds(SHOES)
-  const spies = [0, 1, 2].map((i) => vi.spyOn(refOf(node(i), ServeIndex), 'tell'))
-  shown()
-  await admin('POST /campaigns/shoes/creatives', creativeOf('second'))
-  await wait()
-  await admin('PATCH /campaigns/shoes', { maxCpmMicros: 7e6 })
-  await admin('DELETE /campaigns/shoes/creatives/second')
-  await wait()
+it(
+  'admin edits send Put, Append, UpdateCpm and Remove to the serve index, which gets the new price and impression counts',
+  { tags: 'long' },
+  async () => {
+    const { admin, node, shown, wait } = await startAds(SHOES)
+    const spies = [0, 1, 2].map((i) => vi.spyOn(refOf(node(i), ServeIndex), 'tell'))
+    shown()
+    await admin('POST /campaigns/shoes/creatives', creativeOf('second'))
+    await wait()
+    await admin('PATCH /campaigns/shoes', { maxCpmMicros: 7e6 })
+    await admin('DELETE /campaigns/shoes/creatives/second')
+    await wait()
 
-  const types = new Set(spies.flatMap((spy) => spy.mock.calls.map(([{ type }]) => type)))
-  expect([...types]).toEqual(expect.arrayContaining(['Put', 'Append', 'UpdateCpm', 'Remove']))
-  expect(node(2).flat.viewsOf('site-1|top')).toMatchObject([
-    { cpmMicros: 7e6, ctrStats: { impressions: expect.toSatisfy((n: number) => n > 0) } },
-  ])
-})
+    const types = new Set(spies.flatMap((spy) => spy.mock.calls.map(([{ type }]) => type)))
+    expect([...types]).toEqual(expect.arrayContaining(['Put', 'Append', 'UpdateCpm', 'Remove']))
+    expect(node(2).flat.viewsOf('site-1|top')).toMatchObject([
+      { cpmMicros: 7e6, ctrStats: { impressions: expect.toSatisfy((n: number) => n > 0) } },
+    ])
+  },
+)
 
 it.each([
   ['/sites/site-1', { floorCpmMicros: 6e6 }, { floorCpmMicros: 5e6 }],
@@ -67,7 +71,7 @@ it.each([
   ['/campaigns/shoes', { dailyBudgetMicros: 0 }, { dailyBudgetMicros: 1e6 }],
   ['/campaigns/shoes', { status: 'Paused' }, { status: 'Active' }],
 ])(
-  'stops serving after PATCH %s %j, until it is undone',
+  'the ad server stops serving an ad after PATCH %s %j, and resumes when the change is undone',
   { tags: 'long' },
   async (path, change, undo) => {
     const { admin, shown, wait } = await startAds(SHOES)
@@ -82,14 +86,14 @@ it.each([
   },
 )
 
-describe('a takedown', () => {
+describe('a takedown through the admin API', () => {
   it.each([
     '/campaigns/shoes',
     '/campaigns/shoes/creatives/shoes-1',
     '/sites/site-1',
     '/sites/site-1/slots/top',
     '/sites/site-1/pages/%2F1',
-  ])('of %s stops its ads and clears the index', { tags: 'long' }, async (path) => {
+  ])('stops the ads and clears the index after DELETE %s', { tags: 'long' }, async (path) => {
     const { admin, node, shown, wait } = await startAds(SHOES)
     expect(shown()).toBe(EVERYWHERE)
     expect((await admin(`DELETE ${path}`)).status).toBe(200)
@@ -101,23 +105,27 @@ describe('a takedown', () => {
   })
 
   describe.each([0, 1, 2] as const)('while node %i is partitioned', (lonely) => {
-    it('is confirmed by the majority, and a later resume holds', { tags: 'long' }, async () => {
-      const { admin, cluster, serve, shown, wait } = await startAds(SHOES, {
-        stableAfterMs: 20_000,
-      })
-      cluster.network.partition([cluster.nodes[lonely]])
-      expect((await admin('POST /campaigns/shoes/pause', undefined, (lonely + 1) % 3)).status).toBe(
-        200,
-      )
-      expect([1, 2].map((k) => serve((lonely + k) % 3))).toEqual([undefined, undefined])
-      cluster.network.heal()
-      expect((await admin('POST /campaigns/shoes/resume', undefined, lonely)).status).toBe(200)
-      await wait(10)
-      expect(shown()).toBe(EVERYWHERE)
-    })
+    it(
+      'is confirmed on the majority side, and the campaign can be resumed after the partition heals',
+      { tags: 'long' },
+      async () => {
+        const { admin, cluster, serve, shown, wait } = await startAds(SHOES, {
+          stableAfterMs: 20_000,
+        })
+        cluster.network.partition([cluster.nodes[lonely]])
+        expect(
+          (await admin('POST /campaigns/shoes/pause', undefined, (lonely + 1) % 3)).status,
+        ).toBe(200)
+        expect([1, 2].map((k) => serve((lonely + k) % 3))).toEqual([undefined, undefined])
+        cluster.network.heal()
+        expect((await admin('POST /campaigns/shoes/resume', undefined, lonely)).status).toBe(200)
+        await wait(10)
+        expect(shown()).toBe(EVERYWHERE)
+      },
+    )
 
     it.each([0, 60])(
-      'is unconfirmed on the minority, and completes after a heal %i s later',
+      'returns 503 UNCONFIRMED on the minority side, and completes when the partition heals %i s later',
       { tags: 'long' },
       async (seconds) => {
         const { admin, cluster, serve, shown, wait } = await startAds(SHOES, {
@@ -143,7 +151,7 @@ describe('a takedown', () => {
   })
 
   it(
-    'is unconfirmed while the store is down, and completes when it is back',
+    'returns 503 UNCONFIRMED while the store is down, and completes when the store is back',
     { tags: 'long' },
     async () => {
       const { admin, cluster, serve, shown, wait } = await startAds(SHOES)
@@ -159,7 +167,7 @@ describe('a takedown', () => {
     },
   )
 
-  it('is not undone by new bids in the catalog file', { tags: 'long' }, async () => {
+  it('is not undone by importing a catalog file with new bids', { tags: 'long' }, async () => {
     const file = (maxCpmMicros: number) =>
       scenarioOf(...['shoes', 'hats', 'socks'].map((id) => campaignOf(id, { maxCpmMicros })))
     const { admin, cluster, node } = await startAds(file(5e6))
@@ -179,7 +187,7 @@ describe('a takedown', () => {
   })
 })
 
-it('refuses bad input with its cause, and changes nothing', async () => {
+it("the ad server's HTTP API rejects invalid requests with a 4xx status and the cause, and leaves the catalog unchanged", async () => {
   const { admin, get } = await startAds(SHOES)
   const before = await admin('GET /catalog')
   for (const [route, body, status, cause] of [
@@ -225,7 +233,7 @@ it('refuses bad input with its cause, and changes nothing', async () => {
 })
 
 it(
-  'describes its routes in OpenAPI, with operation ids and named schemas',
+  'the admin API describes its routes in OpenAPI, with unique operation ids and named schemas',
   { tags: 'long' },
   async () => {
     const { body } = await (await startAds(SHOES)).admin('GET /openapi.json')
@@ -253,37 +261,48 @@ it(
   },
 )
 
-it('tells a mistyped site or slot from one without demand', { tags: 'long' }, async () => {
-  const { admin, get, wait } = await startAds(SHOES)
-  const unknown = (query: string) => {
-    const { status, headers } = get(`/v1/serve?${query}`)
-    return [status, headers['x-ad-unknown']]
-  }
-  expect(unknown('site=s%C3%A9&slot=top')).toEqual([204, 'site=s%C3%A9'])
-  expect(unknown('site=site-1&slot=tpo')).toEqual([204, 'slot=tpo'])
-  expect(unknown('site=site-1&slot=top&slot=tpo')).toEqual([200, 'slot=tpo'])
-  await admin('POST /campaigns/shoes/pause')
-  await wait()
-  expect(unknown('site=site-1&slot=top')).toEqual([204, undefined])
-})
-
-it('counts a click once on all nodes, and always redirects it', { tags: 'long' }, async () => {
-  const { get, node, serve, wait } = await startAds(SHOES)
-  const [ad, late] = [serve(), serve()]
-  const replies = [0, 0, 1, 2].map((i) => get(ad.clickUrl, i))
-  expect([get(ad.impUrl).status, get(ad.impUrl).status]).toEqual([204, 409])
-  await wait(185)
-  for (const reply of [...replies, get(late.clickUrl)])
-    expect(reply).toMatchObject({ status: 302, headers: { location: 'https://shoes-1.example/' } })
-  await wait()
-  expect(get(late.impUrl).status).toBe(403)
-  expect(node().countsOf('shoes-1')).toEqual({ impressions: 2, clicks: 1 })
-  // The first request after a quiet time gets an ad.
-  expect(serve(1)).toBeDefined()
-})
+it(
+  '/v1/serve sets the x-ad-unknown header for an unknown site or slot, but not for a known slot without ads',
+  { tags: 'long' },
+  async () => {
+    const { admin, get, wait } = await startAds(SHOES)
+    const unknown = (query: string) => {
+      const { status, headers } = get(`/v1/serve?${query}`)
+      return [status, headers['x-ad-unknown']]
+    }
+    expect(unknown('site=s%C3%A9&slot=top')).toEqual([204, 'site=s%C3%A9'])
+    expect(unknown('site=site-1&slot=tpo')).toEqual([204, 'slot=tpo'])
+    expect(unknown('site=site-1&slot=top&slot=tpo')).toEqual([200, 'slot=tpo'])
+    await admin('POST /campaigns/shoes/pause')
+    await wait()
+    expect(unknown('site=site-1&slot=top')).toEqual([204, undefined])
+  },
+)
 
 it(
-  'gives the slot to a low bidder when the high bidder has less than a cent left',
+  'the ad server counts a click repeated on several nodes once, and redirects every click, even an expired one',
+  { tags: 'long' },
+  async () => {
+    const { get, node, serve, wait } = await startAds(SHOES)
+    const [ad, late] = [serve(), serve()]
+    const replies = [0, 0, 1, 2].map((i) => get(ad.clickUrl, i))
+    expect([get(ad.impUrl).status, get(ad.impUrl).status]).toEqual([204, 409])
+    await wait(185)
+    for (const reply of [...replies, get(late.clickUrl)])
+      expect(reply).toMatchObject({
+        status: 302,
+        headers: { location: 'https://shoes-1.example/' },
+      })
+    await wait()
+    expect(get(late.impUrl).status).toBe(403)
+    expect(node().countsOf('shoes-1')).toEqual({ impressions: 2, clicks: 1 })
+    // The first request after a quiet time gets an ad.
+    expect(serve(1)).toBeDefined()
+  },
+)
+
+it(
+  'the ad server gives a slot to a low bidder when the high bidder has less than a cent of budget left',
   { tags: 'long' },
   async () => {
     const { shown, wait } = await startAds(
@@ -303,7 +322,7 @@ it.each([
   [[2], 0.06],
   [[0, 1, 2], 1.3],
 ] as const)(
-  'charges all ads when the nodes %j crash %d s later',
+  'the ad server charges all served ads when the nodes %j crash %d s after serving them',
   { tags: 'long' },
   async (victims, seconds) => {
     const { admin, cluster, shown, wait } = await startAds(SHOES)
@@ -315,7 +334,7 @@ it.each([
   },
 )
 
-it('escapes ids and URLs that are not ASCII', async () => {
+it('the ad server escapes non-ASCII characters in creative ids and landing URLs', async () => {
   const { get, serve } = await startAds(
     scenarioOf(
       campaignOf('thé', {
@@ -328,7 +347,7 @@ it('escapes ids and URLs that are not ASCII', async () => {
   expect(get(serve().clickUrl).headers['location']).toBe('https://t.example/%C3%BC')
 })
 
-it('auctions a site as soon as it is created, and counts only the campaigns that bid', async () => {
+it('a newly created site can be auctioned immediately, and reports 0 bidders when it has no slots', async () => {
   const { admin } = await startAds(scenarioOf(campaignOf('shoes', { categories: [] })))
   for (const siteId of ['a', 'b', 'c', 'd']) {
     await admin('POST /sites', { siteId })

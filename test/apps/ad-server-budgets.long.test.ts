@@ -7,11 +7,11 @@ vi.setConfig({ testTimeout: 60_000 })
 
 const ALL = [0, 1, 2] as const
 
-describe('a budget', () => {
+describe("a campaign's daily budget", () => {
   /** Pays 100 impressions at the floor of a dollar. */
   const poor = campaignOf('shoes', { dailyBudgetMicros: 100_000 })
 
-  it('pays on three nodes together all but less than one bid, and then the answer is 204 for lack of budget', async () => {
+  it('is spent by three nodes to within one bid, after which they return NoContent with the reason "budget"', async () => {
     await using ads = await AdCluster.start(scenarioOf(poor))
     await ads.isServed()
     let paidMicros = 3_000
@@ -33,7 +33,7 @@ describe('a budget', () => {
     expect(await spendInfo(ads)).toMatchObject({ spentMicros: paidMicros, outstandingMicros: 0 })
   })
 
-  it('is never overspent when its owner is lost in the middle', async () => {
+  it('is not overspent when any one of the three nodes crashes while serving', async () => {
     for (const lost of ALL) {
       await using ads = await AdCluster.start(scenarioOf(poor))
       await ads.isServed()
@@ -57,7 +57,7 @@ describe('a budget', () => {
     }
   })
 
-  it('returns at midnight', async () => {
+  it('is renewed at midnight', async () => {
     const scenarioStartMs = Date.UTC(2026, 2, 2, 23, 59)
     const origin = { ...realTime, scenarioStartMs, realStartMs: (await startOfWorld()).wallMs }
     await using ads = await AdCluster.start(scenarioOf(poor), { origin })
@@ -78,8 +78,8 @@ describe('a budget', () => {
   })
 })
 
-describe('a budget whose owner has a wrong clock', () => {
-  it('takes back the rights of a lost node when they are over, and not earlier', async () => {
+describe("a campaign's budget after wall clocks jump by an hour", () => {
+  it('recovers the leases of a crashed node when they really expire, and not earlier', async () => {
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
     await ads.isServed()
     ads.cluster.nodes[2]?.crash()
@@ -96,8 +96,8 @@ describe('a budget whose owner has a wrong clock', () => {
   })
 })
 
-describe('the pacing gate', () => {
-  it('holds three nodes together to what the day’s budget allows', async () => {
+describe('budget pacing', () => {
+  it('makes three nodes return "paced" for most requests when the daily budget is small', async () => {
     // A dollar a day pays one impression in 86 seconds at the floor: 720 requests a minute must wait.
     const campaign = campaignOf('shoes', { dailyBudgetMicros: 1_000_000 })
     await using ads = await AdCluster.start(scenarioOf(campaign), { isPaced: true })

@@ -94,7 +94,7 @@ const GRANTED = {
 }
 
 describe('CampaignEntity', () => {
-  it('answers what it promises only when that is stored', async () => {
+  it('replies to a lease request only after the lease is stored', async () => {
     await using f = new CampaignsUnderTest()
     const campaign = await f.start()
     const client = f.kit.createProbe<LeaseAnswer>()
@@ -107,7 +107,7 @@ describe('CampaignEntity', () => {
     expect((await client.expectMessageType('LeaseAnswer')).answer).toMatchObject(GRANTED)
   })
 
-  it('keeps its money whole, and runs on, when leases are spoken of in figures that are none', async () => {
+  it('ignores lease requests and reports with fractional or NaN numbers, and keeps running', async () => {
     await using f = new CampaignsUnderTest()
     const campaign = await f.start()
     const node = f.kit.createProbe<LeaseAnswer>()
@@ -135,7 +135,7 @@ describe('CampaignEntity', () => {
   })
 
   it.each<StoreFault>(['FailsBefore', 'FailsAfter'])(
-    'answers nothing when the store %s, and grants once when it is asked again',
+    'sends no reply after a failed write, and grants the lease once when the request is repeated: %s',
     async (fault) => {
       await using f = new CampaignsUnderTest()
       const campaign = await f.start()
@@ -152,7 +152,7 @@ describe('CampaignEntity', () => {
     },
   )
 
-  it('stops without a word when a newer owner has taken over', async () => {
+  it('stops without replying when an instance with a newer epoch has taken over', async () => {
     await using f = new CampaignsUnderTest()
     const older = await f.start(1)
     await f.start(2)
@@ -164,7 +164,7 @@ describe('CampaignEntity', () => {
     await client.expectNoMessage()
   })
 
-  it('says at once what was spent, and has the disk write it now and then', async () => {
+  it('publishes reported spend within a second, but writes it to the store only about every five seconds', async () => {
     await using f = new CampaignsUnderTest()
     const campaign = await f.start()
     const node = f.kit.createProbe<LeaseAnswer>()
@@ -200,28 +200,31 @@ describe('CampaignEntity', () => {
     ['charges from the journal when the reports stop', 'silent', 3_000],
     ['charges from the journal at once when the node is lost', 'lost', 3_000],
     ['charges from the journal before the day ends', 'midnight', 3_000],
-  ])('%s', async (_, event, expectedMicros) => {
-    await using f = new CampaignsUnderTest()
-    const campaign = await f.start()
-    const node = f.kit.createProbe<LeaseAnswer>()
-    campaign.tell(reserve('r1', node.ref))
-    const { answer } = await node.expectMessageType('LeaseAnswer')
-    const leaseId = answer.type === 'LeaseGranted' ? answer.leaseId : 'none'
-    const report = { leaseId, spentMicros: 1_000, isFinal: false }
-    campaign.tell({ type: 'ReportLease', report, replyTo: node.ref })
+  ])(
+    "reads the spend journal only when a node's reports are not enough: %s",
+    async (_, event, expectedMicros) => {
+      await using f = new CampaignsUnderTest()
+      const campaign = await f.start()
+      const node = f.kit.createProbe<LeaseAnswer>()
+      campaign.tell(reserve('r1', node.ref))
+      const { answer } = await node.expectMessageType('LeaseAnswer')
+      const leaseId = answer.type === 'LeaseGranted' ? answer.leaseId : 'none'
+      const report = { leaseId, spentMicros: 1_000, isFinal: false }
+      campaign.tell({ type: 'ReportLease', report, replyTo: node.ref })
 
-    f.journaled = { spentMicros: 3_000 }
-    f.isMember = event !== 'lost'
-    if (event === 'midnight') f.aheadMs = DAY_MS
-    await f.kit.clock.advance(event === 'silent' ? '1s' : '500ms')
+      f.journaled = { spentMicros: 3_000 }
+      f.isMember = event !== 'lost'
+      if (event === 'midnight') f.aheadMs = DAY_MS
+      await f.kit.clock.advance(event === 'silent' ? '1s' : '500ms')
 
-    const info = f.kit.createProbe<SpendInfo>()
-    campaign.tell({ type: 'GetSpendInfo', replyTo: info.ref })
-    const { history, spentMicros } = await info.expectMessageType('SpendInfo')
-    expect(event === 'midnight' ? history[0]?.spentMicros : spentMicros).toBe(expectedMicros)
-  })
+      const info = f.kit.createProbe<SpendInfo>()
+      campaign.tell({ type: 'GetSpendInfo', replyTo: info.ref })
+      const { history, spentMicros } = await info.expectMessageType('SpendInfo')
+      expect(event === 'midnight' ? history[0]?.spentMicros : spentMicros).toBe(expectedMicros)
+    },
+  )
 
-  it('goes on where the last owner stopped', async () => {
+  it('recovers the open leases of the previous owner, and publishes a higher revision', async () => {
     await using f = new CampaignsUnderTest()
     const first = await f.start(1)
     const client = f.kit.createProbe<LeaseAnswer>()

@@ -32,7 +32,7 @@ async function storeWith(state: object) {
   return store
 }
 
-describe('a node that restarts with a catalog file', () => {
+describe('an ad server node that restarts with a catalog file', () => {
   async function start(file: CatalogData) {
     const ads = await startAds(file)
     const restart = (i: number, copy: CatalogData) =>
@@ -43,15 +43,19 @@ describe('a node that restarts with a catalog file', () => {
   }
   const cpm = (dollars: number) => ({ maxCpmMicros: dollars * 1e6 })
 
-  it('changes nothing if its copy is an older one', { tags: 'long' }, async () => {
-    const { restart, reload, listed } = await start(fileOf('tea banned', cpm(5)))
-    await reload(0, fileOf('tea new', cpm(6)))
-    await restart(1, fileOf('tea banned', cpm(5)))
-    expect(await listed()).toEqual(['tea Active 6', 'new Active 6'])
-  })
+  it(
+    'leaves the catalog unchanged if the file is an older version that was already imported',
+    { tags: 'long' },
+    async () => {
+      const { restart, reload, listed } = await start(fileOf('tea banned', cpm(5)))
+      await reload(0, fileOf('tea new', cpm(6)))
+      await restart(1, fileOf('tea banned', cpm(5)))
+      expect(await listed()).toEqual(['tea Active 6', 'new Active 6'])
+    },
+  )
 
   it(
-    'applies the edits of an unknown file, but undoes no removal or pause until a reload',
+    'applies the edits of a file not seen before, but undoes no removal or pause until an explicit reload',
     { tags: 'long' },
     async () => {
       const { restart, reload, listed } = await start(fileOf('tea banned', cpm(5)))
@@ -64,24 +68,28 @@ describe('a node that restarts with a catalog file', () => {
     },
   )
 
-  it('keeps a slot removed that the file moves to another page', { tags: 'long' }, async () => {
-    const file = fileOf('tea')
-    const { admin, restart } = await start(file)
-    await admin('DELETE /sites/site-1/slots/top')
-    const sites = file.sites.map((site) => ({
-      ...site,
-      pages: site.pages.map((page) => ({ ...page, url: `${page.url}moved` })),
-    }))
-    await restart(0, { ...file, sites })
-    const site = JSON.stringify((await admin('GET /sites/site-1')).body)
-    expect(site).toContain('moved')
-    expect(site).not.toContain('"top"')
-  })
+  it(
+    'does not restore a deleted slot when the file moves that slot to another page',
+    { tags: 'long' },
+    async () => {
+      const file = fileOf('tea')
+      const { admin, restart } = await start(file)
+      await admin('DELETE /sites/site-1/slots/top')
+      const sites = file.sites.map((site) => ({
+        ...site,
+        pages: site.pages.map((page) => ({ ...page, url: `${page.url}moved` })),
+      }))
+      await restart(0, { ...file, sites })
+      const site = JSON.stringify((await admin('GET /sites/site-1')).body)
+      expect(site).toContain('moved')
+      expect(site).not.toContain('"top"')
+    },
+  )
 
   const paused = { status: 'Paused' }
 
   it(
-    'undoes the pause and the removal of an earlier start, on any node',
+    'undoes a pause and a removal that came from the file of an earlier start, even on another node',
     { tags: 'long' },
     async () => {
       const { admin, restart, listed } = await start(fileOf('tea back other'))
@@ -93,7 +101,7 @@ describe('a node that restarts with a catalog file', () => {
   )
 
   it(
-    'undoes the pause of its own reload, also if another node has started first',
+    'undoes a pause that came from its own reload, even if another node started with the new file first',
     { tags: 'long' },
     async () => {
       const { restart, reload, listed } = await start(fileOf('tea'))
@@ -104,7 +112,7 @@ describe('a node that restarts with a catalog file', () => {
   )
 
   it.each(['before', 'after'])(
-    'keeps a pause of the API made %s that of the file',
+    'does not undo a pause made through the admin API %s the file also paused the campaign',
     { tags: 'long' },
     async (when) => {
       const { admin, restart, listed } = await start(fileOf('tea'))
@@ -123,7 +131,7 @@ describe('a node that restarts with a catalog file', () => {
     [[], 'tea Active 5'],
     [['unknown'], 'tea Paused 5'],
   ])(
-    'on a catalog of an earlier release with the takedowns %j has %s',
+    'resumes a campaign paused under an earlier release only if there are no stored takedowns: %j gives %s',
     async (takedowns, expected) => {
       const catalog = new Uint8Array(gzipSync(JSON.stringify(fileOf('tea', paused))))
       const state = { current: { revision: 1, catalog, takedowns }, imported: catalog }
@@ -140,7 +148,7 @@ describe('a node that restarts with a catalog file', () => {
     },
   )
 
-  it('applies an edit that it has reverted', { tags: 'long' }, async () => {
+  it('applies a file that reverts its own previous edit', { tags: 'long' }, async () => {
     const { restart, listed } = await start(fileOf('tea', cpm(5)))
     await restart(0, fileOf('tea', cpm(6)))
     await restart(0, fileOf('tea', cpm(5)))
@@ -149,7 +157,7 @@ describe('a node that restarts with a catalog file', () => {
 })
 
 it(
-  'keeps a catalog that is larger than one call, and rewrites only the part that changes',
+  'a catalog of more than 1 MB gzipped is stored in parts, and an edit rewrites only the part that changes',
   { tags: 'long' },
   async () => {
     const pages = Array.from({ length: 2_200 }, () => ({
@@ -168,7 +176,7 @@ it(
   },
 )
 
-it('cuts a catalog into parts and joins them again', () => {
+it('toParts splits a catalog, and fromParts restores the identical catalog', () => {
   const pages = Array.from({ length: 300 }, (_, i) => ({ url: `/${i}` }))
   const catalog = validated({
     ...fileOf('a b c'),
@@ -180,33 +188,41 @@ it('cuts a catalog into parts and joins them again', () => {
   expect(fromParts([])).toEqual(validated({}))
 })
 
-it('loses none of many concurrent changes through all nodes', { tags: 'long' }, async () => {
-  const { admin } = await startAds(fileOf('tea'))
-  const ids = Array.from({ length: 30 }, (_, i) => `c${i}`)
-  const replies = await Promise.all(
-    ids.map((id, i) => admin('POST /campaigns', campaignOf(id), i % 3)),
-  )
-  expect(replies.map(({ status }) => status)).toEqual(ids.map(() => 201))
-  const { body } = await admin('GET /campaigns')
-  expect(body.map(({ campaignId }: { campaignId: string }) => campaignId).sort()).toEqual(
-    [...ids, 'tea'].sort(),
-  )
-})
-
-it('accepts a landing path, and a budget below one impression', { tags: 'long' }, async () => {
-  const { admin } = await startAds(fileOf('tea'))
-  for (const [route, body, status] of [
-    ['POST /campaigns/tea/creatives', { ...creativeOf('x'), landingUrl: '/tea' }, 201],
-    ['PATCH /campaigns/tea/creatives/tea-1', { landingUrl: '/tea' }, 200],
-    ['PATCH /campaigns/tea/creatives/tea-1', { landingUrl: 'tea.example' }, 400],
-    ['PATCH /campaigns/tea', { dailyBudgetMicros: 100 }, 200],
-    ['POST /campaigns', campaignOf('new', { dailyBudgetMicros: 100 }), 201],
-  ] as const)
-    expect((await admin(route, body)).status, route).toBe(status)
-})
+it(
+  'the catalog keeps all of 30 campaigns that are created concurrently through different nodes',
+  { tags: 'long' },
+  async () => {
+    const { admin } = await startAds(fileOf('tea'))
+    const ids = Array.from({ length: 30 }, (_, i) => `c${i}`)
+    const replies = await Promise.all(
+      ids.map((id, i) => admin('POST /campaigns', campaignOf(id), i % 3)),
+    )
+    expect(replies.map(({ status }) => status)).toEqual(ids.map(() => 201))
+    const { body } = await admin('GET /campaigns')
+    expect(body.map(({ campaignId }: { campaignId: string }) => campaignId).sort()).toEqual(
+      [...ids, 'tea'].sort(),
+    )
+  },
+)
 
 it(
-  'accepts a budget of 0 from a file and the API, as release 0.2.0 did, and spends nothing',
+  'the admin API accepts a relative landing URL, and a budget too small for one impression',
+  { tags: 'long' },
+  async () => {
+    const { admin } = await startAds(fileOf('tea'))
+    for (const [route, body, status] of [
+      ['POST /campaigns/tea/creatives', { ...creativeOf('x'), landingUrl: '/tea' }, 201],
+      ['PATCH /campaigns/tea/creatives/tea-1', { landingUrl: '/tea' }, 200],
+      ['PATCH /campaigns/tea/creatives/tea-1', { landingUrl: 'tea.example' }, 400],
+      ['PATCH /campaigns/tea', { dailyBudgetMicros: 100 }, 200],
+      ['POST /campaigns', campaignOf('new', { dailyBudgetMicros: 100 }), 201],
+    ] as const)
+      expect((await admin(route, body)).status, route).toBe(status)
+  },
+)
+
+it(
+  'a budget of 0 is accepted from a file and from the admin API, as in release 0.2.0, and the campaign serves no ads',
   { tags: 'long' },
   async () => {
     const stopped = { dailyBudgetMicros: 0 }
@@ -224,7 +240,7 @@ it(
   },
 )
 
-describe('a node that has missed a change during a partition', () => {
+describe('a node that has missed a catalog change during a partition', () => {
   async function start(route: string, body?: object) {
     const ads = await startAds(fileOf('tea'), { stableAfterMs: 20_000 })
     const owner = (await ads.cluster.inspect('catalog', 'main')).node
@@ -236,14 +252,18 @@ describe('a node that has missed a change during a partition', () => {
     return { ...ads, lonely, listed }
   }
 
-  it('shows it in the first admin read afterwards', { tags: 'long' }, async () => {
-    const { cluster, listed } = await start('PATCH /campaigns/tea', { maxCpmMicros: 7e6 })
-    cluster.network.heal()
-    expect(await listed()).toEqual(['tea Active 7'])
-  })
+  it(
+    'returns the change in its first admin read after the partition heals',
+    { tags: 'long' },
+    async () => {
+      const { cluster, listed } = await start('PATCH /campaigns/tea', { maxCpmMicros: 7e6 })
+      cluster.network.heal()
+      expect(await listed()).toEqual(['tea Active 7'])
+    },
+  )
 
   it.each(['short', 'served'])(
-    'takes down a new item by its %s id at once',
+    'can delete a campaign created during the partition as soon as it heals (id form: %s)',
     { tags: 'long' },
     async (form) => {
       const { admin, cluster, lonely } = await start('POST /campaigns', campaignOf('new'))
@@ -253,17 +273,21 @@ describe('a node that has missed a change during a partition', () => {
     },
   )
 
-  it('loads it without any request', { tags: 'long' }, async () => {
-    const { cluster, lonely, node, wait } = await start('PATCH /campaigns/tea', {
-      maxCpmMicros: 7e6,
-    })
-    cluster.network.heal()
-    await wait(15)
-    expect(summary(node(lonely).catalog.current)).toEqual(['tea Active 7'])
-  })
+  it(
+    'loads the change after the partition heals, without any admin request',
+    { tags: 'long' },
+    async () => {
+      const { cluster, lonely, node, wait } = await start('PATCH /campaigns/tea', {
+        maxCpmMicros: 7e6,
+      })
+      cluster.network.heal()
+      await wait(15)
+      expect(summary(node(lonely).catalog.current)).toEqual(['tea Active 7'])
+    },
+  )
 })
 
-it('starts with a file that has a relative landing URL and a tiny budget, as 0.2.0 did', async () => {
+it('the ad server starts with a catalog file that has a relative landing URL and a tiny budget, as release 0.2.0 did', async () => {
   const file = fileOf('tea', { dailyBudgetMicros: 100 })
   Object.assign(file.campaigns[0]?.creatives[0] as object, { landingUrl: '/tea' })
   const { admin } = await startAds(file)
@@ -274,7 +298,7 @@ it('starts with a file that has a relative landing URL and a tiny budget, as 0.2
 })
 
 it(
-  'opens the gzipped catalog of release 0.2.0, and keeps the values that it accepted',
+  'the ad server opens a gzipped catalog stored by release 0.2.0, and keeps its relative landing URL and tiny budget',
   { tags: 'long' },
   async () => {
     const file = fileOf('tea banned', { dailyBudgetMicros: 100 })
@@ -311,7 +335,7 @@ it(
 )
 
 it(
-  'fills a slot from an outbid campaign after a takedown while the store is away',
+  'after a takedown during a store outage, a slot is filled by an outbid campaign once the higher bidders run out of money',
   { tags: 'long' },
   async () => {
     const poor = Array.from({ length: 50 }, (_, i) =>

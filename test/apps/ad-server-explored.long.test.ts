@@ -49,7 +49,7 @@ async function explore(catalog: CatalogData, act: (t: Ads) => Promise<() => Prom
   expect(runs).toBeGreaterThan(3)
 }
 
-it('serves the winner of an auction on every node', async () => {
+it('every node serves the winner of an auction, under each single injected fault', async () => {
   await explore(
     scenarioOf(campaignOf('shoes', { status: 'Paused' })),
 
@@ -69,7 +69,7 @@ it('serves the winner of an auction on every node', async () => {
   )
 })
 
-it('leases and charges no more than the budget', async () => {
+it('a campaign leases and charges no more than its budget, under each single injected fault', async () => {
   // At $5 for a thousand ads, the budget buys 40.
   const catalog = scenarioOf(campaignOf('shoes', { dailyBudgetMicros: 200_000 }))
   const [site] = catalog.sites
@@ -101,7 +101,7 @@ it('leases and charges no more than the budget', async () => {
   )
 })
 
-it('never serves an ad again after a confirmed takedown', async () => {
+it('an ad is not served again after its takedown is confirmed, under each single injected fault', async () => {
   await explore(scenarioOf(campaignOf('shoes')), async (t) => {
     await t.clock.until(() => serve(t).every(Boolean))
     let isConfirmed = false

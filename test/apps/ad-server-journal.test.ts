@@ -4,7 +4,7 @@ import type { Line } from '../../apps/ad-server/src/shared/budget-protocol.ts'
 import { SpendJournal } from '../../apps/ad-server/src/shared/spend-journal.ts'
 import { JOURNAL, LEASE_ID, MIXED, SPEND, startBooks } from '../compat/ad-books.ts'
 
-it('journals the lines of a lease at once while a member cannot read bare totals', async () => {
+it("SpendJournal writes a lease's itemized spend immediately while a member on an older release cannot read totals alone", async () => {
   await using t = await startBooks()
   const members = { ...MIXED }
   const journal = new SpendJournal(t.nodes[0].data, members)
@@ -20,7 +20,7 @@ it('journals the lines of a lease at once while a member cannot read bare totals
   expect(await write()).toEqual(SPEND)
 })
 
-it('follows a lease of several groups of lines, and leaves no entry when it is settled', async () => {
+it('SpendJournal writes only the changed entries of a lease with many lines, and removes all entries when it is settled', async () => {
   await using t = await startBooks()
   const { data } = t.nodes[0]
   const journal = new SpendJournal(data, MIXED)
@@ -57,35 +57,41 @@ it.each([
   ['a member is on an earlier release', MIXED.state, undefined],
   ['a member is unreachable', { ...HEALTHY, unreachable: ['new'] }, undefined],
   ['its campaign does not reply', HEALTHY, new Set([LEASE_ID])],
-])('journals only the total of a lease until %s', async (_, state, unanswered) => {
-  await using t = await startBooks()
-  const { data } = t.nodes[0]
-  const members = { ...MIXED, state: HEALTHY }
-  const journal = new SpendJournal(data, members)
-  journal.forgetSettled(t.clock.now())
-  const write = async (spend: typeof SPEND, leaseIds?: Set<string>) => {
-    journal.write('durable', new Map([[LEASE_ID, spend]]), leaseIds)
-    await t.clock.advance('1s')
-  }
+])(
+  "SpendJournal writes only a lease's total, and starts to write its itemized spend when %s",
+  async (_, state, unanswered) => {
+    await using t = await startBooks()
+    const { data } = t.nodes[0]
+    const members = { ...MIXED, state: HEALTHY }
+    const journal = new SpendJournal(data, members)
+    journal.forgetSettled(t.clock.now())
+    const write = async (spend: typeof SPEND, leaseIds?: Set<string>) => {
+      journal.write('durable', new Map([[LEASE_ID, spend]]), leaseIds)
+      await t.clock.advance('1s')
+    }
 
-  await write(SPEND)
-  expect(data.read(JOURNAL)?.toJSON()).toEqual({ [LEASE_ID]: SPEND.spentMicros })
-  // The reports of a live node have the creatives and sites.
-  expect(journal.spendOf(LEASE_ID, 0)).toBeUndefined()
-  expect(journal.spendOf(LEASE_ID, 0, true)).toEqual({ ...SPEND, lines: [] })
+    await write(SPEND)
+    expect(data.read(JOURNAL)?.toJSON()).toEqual({ [LEASE_ID]: SPEND.spentMicros })
+    // The reports of a live node have the creatives and sites.
+    expect(journal.spendOf(LEASE_ID, 0)).toBeUndefined()
+    expect(journal.spendOf(LEASE_ID, 0, true)).toEqual({ ...SPEND, lines: [] })
 
-  Object.assign(members, { state })
-  await write(SPEND, unanswered)
-  expect(journal.spendOf(LEASE_ID, 0)).toEqual(SPEND)
+    Object.assign(members, { state })
+    await write(SPEND, unanswered)
+    expect(journal.spendOf(LEASE_ID, 0)).toEqual(SPEND)
 
-  // Lines that are journaled stay complete.
-  members.state = HEALTHY
-  const more = { spentMicros: 100_000, lines: [...SPEND.lines, ['box', 'news', 1, 1_000] as Line] }
-  await write(more)
-  expect(journal.spendOf(LEASE_ID, 0)).toEqual(more)
-})
+    // Lines that are journaled stay complete.
+    members.state = HEALTHY
+    const more = {
+      spentMicros: 100_000,
+      lines: [...SPEND.lines, ['box', 'news', 1, 1_000] as Line],
+    }
+    await write(more)
+    expect(journal.spendOf(LEASE_ID, 0)).toEqual(more)
+  },
+)
 
-it('journals the lines of a lease when the store has not confirmed a write for three calls', async () => {
+it("SpendJournal starts to write a lease's itemized spend once three writes to the store are unconfirmed", async () => {
   await using t = await startBooks()
   const journal = new SpendJournal(t.nodes[0].data, { ...MIXED, state: HEALTHY })
   journal.forgetSettled(t.clock.now())

@@ -47,7 +47,7 @@ async function start(pages: readonly number[]) {
 
 const EIGHT_SITES = [1, 1, 1, 1, 1, 1, 1, 1]
 
-it('runs two auctions at a time after a change of a campaign, and all in the end', async () => {
+it('after a campaign changes, a node runs two auctions at a time until all sites have been auctioned', async () => {
   await using t = await start(EIGHT_SITES)
   const bid = t.cluster.intercept({ type: 'CampaignBidResponse', from: 'campaign/adv|shoes' })
   t.rebid(6e6)
@@ -64,7 +64,7 @@ it.each([
   ['has the new prices', 4e6, Array(250).fill(4e6)],
   ['is empty if they are below the floor', 1_000, []],
 ])(
-  'spreads the writes when all bids change at once, until the index %s',
+  'when all bids change at once, the index writes are spread over time, until the index %s',
   async (_, maxCpmMicros, expected) => {
     const catalogAt = (bid: number) =>
       manySites(
@@ -111,21 +111,25 @@ async function startRepricing() {
   return { cluster: ads.cluster, node, edit }
 }
 
-it('runs a requested auction at once while others rewrite prices', { tags: 'long' }, async () => {
-  const { cluster, node } = await startRepricing()
-  expect(node.auctions.size).toBeGreaterThanOrEqual(2)
+it(
+  'a requested auction completes within 500 ms while other auctions are rewriting prices',
+  { tags: 'long' },
+  async () => {
+    const { cluster, node } = await startRepricing()
+    expect(node.auctions.size).toBeGreaterThanOrEqual(2)
 
-  for (const siteId of ['site-0', 'site-1', 'site-2']) {
-    const reply = refOf(node, AuctioneerEntity, siteId).ask<number>(
-      (replyTo) => ({ type: 'RunAuction', replyTo }),
-      { timeoutMs: 500 },
-    )
-    expect(await cluster.run(reply)).toBe(2)
-  }
-})
+    for (const siteId of ['site-0', 'site-1', 'site-2']) {
+      const reply = refOf(node, AuctioneerEntity, siteId).ask<number>(
+        (replyTo) => ({ type: 'RunAuction', replyTo }),
+        { timeoutMs: 500 },
+      )
+      expect(await cluster.run(reply)).toBe(2)
+    }
+  },
+)
 
 it(
-  'keeps a bid that was set during a pause, while an earlier one waited',
+  'a bid set while a campaign is paused reaches the index, even if an earlier price change was still queued',
   { tags: 'long' },
   async () => {
     const { cluster, node, edit } = await startRepricing()
@@ -140,7 +144,7 @@ it(
 )
 
 it(
-  'writes all new prices although edits keep replacing the auctions',
+  'all new prices reach the index, even while frequent campaign edits keep restarting the auctions',
   { tags: 'long' },
   async () => {
     const { node, edit } = await startRepricing()
@@ -151,7 +155,7 @@ it(
   },
 )
 
-it('does not write a bid that was lowered during the auction', async () => {
+it("an auction does not write a campaign's old price if the bid was lowered while the auction ran", async () => {
   await using t = await start([50])
   refOf(t.node, AuctioneerEntity, 'site-0').tell({
     type: 'RunAuction',
@@ -170,7 +174,7 @@ it('does not write a bid that was lowered during the auction', async () => {
   }
 })
 
-it('frees the turn of an auctioneer that fails', async () => {
+it('an auctioneer that throws frees its place in the auction queue, and runs its auction again after its restart', async () => {
   await using t = await start([1])
   const failure = vi.spyOn(t.node.directory, 'records').mockImplementationOnce(() => {
     throw new Error('a bug in the auction')
@@ -186,7 +190,7 @@ it('frees the turn of an auctioneer that fails', async () => {
   expect(t.node.auctions.size).toBe(0)
 })
 
-it('auctions only the site that was edited', async () => {
+it('editing one site triggers an auction for only that site', async () => {
   await using t = await start(EIGHT_SITES)
   const sites = t.catalog.sites.map((site, i) => (i === 5 ? { ...site, floorCpmMicros: 1 } : site))
   t.node.load({ ...t.catalog, sites })
@@ -196,7 +200,7 @@ it('auctions only the site that was edited', async () => {
 })
 
 it(
-  'gives a requested auction its turn while two large sites are being written',
+  'a requested auction of a small site is not blocked while two large sites are being written to the index',
   { tags: 'long' },
   async () => {
     await using t = await start([150, 150, 1])
@@ -208,7 +212,7 @@ it(
   },
 )
 
-it('repeats an auction less and less often while a campaign stays silent', async () => {
+it('an auctioneer repeats an auction with exponential backoff while a campaign does not reply', async () => {
   await using t = await start([1])
   for (let i = 0; i < 20; i++)
     t.cluster.intercept({ type: 'CampaignBidResponse', from: 'campaign/adv|shoes' }).then(
@@ -225,20 +229,24 @@ it('repeats an auction less and less often while a campaign stays silent', async
   expect(t.node.flat.size).toBe(2)
 })
 
-it('removes a paused campaign from more slots than one batch holds', { tags: 'long' }, async () => {
-  await using t = await start([450])
-  const reply = t.cluster.nodes[0].createProbe<RemoveReply>()
-  t.node.load({
-    ...t.catalog,
-    campaigns: [campaignOf('shoes', { status: 'Paused' }), campaignOf('hats')],
-  })
-  refOf(t.node, ServeIndex).tell({ type: 'Remove', scope: {}, replyTo: reply.ref })
+it(
+  'ServeIndex removes a paused campaign from 450 slots, which takes more than one batch',
+  { tags: 'long' },
+  async () => {
+    await using t = await start([450])
+    const reply = t.cluster.nodes[0].createProbe<RemoveReply>()
+    t.node.load({
+      ...t.catalog,
+      campaigns: [campaignOf('shoes', { status: 'Paused' }), campaignOf('hats')],
+    })
+    refOf(t.node, ServeIndex).tell({ type: 'Remove', scope: {}, replyTo: reply.ref })
 
-  await reply.expectMessage({ type: 'Removed', entries: 450 })
-  expect(Object.fromEntries(t.node.flat.campaigns)).toEqual({ 'adv|hats': 450 })
-})
+    await reply.expectMessage({ type: 'Removed', entries: 450 })
+    expect(Object.fromEntries(t.node.flat.campaigns)).toEqual({ 'adv|hats': 450 })
+  },
+)
 
-it('confirms a removal only when a majority has it', async () => {
+it('ServeIndex confirms a removal only once it has reached a majority of the nodes', async () => {
   await using ads = await AdCluster.start(manySites([3], campaignOf('shoes')))
   const [node, reply] = [ads.at(0), ads.cluster.nodes[0].createProbe<RemoveReply>()]
   await ads.cluster.clock.until(() => [0, 1, 2].every((i) => ads.at(i).flat.size === 3), '60s')
@@ -253,7 +261,7 @@ it('confirms a removal only when a majority has it', async () => {
 })
 
 it(
-  "restores ads that another node removed for a pause that the auctioneer's node never saw",
+  "ads that one node removed for a brief pause are restored, even if the auctioneer's node never saw the pause",
   { tags: 'long' },
   async () => {
     await using ads = await AdCluster.start(manySites([3], campaignOf('shoes')))
@@ -275,7 +283,7 @@ it(
 )
 
 it(
-  'indexes only candidatesMax bids, and serves a lower one when those cannot pay',
+  'the index holds only the top candidatesMax bids, and a lower bid is served when those campaigns cannot pay',
   { tags: 'long' },
   async () => {
     const poor = ['a', 'b'].map((id) =>
@@ -292,7 +300,7 @@ it(
   },
 )
 
-it('warns once when the index is large', async () => {
+it('the ad server logs one warning when the serve index is large', async () => {
   const logs = new CapturedLogs()
   await using ads = await AdCluster.start(manySites([1]), { nodes: 1, logger: () => logs.logger })
   vi.spyOn(ads.at(0).flat, 'size', 'get').mockReturnValue(300_000)
@@ -313,15 +321,18 @@ it('warns once when the index is large', async () => {
   ).toHaveLength(1)
 })
 
-it.each(['0', '51', '1.5', 'many'])('refuses --candidates-max %s by name', async (value) => {
-  vi.stubEnv('AD_CANDIDATES_MAX', value)
-  const settings = readSettings()
-  vi.unstubAllEnvs()
+it.each(['0', '51', '1.5', 'many'])(
+  'readSettings rejects a --candidates-max that is not an integer from 1 to 50: %s',
+  async (value) => {
+    vi.stubEnv('AD_CANDIDATES_MAX', value)
+    const settings = readSettings()
+    vi.unstubAllEnvs()
 
-  await expect(settings).rejects.toThrow(`from 1 to 50, got ${value}`)
-})
+    await expect(settings).rejects.toThrow(`from 1 to 50, got ${value}`)
+  },
+)
 
-it('logs a write to the index that the replicator refuses', async () => {
+it('ServeIndex logs "index update failed" when the replicator refuses a write', async () => {
   const logs = new CapturedLogs()
   const catalog = scenarioOf(campaignOf('shoes'))
   await using ads = await AdCluster.start(catalog, { nodes: 1, logger: () => logs.logger })
@@ -335,7 +346,7 @@ it('logs a write to the index that the replicator refuses', async () => {
   expect(logs.withPhrase('index update failed')).toHaveLength(1)
 })
 
-it('deletes the statistics of a departed node once they are an hour old', async () => {
+it("the ad server deletes a departed node's creative statistics once they are an hour old", async () => {
   await using ads = await AdCluster.start(manySites([1]), { nodes: 1 })
   const { data } = ads.at(0)
   const minute = Math.floor(ads.at(0).moment().wallMs / 60_000)
@@ -353,7 +364,7 @@ it('deletes the statistics of a departed node once they are an hour old', async 
   expect(kept).toEqual(['creative-stats|recent'])
 })
 
-it('holds equal counts of views once on each node', async () => {
+it('index entries with equal ctrStats share one object on each node, and a hash collision does not mix up counts', async () => {
   await using ads = await AdCluster.start(manySites([3], campaignOf('shoes')))
   await ads.cluster.clock.until(() => [0, 1, 2].every((i) => ads.at(i).flat.size === 3), '60s')
   const [view] = ads.at(0).flat.read('site-0', 'slot-0')

@@ -23,7 +23,7 @@ function indexOf(ads: AdCluster, node: number) {
   return views.map(({ creativeId }) => creativeId).toSorted()
 }
 
-it('closes an auction without the campaign whose bid was lost', async () => {
+it("an auction completes without a campaign whose bid was lost, and keeps that campaign's existing index entry", async () => {
   await using ads = await adServer()
   const { cluster } = ads
   const bidders = cluster.nodes[0].createProbe<number>()
@@ -42,7 +42,7 @@ it('closes an auction without the campaign whose bid was lost', async () => {
   })
 })
 
-it('charges a lease report once although it arrives twice', async () => {
+it('a campaign charges a lease report once, although the report is delivered twice', async () => {
   await using ads = await adServer()
   const { cluster } = ads
   const node = cluster.nodes[0].createProbe<LeaseAnswer>()
@@ -71,7 +71,7 @@ it('charges a lease report once although it arrives twice', async () => {
 })
 
 it(
-  "counts a click once although the campaign's node crashes with the request in front of it",
+  "a click is counted once, although the campaign's node crashes before handling the request",
   { tags: 'long' },
   async () => {
     await using ads = await adServer()
@@ -99,7 +99,7 @@ it(
   },
 )
 
-it('confirms a WriteMajority takedown on a retry after a short partition', async () => {
+it('ServeIndex retries a removal during a short partition, and confirms it once a majority is reachable', async () => {
   await using ads = await adServer()
   const { cluster } = ads
   const [a, b, c] = cluster.nodes

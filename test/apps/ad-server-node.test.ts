@@ -29,9 +29,9 @@ const ALL = [0, 1, 2] as const
 const PAUSED = campaignOf('shoes', { status: 'Paused' })
 const SECOND_ONLY = campaignOf('shoes', { creatives: [creativeOf('shoes-2')] })
 
-describe('three nodes', () => {
+describe('an ad server with three nodes', () => {
   it(
-    'serve on every node what one auctioneer has put into the index',
+    'serves on every node the ads that one auctioneer has put into the index',
     { tags: 'long' },
     async () => {
       await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
@@ -47,7 +47,7 @@ describe('three nodes', () => {
     },
   )
 
-  it('agree byte for byte once nothing happens any more', { tags: 'long' }, async () => {
+  it('has the same replica digest on every node once it is idle', { tags: 'long' }, async () => {
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes'), campaignOf('hats')))
     await ads.isServed()
     await ads.cluster.clock.advance('20s')
@@ -58,7 +58,7 @@ describe('three nodes', () => {
   })
 
   it(
-    'learn from each other how often a creative was shown and clicked',
+    "shares a creative's impression and click counts between the nodes",
     { tags: 'long' },
     async () => {
       await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
@@ -82,7 +82,7 @@ describe('three nodes', () => {
     },
   )
 
-  it('give a node that starts again what it needs to serve', { tags: 'long' }, async () => {
+  it('serves ads again on a node that has restarted', { tags: 'long' }, async () => {
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
     await ads.isServed()
     const [, , third] = ads.cluster.nodes
@@ -97,7 +97,7 @@ describe('three nodes', () => {
   })
 
   it(
-    'ask nobody to take back the rights of one that is cut off for good',
+    'shuts down a permanently isolated node without a failed shutdown task',
     { tags: 'long' },
     async () => {
       for (const lost of ALL) {
@@ -118,22 +118,18 @@ describe('three nodes', () => {
     },
   )
 
-  it(
-    'go on serving on two when the third is lost, whoever lived there',
-    { tags: 'long' },
-    async () => {
-      for (const lost of ALL) {
-        await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
-        await ads.isServed()
-        ads.cluster.nodes[lost]?.crash()
+  it('keeps serving on two nodes after any one node crashes', { tags: 'long' }, async () => {
+    for (const lost of ALL) {
+      await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
+      await ads.isServed()
+      ads.cluster.nodes[lost]?.crash()
 
-        await ads.cluster.clock.advance('3m')
+      await ads.cluster.clock.advance('3m')
 
-        await ads.isServed()
-        expect(ALL.filter((i) => ads.cluster.nodes[i]?.isRunning)).toHaveLength(2)
-      }
-    },
-  )
+      await ads.isServed()
+      expect(ALL.filter((i) => ads.cluster.nodes[i]?.isRunning)).toHaveLength(2)
+    }
+  })
 })
 
 describe('a removed creative', () => {
@@ -168,7 +164,7 @@ describe('a removed creative', () => {
     for (const i of ALL) for (let n = 0; n < 40; n++) expect(shown(ads.decide(i))).toBe('shoes-2')
   })
 
-  it('is out of the index of a majority when Remove is answered, and comes back only by being put again', async () => {
+  it('is gone from the index on a majority of nodes by the time Remove is confirmed', async () => {
     await using ads = await AdCluster.start(scenarioOf(two))
     await ads.isServed()
     const [index, { catalog }] = [refOf(ads.at(0), ServeIndex), ads.at(0)]
@@ -195,7 +191,7 @@ describe('a removed creative', () => {
   })
 
   it(
-    'does not take with it, when it is tried again, what was put again meanwhile',
+    'stays in the index if it is added again while the removal is being retried',
     { tags: 'long' },
     async () => {
       await using ads = await AdCluster.start(scenarioOf(two))
@@ -236,7 +232,7 @@ describe('a removed creative', () => {
     },
   )
 
-  it('is told to be unconfirmed when there is no majority, after six attempts in 5.8 seconds', async () => {
+  it('gets a RemoveFailed reply after six attempts in 5.8 seconds when no majority is reachable', async () => {
     await using ads = await AdCluster.start(scenarioOf(two))
     await ads.isServed()
     const [a, b, c] = ads.cluster.nodes
@@ -257,8 +253,8 @@ describe('a removed creative', () => {
   })
 })
 
-describe('a paused campaign', () => {
-  it('is fenced: nothing of it is served, though its candidates return to the index', async () => {
+describe('a campaign that is taken down', () => {
+  it('is not served while paused, even if a late Append puts its ad back into the index', async () => {
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
     await ads.isServed()
     const late = ads.at(1).flat.viewsOf('site-1|top')[0]
@@ -280,7 +276,7 @@ describe('a paused campaign', () => {
     )
   })
 
-  it('returns what nodes hold of its budget, and is served again when it is resumed', async () => {
+  it('gets its leased budget back from the nodes when it is paused, and is served again when it is resumed', async () => {
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
     await ads.isServed()
     ads.load(PAUSED)
@@ -293,19 +289,23 @@ describe('a paused campaign', () => {
     expect(ads.at(2).flat.viewsOf('site-1|top')[0]?.campaignEpoch).toBe(2)
   })
 
-  it('is ended by a scenario that no longer has it', { tags: 'long' }, async () => {
-    await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes'), campaignOf('hats')))
-    await ads.isServed()
-    for (const i of ALL) ads.at(i).load(scenarioOf(campaignOf('hats')))
+  it(
+    'gets the status Ended and is not served once it is removed from the catalog',
+    { tags: 'long' },
+    async () => {
+      await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes'), campaignOf('hats')))
+      await ads.isServed()
+      for (const i of ALL) ads.at(i).load(scenarioOf(campaignOf('hats')))
 
-    await ads.cluster.clock.advance('5s')
+      await ads.cluster.clock.advance('5s')
 
-    expect(ads.at(0).directory.recordOf(SHOES)?.status).toBe('Ended')
-    for (const i of ALL) for (let n = 0; n < 20; n++) expect(shown(ads.decide(i))).toBe('hats-1')
-  })
+      expect(ads.at(0).directory.recordOf(SHOES)?.status).toBe('Ended')
+      for (const i of ALL) for (let n = 0; n < 20; n++) expect(shown(ads.decide(i))).toBe('hats-1')
+    },
+  )
 })
 
-describe('expired candidates', () => {
+describe('expired serve index entries', () => {
   it('are swept from the replica of every node', { tags: 'long' }, async () => {
     // Two hours of the scenario, the life of a candidate, take twelve seconds.
     const origin = { ...realTime, speed: 600 }
@@ -336,7 +336,7 @@ describe('expired candidates', () => {
 })
 
 it(
-  'keeps a click that arrives just before all nodes stop gracefully',
+  'the ad server keeps a click that arrives just before its last node stops gracefully',
   { tags: 'long' },
   async () => {
     const { admin, cluster, get, serve, wait } = await startAds(scenarioOf(campaignOf('shoes')))
@@ -356,7 +356,7 @@ it(
 )
 
 it.each([true, false])(
-  'with readyWhenCutOff %s, the serving thread of a node that is cut off reports the same readiness',
+  'a node cut off from its peers and the store reports itself ready only with readyWhenCutOff (set to %s)',
   { tags: 'long' },
   async (readyWhenCutOff) => {
     const options = { arbiter: true, readyWhenCutOff }

@@ -45,7 +45,7 @@ async function start(catalog = catalogWith(), nodes = 1) {
 }
 
 it(
-  'asks an edited campaign once on each node, and no other campaign',
+  'after a campaign is edited, each auctioning node requests a bid once from that campaign, and from no other',
   { tags: 'long' },
   async () => {
     await using t = await start(catalogWith(), 3)
@@ -60,7 +60,7 @@ it(
   },
 )
 
-it('asks no campaign for an edited site, and all for a requested auction', async () => {
+it('an auction after a site edit reuses cached bids, but a requested auction asks every campaign again', async () => {
   await using t = await start()
   await t.editSite()
   expect(t.shoes()).toMatchObject([{ floorMicros: 1 }])
@@ -70,7 +70,7 @@ it('asks no campaign for an edited site, and all for a requested auction', async
   expect(t.asks()).toBe(2)
 })
 
-it("applies each site's allowlist, categories, sizes and floor to one offer", async () => {
+it('one cached bid is filtered for each site by the allowlist, categories, creative sizes and floor price', async () => {
   const catalog = catalogWith({
     siteAllowlist: [0, 1, 2, 3, 4].map((i) => `site-${i}`),
     categories: ['sport', 'travel'],
@@ -97,18 +97,21 @@ it.each([
   { maxCpmMicros: 1 },
   { isExhausted: true },
   { status: 'Paused' },
-] as const)('asks again after the record had %o, although it has changed back', async (change) => {
-  await using t = await start()
-  const record = t.node.directory.recordOf(SHOES)!
-  t.node.directory.observe({ ...record, ...change, revision: record.revision + 1 })
-  t.node.directory.observe({ ...record, revision: record.revision + 2 })
-  await t.cluster.clock.advance('1s')
+] as const)(
+  "a node requests a new bid after the campaign's record changes, even if it changes back: %o",
+  async (change) => {
+    await using t = await start()
+    const record = t.node.directory.recordOf(SHOES)!
+    t.node.directory.observe({ ...record, ...change, revision: record.revision + 1 })
+    t.node.directory.observe({ ...record, revision: record.revision + 2 })
+    await t.cluster.clock.advance('1s')
 
-  expect(t.asks(`campaign/${SHOES}`)).toBeGreaterThan(0)
-  expect(t.asks('campaign/adv|hats')).toBe(0)
-})
+    expect(t.asks(`campaign/${SHOES}`)).toBeGreaterThan(0)
+    expect(t.asks('campaign/adv|hats')).toBe(0)
+  },
+)
 
-it("asks again when this node's catalog changes before the record", async () => {
+it("a node requests a new bid when its catalog changes before the campaign's record does", async () => {
   await using t = await start()
   vi.spyOn(t.node.directory, 'observe').mockReturnValue()
   await t.load(catalogWith({ creatives: [creativeOf('shoes-2')] }))
@@ -122,27 +125,30 @@ it.each([
   { bids: [] },
   { bids: [{ category: 'sport', cpmMicros: 2e6 }] },
   { creatives: [creativeOf('shoes-2')] },
-])('repeats an auction after a reply of an owner with another catalog, case %#', async (other) => {
-  await using t = await start()
-  const before = t.shoes()
-  const bid = Reflect.get(Campaign.prototype, 'bid')
-  using _ = vi.spyOn(Campaign.prototype, 'bid').mockImplementation(function (
-    this: Campaign,
-    ...ask
-  ) {
-    const reply = bid.apply(this, ask)
-    return reply.campaignId === SHOES && t.asks(`campaign/${SHOES}`) <= 1
-      ? { ...reply, ...other }
-      : reply
-  })
-  t.request()
-  await t.cluster.clock.advance('10s')
+])(
+  "an auction is repeated when a campaign's bid was based on a different catalog version (case %#)",
+  async (other) => {
+    await using t = await start()
+    const before = t.shoes()
+    const bid = Reflect.get(Campaign.prototype, 'bid')
+    using _ = vi.spyOn(Campaign.prototype, 'bid').mockImplementation(function (
+      this: Campaign,
+      ...ask
+    ) {
+      const reply = bid.apply(this, ask)
+      return reply.campaignId === SHOES && t.asks(`campaign/${SHOES}`) <= 1
+        ? { ...reply, ...other }
+        : reply
+    })
+    t.request()
+    await t.cluster.clock.advance('10s')
 
-  expect([t.asks(`campaign/${SHOES}`), t.asks('campaign/adv|hats')]).toEqual([2, 1])
-  expect(t.shoes()).toMatchObject([{ creativeId: 'shoes-1', cpmMicros: before[0]!.cpmMicros }])
-})
+    expect([t.asks(`campaign/${SHOES}`), t.asks('campaign/adv|hats')]).toEqual([2, 1])
+    expect(t.shoes()).toMatchObject([{ creativeId: 'shoes-1', cpmMicros: before[0]!.cpmMicros }])
+  },
+)
 
-it('does not keep a reply that was in flight during a change', async () => {
+it('a bid that was in flight while its campaign changed is not cached', async () => {
   await using t = await start()
   const reply = t.cluster.intercept({ type: 'CampaignBidResponse', from: `campaign/${SHOES}` })
   t.request()
@@ -157,16 +163,20 @@ it('does not keep a reply that was in flight during a change', async () => {
   expect(t.asks('campaign/adv|hats')).toBe(1)
 })
 
-it('renews an offer once in five minutes', { tags: 'long' }, async () => {
-  await using t = await start()
-  await t.cluster.clock.advance('280s')
-  expect(t.asks()).toBe(0)
-  await t.cluster.clock.advance('20s')
-  await t.editSite()
-  expect(t.asks()).toBe(2)
-})
+it(
+  'a cached bid is reused for five minutes, and then requested again',
+  { tags: 'long' },
+  async () => {
+    await using t = await start()
+    await t.cluster.clock.advance('280s')
+    expect(t.asks()).toBe(0)
+    await t.cluster.clock.advance('20s')
+    await t.editSite()
+    expect(t.asks()).toBe(2)
+  },
+)
 
-it('drops the offer of a campaign whose record is removed', async () => {
+it('a node drops the cached bid of a campaign whose record is removed', async () => {
   await using t = await start()
   const hats = t.node.directory.recordOf('adv|hats')!
   vi.spyOn(t.node.directory, 'records').mockReturnValue([hats])
@@ -179,7 +189,7 @@ it('drops the offer of a campaign whose record is removed', async () => {
 })
 
 it(
-  'has 64 asks in flight, and ends an auction after a second while all campaigns are silent',
+  'an auction has at most 64 bid requests in flight, and ends after about a second if no campaign replies',
   { tags: 'long' },
   async () => {
     await using t = await start(
@@ -202,7 +212,7 @@ it(
   },
 )
 
-it('lets only the first auctions of a change wait for a silent campaign', async () => {
+it('after a campaign changes, only the first auctions wait for its lost bid, and a later request gets the new price', async () => {
   await using t = await start()
   const reply = t.cluster.intercept({ type: 'CampaignBidResponse', from: `campaign/${SHOES}` })
   t.node.load(catalogWith({ maxCpmMicros: 8e6 }))
@@ -216,7 +226,7 @@ it('lets only the first auctions of a change wait for a silent campaign', async 
   for (const i of PAGES.keys()) expect(t.shoes(`site-${i}`)).toMatchObject([{ cpmMicros: 8e6 }])
 })
 
-it('uses a late bid in the repeated auction, without another ask', async () => {
+it('a bid that arrives after its auction has ended is used in the repeated auction, without another request', async () => {
   await using t = await start()
   const reply = t.cluster.intercept({ type: 'CampaignBidResponse', from: `campaign/${SHOES}` })
   t.node.load(catalogWith({ creatives: [creativeOf('shoes-2')] }))
@@ -234,7 +244,7 @@ it.each([
   ['category', { categories: ['food', 'sport'] }, { categories: ['sport'] }],
   ['site', { siteAllowlist: PAGES.map((_, i) => `site-${i}`) }, { siteAllowlist: ['site-3'] }],
 ])(
-  'keeps a campaign on a site that it still targets when it drops another %s',
+  'a campaign stays on a site that it still targets when an edit removes another targeted %s',
   async (_, before, after) => {
     await using t = await start(catalogWith(before))
     // A campaign's record reaches the auctions after its entry in the catalog.

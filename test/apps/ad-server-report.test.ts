@@ -13,7 +13,7 @@ import { campaignOf, scenarioOf } from './ad-server-cluster.ts'
 const SHOES = scenarioOf(campaignOf('shoes', { name: 'Shoes' }))
 
 it(
-  'reports impressions, clicks and spend after a restart and the removal of the campaign',
+  "GET /reports returns a campaign's impressions, clicks and spend, even after a restart and the campaign's removal",
   { tags: 'long' },
   async () => {
     const { admin, cluster, get, serve, wait } = await startAds(SHOES)
@@ -57,28 +57,32 @@ it(
   },
 )
 
-it('applies a batch once, and reads more lines than one page holds', { tags: 'long' }, async () => {
-  const { admin, cluster } = await startAds(SHOES)
-  const source = { advertiserId: 'adv', incarnation: 'x', name: undefined }
-  const day = Date.UTC(2026, 0, 1) / 86_400_000
-  const counts = { impressions: 2, clicks: 1, spentMicros: 7 }
-  const lines = Array.from({ length: 1_000 }, (_, i) => ({
-    day,
-    creativeId: `c${i}`,
-    siteId: 's',
-    ...counts,
-  }))
-  for (const number of [1, 1, 2, 1])
-    await cluster.client.report('hats').add(source, { number, lines })
-  expect((await admin('GET /reports')).body.totals).toEqual({
-    impressions: 4_000,
-    clicks: 2_000,
-    spentMicros: 14_000,
-  })
-})
+it(
+  'a report applies a repeated batch once, and totals more lines than one page holds',
+  { tags: 'long' },
+  async () => {
+    const { admin, cluster } = await startAds(SHOES)
+    const source = { advertiserId: 'adv', incarnation: 'x', name: undefined }
+    const day = Date.UTC(2026, 0, 1) / 86_400_000
+    const counts = { impressions: 2, clicks: 1, spentMicros: 7 }
+    const lines = Array.from({ length: 1_000 }, (_, i) => ({
+      day,
+      creativeId: `c${i}`,
+      siteId: 's',
+      ...counts,
+    }))
+    for (const number of [1, 1, 2, 1])
+      await cluster.client.report('hats').add(source, { number, lines })
+    expect((await admin('GET /reports')).body.totals).toEqual({
+      impressions: 4_000,
+      clicks: 2_000,
+      spentMicros: 14_000,
+    })
+  },
+)
 
 it(
-  'sums the rows by day, campaign, creative and site, as groupBy chooses',
+  'GET /reports sums its rows by day, campaign, creative or site according to groupBy, and rejects other values',
   { tags: 'long' },
   async () => {
     const { admin, cluster } = await startAds(SHOES)
@@ -135,29 +139,33 @@ it(
   },
 )
 
-it('reports a month by campaign that has too many rows to list', { tags: 'long' }, async () => {
-  const counts = { impressions: 1, clicks: 0, spentMicros: 3 }
-  const lines = Array.from({ length: 70_000 }, (_, i) => ({
-    day: i % 31,
-    advertiserId: 'adv',
-    creativeId: 'c',
-    siteId: `s${i}`,
-    ...counts,
-  }))
-  const client = Object.assign(() => ({ read: async () => ({ name: '', lines }) }), {
-    list: () => ['a', 'b', 'c'],
-  }) as unknown as ReportClient
+it(
+  'readReport rejects a month with too many rows, but can return that month grouped by campaign',
+  { tags: 'long' },
+  async () => {
+    const counts = { impressions: 1, clicks: 0, spentMicros: 3 }
+    const lines = Array.from({ length: 70_000 }, (_, i) => ({
+      day: i % 31,
+      advertiserId: 'adv',
+      creativeId: 'c',
+      siteId: `s${i}`,
+      ...counts,
+    }))
+    const client = Object.assign(() => ({ read: async () => ({ name: '', lines }) }), {
+      list: () => ['a', 'b', 'c'],
+    }) as unknown as ReportClient
 
-  await expect(readReport(client, 0, 30)).rejects.toThrow('groupBy=campaign')
-  const report = await readReport(client, 0, 30, undefined, ['campaign'])
+    await expect(readReport(client, 0, 30)).rejects.toThrow('groupBy=campaign')
+    const report = await readReport(client, 0, 30, undefined, ['campaign'])
 
-  expect(parse(toCsv(report, ['campaign']), { bom: true })).toEqual([
-    ['advertiserId', 'campaignId', 'campaignName', ...Object.keys(counts)],
-    ...['a', 'b', 'c'].map((id) => ['adv', id, id, '70000', '0', '210000']),
-  ])
-})
+    expect(parse(toCsv(report, ['campaign']), { bom: true })).toEqual([
+      ['advertiserId', 'campaignId', 'campaignName', ...Object.keys(counts)],
+      ...['a', 'b', 'c'].map((id) => ['adv', id, id, '70000', '0', '210000']),
+    ])
+  },
+)
 
-it('takes over the daily spend of an owner on release 0.2.0, also of one that has dropped the ledger', async () => {
+it('the report includes daily spend charged by a campaign on release 0.2.0, even if that release dropped the ledger', async () => {
   const { admin, cluster } = await startAds(SHOES)
   const fresh = freshCampaign('adv|hats', 'x', 9)
   let state: CampaignState = {
@@ -199,23 +207,31 @@ it.each([
   ...['May', 'market-1', 'e1', 'Spring 2026'].map((name) => [name, name]),
   ['a,"b";=c', 'a,"b";=c'],
   ['300x250 thé', '300x250 thé'],
-])('writes the name %s as text in CSV', (name, cell) => {
-  const ids = {
-    advertiserId: name,
-    campaignId: name,
-    campaignName: name,
-    creativeId: name,
-    siteId: name,
-  }
-  const totals = { impressions: 1, clicks: 0, spentMicros: 5 }
-  const csv = toCsv({ from: '', to: '', rows: [{ date: '2026-01-01', ...ids, ...totals }], totals })
-  expect(parse(csv, { bom: true })).toEqual([
-    ['date', ...Object.keys({ ...ids, ...totals })],
-    ['2026-01-01', cell, cell, cell, cell, cell, '1', '0', '5'],
-  ])
-})
+])(
+  'toCsv writes a name so that a spreadsheet reads it as text, not as a formula, number or date: %s',
+  (name, cell) => {
+    const ids = {
+      advertiserId: name,
+      campaignId: name,
+      campaignName: name,
+      creativeId: name,
+      siteId: name,
+    }
+    const totals = { impressions: 1, clicks: 0, spentMicros: 5 }
+    const csv = toCsv({
+      from: '',
+      to: '',
+      rows: [{ date: '2026-01-01', ...ids, ...totals }],
+      totals,
+    })
+    expect(parse(csv, { bom: true })).toEqual([
+      ['date', ...Object.keys({ ...ids, ...totals })],
+      ['2026-01-01', cell, cell, cell, cell, cell, '1', '0', '5'],
+    ])
+  },
+)
 
-it('replies 503 while the store is away', async () => {
+it('GET /reports returns 503 while the store is unavailable', async () => {
   const { admin, cluster } = await startAds(SHOES)
   cluster.store.fail()
   expect(await admin('GET /reports')).toMatchObject({ status: 503, body: { code: 'UNCONFIRMED' } })

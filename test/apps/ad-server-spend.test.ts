@@ -31,23 +31,26 @@ it.each<[string, (ads: Ads) => Promise<unknown>]>([
     ({ admin }) =>
       admin('DELETE /campaigns/shoes').then(() => admin('POST /campaigns', shoesOf('new'))),
   ],
-])("the day's spend still counts after a change of advertiser by %s", async (_, change) => {
-  const ads = await startAds(scenarioOf(shoesOf('old')))
-  await visit(ads, 20)
-  await change(ads)
+])(
+  "a campaign's spend for the day still counts after its advertiser changes (by %s)",
+  async (_, change) => {
+    const ads = await startAds(scenarioOf(shoesOf('old')))
+    await visit(ads, 20)
+    await change(ads)
 
-  expect(await visit(ads)).toBe(10)
-  expect(await spent(ads)).toBe(30_000)
-  expect((await ads.admin('GET /spend')).body).toMatchObject([{ spentMicros: 30_000 }])
-  await ads.wait(11)
-  expect((await ads.admin('GET /reports')).body.rows).toMatchObject([
-    { advertiserId: 'new', spentMicros: 10_000 },
-    { advertiserId: 'old', spentMicros: 20_000 },
-  ])
-})
+    expect(await visit(ads)).toBe(10)
+    expect(await spent(ads)).toBe(30_000)
+    expect((await ads.admin('GET /spend')).body).toMatchObject([{ spentMicros: 30_000 }])
+    await ads.wait(11)
+    expect((await ads.admin('GET /reports')).body.rows).toMatchObject([
+      { advertiserId: 'new', spentMicros: 10_000 },
+      { advertiserId: 'old', spentMicros: 20_000 },
+    ])
+  },
+)
 
 it(
-  'the budget holds across a change back and a restart, and is whole the next day',
+  "a campaign's daily budget holds across repeated advertiser changes and a restart, and is renewed the next day",
   { tags: 'long' },
   async () => {
     const ads = await startAds(scenarioOf(shoesOf('old')), {
@@ -72,23 +75,26 @@ it(
 it.each([
   ['is still active', { status: 'Active', outstandingMicros: 1 }, 0],
   ['has an open lease', { outstandingMicros: 6_000 }, 4],
-] as const)('money is held back while the former entity %s', async (_, reply, served) => {
-  const ads = await startAds(scenarioOf(shoesOf('old')))
-  await visit(ads, 20)
-  const spies = [0, 1, 2].map(ads.node).map((node) => {
-    const ask = node.spendInfo.bind(node)
-    return vi
-      .spyOn(node, 'spendInfo')
-      .mockImplementation(async (id) => ({ ...(await ask(id)), spentMicros: 20_000, ...reply }))
-  })
-  await rename(ads, 'new')
+] as const)(
+  "after an advertiser change, budget is withheld while the campaign's former entity %s",
+  async (_, reply, served) => {
+    const ads = await startAds(scenarioOf(shoesOf('old')))
+    await visit(ads, 20)
+    const spies = [0, 1, 2].map(ads.node).map((node) => {
+      const ask = node.spendInfo.bind(node)
+      return vi
+        .spyOn(node, 'spendInfo')
+        .mockImplementation(async (id) => ({ ...(await ask(id)), spentMicros: 20_000, ...reply }))
+    })
+    await rename(ads, 'new')
 
-  expect(await visit(ads)).toBe(served)
-  for (const spy of spies) spy.mockRestore()
-  expect(await visit(ads)).toBe(10 - served)
-})
+    expect(await visit(ads)).toBe(served)
+    for (const spy of spies) spy.mockRestore()
+    expect(await visit(ads)).toBe(10 - served)
+  },
+)
 
-it('pacing counts the spend under the former advertiser', async () => {
+it('pacing includes what a campaign spent under its former advertiser', async () => {
   const startMs = Date.UTC(2026, 0, 1, 12)
   const ads = await startAds(scenarioOf(shoesOf('old', 100_000)), { isPaced: true, startMs })
   const before = await visit(ads)
@@ -98,7 +104,7 @@ it('pacing counts the spend under the former advertiser', async () => {
   expect(before + (await visit(ads))).toBeLessThanOrEqual(54)
 })
 
-it("a removed campaign's spend is complete at once, and stays so", async () => {
+it("a removed campaign's spend immediately includes the spend under its former advertiser, and does not change", async () => {
   const ads = await startAds(scenarioOf(shoesOf('old')))
   await visit(ads, 5)
   await rename(ads, 'new')
@@ -108,7 +114,7 @@ it("a removed campaign's spend is complete at once, and stays so", async () => {
   for (let i = 0; i < 15; i++, await ads.wait(1)) expect(await spent(ads)).toBe(12_000)
 })
 
-it('a retired entity is forgotten after two days, or when it is listed again', () => {
+it('retiredAfter drops a retired campaign id after two days, or when the catalog lists it again', () => {
   const [listed, empty] = [scenarioOf(shoesOf('old')), scenarioOf()]
   const retired = retiredAfter([], listed, empty, 0)
 
@@ -117,7 +123,7 @@ it('a retired entity is forgotten after two days, or when it is listed again', (
   expect(retiredAfter(retired, empty, listed, 1)).toEqual([])
 })
 
-it('several changes of all 1,000 campaigns are remembered, within a bounded size', () => {
+it('retiredAfter keeps the ids from five advertiser changes of 1,000 campaigns, and limits the list to 250 kB', () => {
   const all = (advertiserId: string) =>
     scenarioOf(
       ...Array.from({ length: 1_000 }, (_, i) => campaignOf(`shoes-${i}`, { advertiserId })),
@@ -132,7 +138,7 @@ it('several changes of all 1,000 campaigns are remembered, within a bounded size
   expect(retired.at(-1)?.[0]).toBe('shop-9|shoes-999')
 })
 
-it('the spend names a problem for exactly the campaigns that do not serve', async () => {
+it('GET /spend reports a problem for a campaign exactly when its settings prevent it from being served', async () => {
   const { admin, cluster, node, serve, wait } = await startAds(scenarioOf())
   const shoes = campaignOf('shoes')
   for (const [edit, problem] of [

@@ -25,34 +25,38 @@ async function serveFor({ serve, wait }: Ads, seconds: number) {
     for (const i of [0, 1, 2]) expect(serve(i)).toBeDefined()
 }
 
-it('forgets settled leases, and no repair sends them back', { tags: 'long' }, async () => {
-  const ads = await startAds(SHOES, { arbiter: true })
-  await serveFor(ads, 30)
-  await ads.wait(40)
-  const repairs = () => ads.cluster.nodes.map(({ data }) => data.metrics.repairs)
-  expect(Math.min(...tombstonesOf(ads))).toBeGreaterThan(2)
-  const before = repairs()
+it(
+  'the spend journal prunes the tombstones of settled leases, and replica repair does not bring them back',
+  { tags: 'long' },
+  async () => {
+    const ads = await startAds(SHOES, { arbiter: true })
+    await serveFor(ads, 30)
+    await ads.wait(40)
+    const repairs = () => ads.cluster.nodes.map(({ data }) => data.metrics.repairs)
+    expect(Math.min(...tombstonesOf(ads))).toBeGreaterThan(2)
+    const before = repairs()
 
-  // The hourly sweep spares the marks of the members.
-  for (const _ of [1, 2]) ads.node().journal.sweep()
-  expect(
-    ads
-      .node()
-      .data.read(TOTALS)
-      ?.has(`node|${ads.node(1).cluster.self.uid}`),
-  ).toBe(true)
-  await ads.wait(180)
+    // The hourly sweep spares the marks of the members.
+    for (const _ of [1, 2]) ads.node().journal.sweep()
+    expect(
+      ads
+        .node()
+        .data.read(TOTALS)
+        ?.has(`node|${ads.node(1).cluster.self.uid}`),
+    ).toBe(true)
+    await ads.wait(180)
 
-  expect(tombstonesOf(ads)).toEqual(Array(6).fill(0))
-  // The nodes drop a minute's tombstones from their digests within a second of each other.
-  for (const [i, count] of repairs().entries()) expect(count - before[i]!).toBeLessThan(20)
-  const settled = repairs()
-  await ads.wait(20)
-  expect(repairs()).toEqual(settled)
-})
+    expect(tombstonesOf(ads)).toEqual(Array(6).fill(0))
+    // The nodes drop a minute's tombstones from their digests within a second of each other.
+    for (const [i, count] of repairs().entries()) expect(count - before[i]!).toBeLessThan(20)
+    const settled = repairs()
+    await ads.wait(20)
+    expect(repairs()).toEqual(settled)
+  },
+)
 
 it(
-  'keeps settled leases and removed views while a member would send them back',
+  'tombstones of settled leases and removed index entries are kept while a member on release 0.6 would send them back',
   { tags: 'long' },
   async () => {
     const ads = await startAds(SHOES)
@@ -70,21 +74,25 @@ it(
   },
 )
 
-it('sends no removed views back and forth after a restart', { tags: 'long' }, async () => {
-  const ads = await startAds(SHOES, { stableAfterMs: 10_000 })
-  const repairs = () => ads.cluster.nodes.reduce((sum, { data }) => sum + data.metrics.repairs, 0)
-  await ads.admin('POST /campaigns/shoes/pause')
-  await ads.wait(110)
-  await ads.cluster.nodes[2].restart()
-  await ads.wait(10)
-  const joined = repairs()
-  await ads.wait(100)
+it(
+  'removed index entries cause no continuous replica repairs after a node restarts',
+  { tags: 'long' },
+  async () => {
+    const ads = await startAds(SHOES, { stableAfterMs: 10_000 })
+    const repairs = () => ads.cluster.nodes.reduce((sum, { data }) => sum + data.metrics.repairs, 0)
+    await ads.admin('POST /campaigns/shoes/pause')
+    await ads.wait(110)
+    await ads.cluster.nodes[2].restart()
+    await ads.wait(10)
+    const joined = repairs()
+    await ads.wait(100)
 
-  expect(repairs() - joined).toBeLessThan(20)
-})
+    expect(repairs() - joined).toBeLessThan(20)
+  },
+)
 
 it(
-  'charges the ads of a short outage across midnight to the day on which it began',
+  'ads served during a short store outage that spans midnight are charged to the day on which the outage began',
   { tags: 'long' },
   async () => {
     const ads = await startAds(SHOES, { arbiter: true, startMs: MIDNIGHT_MS - 20_000 })
@@ -103,7 +111,7 @@ it(
 )
 
 it.each([0, 1, 2])(
-  'charges the right day if the store fails just after the last ad of node %i',
+  'ads are charged to the right day when the store fails shortly before midnight, just after the last ad of node %i',
   { tags: 'long' },
   async (i) => {
     const ads = await startAds(SHOES, { arbiter: true, startMs: MIDNIGHT_MS - 30_000 })
@@ -122,25 +130,29 @@ it.each([0, 1, 2])(
   },
 )
 
-it('sends the report a batch every ten seconds', { tags: 'long' }, async () => {
-  const ads = await startAds(SHOES)
-  let [batches, impressions] = [0, 0]
-  for (const node of [0, 1, 2].map(ads.node)) {
-    const report = node.report.bind(node)
-    node.report = (id, source, batch) => {
-      batches++
-      for (const line of batch.lines) impressions += line.impressions
-      return report(id, source, batch)
+it(
+  'a campaign sends its counts to the report entity in about one batch every ten seconds',
+  { tags: 'long' },
+  async () => {
+    const ads = await startAds(SHOES)
+    let [batches, impressions] = [0, 0]
+    for (const node of [0, 1, 2].map(ads.node)) {
+      const report = node.report.bind(node)
+      node.report = (id, source, batch) => {
+        batches++
+        for (const line of batch.lines) impressions += line.impressions
+        return report(id, source, batch)
+      }
     }
-  }
-  await serveFor(ads, 30)
-  await ads.wait(11)
+    await serveFor(ads, 30)
+    await ads.wait(11)
 
-  expect(impressions).toBe(90)
-  expect(batches).toBeLessThanOrEqual(4)
-})
+    expect(impressions).toBe(90)
+    expect(batches).toBeLessThanOrEqual(4)
+  },
+)
 
-it('lets only the keys of the index expire', async () => {
+it("of the ad server's replicated keys, only those of the serve index are configured to expire", async () => {
   const ads = await startAds(SHOES)
   await serveFor(ads, 2)
   await ads.admin('POST /campaigns/shoes/pause')
@@ -151,28 +163,34 @@ it('lets only the keys of the index expire', async () => {
   expect(names).toEqual(expect.arrayContaining(['campaigns', 'takedowns', JOURNAL.name]))
 })
 
-it('drops the keys of a removed slot, and of no other', { tags: 'long' }, async () => {
-  // A minute stands for an hour.
-  const { admin, cluster, node, wait } = await startAds(SHOES, { speed: 60, arbiter: true })
-  const slots = () =>
-    [0, 1, 2].map((i) => [...node(i).data.keys()].flatMap((name) => parseMapKey(name) ?? []).length)
-  const slot = { slotId: 'side', pageUrl: '/1', width: 300, height: 250 }
-  cluster.always('the other slot has its ad', () =>
-    [0, 1, 2].every((i) => node(i).flat.read('site-1', 'top').length === 1),
-  )
-  await admin('DELETE /sites/site-1/slots/side')
-  expect(slots()).toEqual([2, 2, 2])
+it(
+  'the replicated keys of a removed ad slot expire, while the keys of other slots stay',
+  { tags: 'long' },
+  async () => {
+    // A minute stands for an hour.
+    const { admin, cluster, node, wait } = await startAds(SHOES, { speed: 60, arbiter: true })
+    const slots = () =>
+      [0, 1, 2].map(
+        (i) => [...node(i).data.keys()].flatMap((name) => parseMapKey(name) ?? []).length,
+      )
+    const slot = { slotId: 'side', pageUrl: '/1', width: 300, height: 250 }
+    cluster.always('the other slot has its ad', () =>
+      [0, 1, 2].every((i) => node(i).flat.read('site-1', 'top').length === 1),
+    )
+    await admin('DELETE /sites/site-1/slots/side')
+    expect(slots()).toEqual([2, 2, 2])
 
-  // The key's last use is the end of its tombstone, which takes up to three real minutes.
-  await wait(180 + 210)
-  expect(slots()).toEqual([1, 1, 1])
+    // The key's last use is the end of its tombstone, which takes up to three real minutes.
+    await wait(180 + 210)
+    expect(slots()).toEqual([1, 1, 1])
 
-  await admin('POST /sites/site-1/slots', slot)
-  await wait(1)
-  expect(node(1).flat.read('site-1', 'side')).toHaveLength(1)
-})
+    await admin('POST /sites/site-1/slots', slot)
+    await wait(1)
+    expect(node(1).flat.read('site-1', 'side')).toHaveLength(1)
+  },
+)
 
-it("drops a removed campaign's record after its last day, and serves it when it is created again", async () => {
+it("a removed campaign's record is dropped after its last day, and the campaign is served when it is created again", async () => {
   const ads = await startAds(SHOES)
   const { admin, node, wait } = ads
   const records = () => [0, 1, 2].map((i) => node(i).directory.size)
@@ -201,7 +219,7 @@ it("drops a removed campaign's record after its last day, and serves it when it 
   expect(records()).toEqual([1, 1, 1])
 })
 
-it('removes the shared counts of a creative that no node has shown for an hour', async () => {
+it('StatsReplica removes the shared counts of a creative that has not been shown for an hour', async () => {
   await using t = await startBooks()
   const { data } = t.nodes[0]
   const stats = new CreativeStats()

@@ -36,7 +36,7 @@ const without = (file: string) => {
 }
 
 describe('a folder of recordings', () => {
-  it('is read to the last row: each is used, or refused with a reason', async () => {
+  it('is read completely, and each row is either used or refused with a reason', async () => {
     const folder = folderWith(GOOD)
     const drive = replayDrive(folder, await readRecordings(folder), { slotsPerDay: 1_000 })
 
@@ -56,11 +56,11 @@ describe('a folder of recordings', () => {
     ['weblog/requests.tsv', /weblog\/requests\.tsv is missing; the folder must hold/],
     ['ad-exchange/exchange-7-cpc.csv', /ad-exchange\/exchange-7-cpc\.csv is missing; the folder/],
     ['ad-exchange/exchange-7-cpm.csv', /ad-exchange\/ holds no exchange-NAME-cpm\.csv and/],
-  ])('that lacks %s is refused in one sentence', async (file, message) => {
+  ])('is rejected with an error that names the missing file: %s', async (file, message) => {
     await expect(readRecordings(folderWith(without(file)))).rejects.toThrow(message)
   })
 
-  it('that is not there is refused in one sentence', async () => {
+  it('is rejected with REPLAY_UNREADABLE if it does not exist', async () => {
     await expect(readRecordings(join(scratch, 'nowhere'))).rejects.toMatchObject({
       code: 'REPLAY_UNREADABLE',
       message: expect.stringContaining('weblog/requests.tsv is missing') as unknown,

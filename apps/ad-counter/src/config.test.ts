@@ -1,20 +1,20 @@
 import { describe, expect, it } from 'vitest'
 import { defaultConfig, parseArguments } from './config.ts'
 
-describe('the command line', () => {
-  it('runs with the figures of the original when nothing is said', () => {
+describe("the ad counter's parseArguments", () => {
+  it('returns the default configuration when there are no arguments', () => {
     expect(parseArguments([])).toEqual({ type: 'Run', config: defaultConfig })
     expect(defaultConfig).toMatchObject({ ads: 5, clients: 5, limit: 5, requests: 50 })
   })
 
-  it('takes numbers after a space or an equals sign', () => {
+  it('accepts a number after a space or an equals sign', () => {
     expect(parseArguments(['--limit', '7', '--seed=9', '--json'])).toEqual({
       type: 'Run',
       config: { ...defaultConfig, limit: 7, seed: 9, json: true },
     })
   })
 
-  it('gives help whatever else is said', () => {
+  it('returns Help for --help, even with other arguments', () => {
     expect(parseArguments(['--limit', '7', '--help'])).toEqual({ type: 'Help' })
   })
 
@@ -27,7 +27,7 @@ describe('the command line', () => {
     [['--ads'], '--ads takes a whole number from 1 to 1000, got nothing.'],
     [['--pause='], '--pause takes a whole number from 0 to 10000, got .'],
     [['--requests', '1.5'], '--requests takes a whole number from 1 to 100000, got 1.5.'],
-  ])('refuses %j in one sentence', (args, reason) => {
+  ])('rejects invalid arguments with a one-sentence reason: %j', (args, reason) => {
     expect(parseArguments(args)).toEqual({ type: 'Refused', reason })
   })
 })

@@ -63,8 +63,8 @@ const counted = (...counts: number[]): Played => ({
   })),
 })
 
-describe('a report', () => {
-  it('adds up what was shown and counted, and what went beyond the limit', () => {
+describe("the ad counter's round report", () => {
+  it('totals the views that were shown, counted and over the limit', () => {
     expect(roundReport(round, played)).toMatchObject({
       requests: 5,
       shown: 4,
@@ -95,13 +95,13 @@ describe('a report', () => {
       { lost: 0, replicasAgree: false },
     ],
     ['a client that goes on', { ...played, allStopped: false }, { allStopped: false }],
-  ])('says so of %s', (_what, broken, expected) => {
+  ])('marks the round as FAILED for a violated guarantee: %s', (_what, broken, expected) => {
     expect(roundReport(round, broken)).toMatchObject(expected)
     expect(isAsPromised(whole(broken))).toBe(false)
     expect(roundAccount(roundReport(round, broken), 2)).toContain('FAILED')
   })
 
-  it('prints a summary', () => {
+  it('prints the settings, the views per ad and the traffic as text', () => {
     const lines = [
       announcement(defaultConfig),
       roundAccount(roundReport(round, played), 2),

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { LatencyHistogram } from './latency-histogram.ts'
 
 describe('LatencyHistogram', () => {
-  it('finds quantiles within a twentieth', () => {
+  it('computes quantiles with an error below 5%', () => {
     const histogram = new LatencyHistogram()
     for (let i = 1; i <= 1_000; i++) histogram.record(i / 100)
 
@@ -12,7 +12,7 @@ describe('LatencyHistogram', () => {
     expect(Math.abs(histogram.quantile(1) / 10 - 1)).toBeLessThan(0.05)
   })
 
-  it('adds up exactly what several processes counted', () => {
+  it("merges another histogram's snapshot without losing precision", () => {
     const [left, right, both] = [
       new LatencyHistogram(),
       new LatencyHistogram(),
@@ -31,7 +31,7 @@ describe('LatencyHistogram', () => {
     expect(left.snapshot()).toEqual(both.snapshot())
   })
 
-  it('keeps what is out of range in the outermost buckets', () => {
+  it('counts out-of-range values in the first or last bucket', () => {
     const histogram = new LatencyHistogram()
     histogram.record(0)
     histogram.record(-1)
@@ -44,7 +44,7 @@ describe('LatencyHistogram', () => {
     ])
   })
 
-  it('refuses a snapshot with a bucket it does not have, and stays as it was', () => {
+  it('refuses to merge a snapshot with an invalid bucket, and stays unchanged', () => {
     const histogram = new LatencyHistogram()
 
     expect(
@@ -57,7 +57,7 @@ describe('LatencyHistogram', () => {
     expect(histogram.total).toBe(0)
   })
 
-  it('tells what was counted since an earlier snapshot', () => {
+  it('since() returns only the values recorded after a snapshot', () => {
     const histogram = new LatencyHistogram()
     histogram.record(1)
     const before = histogram.snapshot()
@@ -69,7 +69,7 @@ describe('LatencyHistogram', () => {
     expect(Math.abs(since.quantile(0.5) / 100 - 1)).toBeLessThan(0.05)
   })
 
-  it('answers 0 while nothing was counted', () => {
+  it('returns 0 as the quantile when it is empty', () => {
     expect(new LatencyHistogram().quantile(0.99)).toBe(0)
   })
 })

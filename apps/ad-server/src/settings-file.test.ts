@@ -8,17 +8,17 @@ it.each([
   ['', true],
   ['true', true],
   ['false', false],
-])('reads AD_READY_WHEN_CUT_OFF=%s as %s', (text, isReady) => {
+])('readyWhenCutOff reads AD_READY_WHEN_CUT_OFF=%s as %s', (text, isReady) => {
   vi.stubEnv('AD_READY_WHEN_CUT_OFF', text)
   expect(readyWhenCutOff()).toBe(isReady)
 })
 
-it('refuses another value of AD_READY_WHEN_CUT_OFF by name', () => {
+it('readyWhenCutOff throws an error that names AD_READY_WHEN_CUT_OFF if its value is not true or false', () => {
   vi.stubEnv('AD_READY_WHEN_CUT_OFF', 'no')
   expect(readyWhenCutOff).toThrow('AD_READY_WHEN_CUT_OFF must be true or false, got no')
 })
 
-it('ignores the AD_SERVE_PORT that Kubernetes sets for a service named ad-serve', async () => {
+it('readSettings ignores the AD_SERVE_PORT that Kubernetes sets for a service named ad-serve', async () => {
   vi.stubEnv('AD_SERVE_PORT', 'tcp://127.0.0.1:80')
   expect((await readSettings()).serve).toBeUndefined()
 })

@@ -13,7 +13,7 @@ sites:
     slots: [{ slotId: top, width: 300, height: 250 }]
 `
 
-it('reads YAML as it is typed, and the same catalog from JSON', () => {
+it("parseCatalog converts YAML scalars to the field's type, and reads the same catalog from JSON", () => {
   const catalog = parseCatalog('c.yaml', YAML)
   expect(catalog).toMatchObject({
     campaigns: [
@@ -41,7 +41,7 @@ it.each([
   ['comments in JSON', `/* Our\nads */\n${JSON_TEXT.replaceAll('\n', ' // a "note"\n')}`],
   ['a Markdown fence', fenced(YAML)],
   ['a fence and CRLF', fenced(YAML).replaceAll('\n', '\r\n')],
-])('reads a catalog with %s', (_, text) => {
+])('parseCatalog tolerates copy-and-paste artifacts: %s', (_, text) => {
   expect(parseCatalog('c', text)).toEqual(parseCatalog('c', YAML))
 })
 
@@ -53,9 +53,12 @@ it.each([
   '"Tea, // 5:\u00A0/* a */"',
   'Green\u00A0tea',
   'Tea, // Coffee',
-])('keeps the name %s beside a comment', (name) => {
-  expect(parseCatalog('c', `// Ads\nname: ${name}\n${YAML}`).name).toBe(name.replaceAll('"', ''))
-})
+])(
+  'parseCatalog strips // comments without changing a name that contains // or a no-break space: %s',
+  (name) => {
+    expect(parseCatalog('c', `// Ads\nname: ${name}\n${YAML}`).name).toBe(name.replaceAll('"', ''))
+  },
+)
 
 it.each([
   [YAML, fenced(YAML.replace('5_000_000', '-1')), /^c.yaml:5: .*maxCpmMicros/],
@@ -77,15 +80,18 @@ it.each([
   ['[596]', '&all [*all]', /^c.yaml:6: the alias \*all is inside its own anchor/],
   ['[596]', '[596', /^c.yaml:\d: .*expected JSON or YAML/],
   [YAML, 'id,bid\na,1', /^c.yaml:1: expected a JSON or YAML object/],
-])('refuses a mistake with its line (%#)', (from, to, message) => {
-  expect(() => parseCatalog('c.yaml', YAML.replace(from, to))).toThrow(message)
-})
+])(
+  'parseCatalog rejects an invalid catalog with an error that locates the mistake (case %#)',
+  (from, to, message) => {
+    expect(() => parseCatalog('c.yaml', YAML.replace(from, to))).toThrow(message)
+  },
+)
 
-it('changes no value of a valid catalog in a fence', () => {
+it('parseCatalog does not strip // from a block string in valid YAML inside a Markdown fence', () => {
   expect(parseCatalog('c', fenced(`name: >-\n  a\n  // b\n${YAML}`)).name).toBe('a // b')
 })
 
-it('resolves aliases of a value, a list and a merged map', () => {
+it('parseCatalog resolves YAML aliases of a scalar, a list and a merged map', () => {
   const text = `campaigns:
   - &tea { campaignId: tea, maxCpmMicros: &bid 5000000, dailyBudgetMicros: *bid, categories: &food [food] }
   - { <<: *tea, campaignId: coffee, categories: *food }

@@ -11,27 +11,27 @@ describe('mayFitAsYaml', () => {
     ['a single-quoted string', `name: '${WORDS}'`],
     ['an unquoted string', `name: ${'x'.repeat(100_000)}`],
     ['escapes', `name: "${'\\u00e9'.repeat(16_000)}"`],
-  ])('accepts 100 kB of %s', (_, text) => {
+  ])('accepts, even for a small heap, 100 kB of YAML that is cheap to parse: %s', (_, text) => {
     expect(mayFitAsYaml(text, HEAP_BYTES)).toBe(true)
   })
 
   it.each([
     ['values', `- ${WORDS}`],
     ['a double-quoted string', `name: "${'x'.repeat(100_000)}"`],
-  ])('accepts 100 kB of %s only in a larger heap', (_, text) => {
+  ])('requires a larger heap for 100 kB of YAML that is costly to parse: %s', (_, text) => {
     expect(mayFitAsYaml(text, HEAP_BYTES)).toBe(false)
     expect(mayFitAsYaml(text, 10 * HEAP_BYTES)).toBe(true)
   })
 })
 
 describe('mayFitAsJson', () => {
-  it('accepts 20,000 objects only in a larger heap', () => {
+  it('rejects 20,000 objects for a 21 MB heap, and accepts them for a heap ten times as large', () => {
     const text = JSON.stringify(Array.from({ length: 20_000 }, () => ({ url: '/' })))
     expect(mayFitAsJson(text, HEAP_BYTES)).toBe(false)
     expect(mayFitAsJson(text, 10 * HEAP_BYTES)).toBe(true)
   })
 
-  it('does not count the macros in a URL as objects', () => {
+  it('does not count braces inside a string, such as URL macros, as objects', () => {
     expect(mayFitAsJson(JSON.stringify({ url: '{id}'.repeat(20_000) }), HEAP_BYTES)).toBe(true)
   })
 })
@@ -39,25 +39,25 @@ describe('mayFitAsJson', () => {
 describe('mayFitImported', () => {
   const heapBytes = 28_000_000
 
-  it('counts a shared list each time that it is used', () => {
+  it('counts a shared list once for each reference to it', () => {
     const pages = Array.from({ length: 100 }, () => ({ url: '/' }))
     const sites = (length: number): object[] => Array.from({ length }, () => ({ pages }))
     expect(mayFitImported(sites(5), 0, heapBytes)).toBe(true)
     expect(mayFitImported(sites(100), 0, heapBytes)).toBe(false)
   })
 
-  it('counts the length of texts', () => {
+  it('rejects a catalog whose strings are too long for the heap', () => {
     expect(mayFitImported({ url: 'x'.repeat(100_000) }, 0, heapBytes)).toBe(true)
     expect(mayFitImported({ url: 'x'.repeat(300_000) }, 0, heapBytes)).toBe(false)
   })
 
-  it('counts a slot once if both its page and its site list it', () => {
+  it('counts an ad slot once if both its page and its site list it', () => {
     const slots = Array.from({ length: 100 }, (_, i) => ({ slotId: `s${i}` }))
     expect(importBytes({ pages: [{ slots }], slots })).toBe(importBytes({ pages: [{ slots }] }))
     expect(importBytes({ pages: [null], slots })).toBeGreaterThan(importBytes({ slots }))
   })
 
-  it('refuses a list that contains itself', () => {
+  it('returns false for a list that contains itself', () => {
     const list: unknown[] = []
     list.push(list)
     expect(mayFitImported(list, 0, heapBytes)).toBe(false)

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { ID_LENGTH_MAX, URL_LENGTH_MAX, identifierFault, urlFault } from './identifier.ts'
 
-describe('an id', () => {
+describe('identifierFault', () => {
   it.each(['site-123', 'slot banner', 'créatif-1', '広告', 'a'.repeat(ID_LENGTH_MAX)])(
-    'may be %j',
+    'accepts a valid id: %j',
     (text) => {
       expect(identifierFault(text)).toBeUndefined()
     },
@@ -18,14 +18,14 @@ describe('an id', () => {
     ['a\u0085b', 'contains control characters'],
     ['\u202eevil', 'contains direction marks'],
     ['half \ud800', 'is not valid Unicode'],
-  ])('may not be %j', (text, fault) => {
+  ])('returns the reason why an id is invalid: %j', (text, fault) => {
     expect(identifierFault(text)).toBe(fault)
   })
 })
 
-describe('an address', () => {
+describe('urlFault', () => {
   it.each(['https://example.test/', 'http://example.test/a?b=c|d', '/blog/tags/puppet'])(
-    'may be %j',
+    'accepts an HTTP URL or an absolute path: %j',
     (text) => {
       expect(urlFault(text)).toBeUndefined()
     },
@@ -39,7 +39,7 @@ describe('an address', () => {
     ['/a b', 'contains a space'],
     ['/a\nb', 'contains control characters'],
     ['/' + 'a'.repeat(URL_LENGTH_MAX), 'is longer than 1024 characters'],
-  ])('may not be %j', (text, fault) => {
+  ])('returns the reason why a URL is invalid: %j', (text, fault) => {
     expect(urlFault(text)).toBe(fault)
   })
 })

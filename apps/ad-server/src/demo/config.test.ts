@@ -12,7 +12,7 @@ const reasonOf = (...args: string[]) => {
 }
 
 describe('the command line of the ad server', () => {
-  it('starts three nodes on free ports without any flag', () => {
+  it('defaults to three nodes on free ports when there are no flags', () => {
     expect(configOf()).toEqual({
       nodes: 3,
       basePort: undefined,
@@ -29,7 +29,7 @@ describe('the command line of the ad server', () => {
     })
   })
 
-  it('understands every flag', () => {
+  it('parses every flag', () => {
     const line =
       '--nodes 5 --port 9000 --page-port=8090 --data d --replay r --rate 1000 --speed 0.5 ' +
       '--for 20s --json --kill --seed 7'
@@ -56,7 +56,7 @@ describe('the command line of the ad server', () => {
     ['20s', 20_000],
     ['1.5m', 90_000],
     ['24h', 86_400_000],
-  ])('reads %s as %i ms', (text, ms) => {
+  ])('parses the duration %s as %i ms', (text, ms) => {
     expect(configOf('--for', text).forMs).toBe(ms)
   })
 
@@ -78,11 +78,11 @@ describe('the command line of the ad server', () => {
     [['--for', '25h'], '--for must be a time such as 500ms, 20s or 5m, got "25h"'],
     [['--for', '0s'], '--for must be a time such as 500ms, 20s or 5m, got "0s"'],
     [['--data='], '--data must name a folder, got ""'],
-  ])('refuses %j in one sentence', (args, reason) => {
+  ])('rejects invalid arguments with a one-sentence reason: %j', (args, reason) => {
     expect(reasonOf(...args)).toBe(`${reason}; --help lists all flags`)
   })
 
-  it('explains every flag', () => {
+  it('returns Help for -h, and the help text lists every flag', () => {
     expect(parseArguments(['--rate', '5', '-h'])).toEqual({ type: 'Help' })
     for (const flag of [
       'rate',

@@ -156,7 +156,7 @@ function shown(decision: Decision): (string | undefined)[] | string {
 }
 
 it(
-  "does not give a removed campaign's lease to the campaign that gets its cells",
+  'NodeServing does not let a new campaign spend the lease of a removed campaign whose table index it reuses',
   { tags: 'long' },
   () => {
     const node = new Fixture(false).show('top', view('a')).pay('adv|a', 100_000)
@@ -175,11 +175,11 @@ it(
   },
 )
 
-describe.each(['main', 'serving'])('on the %s thread', (thread) => {
+describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
   const fixture = () => new Fixture(thread === 'serving')
 
-  describe('a decision', () => {
-    it('shows a candidate, pays for it, and counts the impression', () => {
+  describe('an ad decision', () => {
+    it("serves a candidate, charges the campaign's lease, and counts the impression", () => {
       const node = fixture().show('top', view('a')).pay('adv|a', 100_000)
 
       const decision = node.decide()
@@ -204,13 +204,13 @@ describe.each(['main', 'serving'])('on the %s thread', (thread) => {
     it.each([
       ['an unknown site', ['top'], 'elsewhere'],
       ['an unknown slot', ['side'], 's'],
-    ])('has no candidates for %s', (_, slots, site) => {
+    ])('returns noCandidates when the request names %s', (_, slots, site) => {
       const node = fixture().show('top', view('a')).pay('adv|a', 100_000)
 
       expect(shown(node.decide(slots, NOW, site))).toBe('noCandidates')
     })
 
-    it('respects a lowered bid before the index has it', () => {
+    it('applies a lowered bid before the serve index has been updated', () => {
       const node = fixture()
         .show('top', view('a'), view('b', { cpmMicros: 1_600_000 }))
         .pay('adv|a', 100_000)
@@ -224,7 +224,7 @@ describe.each(['main', 'serving'])('on the %s thread', (thread) => {
       expect(node.decide().type).toBe('NoContent')
     })
 
-    it('charges the floor when the only rival has lowered its bid below it', () => {
+    it('charges the floor price when the only rival has lowered its bid below the floor', () => {
       const node = fixture().show('top', view('a'), view('b')).pay('adv|a', 100_000)
       node.directory.observe(record('adv|b', { maxCpmMicros: 999_999, revision: 2 }))
 
@@ -232,7 +232,7 @@ describe.each(['main', 'serving'])('on the %s thread', (thread) => {
         expect(node.decide()).toMatchObject({ ads: [{ clearingCpmMicros: 1_000_000 }] })
     })
 
-    it('shows nothing at its expiry, swept or not', () => {
+    it('does not serve an expired index entry, even before it is swept', () => {
       const node = fixture()
         .show('top', view('a', { expiresAtMs: NOW }))
         .pay('adv|a', 100_000)
@@ -241,8 +241,8 @@ describe.each(['main', 'serving'])('on the %s thread', (thread) => {
     })
   })
 
-  describe('the takedown fence', () => {
-    it('stops candidates of a campaign that was taken down, though the index still has them', () => {
+  describe('campaign takedown', () => {
+    it("stops serving the campaign's ads, although they are still in the index", () => {
       const node = fixture()
         .show('top', view('a'), view('b'))
         .pay('adv|a', 100_000)
@@ -252,7 +252,7 @@ describe.each(['main', 'serving'])('on the %s thread', (thread) => {
       for (let i = 0; i < 20; i++) expect(shown(node.decide())).toEqual(['b'])
     })
 
-    it('leaves nothing when all are fenced', () => {
+    it('results in noCandidates when the only campaign is paused', () => {
       const node = fixture().show('top', view('a')).pay('adv|a', 100_000)
       node.directory.observe(record('adv|a', { status: 'Paused', epoch: 2, revision: 2 }))
 
@@ -260,8 +260,8 @@ describe.each(['main', 'serving'])('on the %s thread', (thread) => {
     })
   })
 
-  describe('paying', () => {
-    it('goes on to the next candidate when a campaign cannot pay', () => {
+  describe('paying for an ad', () => {
+    it("falls back to the next candidate when a campaign's lease cannot pay", () => {
       const node = fixture().show(
         'top',
         view('rich', { cpmMicros: 2_000_000 }),
@@ -272,7 +272,7 @@ describe.each(['main', 'serving'])('on the %s thread', (thread) => {
       expect(shown(node.decide())).toEqual(['rich'])
     })
 
-    it('says budget when nobody can pay, and warmup while nobody knows', () => {
+    it('returns the reason "warmup" while the first lease is pending, and "budget" after it is refused', () => {
       const node = fixture().show('top', view('a'))
       expect(shown(node.decide())).toBe('warmup')
 
@@ -282,7 +282,7 @@ describe.each(['main', 'serving'])('on the %s thread', (thread) => {
       expect(shown(node.decide())).toBe('budget')
     })
 
-    it('charges the floor without a rival, and never more than the bid with one', () => {
+    it('charges the floor price without a rival, and no more than the bid with a rival', () => {
       const alone = fixture().show('top', view('a')).pay('adv|a', 100_000).decide()
       const rivals = fixture()
         .show('top', view('a', { cpmMicros: 5_000_000 }), view('b', { cpmMicros: 5_000_000 }))
@@ -294,7 +294,7 @@ describe.each(['main', 'serving'])('on the %s thread', (thread) => {
       expect(rivals).toMatchObject({ ads: [{ clearingCpmMicros: 5_000_000 }] })
     })
 
-    it('never gives an impression away', () => {
+    it('charges one micro-dollar for an impression even when the floor price is 0', () => {
       const node = fixture()
         .show('top', view('a', { floorMicros: 0 }))
         .pay('adv|a', 100_000)
@@ -302,7 +302,7 @@ describe.each(['main', 'serving'])('on the %s thread', (thread) => {
       expect(node.decide()).toMatchObject({ ads: [{ amountMicros: 1 }] })
     })
 
-    it('refuses a candidate whose new price is below the floor', () => {
+    it('returns the reason "floor" when the only candidate bids below the floor price', () => {
       const node = fixture()
         .show('top', view('a', { cpmMicros: 999_999 }))
         .pay('adv|a', 100_000)
@@ -310,7 +310,7 @@ describe.each(['main', 'serving'])('on the %s thread', (thread) => {
       expect(shown(node.decide())).toBe('floor')
     })
 
-    it('spends a lease to its last impression and not one more', () => {
+    it('serves exactly as many impressions as a lease can pay for', () => {
       const node = fixture().show('top', view('a')).pay('adv|a', 7_500)
 
       const served = Array.from({ length: 20 }, () => node.decide()).filter(
@@ -321,8 +321,8 @@ describe.each(['main', 'serving'])('on the %s thread', (thread) => {
     })
   })
 
-  describe('several slots', () => {
-    it('shows a campaign once per page and leaves the other slots empty', () => {
+  describe('a request for several ad slots', () => {
+    it('shows a campaign at most once per page, even if that leaves a slot empty', () => {
       const both = [view('a', { campaignId: 'adv|x' }), view('b', { campaignId: 'adv|x' })]
       const node = fixture()
         .show('top', ...both)
@@ -336,7 +336,7 @@ describe.each(['main', 'serving'])('on the %s thread', (thread) => {
       ).toHaveLength(1)
     })
 
-    it('answers in the order that was asked for', () => {
+    it('returns the ads in the order of the requested slots', () => {
       const node = fixture().show('top', view('a')).show('side', view('b')).show('foot', view('c'))
       for (const id of ['a', 'b', 'c']) node.pay(`adv|${id}`, 1_000_000)
 
@@ -350,7 +350,7 @@ describe.each(['main', 'serving'])('on the %s thread', (thread) => {
     })
   })
 
-  it('does not let a campaign set its own price', () => {
+  it('does not let one creative raise the price of another creative of the same campaign', () => {
     const node = fixture()
       .show('top', view('a'), view('a2', { campaignId: 'adv|a' }))
       .pay('adv|a', 100_000)
@@ -360,24 +360,27 @@ describe.each(['main', 'serving'])('on the %s thread', (thread) => {
   it.each([
     ['paced', { spentMicros: 500_000_000 }],
     ['budget', { isExhausted: true }],
-  ])('leaves the slot and the price to others when a campaign sits out (%s)', (reason, state) => {
-    const node = fixture()
-      .show('top', view('a', { cpmMicros: 90_000_000 }))
-      .pay('adv|a', 100_000)
-    node.directory.observe(record('adv|a', { ...state, revision: 2 }))
-    expect(shown(node.decide())).toBe(reason)
-    expect(node.show('top', view('b')).pay('adv|b', 100_000).decide()).toMatchObject({
-      ads: [{ creative: { creativeId: 'b' }, clearingCpmMicros: 1_000_000 }],
-    })
-  })
+  ])(
+    'excludes a paced or exhausted campaign from both winning and setting the price (reason: %s)',
+    (reason, state) => {
+      const node = fixture()
+        .show('top', view('a', { cpmMicros: 90_000_000 }))
+        .pay('adv|a', 100_000)
+      node.directory.observe(record('adv|a', { ...state, revision: 2 }))
+      expect(shown(node.decide())).toBe(reason)
+      expect(node.show('top', view('b')).pay('adv|b', 100_000).decide()).toMatchObject({
+        ads: [{ creative: { creativeId: 'b' }, clearingCpmMicros: 1_000_000 }],
+      })
+    },
+  )
 
-  it("does not pace by yesterday's spend when the store is away at midnight", () => {
+  it("does not pace a campaign by a record that still has yesterday's spend", () => {
     const node = fixture().show('top', view('a')).pay('adv|a', 100_000)
     node.directory.observe(record('adv|a', { day: -1, spentMicros: 900_000_000, revision: 2 }))
     expect(shown(node.decide())).toEqual(['a'])
   })
 
-  it("prices with the auction's counts until the node has its own", () => {
+  it("computes the price from the auction's click counts until the node has its own counts", () => {
     const rival = view('b', { ctrStats: { impressions: 999_998, clicks: 9_999 } })
     const node = fixture()
       .show('top', view('a', { floorMicros: 0 }), rival)
@@ -388,7 +391,7 @@ describe.each(['main', 'serving'])('on the %s thread', (thread) => {
     expect([price(node.decide()), price(node.decide())]).toEqual([2_000, 4_500])
   })
 
-  it('paces by what the node has spent since the last record', () => {
+  it('paces a campaign by including what the node has spent since the last campaign record', () => {
     const node = fixture().show('top', view('a')).pay('adv|a', 100_000)
     node.directory.observe(record('adv|a', { budgetMicros: 10_000, revision: 2 }))
     // The plan allows 11.6 % of the budget by now, and an ad costs 10 %.

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { Ledger } from './ledger.ts'
 
-it('keeps the lines that exceed a batch for the next one, and adds to them', () => {
+it('Ledger holds lines beyond the batch limit of 1,000 for the next batch, and adds later counts to them', () => {
   const ledger = new Ledger({ batch: undefined, lines: [] })
   const line = (site: number, impressions: number, clicks: number) => {
     const counts = { impressions, clicks, spentMicros: 7 * impressions }

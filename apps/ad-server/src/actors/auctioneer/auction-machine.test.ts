@@ -30,10 +30,15 @@ it.each<[pages: number, events: string, stateAndSteps: string, gapMs?: number]>(
   [1, 'due turn bids many turn many timer timer', 'Idle, EndTurn'],
   [1, 'due turn bids many '.repeat(21).trim(), 'Queued, EndTurn, JoinQueue false'],
   [1, 'due turn bids many '.repeat(22).trim(), 'Idle, EndTurn'],
-])('with %i pages, "%s" ends in %s', (pages, events, expected, gapMs = 10) => {
-  const machine = new AuctionMachine<string>()
-  const steps = events.split(' ').map((name, i) => machine.handle(EVENTS[name]!, pages, i * gapMs))
-  const last = steps.at(-1)!.map((step) => Object.values(step).join(' '))
+])(
+  'AuctionMachine with %i pages handles the events "%s", and ends with the state and steps "%s"',
+  (pages, events, expected, gapMs = 10) => {
+    const machine = new AuctionMachine<string>()
+    const steps = events
+      .split(' ')
+      .map((name, i) => machine.handle(EVENTS[name]!, pages, i * gapMs))
+    const last = steps.at(-1)!.map((step) => Object.values(step).join(' '))
 
-  expect([machine.state, ...last].join(', ')).toBe(expected)
-})
+    expect([machine.state, ...last].join(', ')).toBe(expected)
+  },
+)

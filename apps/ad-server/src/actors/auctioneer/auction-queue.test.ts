@@ -14,7 +14,7 @@ function queueOf(names: string) {
   }
 }
 
-it('starts two auctioneers, and the next in order when one leaves', () => {
+it('AuctionQueue starts two auctioneers at a time, and starts the next in order when one leaves', () => {
   const { join, leave, started } = queueOf('abcd')
   for (const name of 'abcdca') join(name)
   expect(started()).toBe('ab')
@@ -23,7 +23,7 @@ it('starts two auctioneers, and the next in order when one leaves', () => {
   expect(started()).toBe('abcd')
 })
 
-it('starts an urgent auctioneer first, and only once', () => {
+it('AuctionQueue starts an urgent auctioneer first, and only once if it was already queued', () => {
   const { join, leave, started } = queueOf('abcd')
   for (const name of 'abcd') join(name)
   join('d', true)
@@ -32,7 +32,7 @@ it('starts an urgent auctioneer first, and only once', () => {
   expect(started()).toBe('abdc')
 })
 
-it('gives no turn to an auctioneer that stopped while it waited', () => {
+it('AuctionQueue does not start an auctioneer that left while it was waiting', () => {
   const { join, leave, started } = queueOf('abcd')
   for (const name of 'abcd') join(name, name === 'c')
 

@@ -3,7 +3,7 @@ import { runAuction } from './auction.ts'
 
 const UNSEEN = { impressions: 0, clicks: 0 }
 
-describe('an auction', () => {
+describe('runAuction', () => {
   const slot = { slotId: 'top', width: 300, height: 250 }
   const page = {
     url: '/',
@@ -34,13 +34,13 @@ describe('an auction', () => {
   const winners = (bids: ReturnType<typeof bid>[], more = {}) =>
     runAuction(site, page, { ...slot, ...more }, bids, () => UNSEEN).map((each) => each.campaignId)
 
-  it('applies the floor of the slot, or else of the site', () => {
+  it("drops bids below the slot's floor price, or below the site's floor price if the slot has none", () => {
     const bids = [bid('at', 5_000), bid('below', 4_999)]
     expect(winners(bids)).toEqual(['at'])
     expect(winners(bids, { floorCpmMicros: 0 })).toEqual(['at', 'below'])
   })
 
-  it('takes creatives of the right size in the three best categories', () => {
+  it("admits only creatives of the slot's size that bid on one of the page's three best categories", () => {
     expect(
       winners([
         bid('third', 9_000, { category: 'c' }),
@@ -50,13 +50,13 @@ describe('an auction', () => {
     ).toEqual(['third'])
   })
 
-  it('keeps a low bidder beside a high one with many creatives', () => {
+  it('keeps a low bidder among the 50 candidates, even if a higher bidder has 60 creatives', () => {
     const found = winners([bid('high', 9_000_000, { length: 60 }), bid('low', 5_000)])
     expect(found).toHaveLength(50)
     expect(found).toContain('low')
   })
 
-  it('gives equal bidders equal shares of the turns and of the slots', () => {
+  it('lets equal bidders win about equally often, across successive auctions and across slots', () => {
     const bids = Array.from({ length: 10 }, (_, i) => bid(`adv|tea-${i}`, 9_000))
     const first = (slotId: string, turn: number, offered = bids) =>
       runAuction(site, page, { ...slot, slotId }, offered, () => UNSEEN, turn, 1)[0]?.campaignId

@@ -4,11 +4,14 @@ import { staggerMs } from './stagger.ts'
 it.each([
   ['site-N', (i: number) => `site-${i}`],
   ['NAME-N', (i: number) => `${['news', 'recipes', 'travel', 'games'][i % 4]}-${i >> 2}`],
-])('spreads 400 sites named %s evenly over the period', (_, idOf) => {
-  const windows = Array.from({ length: 15 }, () => 0)
-  for (let i = 0; i < 400; i++) windows[Math.floor(staggerMs(idOf(i), 300_000) / 20_000)]!++
+])(
+  'staggerMs spreads the auctions of 400 sites evenly over the period, with site ids like %s',
+  (_, idOf) => {
+    const windows = Array.from({ length: 15 }, () => 0)
+    for (let i = 0; i < 400; i++) windows[Math.floor(staggerMs(idOf(i), 300_000) / 20_000)]!++
 
-  expect(windows).toHaveLength(15)
-  expect(Math.min(...windows)).toBeGreaterThan(12)
-  expect(Math.max(...windows)).toBeLessThan(42)
-})
+    expect(windows).toHaveLength(15)
+    expect(Math.min(...windows)).toBeGreaterThan(12)
+    expect(Math.max(...windows)).toBeLessThan(42)
+  },
+)

@@ -30,13 +30,13 @@ function spendOne(budget: Budget): void {
 }
 
 it.each([0, -1, 0.5, NaN, Infinity])(
-  'refuses the amount %s as a bug of the caller',
+  'Budget.grantLease throws a RangeError for an invalid amount: %s',
   (wantMicros) => {
     expect(() => budgetOf().grantLease(wish({ wantMicros }), 0)).toThrow(RangeError)
   },
 )
 
-describe('leases', () => {
+describe('Budget leases', () => {
   function granted(
     budget: Budget,
     request: LeaseRequest,
@@ -47,7 +47,7 @@ describe('leases', () => {
     return { leaseId: reply.leaseId, micros: reply.grantedMicros }
   }
 
-  it('records a block as outstanding before it is granted', () => {
+  it('a grant is recorded as outstanding, and must be stored before the reply', () => {
     const budget = budgetOf()
 
     const outcome = budget.grantLease(wish(), 0)
@@ -57,7 +57,7 @@ describe('leases', () => {
     expect(budget.freeMicros).toBe(900_000)
   })
 
-  it('grants the same block to the same request, also after a crash', () => {
+  it('a repeated request gets the same lease, even after a crash', () => {
     const budget = budgetOf()
     const first = granted(budget, wish())
 
@@ -65,7 +65,7 @@ describe('leases', () => {
     expect(granted(afterCrash(budget, 5), wish())).toEqual(first)
   })
 
-  it('never grants more than the budget, whoever asks how often', () => {
+  it('the grants of many requests never total more than the budget', () => {
     const budget = budgetOf(250_000)
     let sum = 0
     for (let i = 0; i < 10; i++) {
@@ -76,7 +76,7 @@ describe('leases', () => {
     expect(sum).toBe(250_000)
   })
 
-  it('shares the rest among the nodes, but an impression is the least', () => {
+  it('the last of the budget is shared among the nodes, in grants of at least one impression', () => {
     const budget = budgetOf(12_000)
     const blocks = ['n1', 'n2', 'n3'].map((nodeId) => {
       const { reply } = budget.grantLease(wish({ nodeId, requestId: nodeId, servingNodes: 3 }), 0)
@@ -86,7 +86,7 @@ describe('leases', () => {
     expect(blocks).toEqual([5_000, 5_000, 'BudgetExhausted'])
   })
 
-  it('counts of repeated and reordered reports only what is new', () => {
+  it('repeated and reordered spend reports are counted only once', () => {
     const budget = budgetOf()
     const { leaseId } = granted(budget, wish())
 
@@ -96,7 +96,7 @@ describe('leases', () => {
     expect([budget.spentMicros, budget.outstandingMicros]).toEqual([30_000, 70_000])
   })
 
-  it('takes back what a node returns, and keeps the lease closed', () => {
+  it('a final report frees the unspent amount, and later reports for the lease are ignored', () => {
     const budget = budgetOf()
     const { leaseId } = granted(budget, wish())
 
@@ -106,7 +106,7 @@ describe('leases', () => {
     expect([budget.spentMicros, budget.outstandingMicros]).toEqual([40_000, 0])
   })
 
-  it('never books more than the block, whatever a node says', () => {
+  it('a lease is never charged more than was granted, even if the node reports more', () => {
     const budget = budgetOf()
     const { leaseId } = granted(budget, wish())
 
@@ -115,7 +115,7 @@ describe('leases', () => {
     expect(budget.spentMicros).toBe(100_000)
   })
 
-  it('keeps the rights of a node that lives, however late', () => {
+  it('the lease of a live node is not recovered, even long after it has expired', () => {
     const budget = budgetOf()
     granted(budget, wish())
 
@@ -124,7 +124,7 @@ describe('leases', () => {
     expect(reply.leases).toBe(0)
   })
 
-  it('recovers the rights of a dead node after its lease and the recovery delay, less its journaled spend', () => {
+  it('the lease of a dead node is recovered after its TTL and the recovery delay, minus its journaled spend', () => {
     const budget = budgetOf()
     const { leaseId } = granted(budget, wish())
     for (const k of [1, 2, 2, 0])
@@ -139,7 +139,7 @@ describe('leases', () => {
     expect([budget.spentMicros, budget.outstandingMicros]).toEqual([2 * PRICE, 0])
   })
 
-  it('gives leases their full time again after a crash: nobody knows how much of it is over', () => {
+  it("a lease's TTL starts again when the budget is restored after a crash", () => {
     const budget = budgetOf()
     granted(budget, wish())
     const next = afterCrash(budget, 1_000_000)
@@ -152,7 +152,7 @@ describe('leases', () => {
     ).toBe(1)
   })
 
-  it('grants reserves from at most half of what is left, and keeps them for their longer time', () => {
+  it('reserve leases take at most half of the remaining budget, and last for reserveTtlMs', () => {
     const budget = budgetOf(600_000)
     const reserve = (nodeId: string, leastMicros = PRICE) =>
       wish({ nodeId, wantMicros: 1e6, leastMicros, servingNodes: 3, isReserve: true })
@@ -167,7 +167,7 @@ describe('leases', () => {
     expect(next.recoverLeases(end, nobodyLives).reply.leases).toBe(3)
   })
 
-  it('keeps money free when one crash after another locks a reserve', () => {
+  it('each successive reserve lease takes only half of the free budget, so that repeated crashes cannot lock all of it', () => {
     const budget = budgetOf(800_000)
     const reserve = (nodeId: string) =>
       wish({ nodeId, wantMicros: 1e6, servingNodes: 1, isReserve: true })
@@ -177,7 +177,7 @@ describe('leases', () => {
     ])
   })
 
-  it('charges each creative and site once, and what a report does not explain as unknown', () => {
+  it('spend is charged once per creative and site, and spend that a report does not itemize is charged as unknown', () => {
     const charges: unknown[] = []
     const open = (state: BudgetState) =>
       new Budget(state, 0, undefined, (charge) => charges.push(Object.values(charge).slice(1)))
@@ -205,7 +205,7 @@ describe('leases', () => {
     ])
   })
 
-  it('holds yesterday’s rights against today’s budget', () => {
+  it("a lease that is still open from yesterday counts against today's budget", () => {
     const budget = budgetOf(120_000)
     granted(budget, wish())
 
@@ -215,8 +215,8 @@ describe('leases', () => {
   })
 })
 
-describe('the budget itself', () => {
-  it('is not lowered below what is spent and abroad', () => {
+describe('Budget', () => {
+  it('cannot be lowered below the amount that is spent or leased to nodes', () => {
     const budget = budgetOf()
     spendOne(budget)
     budget.grantLease(wish(), 0)
@@ -225,7 +225,7 @@ describe('the budget itself', () => {
     expect(budget.budgetMicros).toBe(105_000)
   })
 
-  it('counts midnights again after a clock was days ahead for a while', () => {
+  it('resets its spend at the next midnight after a clock that was days ahead is corrected', () => {
     const budget = budgetOf()
     budget.rollDay(140)
     spendOne(budget)
@@ -235,61 +235,67 @@ describe('the budget itself', () => {
     expect(budget.spentMicros).toBe(0)
   })
 
-  it('refuses to go on from a state that breaks its promise', () => {
+  it('throws when it is restored from a state that has spent more than the budget', () => {
     const broken: BudgetState = { ...freshBudget('c', 'i', 10, 1), spentMicros: 11 }
 
     expect(() => new Budget(broken, 0)).toThrow(/broken invariant/)
   })
 
-  it('holds spent + outstanding <= budget through any course of events', { tags: 'long' }, () => {
-    let seed = 7
-    const below = (bound: number): number => {
-      seed = (Math.imul(seed, 1_103_515_245) + 12_345) >>> 0
-      return Math.floor((seed / 2 ** 32) * bound)
-    }
-    let budget = budgetOf(300_000)
-    const leases: string[] = []
-    for (let step = 0; step < 20_000; step++) {
-      const now = step * 97
-      switch (below(8)) {
-        case 0:
-          budget.rollDay(100 + Math.floor(step / 400))
-          break
-        case 1:
-        case 2: {
-          const request = wish({
-            nodeId: `n${below(3)}`,
-            requestId: `q${below(300)}`,
-            servingNodes: 3,
-            isReserve: below(4) === 0,
-          })
-          const { reply } = budget.grantLease(request, now)
-          if (reply.type === 'LeaseGranted') leases.push(reply.leaseId)
-          break
-        }
-        case 3:
-        case 4: {
-          const leaseId = leases[below(leases.length)] ?? 'none'
-          budget.settleLease({ leaseId, spentMicros: below(120_000), isFinal: below(3) === 0 })
-          break
-        }
-        case 5:
-          budget.recoverLeases(now, (nodeId) => nodeId !== 'n2')
-          break
-        case 6:
-          budget.setBudget(below(600_000))
-          break
-        default:
-          if (below(20) === 0) budget = afterCrash(budget, now)
+  it(
+    'keeps spent + outstanding <= budget through 20,000 random operations',
+    { tags: 'long' },
+    () => {
+      let seed = 7
+      const below = (bound: number): number => {
+        seed = (Math.imul(seed, 1_103_515_245) + 12_345) >>> 0
+        return Math.floor((seed / 2 ** 32) * bound)
       }
-      expect(budget.spentMicros + budget.outstandingMicros).toBeLessThanOrEqual(budget.budgetMicros)
-      expect(budget.outstandingMicros).toBeGreaterThanOrEqual(0)
-    }
-    expect(leases.length).toBeGreaterThan(100)
-  })
+      let budget = budgetOf(300_000)
+      const leases: string[] = []
+      for (let step = 0; step < 20_000; step++) {
+        const now = step * 97
+        switch (below(8)) {
+          case 0:
+            budget.rollDay(100 + Math.floor(step / 400))
+            break
+          case 1:
+          case 2: {
+            const request = wish({
+              nodeId: `n${below(3)}`,
+              requestId: `q${below(300)}`,
+              servingNodes: 3,
+              isReserve: below(4) === 0,
+            })
+            const { reply } = budget.grantLease(request, now)
+            if (reply.type === 'LeaseGranted') leases.push(reply.leaseId)
+            break
+          }
+          case 3:
+          case 4: {
+            const leaseId = leases[below(leases.length)] ?? 'none'
+            budget.settleLease({ leaseId, spentMicros: below(120_000), isFinal: below(3) === 0 })
+            break
+          }
+          case 5:
+            budget.recoverLeases(now, (nodeId) => nodeId !== 'n2')
+            break
+          case 6:
+            budget.setBudget(below(600_000))
+            break
+          default:
+            if (below(20) === 0) budget = afterCrash(budget, now)
+        }
+        expect(budget.spentMicros + budget.outstandingMicros).toBeLessThanOrEqual(
+          budget.budgetMicros,
+        )
+        expect(budget.outstandingMicros).toBeGreaterThanOrEqual(0)
+      }
+      expect(leases.length).toBeGreaterThan(100)
+    },
+  )
 })
 
-it('charges the beacons that release 0.1.0 stored in an open lease', () => {
+it('Budget counts as spent the beaconedMicros that release 0.1.0 stored in an open lease', () => {
   const lease = {
     leaseId: 'inc~1',
     nodeId: 'n',
@@ -302,7 +308,7 @@ it('charges the beacons that release 0.1.0 stored in an open lease', () => {
   expect([budget.spentMicros, budget.outstandingMicros]).toEqual([300, 600])
 })
 
-it('books each line once, in whatever order and selection reports list them', () => {
+it('Budget charges each creative and site once, even if spend reports reorder or omit their lines', () => {
   const charges: string[] = []
   const open = (state: BudgetState): Budget =>
     new Budget(state, 0, defaultBudgetSettings, (charge) =>

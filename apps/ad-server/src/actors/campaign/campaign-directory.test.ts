@@ -24,8 +24,8 @@ function record(more: Partial<CampaignRecord> = {}): CampaignRecord {
   }
 }
 
-describe('the takedown fence', () => {
-  it('is not undone by a publication from before the takedown, however it is numbered', () => {
+describe('CampaignDirectory after a takedown', () => {
+  it('ignores a campaign record from before the takedown, even if it has a higher revision', () => {
     const directory = new CampaignDirectory()
     directory.observe(record({ epoch: 2, status: 'Paused', revision: 5 }))
     directory.observe(record({ epoch: 1, revision: 99 }))
@@ -35,7 +35,7 @@ describe('the takedown fence', () => {
   })
 })
 
-describe('changes', () => {
+describe('campaign changes', () => {
   const types = (before: CampaignRecord | undefined, after: CampaignRecord): string[] =>
     changesBetween(before, after).map(({ type }) => type)
 
@@ -50,16 +50,19 @@ describe('changes', () => {
     ['a creative more', {}, { configHash: 2 }, ['BidsChanged']],
     ['another price', {}, { maxCpmMicros: 6_000_000 }, ['CpmUpdated']],
     ['spending', {}, { spentMicros: 10 }, []],
-  ] as const)('of %s', (_, before, after, expected) => {
-    expect(
-      types(
-        before === undefined ? undefined : record(before as Partial<CampaignRecord>),
-        record(after as Partial<CampaignRecord>),
-      ),
-    ).toEqual(expected)
-  })
+  ] as const)(
+    'changesBetween() returns the expected changes for: %s',
+    (_, before, after, expected) => {
+      expect(
+        types(
+          before === undefined ? undefined : record(before as Partial<CampaignRecord>),
+          record(after as Partial<CampaignRecord>),
+        ),
+      ).toEqual(expected)
+    },
+  )
 
-  it('reach listeners once, until they unsubscribe', () => {
+  it('CampaignDirectory notifies a listener once per change, until the listener unsubscribes', () => {
     const directory = new CampaignDirectory()
     const heard: CampaignChange[] = []
     const unsubscribe = directory.onChange((change) => heard.push(change))

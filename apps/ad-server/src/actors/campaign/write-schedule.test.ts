@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { WriteSchedule } from './write-schedule.ts'
 
-it('stores the spend of each campaign at its own time, within five seconds', () => {
+it('WriteSchedule staggers the spend writes of campaigns by their phase, each within five seconds', () => {
   const dueAfter = (phase: number): number => {
     const schedule = new WriteSchedule(phase)
     schedule.start(10_000)

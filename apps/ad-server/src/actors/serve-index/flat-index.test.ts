@@ -30,20 +30,20 @@ function indexWith(...views: readonly ServeView[]): FlatIndex {
 }
 
 describe('FlatIndex', () => {
-  it('gathers the views of a slot in one array', () => {
+  it('returns all entries of an ad slot in one array', () => {
     const index = indexWith(view('a'), view('b'))
 
     expect(index.read('s', 'top')).toEqual([view('a'), view('b')])
     expect(index.size).toBe(2)
   })
 
-  it('replaces a view by the newer one of the same creative', () => {
+  it('replaces an entry with a later entry for the same creative', () => {
     const index = indexWith(view('a'), view('b'), { ...view('a'), cpmMicros: 3_000_000 })
 
     expect(index.read('s', 'top')).toMatchObject([{ cpmMicros: 3_000_000 }, view('b')])
   })
 
-  it("replaces a slot's array exactly when the slot changes", () => {
+  it("returns the same array for an ad slot until that slot's entries change", () => {
     const a = view('a')
     const index = indexWith(a)
     const before = index.read('s', 'top')
@@ -56,14 +56,14 @@ describe('FlatIndex', () => {
     expect([before.length, index.read('s', 'top').length]).toEqual([1, 2])
   })
 
-  it('forgets a slot with its last view', () => {
+  it('removes an ad slot when its last entry is removed', () => {
     const index = indexWith(view('a'))
     index.set('s|top', 'a', undefined)
 
     expect([index.size, index.namespaces()]).toEqual([0, []])
   })
 
-  it('keeps the slots of sites apart', () => {
+  it('lists the ad slots of one site or of all sites', () => {
     const index = indexWith(view('a'))
     index.set('s|bottom', 'a', view('a'))
     index.set('s2|top', 'a', view('a'))
@@ -72,7 +72,7 @@ describe('FlatIndex', () => {
     expect(index.namespaces()).toHaveLength(3)
   })
 
-  it('counts the views of each campaign', () => {
+  it('counts the entries of each campaign', () => {
     const index = indexWith(view('a'), view('b'), { ...view('c'), campaignId: 'hats|fall' })
     expect(Object.fromEntries(index.campaigns)).toEqual({ 'shoes|spring': 2, 'hats|fall': 1 })
 

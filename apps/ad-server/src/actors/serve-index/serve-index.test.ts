@@ -63,8 +63,8 @@ function after(buckets: Buckets, edits: readonly BucketEdit[]): Map<string, Serv
 
 const options = { now: 100, ttlMs: 500, version: 9 }
 
-describe('keys', () => {
-  it('names a bucket of a slot', () => {
+describe('serve index keys', () => {
+  it('mapKey() and parseMapKey() convert between a key and its site, slot and bucket', () => {
     expect(mapKey(namespaceOf('site-123', 'slot-banner-top'), 7)).toBe(
       'site-123|slot-banner-top|bucket-7',
     )
@@ -82,17 +82,17 @@ describe('keys', () => {
     'site|slot|bucket-1x',
     'campaigns',
     '',
-  ])('takes %j for none of its keys', (key) => {
+  ])('parseMapKey() returns undefined for a name that is not a bucket key: %j', (key) => {
     expect(parseMapKey(key)).toBeUndefined()
   })
 
-  it('spreads ten creatives over eight to ten buckets', () => {
+  it('bucketOf() puts ten sequential creative ids into ten different buckets', () => {
     const buckets = new Set(Array.from({ length: 10 }, (_, i) => bucketOf(`creative-${i + 1}`)))
 
     expect(buckets.size).toBe(10)
   })
 
-  it('fills all buckets evenly with ids in sequence', () => {
+  it('bucketOf() spreads 3,200 sequential ids evenly over all 32 buckets', () => {
     const counts = new Map<number, number>()
     for (let i = 0; i < 3_200; i++) {
       const bucket = bucketOf(`creative-${i}`)
@@ -104,8 +104,8 @@ describe('keys', () => {
   })
 })
 
-describe('Put', () => {
-  it('replaces what the slot showed', () => {
+describe('planPut', () => {
+  it('replaces the entries of an ad slot with the new candidates', () => {
     const current = bucketsOf(view('a'), view('b'))
 
     const views = after(
@@ -117,13 +117,13 @@ describe('Put', () => {
     expect(views.get('b')).toMatchObject({ cpmMicros: 3_000_000, expiresAtMs: 600, version: 9 })
   })
 
-  it('changes nothing when the auction found nothing', () => {
+  it('changes nothing when the auction found no candidates', () => {
     const current = bucketsOf(view('a'))
 
     expect(planPut(current, [], options)).toEqual([])
   })
 
-  it('keeps orphans that are named', () => {
+  it('keeps an entry that is not a candidate if it is listed in keepCreativeIds', () => {
     const current = bucketsOf(view('a'), view('b'))
     const edits = planPut(current, [candidate('c')], {
       ...options,
@@ -133,7 +133,7 @@ describe('Put', () => {
     expect([...after(current, edits).keys()].sort()).toEqual(['a', 'c'])
   })
 
-  it('does not bring back what a takedown has overtaken', () => {
+  it('does not overwrite an entry with a candidate from an older campaign epoch', () => {
     const current = bucketsOf(view('a', { campaignEpoch: 2 }))
 
     const views = after(
@@ -144,7 +144,7 @@ describe('Put', () => {
     expect(views.get('a')?.cpmMicros).toBe(2_000_000)
   })
 
-  it('does not write again what it only confirms, until half of its life is over', () => {
+  it('rewrites an entry only if it has changed or half of its TTL has passed', () => {
     const fresh = bucketsOf(view('a', { expiresAtMs: 351 }))
     const aging = bucketsOf(view('a', { expiresAtMs: 350 }))
 
@@ -161,7 +161,7 @@ describe('Put', () => {
       expect(planPut(fresh, [candidate('a', change)], options)[0]?.upserts).toMatchObject([change])
   })
 
-  it('can be planned bucket by bucket, with the same result', () => {
+  it('returns the same edits when it is called bucket by bucket', () => {
     const current = bucketsOf(view('creative-1'), view('creative-9'))
     const candidates = [candidate('creative-1', { cpmMicros: 3_000_000 }), candidate('creative-2')]
     const whole = planPut(current, candidates, options)
@@ -174,7 +174,7 @@ describe('Put', () => {
     expect(parts.flat()).toEqual(whole.toSorted((a, b) => a.bucket - b.bucket))
   })
 
-  it('touches only buckets that change', () => {
+  it('returns edits only for the buckets that change', () => {
     const edits = planPut(new Map(), [candidate('creative-1'), candidate('creative-2')], options)
 
     expect(edits.map(({ bucket }) => bucket)).toEqual([
@@ -184,8 +184,8 @@ describe('Put', () => {
   })
 })
 
-describe('Append and UpdateCpm and RefreshTTL', () => {
-  it('adds one creative and leaves the others', () => {
+describe('planAppend and planUpdateCpm', () => {
+  it('planAppend adds one creative and keeps the existing entries', () => {
     const current = bucketsOf(view('a'))
 
     expect([...after(current, planAppend(current, candidate('b'), options)).keys()]).toEqual([
@@ -194,7 +194,7 @@ describe('Append and UpdateCpm and RefreshTTL', () => {
     ])
   })
 
-  it('writes new prices only where they are new, and does not make entries younger', () => {
+  it('planUpdateCpm rewrites only entries whose price changes, and does not extend their expiry', () => {
     const current = bucketsOf(view('a'), view('b', { campaignId: 'other|x' }))
     const edits = planUpdateCpm(current, new Map([['shoes|spring', 3_000_000]]))
 
@@ -205,8 +205,8 @@ describe('Append and UpdateCpm and RefreshTTL', () => {
   })
 })
 
-describe('removal', () => {
-  it('takes the versions it has seen, and older ones', () => {
+describe('planRemove', () => {
+  it('removes entries whose version is at most the version that the caller saw', () => {
     const current = bucketsOf(view('a', { version: 5 }), view('b'), view('c', { version: 4 }))
     const seen = new Map([
       ['a', 5],
@@ -216,7 +216,7 @@ describe('removal', () => {
     expect([...after(current, planRemove(current, seen)).keys()]).toEqual(['b'])
   })
 
-  it('spares a creative that was put again, also by a node whose clock is behind', () => {
+  it('keeps a creative that was written again later, even by a node whose clock is behind', () => {
     const versions = new VersionClock()
     versions.observe(5)
     const current = bucketsOf(view('a', { version: versions.next(1) }))
@@ -225,14 +225,14 @@ describe('removal', () => {
   })
 })
 
-describe('Sweep', () => {
-  it('takes what has expired, exactly at its time', () => {
+describe('planSweep', () => {
+  it('removes an entry exactly when its expiry time is reached', () => {
     const current = bucketsOf(view('a', { expiresAtMs: 100 }), view('b', { expiresAtMs: 101 }))
 
     expect([...after(current, planSweep(current, 100)).keys()]).toEqual(['b'])
   })
 
-  it('takes 500 of 501 expired entries of a bucket, and the last one in the next run', () => {
+  it('removes at most 500 expired entries of a bucket per run, and the rest in the next run', () => {
     const entries = new Map(
       Array.from({ length: 501 }, (_, i) => [`c${i}`, view(`c${i}`, { expiresAtMs: 1 })]),
     )
@@ -245,7 +245,7 @@ describe('Sweep', () => {
 })
 
 describe('VersionClock', () => {
-  it('follows the clock, and counts on when that stands still or goes back', () => {
+  it('returns the clock time, and keeps increasing when the clock stops or goes back', () => {
     const versions = new VersionClock()
 
     expect([versions.next(100), versions.next(100), versions.next(50), versions.next(200)]).toEqual(
@@ -253,7 +253,7 @@ describe('VersionClock', () => {
     )
   })
 
-  it('counts above every version it has seen', () => {
+  it('returns a version above every version that it has observed', () => {
     const versions = new VersionClock()
     versions.observe(5_000)
     versions.observe(10)

@@ -11,7 +11,7 @@ function started() {
   return schedule
 }
 
-it('gives each bucket the same cutoff in a minute, however often a node calls', () => {
+it('TombstoneSchedule returns each bucket once a minute with the same cutoff, however often takeDue() is called', () => {
   const [steady, stalled] = [started(), started()]
   const calls = Array.from({ length: 120 }, (_, i) => steady.takeDue(START_MS + 500 * (i + 1)))
 
@@ -25,7 +25,7 @@ it('gives each bucket the same cutoff in a minute, however often a node calls', 
   expect(Math.max(...calls.map((due) => due.length))).toBeLessThan(30)
 })
 
-it('repeats the last cutoff at once for a bucket that gets a tombstone back', () => {
+it('TombstoneSchedule returns a bucket again promptly, with its last cutoff, when the bucket is added again', () => {
   const schedule = started()
   const [name, cutoffMs] = schedule.takeDue(START_MS + 1_000)[0]!
   schedule.add(name)
@@ -34,7 +34,7 @@ it('repeats the last cutoff at once for a bucket that gets a tombstone back', ()
   expect(schedule.takeDue(START_MS + 3_000)).toContainEqual([name, cutoffMs])
 })
 
-it('has nothing due until two minutes after it was postponed', () => {
+it('TombstoneSchedule returns no bucket for two minutes after postpone()', () => {
   const schedule = started()
   schedule.postpone(START_MS)
 
@@ -42,7 +42,7 @@ it('has nothing due until two minutes after it was postponed', () => {
   expect(schedule.takeDue(START_MS + 179_999)).toHaveLength(600)
 })
 
-it('goes on after the clock jumps, without the deleted buckets', () => {
+it('TombstoneSchedule keeps working after clock jumps, and omits deleted buckets', () => {
   const schedule = started()
   schedule.delete(NAMES[0]!)
 

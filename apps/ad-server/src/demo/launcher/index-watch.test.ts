@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { IndexWatch } from './index-watch.ts'
 
-it('takes indexes for filled when they are equal and have not changed for a while', () => {
+it('IndexWatch reports the indexes as filled once their sizes are equal, above zero and unchanged for 700 ms', () => {
   const watch = new IndexWatch()
   const seen = [
     watch.isFilled([0, 0, 0], 0),

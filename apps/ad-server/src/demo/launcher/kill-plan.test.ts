@@ -8,7 +8,7 @@ const NAMES = ['node-1', 'node-2', 'node-3']
 const planAt = (now: number) => new KillPlan(new SeededRandom(1), now, 5_000, 2_000)
 
 describe('KillPlan', () => {
-  it('names a node every few seconds', () => {
+  it('picks a node to kill at each interval', () => {
     const plan = planAt(0)
     const killedAt: number[] = []
     for (let now = 0; now <= 16_000; now += 100) {
@@ -22,7 +22,7 @@ describe('KillPlan', () => {
     expect(plan.kills).toBe(3)
   })
 
-  it('waits until the last one is back, and has been for a while', () => {
+  it('picks no node until all nodes have been up for the configured quiet period', () => {
     const plan = planAt(0)
 
     expect(plan.next(NAMES, false, 60_000)).toBeUndefined()
@@ -35,7 +35,7 @@ describe('KillPlan', () => {
     expect(plan.next(NAMES, true, 64_200)).toBeUndefined()
   })
 
-  it('spares nobody in the long run', () => {
+  it('picks every node eventually', () => {
     const plan = new KillPlan(new SeededRandom(1), 0, 1, 0)
     const named = new Set(Array.from({ length: 50 }, (_, i) => plan.next(NAMES, true, i + 1)))
 

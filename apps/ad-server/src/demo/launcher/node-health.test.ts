@@ -10,7 +10,7 @@ it.each([
   ['up', false, { isFenced: true, storeProblem: 'full' }, 'no store'],
   ['starting', false, { isFenced: true }, 'starting'],
 ])(
-  'a node that is %s, with isolation %s and the report %j, shows as %s',
+  "phaseOf maps a node's state (%s), isolation (%s) and report (%j) to the displayed phase (%s)",
   (state, isIsolated, report, phase) => {
     expect(phaseOf(state, { name: 'node-1', isIsolated, answer: { types: [], ...report } })).toBe(
       phase,
@@ -28,6 +28,9 @@ it.each([
   ['{"level":40,"msg":"slow"}', undefined],
   ['{"level":50,', undefined],
   ['null', undefined],
-])('the log line %s has the error %s', (line, text) => {
-  expect(errorIn(line)).toBe(text)
-})
+])(
+  'errorIn extracts a message only from a valid error-level log line: %s gives %s',
+  (line, text) => {
+    expect(errorIn(line)).toBe(text)
+  },
+)

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { DueViews } from './due-views.ts'
 
 describe('DueViews', () => {
-  it('keeps the rate, however the ticks fall', () => {
+  it('produces page views at the configured rate, even with irregular ticks', () => {
     const due = new DueViews(70, () => 1, 0)
     let views = 0
     for (let now = 0; now <= 10_000; now += now % 7 === 0 ? 3 : 4) views += due.take(now)
@@ -12,7 +12,7 @@ describe('DueViews', () => {
     expect(due.skipped).toBe(0)
   })
 
-  it('follows the volume', () => {
+  it('scales the rate by the current traffic volume', () => {
     const due = new DueViews(1_000, (now) => (now <= 1_000 ? 0.5 : 2), 0)
     const viewsIn = (from: number, to: number) => {
       let views = 0
@@ -24,7 +24,7 @@ describe('DueViews', () => {
     expect(viewsIn(1_000, 2_000)).toBe(2_000)
   })
 
-  it('counts what a long pause has kept it from sending, instead of a burst', () => {
+  it('counts the page views missed in a long pause as skipped, instead of producing a burst', () => {
     const due = new DueViews(1_000, () => 1, 0)
 
     expect(due.take(5_000)).toBe(100)
@@ -32,7 +32,7 @@ describe('DueViews', () => {
     expect(due.take(5_010)).toBe(10)
   })
 
-  it('sends nothing at a rate of 0', () => {
+  it('produces no page views at a rate of 0', () => {
     expect(new DueViews(0, () => 1, 0).take(10_000)).toBe(0)
   })
 })

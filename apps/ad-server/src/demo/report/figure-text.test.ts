@@ -31,6 +31,6 @@ it.each([
   [durationText(7_900), '0:07'],
   [durationText(3_723_000), '1:02:03'],
   [momentText(Date.UTC(2015, 2, 2, 8, 15)), 'Mon 2 Mar 2015 08:15'],
-])('shows a figure as people write it: %s', (text, expected) => {
+])('the figure formatters produce human-readable text: %s', (text, expected) => {
   expect(text).toBe(expected)
 })

@@ -58,8 +58,8 @@ const node = (name: string, changes: Partial<ObservedNode> = {}): ObservedNode =
 const summaryOf = (...nodes: ObservedNode[]) =>
   new Summaries().observe({ nowMs: 0, scenarioNowMs: 0, nodes })
 
-describe('a summary', () => {
-  it('adds up the figures of all nodes, and of what earlier processes had counted', () => {
+describe("the demo's summary of all nodes", () => {
+  it("adds up the figures of all nodes, including those from before a node's restart", () => {
     const earlier = stats({
       decisionMs: histogramOf(100),
       dropped: { unreachable: 2 },
@@ -83,7 +83,7 @@ describe('a summary', () => {
     expect(summary.decisionMs.p99 / 100).toBeCloseTo(1, 1)
   })
 
-  it('takes the newest figures of a campaign, whoever has them', () => {
+  it('uses the campaign figures with the highest revision among the running nodes', () => {
     const summary = summaryOf(
       node('node-1', {
         stats: stats({
@@ -105,7 +105,7 @@ describe('a summary', () => {
     expect([summary.spendMicros, summary.budgetMicros]).toEqual([3_000_000, 10_000_000])
   })
 
-  it('says that replicas agree only when all nodes are up and hold the same', () => {
+  it('reports that replicas agree only when all nodes are up and have the same digest', () => {
     const other = node('node-2', { stats: stats({ replicaDigest: 'b' }) })
     const { stats: _, ...gone } = node('node-2', { phase: 'down' })
 
@@ -117,13 +117,13 @@ describe('a summary', () => {
     )
   })
 
-  it('says how far replicas are behind: as far as the last of them', () => {
+  it('reports the largest replication lag of any node', () => {
     const lagging = node('node-2', { stats: stats({ replicationLagMs: 12, replicaDigest: 'b' }) })
 
     expect(summaryOf(node('node-1'), lagging, node('node-3')).replicationLagMs).toBe(12)
   })
 
-  it('counts per second over the last two seconds, also across a restart', () => {
+  it('computes requests per second over the last two seconds, even across a node restart', () => {
     const summaries = new Summaries()
     const observe = (nowMs: number, requests: number, uid = 'u1') =>
       summaries.observe({
@@ -141,7 +141,7 @@ describe('a summary', () => {
   })
 })
 
-it('shows the times of the last ten seconds', () => {
+it('Summaries computes latency percentiles over the last ten seconds', () => {
   const summaries = new Summaries()
   const histogram = new LatencyHistogram()
   const p50At = (nowMs: number, ...durations: number[]) => {
@@ -159,7 +159,7 @@ it('shows the times of the last ten seconds', () => {
 })
 
 describe('a summary of a whole run', () => {
-  it('counts per second since the first observation', () => {
+  it('computes requests per second since the first observation', () => {
     const summaries = new Summaries('whole run')
     const observe = (nowMs: number, requests: number) =>
       summaries.observe({
@@ -197,7 +197,7 @@ const summary = new Summaries().observe({
 })
 
 describe('the text of a summary', () => {
-  it('is a calm page', () => {
+  it('summaryLines() renders the nodes, requests, latencies and campaigns as a full page', () => {
     const frame = {
       title: 'Troupe ad server',
       elapsedMs: 65_000,
@@ -233,7 +233,7 @@ Ctrl-C ends the run in order`,
     )
   })
 
-  it('fits into one line of a log', () => {
+  it('summaryLine() renders the main figures as one log line', () => {
     expect(summaryLine(summary, 65_000)).toBe(
       ' 1:05  1/2 nodes up  0 req/s  served 66.7 %  no ad paced 33.3 %  decision p50 - p99 - ms  ' +
         'http p50 0.987 p99 0.987 ms  errors 1  spent $2.50 of $10.00  replicas 4.00 ms behind',
@@ -241,7 +241,7 @@ Ctrl-C ends the run in order`,
   })
 })
 
-describe('faults of nodes', () => {
+describe("node errors in the demo's summary", () => {
   const errors = { count: 4, latest: 'actor failed: No space left on device', atMs: 0 }
   const campaigns = Array.from({ length: 12 }, (_, i) => ({
     ...campaign(0, 1),
@@ -253,19 +253,19 @@ describe('faults of nodes', () => {
     node('node-3', { phase: 'isolated' }),
   ]
 
-  it('are in the line of a log', () => {
+  it('appear in the one-line summary, with the failing and isolated nodes and the latest error', () => {
     expect(summaryLine(summaryOf(...nodes), 0)).toMatch(
       /errors 4 .*node-2 failing {2}node-3 isolated {2}4 on node-2: actor failed: No space/,
     )
   })
 
-  it('keep their count when the node has recovered', () => {
+  it('remain counted after the node has recovered', () => {
     const later = new Summaries().observe({ nowMs: 30_000, scenarioNowMs: 0, nodes })
 
     expect([later.nodes[1]?.phase, later.nodeErrors]).toEqual(['up', 4])
   })
 
-  it('fit into 80x24 with the sign-in link, the latest notice and the hint', () => {
+  it('fit on an 80x24 terminal together with the sign-in link, the latest notice and the hint', () => {
     let screen = ''
     const link = `Sign in: http://127.0.0.1:65535/#token=${'a'.repeat(32)}`
     const display = consoleDisplay({
@@ -302,7 +302,7 @@ describe('faults of nodes', () => {
 describe('the final report', () => {
   const facts = { scenario: 's', elapsedMs: 20_000, rate: 1, speed: 300, kills: 1, rows: [] }
 
-  it('has every figure that programs rely on, and survives JSON', () => {
+  it('keeps all of its machine-readable figures through a JSON round trip', () => {
     const report = JSON.parse(JSON.stringify(finalReport(summary, facts))) as object
 
     expect(report).toMatchObject({
@@ -324,7 +324,7 @@ describe('the final report', () => {
     })
   })
 
-  it('accounts for the rows of a replay', () => {
+  it('lists the rows that were read, used and refused for each replayed file', () => {
     const rows = [
       { file: 'weblog/requests.tsv', read: 12, used: 9, refused: { 'not a GET': 2, 'no path': 1 } },
       { file: 'a.csv', read: 1_000, used: 1_000, refused: {} },

@@ -20,8 +20,8 @@ function screenOf(columns: number, rows: number) {
   return { columns, rows, write, shown: () => lines.slice(0, row), text: () => text }
 }
 
-describe('a summary in place', () => {
-  it('covers the one before', () => {
+describe('InPlace terminal output', () => {
+  it('replaces the previously shown lines', () => {
     const screen = screenOf(80, 24)
     const inPlace = new InPlace(screen)
 
@@ -31,14 +31,14 @@ describe('a summary in place', () => {
     expect(screen.shown()).toEqual(['four', 'five'])
   })
 
-  it('cuts what does not fit, so that no line wraps', () => {
+  it('truncates lines and rows that do not fit the terminal', () => {
     const screen = screenOf(6, 3)
     new InPlace(screen).show(['abcdefghij', 'two', 'three'])
 
     expect(screen.shown()).toEqual(['abcde', 'two'])
   })
 
-  it('leaves out empty lines where there is not room for all', () => {
+  it('omits empty lines when not all lines fit', () => {
     const screen = screenOf(80, 4)
     const inPlace = new InPlace(screen)
 
@@ -48,7 +48,7 @@ describe('a summary in place', () => {
     expect(screen.shown()).toEqual(['one', 'two', 'three'])
   })
 
-  it('does not count colours as width, and ends them when it cuts', () => {
+  it('does not count color codes as width, and resets the color when it truncates a line', () => {
     const screen = screenOf(6, 3)
     new InPlace(screen).show([colours('good', 'abcde'), colours('bad', 'abcdefgh')])
 
@@ -57,7 +57,7 @@ describe('a summary in place', () => {
     expect(screen.text()).not.toContain('f')
   })
 
-  it('hides the cursor while it shows, and gives it back', () => {
+  it('hides the cursor once, and restores it once even if end() is called twice', () => {
     const screen = screenOf(80, 24)
     const inPlace = new InPlace(screen)
     inPlace.show(['one'])

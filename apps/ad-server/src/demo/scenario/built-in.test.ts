@@ -5,7 +5,7 @@ import { builtInDrive } from './built-in.ts'
 const drive = builtInDrive({ slotsPerDay: 86_400 })
 
 describe('the built-in scenario', () => {
-  it('is a good scenario', () => {
+  it('is valid according to the catalog schema', () => {
     expect(catalogSchema.safeParse(drive.scenario)).toEqual({ success: true, data: drive.scenario })
   })
 
@@ -14,7 +14,7 @@ describe('the built-in scenario', () => {
     expect(drive.scenario.source).toContain('Apache access log')
   })
 
-  it('has an advertiser for every page, and competition on most', () => {
+  it('has at least three eligible campaigns for every page, and at least four for most pages', () => {
     const { campaigns, sites } = drive.scenario
     const pages = sites.flatMap((site) => site.pages)
     const bidders = pages.map(
@@ -31,7 +31,7 @@ describe('the built-in scenario', () => {
     expect(bidders.filter((count) => count >= 4).length).toBeGreaterThan(20)
   })
 
-  it('has a creative of the size of each slot', () => {
+  it('gives every campaign a creative for each ad slot size', () => {
     const slots = drive.scenario.sites.flatMap((site) => site.pages.flatMap((page) => page.slots))
     const sizes = new Set(slots.map(({ width, height }) => `${width}x${height}`))
 
@@ -39,7 +39,7 @@ describe('the built-in scenario', () => {
       expect(new Set(creatives.map(({ width, height }) => `${width}x${height}`))).toEqual(sizes)
   })
 
-  it('offers more slots than all budgets together can pay', () => {
+  it("has budgets that together pay for only 45% of a day's ad slots", () => {
     const paid = drive.scenario.campaigns.map(
       ({ dailyBudgetMicros, maxCpmMicros }) => dailyBudgetMicros / (maxCpmMicros / 1_000),
     )
@@ -47,7 +47,7 @@ describe('the built-in scenario', () => {
     expect(paid.reduce((sum, slots) => sum + slots, 0) / 86_400).toBeCloseTo(0.45, 2)
   })
 
-  it('draws pages as often as they were viewed', () => {
+  it('draws pages in proportion to their weights', () => {
     const { sites } = drive.scenario
     const views = sites.flatMap((site) => site.pages.map((page) => page.weight))
     const all = views.reduce((sum, weight) => sum + weight, 0)
@@ -62,7 +62,7 @@ describe('the built-in scenario', () => {
     expect(Object.fromEntries(drawn)).toEqual(Object.fromEntries(expected))
   })
 
-  it('has a volume and a click rate for every hour of the week, the week with the mean 1', () => {
+  it('has hourly volume and click factors that average 1 over the week', () => {
     const { startMs, volumeAt, clickFactorAt } = drive.traffic
     const hours = Array.from({ length: 7 * 24 }, (_, hour) => startMs + hour * 3_600_000)
     const volumes = hours.map(volumeAt)

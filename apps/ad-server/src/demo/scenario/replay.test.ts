@@ -50,8 +50,8 @@ const recordings = (changes: Partial<Recordings> = {}): Recordings => ({
 })
 const drive = replayDrive('folder', recordings(), { slotsPerDay: 1_000 })
 
-describe('a replay of recordings', () => {
-  it('says of every row whether it was used, or why not', () => {
+describe('replayDrive', () => {
+  it('reports for each file how many rows were used, and why the other rows were refused', () => {
     expect(drive.rows).toEqual([
       {
         file: 'weblog/requests.tsv',
@@ -97,7 +97,7 @@ describe('a replay of recordings', () => {
     ])
   })
 
-  it('makes a good scenario of them', () => {
+  it('builds a valid catalog whose sites and pages come from the web log', () => {
     const parsed = catalogSchema.safeParse(drive.scenario)
 
     expect(parsed).toEqual({ success: true, data: drive.scenario })
@@ -109,7 +109,7 @@ describe('a replay of recordings', () => {
     )
   })
 
-  it('visits the pages in the order of the log, again and again', () => {
+  it('visits the pages in the order of the web log, and starts over at its end', () => {
     const urls = Array.from({ length: 6 }, () => {
       const { site, page } = drive.traffic.nextPage(0.5)
       return drive.scenario.sites[site]?.pages[page]?.url
@@ -119,7 +119,7 @@ describe('a replay of recordings', () => {
     expect(urls).toEqual([...walk, ...walk])
   })
 
-  it('bids what the exchange paid in the same hour', () => {
+  it("sets a campaign's hourly bids to the exchange's recorded CPM for that hour", () => {
     const friday = Date.UTC(2015, 1, 27)
     const bidsOn = (at: number) => drive.scenarioOn(at).campaigns[0]?.cpmMicrosByHour
 
@@ -134,7 +134,7 @@ describe('a replay of recordings', () => {
     expect(budgetsOn(Date.UTC(2015, 1, 28))).toEqual(budgetsOn(Date.UTC(2015, 1, 27)))
   })
 
-  it('clicks as often as people clicked', () => {
+  it('derives the click rates of creatives from the recorded CPM and CPC', () => {
     const [plain, bold] = drive.scenario.campaigns[0]?.creatives ?? []
 
     expect(plain?.clickRate).toBeCloseTo(0.004 * 0.6, 9)
@@ -142,7 +142,7 @@ describe('a replay of recordings', () => {
     expect(drive.traffic.clickFactorAt('exchange-2', 0)).toBeCloseTo(1, 9)
   })
 
-  it('refuses a file that has no usable row, with the reasons', () => {
+  it('throws an error with the file and line when the web log has no header', () => {
     const weblog = { file: 'weblog/requests.tsv', text: 'nonsense\nmore nonsense\n' }
 
     expect(() => replayDrive('folder', recordings({ weblog }), { slotsPerDay: 1 })).toThrow(
@@ -151,8 +151,8 @@ describe('a replay of recordings', () => {
   })
 })
 
-describe('recorded volume', () => {
-  it('has the mean 1, and bursts are cut', () => {
+describe('recorded traffic volume', () => {
+  it('is normalized to a mean of 1, and extreme bursts are capped', () => {
     const quiet = Array.from({ length: 2_015 }, (_, i) => `${isoOf(i)},10`)
     const text = ['timestamp,value', ...quiet, `${isoOf(2_015)},100000`].join('\n')
     const { traffic, remarks } = replayDrive(

@@ -21,7 +21,7 @@ it.each([
     '2023-12-31 21:30-0330',
     '1704070800',
   ].map((time) => `timestamp,value\n${time},0.4`),
-])('reads %j', (text) => {
+])('readValueRows reads the same time and value from different CSV formats: %j', (text) => {
   expect(read(text)).toEqual([{ at: hour(1), value: 0.4 }])
 })
 
@@ -29,13 +29,16 @@ it.each([
   ['01/02/2024 01:00,1', 'no time: got "01/02/2024 01:00", expected a time such as'],
   [`${T},-1`, 'no number >= 0: got "-1", expected a number'],
   [`${T},0,4`, 'not 2 columns'],
-])('names the file, line and expected form for %j', (row, problem) => {
-  const tally = new RowTally('f.csv')
-  expect(read(`Title\ntimestamp,value\n\n${row}`, tally)).toEqual([])
-  expect(tally.problems[0]).toContain(`f.csv:4: ${problem}`)
-})
+])(
+  'readValueRows skips an invalid row, and reports its file, line and problem: %j',
+  (row, problem) => {
+    const tally = new RowTally('f.csv')
+    expect(read(`Title\ntimestamp,value\n\n${row}`, tally)).toEqual([])
+    expect(tally.problems[0]).toContain(`f.csv:4: ${problem}`)
+  },
+)
 
-it('refuses to guess a number or a column', () => {
+it('readValueRows throws on an ambiguous number or an ambiguous value column', () => {
   expect(() => read(`timestamp;value\n${T};1,234`)).toThrow(
     'f.csv:2: the number 1,234 is ambiguous',
   )
@@ -44,7 +47,7 @@ it('refuses to guess a number or a column', () => {
   )
 })
 
-it('finds the page views in a log with query strings and real user agents', () => {
+it('readWeblog counts page views, ignoring query strings, style sheets and bots', () => {
   const firefox = 'Mozilla/5.0 (X11; Linux x86_64) Firefox/120.0'
   const rows = [
     ...['/news/', '/news/?from=a.b', '/style.css?v=3'].map((path) => `${firefox}\t${path}\t${T}`),
@@ -57,7 +60,7 @@ it('finds the page views in a log with query strings and real user agents', () =
   ).toEqual([{ path: '/news/', views: 2 }])
 })
 
-it('repeats a one-day recording every day, with a mean of 1', () => {
+it('readVolume repeats a one-day recording every day, normalized to a mean of 1', () => {
   const text = Array.from({ length: 24 }, (_, h) => `${hour(h)},${h < 12 ? 10 : 30}`).join('\n')
   const volume = readVolume([{ text, tally: new RowTally('f') }])?.volume
   expect([9, 13, 33, 37].map((h) => volume?.at(hour(h)))).toEqual([0.5, 1.5, 0.5, 1.5])

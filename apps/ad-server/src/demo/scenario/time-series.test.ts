@@ -16,25 +16,25 @@ describe('TimeSeries', () => {
     HOUR,
   )
 
-  it('answers with the sample of the hour', () => {
+  it('returns the first sample of the hour that contains the given time', () => {
     expect(series.at(START)).toBe(1)
     expect(series.at(START + 4 * HOUR - 1)).toBe(3)
     expect(series.at(START + 5 * HOUR)).toBe(5)
   })
 
-  it('lets a sample last until the next one', () => {
+  it('returns the previous sample for an hour without a sample', () => {
     expect(series.at(START + 2 * HOUR)).toBe(1)
     expect(series.at(START + 20 * HOUR)).toBe(5)
   })
 
-  it('repeats itself in whole weeks, forwards and backwards', () => {
+  it('repeats in whole weeks, both forward and backward in time', () => {
     expect(series.at(START + WEEK + 3 * HOUR)).toBe(3)
     expect(series.at(START + 200 * WEEK + 3 * HOUR)).toBe(3)
     expect(series.at(START - WEEK)).toBe(1)
     expect(series.at(START - 1)).toBe(5)
   })
 
-  it('keeps every sample of a recording that ends within a week', () => {
+  it('pads a ten-day recording to two weeks instead of truncating it', () => {
     const days = Array.from({ length: 10 }, (_, day) => ({
       at: START + day * 24 * HOUR,
       value: day,
@@ -45,7 +45,7 @@ describe('TimeSeries', () => {
     expect(long.at(START + 2 * WEEK + 24 * HOUR)).toBe(1)
   })
 
-  it('names its first midnight', () => {
+  it('firstMidnightMs is the first midnight at or after the start of its first hour', () => {
     expect(series.firstMidnightMs).toBe(START)
     expect(new TimeSeries([{ at: START + HOUR, value: 1 }], HOUR).firstMidnightMs).toBe(
       START + 24 * HOUR,

@@ -62,8 +62,8 @@ function purseWith(impressions: number): OneCampaign {
   return leases
 }
 
-describe('asking for blocks', () => {
-  it('asks for twenty impressions when a campaign gets candidates', () => {
+describe("a node's budget lease requests", () => {
+  it('the first request for a campaign asks for the price of twenty impressions', () => {
     const leases = new OneCampaign()
     leases.prepare('c', PRICE, 0)
 
@@ -79,7 +79,7 @@ describe('asking for blocks', () => {
     ])
   })
 
-  it('repeats the same request until it is answered', () => {
+  it('a request without a reply is repeated unchanged after repeatAfterMs', () => {
     const leases = new OneCampaign()
     leases.prepare('c', PRICE, 0)
     const first = leases.tick(0)
@@ -88,7 +88,7 @@ describe('asking for blocks', () => {
     expect(leases.tick(settings.repeatAfterMs)).toEqual(first)
   })
 
-  it('asks for the next block when half of the first is spent', () => {
+  it('the next lease is requested once more than half of the current lease is spent', () => {
     const leases = purseWith(4)
     leases.spend(PRICE, 20)
     leases.spend(PRICE, 20)
@@ -99,7 +99,7 @@ describe('asking for blocks', () => {
     expect(asked(leases.tick(20))).toBe('n1#2')
   })
 
-  it('leaves a campaign without money alone for a while', () => {
+  it('after a refusal, the next request waits for retryAfterMs', () => {
     const leases = new OneCampaign()
     leases.spend(PRICE, 0)
     leases.refused('c', asked(leases.tick(0)), 5)
@@ -110,7 +110,7 @@ describe('asking for blocks', () => {
     expect(asked(leases.tick(5 + settings.retryAfterMs))).toBe('n1#2')
   })
 
-  it('asks for twice as much when a block lasts less than five seconds', () => {
+  it('the requested amount doubles when a lease lasts less than five seconds', () => {
     const leases = purseWith(4)
     for (let i = 0; i < 3; i++) leases.spend(PRICE, 20)
     const requestId = asked(leases.tick(20))
@@ -121,8 +121,8 @@ describe('asking for blocks', () => {
   })
 })
 
-describe('spending', () => {
-  it('takes from the block at once, and names each impression by lease and count', () => {
+describe('spending from a budget lease', () => {
+  it('pays for each impression immediately, and fails once the lease is used up', () => {
     const leases = purseWith(2)
 
     expect(leases.spend(PRICE, 20)).toBe('L1')
@@ -131,14 +131,14 @@ describe('spending', () => {
     expect(leases.leftMicros).toBe(0)
   })
 
-  it('stops before the campaign believes the lease is over', () => {
+  it('stops marginMs before the lease expires', () => {
     const leases = purseWith(4)
 
     expect(leases.spend(PRICE, TTL - settings.marginMs - 1)).toBe('L1')
     expect(leases.spend(PRICE, TTL - settings.marginMs)).toBeUndefined()
   })
 
-  it('counts the time of a lease from when it was first asked for, not from the answer', () => {
+  it('is limited by a TTL that starts at the first request, not at the grant', () => {
     const leases = new OneCampaign()
     leases.prepare('c', PRICE, 0)
     const requestId = asked(leases.tick(0))
@@ -148,7 +148,7 @@ describe('spending', () => {
     expect(leases.spend(PRICE, 29_000)).toBeUndefined()
   })
 
-  it('is one block however often its grant is delivered', () => {
+  it('gains no extra money when the same grant is delivered twice', () => {
     const leases = purseWith(2)
     leases.granted(
       'c',
@@ -160,8 +160,8 @@ describe('spending', () => {
   })
 })
 
-describe('giving back', () => {
-  it('returns a block nobody waits for any more', () => {
+describe('returning and reporting budget leases', () => {
+  it('a lease that is granted after the campaign was recalled is returned unspent', () => {
     const leases = new OneCampaign()
     leases.prepare('c', PRICE, 0)
     const requestId = asked(leases.tick(0))
@@ -182,7 +182,7 @@ describe('giving back', () => {
     expect(leases.spend(PRICE, 3)).toBeUndefined()
   })
 
-  it('returns everything before the node leaves, with what was spent', () => {
+  it('returnAll() returns an open lease with its spend, and stops further spending', () => {
     const leases = purseWith(4)
     leases.spend(PRICE, 20)
 
@@ -199,7 +199,7 @@ describe('giving back', () => {
     expect(leases.spend(PRICE, 31)).toBeUndefined()
   })
 
-  it('repeats a final report until it is settled', () => {
+  it('a final report is repeated until the campaign confirms it', () => {
     const leases = purseWith(4)
     const report = leases.recall('c', 20)
 
@@ -210,7 +210,7 @@ describe('giving back', () => {
     expect(leases.tick(20 + 5 * settings.repeatAfterMs)).toEqual([])
   })
 
-  it('reports spending while the block is open', () => {
+  it('an open lease sends an interim report after reportIntervalMs only if it has new spend', () => {
     const leases = purseWith(10)
     leases.spend(PRICE, 20)
 
@@ -227,7 +227,7 @@ describe('giving back', () => {
     expect(leases.tick(10 + 2 * settings.reportIntervalMs)).toEqual([])
   })
 
-  it('returns the rest when nobody spends', () => {
+  it('a lease that is not used for idleMs is returned', () => {
     const leases = purseWith(10)
 
     const effects = leases.tick(settings.idleMs)
@@ -244,7 +244,7 @@ describe('giving back', () => {
     ])
   })
 
-  it('returns a rest too small for one impression and asks anew', () => {
+  it('a remainder too small for one impression is returned, and a new lease is requested', () => {
     const leases = purseWith(1)
     leases.spend(2_000, 20)
     expect(leases.spend(PRICE, 21)).toBeUndefined()
@@ -255,7 +255,7 @@ describe('giving back', () => {
   })
 })
 
-it('asks for nothing more once it has returned everything', () => {
+it('Leases requests no new lease after returnAll()', () => {
   const leases = purseWith(4)
   leases.returnAll(20)
   leases.spend(PRICE, 21)
@@ -263,7 +263,7 @@ it('asks for nothing more once it has returned everything', () => {
   expect(asked(leases.tick(22))).toBe('')
 })
 
-describe('a campaign that is behind', () => {
+describe('Leases with a campaign that is slow to reply', () => {
   const reportTimes = (leases: OneCampaign, untilMs: number, each: (now: number) => unknown) => {
     const times: number[] = []
     for (let now = 500; now <= untilMs; now += 500) {
@@ -273,7 +273,7 @@ describe('a campaign that is behind', () => {
     return times
   }
 
-  it('gets no interim reports while a request is unanswered, and the journal gets the lines', () => {
+  it('stops sending interim reports while a request is pending, and lists the lease in unanswered()', () => {
     const leases = purseWith(100)
     leases.spend(60 * PRICE, 100)
 
@@ -281,7 +281,7 @@ describe('a campaign that is behind', () => {
     expect([...leases.unanswered(10_000)]).toEqual(['L1'])
   })
 
-  it('gets a final report again after growing pauses', () => {
+  it('repeats a final report with a backoff that grows to 16 s, until it is confirmed', () => {
     const leases = purseWith(100)
     leases.recall('c', 0)
 

@@ -15,7 +15,7 @@ const [a, b, other] = [
 ]
 const { impression, click } = tokens.sign('lease~1.7', a.digest + b.digest, 0)
 
-it('identifies each ad of a response', () => {
+it('BeaconTokens.verify returns a separate request id for each ad of a response, and flags expired tokens', () => {
   expect(tokens.verify('impression', impression + a.digest, 0)).toEqual({
     requestId: 'lease~1.7.0',
     isExpired: false,
@@ -27,14 +27,14 @@ it('identifies each ad of a response', () => {
   })
 })
 
-it('refuses another event, ad or secret', () => {
+it('BeaconTokens.verify rejects a token for another event type or ad, or one signed with another secret', () => {
   expect(tokens.verify('click', impression + a.payload, 0)).toBeUndefined()
   expect(tokens.verify('click', click + other.payload, 0)).toBeUndefined()
   expect(tokens.verify('impression', impression + a.digest.slice(0, 5), 0)).toBeUndefined()
   expect(new BeaconTokens('another').verify('click', click + a.payload, 0)).toBeUndefined()
 })
 
-it('refuses a token with any character changed', () => {
+it('BeaconTokens.verify rejects a token in which any one character is changed', () => {
   for (const [event, token] of [
     ['click', click + a.payload],
     ['impression', impression + b.digest],
@@ -49,7 +49,7 @@ it('refuses a token with any character changed', () => {
       ).toBeUndefined()
 })
 
-it('computes the standard HMAC-SHA256', () => {
+it("hmacSha256 returns the same digest as Node's HMAC-SHA256", () => {
   const key = '0123456789abcdef'.repeat(4)
   const mac = hmacSha256(key)
   for (let text = ''; text.length < 300; text += String.fromCharCode(text.length))

@@ -23,15 +23,15 @@ const campaign = (campaignId: string): CampaignData => ({
   creatives: [creative],
 })
 
-describe('the image of a creative', () => {
-  it('names what it is for, in the size of its slot', () => {
+describe('creativeImage', () => {
+  it("returns an SVG of the creative's size that shows the campaign name", () => {
     const image = creativeImage(campaign('desk-lamp'), creative)
 
     expect(image).toContain('viewBox="0 0 728 90"')
     expect(image).toContain('>desk lamp</text>')
   })
 
-  it('lets no name out of its text', () => {
+  it('escapes markup in the campaign name', () => {
     const image = creativeImage(campaign('"><script>x</script>'), creative)
 
     expect(image).not.toContain('<script')
@@ -39,8 +39,8 @@ describe('the image of a creative', () => {
   })
 })
 
-describe('an event for the page', () => {
-  it('is one line of data, whatever the texts contain', () => {
+describe('encodePageEvent', () => {
+  it('encodes a server-sent event with one data line, even if its texts contain line breaks', () => {
     const event = { title: 'a\nb', source: '', speed: 1, notices: ['c\r\n\r\nd'], phase: 'running' }
     const text = encodePageEvent(event as unknown as Parameters<typeof encodePageEvent>[0])
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { isFirstUse, usedBeacons } from './used-beacons.ts'
 
-it('accepts each beacon once, also after many others and from another view of the memory', () => {
+it('isFirstUse accepts each of 30,000 beacons once, and detects repeats through another view of the shared memory', () => {
   const { impression, click } = usedBeacons()
   const ids = Array.from({ length: 30_000 }, (_, i) => `node.${i}.0`)
   const otherThread = new Int32Array(impression.buffer)
@@ -11,7 +11,7 @@ it('accepts each beacon once, also after many others and from another view of th
   expect(isFirstUse(click, 'node.1.0')).toBe(true)
 })
 
-it('accepts a beacon when its bucket is full', () => {
+it('isFirstUse accepts a new beacon once, even when its hash bucket is full', () => {
   const { click } = usedBeacons()
   click.fill(7)
 

@@ -29,7 +29,7 @@ describe('BetaSampler', () => {
     [12, 900],
     [60, 4_000],
     [1, 500],
-  ])('draws Beta(%d, %d) with its mean and variance', (a, b) => {
+  ])('draws from Beta(%d, %d) with the expected mean and variance', (a, b) => {
     const sampler = new BetaSampler(new SeededRandom(11))
 
     const { mean, variance, least, most } = momentsOf(() => sampler.beta(a, b))
@@ -40,7 +40,7 @@ describe('BetaSampler', () => {
     expect(least >= 0 && most <= 1).toBe(true)
   })
 
-  it('draws normal numbers, tails included', () => {
+  it('draws standard normal values with the expected mean, variance and tails', () => {
     const sampler = new BetaSampler(new SeededRandom(5))
     let [beyond2, beyond344] = [0, 0]
     const { mean, variance } = momentsOf(() => {
@@ -57,7 +57,7 @@ describe('BetaSampler', () => {
     expect(beyond344).toBeLessThan(80)
   })
 
-  it('draws the same for the same seed', () => {
+  it('draws the same values for the same seed', () => {
     const draws = [1, 2].map(() => {
       const sampler = new BetaSampler(new SeededRandom(3))
       return Array.from({ length: 5 }, () => sampler.beta(2, 3))

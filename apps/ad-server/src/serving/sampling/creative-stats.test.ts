@@ -9,7 +9,7 @@ function counts(stats: CreativeStats, now: number, creativeId: string = 'a'): [n
 }
 
 describe('CreativeStats', () => {
-  it('adds up the last sixty minutes and forgets the minute before them', () => {
+  it('sums the counts of the last sixty minutes only', () => {
     const stats = new CreativeStats()
     stats.impression('a', 0)
     stats.impression('a', 30 * MINUTE)
@@ -19,7 +19,7 @@ describe('CreativeStats', () => {
     expect(counts(stats, 90 * MINUTE)).toEqual([0, 0])
   })
 
-  it('books a late click in its own minute', () => {
+  it('counts a late click in the minute of the click, so that it outlasts its impression', () => {
     const stats = new CreativeStats()
     stats.impression('a', 0)
     stats.click('a', 50 * MINUTE)
@@ -27,7 +27,7 @@ describe('CreativeStats', () => {
     expect(counts(stats, 70 * MINUTE)).toEqual([0, 1])
   })
 
-  it('adds what the other nodes counted, replacing what they said before', () => {
+  it('adds the counts of other nodes, and replaces their earlier counts for the same minute', () => {
     const stats = new CreativeStats()
     stats.impression('a', 0)
     stats.replaceOthers('a', 0, { impressions: 10, clicks: 2 }, 0)
@@ -36,7 +36,7 @@ describe('CreativeStats', () => {
     expect(counts(stats, 0)).toEqual([13, 2])
   })
 
-  it('ignores minutes that are over, and clocks that are far ahead', () => {
+  it("ignores other nodes' counts for minutes that have expired or are too far in the future", () => {
     const stats = new CreativeStats()
     stats.impression('a', 100 * MINUTE)
     for (const minute of [40, 103, 5_000])
@@ -45,7 +45,7 @@ describe('CreativeStats', () => {
     expect(counts(stats, 100 * MINUTE)).toEqual([1, 0])
   })
 
-  it('starts anew when the clock jumped back by hours', () => {
+  it('discards its counts when the clock jumps back by hours', () => {
     const stats = new CreativeStats()
     stats.impression('a', 500 * MINUTE)
     stats.impression('a', 10 * MINUTE)
@@ -53,7 +53,7 @@ describe('CreativeStats', () => {
     expect(counts(stats, 10 * MINUTE)).toEqual([1, 0])
   })
 
-  it('tells the others each changed minute once, as a total', () => {
+  it("takeChanges() returns each change once, as a total of this node's own counts", () => {
     const stats = new CreativeStats()
     stats.impression('a', 0)
     stats.impression('a', 10)
@@ -63,7 +63,7 @@ describe('CreativeStats', () => {
     expect(stats.takeChanges()).toEqual([])
   })
 
-  it('shares one sum for five minutes', () => {
+  it('takeChanges() sums the counts into five-minute periods', () => {
     const stats = new CreativeStats()
     for (const minute of [64, 65, 66]) stats.impression('a', minute * MINUTE)
     stats.takeChanges()
@@ -76,7 +76,7 @@ describe('CreativeStats', () => {
     ])
   })
 
-  it('drops creatives nobody has shown for an hour', () => {
+  it('purge() drops creatives that have not been shown for an hour', () => {
     const stats = new CreativeStats()
     stats.impression('a', 0)
     stats.impression('b', 30 * MINUTE)
@@ -85,11 +85,11 @@ describe('CreativeStats', () => {
     expect(stats.size).toBe(1)
   })
 
-  it('knows nothing of a creative it never met', () => {
+  it('returns zero counts for an unknown creative', () => {
     expect(counts(new CreativeStats(), 0)).toEqual([0, 0])
   })
 })
 
-it('counts minutes since 1970', () => {
+it('minuteOf converts a timestamp to whole minutes since 1970', () => {
   expect([0, 59_999, 60_000].map(minuteOf)).toEqual([0, 0, 1])
 })

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { SeededRandom } from './random.ts'
 
-it('repeats itself for the same seed and differs for the next', () => {
+it('SeededRandom produces the same sequence for the same seed, and a different sequence for another seed', () => {
   const draws = [1, 1, 2].map((seed) => {
     const random = new SeededRandom(seed)
     return Array.from({ length: 4 }, () => random.next())
@@ -11,7 +11,7 @@ it('repeats itself for the same seed and differs for the next', () => {
   expect(draws[0]).not.toEqual(draws[2])
 })
 
-it('draws evenly', () => {
+it('SeededRandom.below draws uniformly distributed integers', () => {
   const random = new SeededRandom(9)
   const counts = [0, 0, 0, 0, 0, 0]
   for (let i = 0; i < 60_000; i++) {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { clearingPrice, powerScore } from './score-formula.ts'
 
-describe('the clearing price', () => {
+describe('clearingPrice', () => {
   const input = {
     formula: powerScore(0.5),
     runnerUpMeanScore: 0.02,
@@ -10,7 +10,7 @@ describe('the clearing price', () => {
     bidMicros: 9_000_000,
   }
 
-  it('is what the winner needs to stay ahead of the runner-up', () => {
+  it("is the price at which the winner's score equals the runner-up's score", () => {
     // (0.02 / 0.01) squared is 4 dollars: at 4 dollars the winner scores 0.01 * 2 = 0.02.
     expect(clearingPrice(input)).toBe(4_000_000)
   })
@@ -26,11 +26,11 @@ describe('the clearing price', () => {
       9_000_000,
     ],
     ['nonsense', { runnerUpMeanScore: NaN }, 500_000],
-  ])('with %s stays within floor and bid', (_, change, price) => {
+  ])('is clamped to the floor or the bid in an edge case: %s', (_, change, price) => {
     expect(clearingPrice({ ...input, ...change })).toBe(price)
   })
 
-  it('is the inverse of each formula', () => {
+  it('relies on cpmMicrosAt() being the inverse of weightOf() for each score formula', () => {
     for (const formula of [powerScore(0.3), powerScore(0.5), powerScore(0.7)])
       expect(formula.cpmMicrosAt(formula.weightOf(3_000_000))).toBeCloseTo(3_000_000, 3)
   })

@@ -4,7 +4,7 @@ import { placeOf, sumAt } from './shared-counts.ts'
 const node = (creativeId: string, minute: number, impressions: number, clicks = 0) =>
   new Map([[placeOf(creativeId, minute), { minute, impressions, clicks }]])
 
-it('adds up what the nodes counted for one creative in the same minute', () => {
+it('sumAt adds up the counts of all nodes for one creative and minute', () => {
   const nodes = [node('a', 7, 10, 1), node('a', 7, 5, 2), node('b', 7, 100)]
 
   expect(sumAt(placeOf('a', 7), 7, nodes)).toEqual({
@@ -15,6 +15,6 @@ it('adds up what the nodes counted for one creative in the same minute', () => {
   })
 })
 
-it('does not mix a minute with the one an hour ago, which has the same place', () => {
+it('sumAt ignores counts from an hour earlier that are stored under the same key', () => {
   expect(sumAt(placeOf('a', 67), 67, [node('a', 7, 10), node('a', 67, 3)]).impressions).toBe(3)
 })

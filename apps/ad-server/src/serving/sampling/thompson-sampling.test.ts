@@ -72,7 +72,7 @@ function wins(
 }
 
 describe('ThompsonSampling', () => {
-  it('shows a known earner nearly always', () => {
+  it('picks the creative with the clearly higher click rate when both have many impressions', () => {
     const [good = 0, bad = 0] = wins(
       [view('good'), view('bad')],
       { good: [10_000, 200], bad: [10_000, 50] },
@@ -83,7 +83,7 @@ describe('ThompsonSampling', () => {
     expect(bad).toBe(0)
   })
 
-  it('tries what is little known now and then', () => {
+  it('sometimes picks a creative with few impressions over a well-known creative', () => {
     const [known = 0, fresh = 0] = wins(
       [view('known'), view('fresh')],
       { known: [10_000, 600], fresh: [10, 0] },
@@ -94,7 +94,7 @@ describe('ThompsonSampling', () => {
     expect(known).toBeGreaterThan(100)
   })
 
-  it('weighs the price by its root', () => {
+  it('prefers a creative with half the click rate if it bids nine times as much', () => {
     const [cheap = 0, dear = 0] = wins(
       [view('cheap', 1_000_000), view('dear', 9_000_000)],
       { cheap: [50_000, 1_000], dear: [50_000, 500] },
@@ -105,7 +105,7 @@ describe('ThompsonSampling', () => {
     expect(cheap).toBe(0)
   })
 
-  it('guesses around the category score while nothing is known', () => {
+  it('estimates engagement from the category score while a creative has no impressions', () => {
     const sampling = new ThompsonSampling(new SeededRandom(1))
     const views = [
       view('hit', 1_000_000, { categoryScore: 0.9 }),
@@ -118,7 +118,7 @@ describe('ThompsonSampling', () => {
     expect(sampling.meanEngagement(0)).toBe(0.9)
   })
 
-  it('goes through all candidates once, best first', () => {
+  it('returns each candidate once when best() and exclude() are called in turn', () => {
     const sampling = new ThompsonSampling(new SeededRandom(1))
     const views = Array.from({ length: 100 }, (_, i) => view(`c${i}`))
     draw(sampling, views, countsOf({}))
@@ -131,7 +131,7 @@ describe('ThompsonSampling', () => {
     expect(seen.size).toBe(100)
   })
 
-  it('lets nobody set a price who cannot pay', () => {
+  it('gives an excluded candidate a mean score of 0, so that it cannot set the price', () => {
     const sampling = new ThompsonSampling(new SeededRandom(1))
     draw(sampling, [view('a')], countsOf({ a: [98, 1] }))
     expect(sampling.meanScore(0)).toBeCloseTo(0.02)
@@ -142,7 +142,7 @@ describe('ThompsonSampling', () => {
     expect(sampling.best()).toBe(-1)
   })
 
-  it('forgets the candidates of the call before', () => {
+  it('discards the previous candidates on clear()', () => {
     const sampling = new ThompsonSampling(new SeededRandom(1))
     draw(sampling, [view('a'), view('b', 900_000_000)], countsOf({}))
     draw(sampling, [view('c')], countsOf({}))
@@ -152,7 +152,7 @@ describe('ThompsonSampling', () => {
     expect(sampling.best()).toBe(-1)
   })
 
-  it('gives newcomers a bonus that fades, when told to', () => {
+  it('with newcomerBonus, prefers a new creative over an older one with more clicks', () => {
     const settings = { ...defaultSamplingSettings, newcomerBonus: 0.5, formula: powerScore(0) }
     const sampling = new ThompsonSampling(new SeededRandom(1), settings)
     draw(sampling, [view('new'), view('old')], countsOf({ new: [25, 0], old: [50, 10] }))
@@ -161,7 +161,7 @@ describe('ThompsonSampling', () => {
   })
 })
 
-it('expects of few impressions less than they show', () => {
+it('meanRate smooths the observed click rate, and returns the prior when there are no impressions', () => {
   expect(meanRate(98, 1, 0.9)).toBe(0.02)
   expect(meanRate(0, 0, 0.9)).toBe(0.9)
   expect(meanRate(1, 5, 0.9)).toBeLessThan(1)

@@ -12,7 +12,7 @@ import { Control } from '../table/shared-memory.ts'
 import { AdRing } from './ad-ring.ts'
 import { ThreadFeed } from './thread-feed.ts'
 
-it('sends only the slots that hold an edited campaign', () => {
+it('ThreadFeed resends to the serving thread only the ad slots that contain an edited campaign', () => {
   const [catalog, index] = [new Catalog(), new FlatIndex()]
   const serving = new NodeServing({
     catalog,
