@@ -22,13 +22,13 @@ describe('the launcher of the ad server demo', () => {
   const refusals: readonly (readonly [string, () => readonly string[], number, RegExp])[] = [
     ['an unknown flag', () => ['--fast'], 2, /^--fast is not a flag; --help lists all flags\n$/],
     [
-      'a busy page port somebody asked for',
+      'a --page-port that is in use',
       () => ['--page-port', String(busyPort)],
       1,
       /^port \d+ is in use; choose another one with --page-port, or stop the program that holds it\n$/,
     ],
     [
-      'a busy port for the nodes',
+      'a --port that is in use',
       () => ['--page-port', '0', '--port', String(busyPort)],
       1,
       /^port \d+ is in use; choose another one with --port, or stop the program that holds it\n$/,
@@ -43,7 +43,7 @@ describe('the launcher of the ad server demo', () => {
       /^the data folder .*file is not a folder; choose another one with --data\n$/,
     ],
     [
-      'a data folder another run has',
+      'a data folder that another run is using',
       () => {
         writeFileSync(join(scratch, 'in-use-by'), String(process.pid))
         return ['--page-port', '0', '--data', scratch]
@@ -68,7 +68,7 @@ describe('the launcher of the ad server demo', () => {
       /holds both campaigns.mdb/,
     ],
     [
-      'recordings that are not there',
+      'a --replay folder without recordings',
       () => ['--replay', join(scratch, 'nothing')],
       1,
       /^--replay .*nothing: weblog\/requests\.tsv is missing; the folder must hold .*\n$/,

@@ -5,8 +5,8 @@ import { startCluster } from '../support/real-nodes.ts'
 afterEach(() => vi.restoreAllMocks())
 
 it.each([
-  { name: 'busy polling is on with busyPollMs', settings: { busyPollMs: 0.2 }, isAwake: true },
-  { name: 'busy polling is off by default', settings: {}, isAwake: false },
+  { name: 'on with busyPollMs', settings: { busyPollMs: 0.2 }, isAwake: true },
+  { name: 'off by default', settings: {}, isAwake: false },
 ])('cluster nodes busy-poll only if busyPollMs is set: $name', async ({ settings, isAwake }) => {
   const arrived = vi.spyOn(BusyPoll.prototype, 'arrived')
 

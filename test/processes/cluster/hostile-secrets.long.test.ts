@@ -175,7 +175,7 @@ describe('the security checks at node startup', () => {
   it.each([
     ['too short', 'short', 'WEAK_SECRET'],
     ['one of two too short', [OLD, 'short'] as const, 'WEAK_SECRET'],
-    ['three', [OLD, NEW, OLD] as never, 'INVALID_SETTING'],
+    ['three secrets', [OLD, NEW, OLD] as never, 'INVALID_SETTING'],
   ])(
     'reject an invalid secret setting without revealing the secret in the error: %s',
     async (_, secret, code) => {

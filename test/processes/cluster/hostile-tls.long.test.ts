@@ -25,8 +25,8 @@ describe('a cluster with TLS', () => {
   })
 
   it.each([
-    ['alone', {}],
-    ['and a secret', { secret: SECRET }],
+    ['without a secret', {}],
+    ['with a secret', { secret: SECRET }],
   ])('forms from two nodes with certificates (%s)', async (_, settings) => {
     nodes.push(...(await startCluster(2, { tls: LOCAL, ...settings })))
 
@@ -75,13 +75,17 @@ describe('a node with TLS', () => {
 
   it.each<readonly [string, Parameters<typeof knock>[0], RegExp]>([
     ['no certificate', {}, /certificate required/],
-    ['one of another authority', certificateAuthority().issue(['127.0.0.1']), /hang up|unknown ca/],
     [
-      'one that has run out',
+      'a certificate from another authority',
+      certificateAuthority().issue(['127.0.0.1']),
+      /hang up|unknown ca/,
+    ],
+    [
+      'an expired certificate',
       authority.issue(['127.0.0.1'], { from: 2_001, to: 2_002 }),
       /hang up|certificate expired/,
     ],
-    ['an older TLS', { ...LOCAL, maxVersion: 'TLSv1.2' as const }, /protocol version|alert/],
+    ['TLS 1.2', { ...LOCAL, maxVersion: 'TLSv1.2' as const }, /protocol version|alert/],
   ])('rejects the TLS handshake of an unacceptable client: %s', async (_, credentials, reason) => {
     expect(await knock({ ...credentials, ca: authority.certificate })).toMatch(reason)
     expect(node.cluster.metrics.linksAccepted).toBe(0)
@@ -182,13 +186,13 @@ describe('the tls setting', () => {
 
   it.each<readonly [string, Partial<ClusterSettings>, string]>([
     ['a key of another certificate', { tls: { ...LOCAL, key: other.key } }, 'not the key of'],
-    ['a certificate without names', { tls: { ...LOCAL, cert: LOCAL.ca } }, 'not the key of'],
+    ['the CA certificate as cert', { tls: { ...LOCAL, cert: LOCAL.ca } }, 'not the key of'],
+    ['an empty ca', { tls: { ...LOCAL, ca: '' } }, 'tls.ca must be a PEM-encoded string'],
     [
-      'an authority that is none',
-      { tls: { ...LOCAL, ca: '' } },
-      'tls.ca must be a PEM-encoded string',
+      'a key that is not PEM',
+      { tls: { ...LOCAL, key: 'x' } },
+      'tls.key must be a PEM-encoded string',
     ],
-    ['a key in no format', { tls: { ...LOCAL, key: 'x' } }, 'tls.key must be a PEM-encoded string'],
   ])('is rejected with INVALID_SETTING if it contains %s', async (_, settings, message) => {
     await expect(startNode(settings)).rejects.toMatchObject({
       code: 'INVALID_SETTING',

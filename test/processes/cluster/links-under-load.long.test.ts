@@ -213,8 +213,8 @@ describe('the context that an Observer attaches to a message', () => {
   }
 
   it.each([
-    ['crosses to the other node when it is a small record of texts', TRACE, TRACE],
-    ['stays at home when it is anything else', { span: 5 }, { here: 'b' }],
+    ['a traceparent is sent', TRACE, TRACE],
+    ['a record with a number is not sent', { span: 5 }, { here: 'b' }],
   ])(
     'reaches a remote node only if it is a record of strings: %s',
     async (_, carried, expected) => {

@@ -105,9 +105,9 @@ describe('an HTTP server under closeWithSystem', () => {
   })
 
   it.each<[string, (system: ActorSystem<never>) => Promise<void>]>([
-    ['keep somebody waiting who pressed Ctrl-C', (system) => system.terminate('SIGINT')],
+    ['SIGINT', (system) => system.terminate('SIGINT')],
     [
-      'go on answering when its cluster has written it off',
+      'the cluster has downed the node',
       (system) => system.coordinatedShutdown.fail('downed by the cluster'),
     ],
   ])('closes without waiting for drainMs after %s', async (_, end) => {
