@@ -8,24 +8,32 @@ import { run } from './run.ts'
 
 // `npm run acceptance` runs them in full; this shows that each of them still runs.
 
-describe('an acceptance test', () => {
+describe('the acceptance tests', () => {
   // Those with real processes are played in test/processes, where nothing else runs beside them.
   const inOneProcess = acceptanceTests.filter(
     (test) => ![...processTests, ...appTests, ...overloadTests, linearizable].includes(test),
   )
   const parts = inOneProcess.flatMap((test) => ('play' in test ? [test] : []))
 
-  it.each(parts)('plays its first part: $name', { timeout: 180_000 }, async (test) => {
-    expect(test.figure(await test.play(1))).toMatch(/\d/)
-  })
+  it.each(parts)(
+    'run their first part and report a figure: $name',
+    { timeout: 180_000 },
+    async (test) => {
+      expect(test.figure(await test.play(1))).toMatch(/\d/)
+    },
+  )
 
-  it('that is a suite holds when its tests pass', { timeout: 60_000 }, async () => {
-    const files = ['packages/testkit/src/simulation/lanes.test.ts']
-    const suite = { name: 'lanes', proves: 'that tests are counted', minutes: 1, files }
+  it(
+    'report a Vitest suite as met, with its test count, when all of its tests pass',
+    { timeout: 60_000 },
+    async () => {
+      const files = ['packages/testkit/src/simulation/lanes.test.ts']
+      const suite = { name: 'lanes', proves: 'that tests are counted', minutes: 1, files }
 
-    const { isMet, figure } = await run(suite, { scale: 1 })
+      const { isMet, figure } = await run(suite, { scale: 1 })
 
-    expect(isMet, figure).toBe(true)
-    expect(figure).toMatch(/^[1-9]\d* tests? passed, 0 failed$/)
-  })
+      expect(isMet, figure).toBe(true)
+      expect(figure).toMatch(/^[1-9]\d* tests? passed, 0 failed$/)
+    },
+  )
 })

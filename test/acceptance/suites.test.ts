@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { sourcesIn } from '../repo/repository.ts'
 import { suites } from './suites.ts'
 
-it('the acceptance runs name test files that exist', () => {
+it('every test file that an acceptance suite names exists', () => {
   const tests = sourcesIn(['packages', 'test']).filter(({ path }) => path.endsWith('.test.ts'))
   const named = suites.flatMap((suite) => ('files' in suite ? suite.files : []))
   expect(named.length).toBeGreaterThan(0)

@@ -6,7 +6,7 @@ import { Decoder, Encoder } from '../../packages/troupe/src/store/transfer/forma
 import { FIXTURES } from './sets.ts'
 
 it.each(['store.jsonl', 'large.jsonl.gz'])(
-  'export format 1 is read and written as in %s',
+  'decoding and re-encoding a store export in format 1 reproduces the fixture byte for byte: %s',
   (name) => {
     const stored = readFileSync(join(FIXTURES, 'export-1', name))
     const file = name.endsWith('.gz') ? gunzipSync(stored) : stored

@@ -9,13 +9,13 @@ const current = publicApi(root)
 // Each release contains the API of those before it, so only the latest list is kept.
 const released = readFileSync(join(FIXTURES, 'api.txt'), 'utf8').trim().split('\n')
 
-it('has all public API that was released', () => {
+it('the public API still contains everything that has been released', () => {
   const lines = new Set(current.lines)
   expect(released.length).toBeGreaterThan(8_000)
   expect(released.filter((line) => !lines.has(line))).toEqual([])
 })
 
-it('adds no @internal member to a public class', () => {
+it('no public class has gained an @internal member since the latest release', () => {
   // A class that a second entry exports again has no new members.
   const withoutEntry = (line: string) => line.slice(line.indexOf(' ') + 1)
   const known = new Set(released.map(withoutEntry))

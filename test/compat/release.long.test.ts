@@ -51,21 +51,25 @@ import { withFaults } from './replayed.ts'
 import { setsOf } from './sets.ts'
 import { counterOf, ID_FACTS, ID_MESSAGES } from './spent-ids.ts'
 
-describe.each(['queue', 'crdts'] as const)('%s files', (format) => {
-  it.each(setsOf(format))('of release %s open whole and accept writes', (release) =>
-    expectCompatible(format, unpack(release, format)),
+describe.each(['queue', 'crdts'] as const)('recorded files in the %s format', (format) => {
+  it.each(setsOf(format))(
+    'written by release %s can be read completely and accept further writes',
+    (release) => expectCompatible(format, unpack(release, format)),
   )
 })
 
-it.each(setsOf('replay'))('release %s wrote replay files that still run', async (release) => {
-  const { folder, expected } = unpack(release, 'replay')
-  const file = join(folder, 'replay.json')
-  const { seed, story } = readReplay(file)
-  const result = await runSimulation(seed, {}, withFaults(expected.kinds), false, story)
-  expect(result.error).toBeUndefined()
-  expect(result.operations).toEqual({ letters: ['a', 'c'] })
-  expect(result.story.plans).toEqual(JSON.parse(readFileSync(file, 'utf8')).story.plans)
-})
+it.each(setsOf('replay'))(
+  'a simulation replay file written by release %s still runs with the same faults',
+  async (release) => {
+    const { folder, expected } = unpack(release, 'replay')
+    const file = join(folder, 'replay.json')
+    const { seed, story } = readReplay(file)
+    const result = await runSimulation(seed, {}, withFaults(expected.kinds), false, story)
+    expect(result.error).toBeUndefined()
+    expect(result.operations).toEqual({ letters: ['a', 'c'] })
+    expect(result.story.plans).toEqual(JSON.parse(readFileSync(file, 'utf8')).story.plans)
+  },
+)
 
 function expectFrames<T>(codec: Codec<T>, messages: readonly T[], frames: string[]): void {
   expect(frames.map((hex) => decode(codec, new Uint8Array(Buffer.from(hex, 'hex'))))).toEqual(
@@ -77,7 +81,7 @@ function expectFrames<T>(codec: Codec<T>, messages: readonly T[], frames: string
 }
 
 it.each(setsOf('edge-protocol'))(
-  'release %s speaks the same edge protocol in both directions',
+  'the edge protocol encodes and decodes the same frames as release %s, in both directions',
   (release) => {
     const { expected } = unpack(release, 'edge-protocol')
     expectFrames(toNode, TO_NODE, expected.toNode)
@@ -87,7 +91,7 @@ it.each(setsOf('edge-protocol'))(
 )
 
 it.each(setsOf('beacon-tokens'))(
-  'release %s signed beacon tokens that are still accepted',
+  'beacon tokens signed by release %s are still accepted',
   (release) => expectAccepted(unpack(release, 'beacon-tokens').expected, BEACON.target),
 )
 
@@ -99,7 +103,7 @@ function expectAccepted(signed: { impression: string; click: string }, target: o
 }
 
 it.each(setsOf('live-protocol'))(
-  'release %s speaks the same live protocol in both directions',
+  'the live protocol uses the same paths and frames as release %s, in both directions',
   (release) => {
     const {
       constants,
@@ -119,12 +123,12 @@ it.each(setsOf('live-protocol'))(
 )
 
 it.each(setsOf('beacon-tokens', { since: '0.3.0' }))(
-  'release %s signed beacon tokens with a site that are still accepted',
+  'beacon tokens that include a site and were signed by release %s are still accepted',
   (release) => expectAccepted(unpack(release, 'beacon-tokens').expected.withSite, TARGET_WITH_SITE),
 )
 
 it.each(setsOf('ad-books'))(
-  'release %s journaled spend that is still charged by creative and site',
+  'spend that release %s wrote to the journal is still read by creative and site',
   async (release) => {
     await using t = await startBooks()
     const { data } = t.nodes[0]
@@ -139,7 +143,7 @@ it.each(setsOf('ad-books'))(
 )
 
 it.each(setsOf('ad-books'))(
-  'release %s stored a ledger that still reaches the report once',
+  'a ledger stored by release %s reaches the report once, even if its batches are repeated',
   async (release) => {
     await using t = await startBooks()
     const report = t.client.report('tea')
@@ -156,7 +160,7 @@ it.each(setsOf('ad-books'))(
 )
 
 it.each(setsOf('live-protocol', { since: '0.4.0' }))(
-  'release %s speaks the same negotiated frames of the live protocol',
+  "the live protocol's negotiated frames are the same as in release %s",
   (release) => {
     const { negotiated } = unpack(release, 'live-protocol').expected
     expect(negotiated.toNode.map(parseRequest)).toEqual(
@@ -170,7 +174,7 @@ it.each(setsOf('live-protocol', { since: '0.4.0' }))(
 )
 
 it.each(setsOf('links'))(
-  'release %s sent feature bits and senders that keep their meaning',
+  'link feature bits and sender contexts are decoded as release %s sent them',
   (release) => {
     const { features, sender } = unpack(release, 'links').expected
     expect(FEATURES).toMatchObject(features)
@@ -178,11 +182,14 @@ it.each(setsOf('links'))(
   },
 )
 
-it.each(setsOf('attempt-terms'))('release %s sent attempts that keep their terms', (release) => {
-  const bytes = Buffer.from(unpack(release, 'attempt-terms').expected.message, 'hex')
-  expect(unpackAttempt(bytes)).toEqual(['Bid', '/temp/q1', TERMS])
-  expect(Buffer.from(packAttempt())).toEqual(bytes)
-})
+it.each(setsOf('attempt-terms'))(
+  'the metadata of a request attempt is encoded and decoded as in release %s',
+  (release) => {
+    const bytes = Buffer.from(unpack(release, 'attempt-terms').expected.message, 'hex')
+    expect(unpackAttempt(bytes)).toEqual(['Bid', '/temp/q1', TERMS])
+    expect(Buffer.from(packAttempt())).toEqual(bytes)
+  },
+)
 
 /** Starts a node that has the recorded entries of both journal keys. */
 async function startWithJournal({
@@ -203,7 +210,7 @@ async function startWithJournal({
 }
 
 it.each(setsOf('ad-books', { since: '0.4.0' }))(
-  'release %s journaled a total that is charged only when its node is lost',
+  "a lease total that release %s wrote to the spend journal is used only when the lease's node is lost",
   async (release) => {
     await using t = await startWithJournal(unpack(release, 'ad-books').expected)
     const reader = new SpendJournal(t.nodes[0].data, MIXED)
@@ -213,7 +220,7 @@ it.each(setsOf('ad-books', { since: '0.4.0' }))(
 )
 
 it.each(setsOf('ad-books', { since: '0.7.0' }))(
-  'release %s marked its node, and stored a bare total that is charged only when that node is lost',
+  'the node marks of release %s are recognized, and its lease total without lines is used only when that node is lost',
   async (release) => {
     await using t = await startWithJournal(unpack(release, 'ad-books').expected.upgraded)
     const reader = new SpendJournal(t.nodes[0].data, UPGRADED)
@@ -223,29 +230,32 @@ it.each(setsOf('ad-books', { since: '0.7.0' }))(
   },
 )
 
-describe.each(setsOf('spent-ids'))('release %s', (release) => {
-  it('sent steps and facts about spent ids that keep their meaning', () => {
-    const { frames } = unpack(release, 'spent-ids').expected
-    const codec = replicatorProtocol.codec(undefined as never)
-    expectFrames(codec, ID_MESSAGES, frames)
-    const first = decode(codec, Buffer.from(frames[0], 'hex'))
-    expect(first.type === 'Ages' && first.ages.map((age) => factOf(age, 5))).toEqual(ID_FACTS)
-  })
+describe.each(setsOf('spent-ids'))(
+  'replica id pruning, with data recorded by release %s',
+  (release) => {
+    it("the replicator's pruning messages are encoded and decoded as in that release", () => {
+      const { frames } = unpack(release, 'spent-ids').expected
+      const codec = replicatorProtocol.codec(undefined as never)
+      expectFrames(codec, ID_MESSAGES, frames)
+      const first = decode(codec, Buffer.from(frames[0], 'hex'))
+      expect(first.type === 'Ages' && first.ages.map((age) => factOf(age, 5))).toEqual(ID_FACTS)
+    })
 
-  it("stored a counter whose second slot is taken over with the node's first", () => {
-    const { expected } = unpack(release, 'spent-ids')
-    const state = Buffer.from(expected.counter, 'hex')
-    expect(state.toString()).toContain('leader+estate')
-    const counter = counterOf('next')
-    mergeState(counter, state)
-    expect([counter.value, formatDigest(counter.digest)]).toEqual([55, expected.digest])
-    counter.prune('leader', 'next')
-    expect([counter.value, counter.activeReplicas()]).toEqual([55, ['next']])
-  })
-})
+    it('pruning a node from a stored counter also prunes its second replica id ("leader+estate"), and keeps the value', () => {
+      const { expected } = unpack(release, 'spent-ids')
+      const state = Buffer.from(expected.counter, 'hex')
+      expect(state.toString()).toContain('leader+estate')
+      const counter = counterOf('next')
+      mergeState(counter, state)
+      expect([counter.value, formatDigest(counter.digest)]).toEqual([55, expected.digest])
+      counter.prune('leader', 'next')
+      expect([counter.value, counter.activeReplicas()]).toEqual([55, ['next']])
+    })
+  },
+)
 
 it.each(setsOf('replica-ages'))(
-  'release %s sent and stored ages that keep their meaning',
+  "the replicator's age messages and stored record header from release %s are decoded unchanged",
   (release) => {
     const { frames, header } = unpack(release, 'replica-ages').expected
     expectFrames(replicatorProtocol.codec(undefined as never), AGE_MESSAGES, frames)
@@ -254,7 +264,7 @@ it.each(setsOf('replica-ages'))(
 )
 
 it.each(setsOf('crashed-task'))(
-  'release %s stored the three crashes of a task, which still count',
+  "a task's three crashes, as stored by release %s, still count toward its crash streak",
   (release) => {
     const task = unpack(release, 'crashed-task').expected
     expect(keepsCrashing(task)).toBe(true)

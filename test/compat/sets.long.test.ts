@@ -24,28 +24,31 @@ function namesIn(set: string, fixture: Fixture): string[] {
     })
 }
 
-it('every recorded fixture runs with all releases', () => {
+it('every recorded fixture is tested when all releases are selected', () => {
   for (const set of SETS) {
     const run = fixtures.filter((fixture) => setsOf(fixture, { all: true }).includes(set))
     expect(new Set(run), set).toEqual(new Set(fixturesIn(set)))
   }
 })
 
-it('a commit runs the oldest set of each format, and the newest', () => {
+it('by default, each fixture format is tested with the releases listed in FORMATS and with the newest release', () => {
   for (const fixture of fixtures)
     expect(setsOf(fixture, { all: false }), fixture).toEqual([
       ...new Set([...FORMATS[fixture], SETS.at(-1)]),
     ])
 })
 
-it.each(fixtures)('a commit leaves out no field of %s', (fixture) => {
-  const selected = setsOf(fixture, { all: false })
-  const covered = new Set(selected.flatMap((set) => namesIn(set, fixture)))
+it.each(fixtures)(
+  'the releases that are tested by default cover every recorded field of the fixture %s',
+  (fixture) => {
+    const selected = setsOf(fixture, { all: false })
+    const covered = new Set(selected.flatMap((set) => namesIn(set, fixture)))
 
-  expect(covered.size).toBeGreaterThan(0)
-  for (const set of SETS.filter((each) => !selected.includes(each)))
-    expect(
-      [...new Set(namesIn(set, fixture))].filter((name) => !covered.has(name)),
-      `add ${set} to FORMATS in sets.ts`,
-    ).toEqual([])
-})
+    expect(covered.size).toBeGreaterThan(0)
+    for (const set of SETS.filter((each) => !selected.includes(each)))
+      expect(
+        [...new Set(namesIn(set, fixture))].filter((name) => !covered.has(name)),
+        `add ${set} to FORMATS in sets.ts`,
+      ).toEqual([])
+  },
+)

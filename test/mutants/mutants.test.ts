@@ -6,8 +6,8 @@ import { mutants } from './index.ts'
 
 // `node scripts/mutants.mjs` plants them; this only keeps the list in step with the code.
 
-describe('the list of planted bugs', () => {
-  it('names each bug once', () => {
+describe('the list of mutants', () => {
+  it('has a unique name for each mutant', () => {
     const names = mutants.map(({ name }) => name)
     expect(new Set(names).size).toBe(names.length)
   })
@@ -23,7 +23,7 @@ describe('the list of planted bugs', () => {
     }
   })
 
-  it('has a test that names the bug report of each mutant that cites one', () => {
+  it("cites a bug report for a mutant only if one of that mutant's test files also cites it", () => {
     const files = sourcesIn(['packages', 'test']).filter(({ path }) => path.endsWith('.test.ts'))
     for (const { report, tests } of mutants) {
       if (report === undefined) continue
@@ -38,7 +38,7 @@ describe('the list of planted bugs', () => {
     }
   })
 
-  it('names tests that are there', { tags: 'long' }, () => {
+  it('selects only test files that exist', { tags: 'long' }, () => {
     const paths = sourcesIn(['apps', 'packages', 'test']).map(({ path }) => path)
     const isThere = (filter: string): boolean =>
       paths.some((path) => path.endsWith('.test.ts') && path.includes(filter))

@@ -10,12 +10,12 @@ const unions = sourcesIn(['packages', 'apps']).flatMap(({ path, text }) => {
   return union === undefined ? [] : { heading, codes: union.match(/[A-Z_]+/g) ?? [] }
 })
 
-it('has one section for each error class', () => {
+it('docs/reference/errors.md has one section for each union type of error codes', () => {
   expect(sections.slice(1)).toHaveLength(unions.length)
 })
 
 it.each(unions)(
-  'gives cause and action for exactly the codes of $heading',
+  'docs/reference/errors.md gives a cause and an action for exactly the error codes of $heading',
   ({ heading, codes }) => {
     const section = sections.find((each) => each.startsWith(`${heading}\n`)) ?? ''
     const explained = section.match(/(?<=^\| `)[A-Z_]+(?=` \| .{16,} \| .{11,} \|$)/gm)

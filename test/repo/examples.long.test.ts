@@ -8,8 +8,8 @@ import { root } from './repository.ts'
 
 const examples = writeExamples()
 
-describe('the examples of README and docs', () => {
-  it('have the types they pretend to have', () => {
+describe('the code examples in the README and docs', () => {
+  it('pass the type check', () => {
     const config = {
       extends: '../tsconfig.json',
       compilerOptions: { rootDir: '../..', incremental: false, tsBuildInfoFile: null },
@@ -30,7 +30,7 @@ describe('the examples of README and docs', () => {
   const programs = examples.filter(({ kind }) => kind === 'program')
   const tests = examples.filter(({ kind }) => kind === 'test')
 
-  it('are there', () => {
+  it('include at least two programs and one test', () => {
     expect(programs.length).toBeGreaterThanOrEqual(2)
     expect(tests.length).toBeGreaterThanOrEqual(1)
   })
@@ -47,7 +47,7 @@ describe('the examples of README and docs', () => {
   }, 60_000)
 
   it.concurrent.each(programs)(
-    '$name prints what it says',
+    'print exactly their documented output: $name',
     async ({ name, prints }) => {
       const { stdout, stderr, status } = await run(join(builtFolder, `${name}.js`), prints)
 

@@ -11,7 +11,7 @@ function tableUnder(file: string, heading: string) {
 
 const published = tableUnder('docs/benchmarks.md', 'Beside the alternatives')
 
-it('quotes only figures of the manual in the README', () => {
+it("every decimal figure in the README's Figures section appears in a table of the manual", () => {
   const read = (file: string) => readFileSync(join(root, file), 'utf8')
   const section = read('README.md').split('\n## Figures\n')[1]!.split('\n## ')[0]!
   const quoted = section.match(/\d+\.\d+/g)!
@@ -21,7 +21,7 @@ it('quotes only figures of the manual in the README', () => {
   expect(quoted.filter((figure) => !cells.includes(`| ${figure} `))).toEqual([])
 })
 
-it('gives each ratio of that table with the range of its rounds', () => {
+it('each ratio in the comparison table of docs/benchmarks.md has a range that contains its median', () => {
   for (const row of published.slice(2)) {
     const [, median, least, most] = /([\d.]+) \(([\d.]+) to ([\d.]+)\) \|$/.exec(row) ?? []
     expect(Number(least) <= Number(median) && Number(median) <= Number(most), row).toBe(true)

@@ -11,7 +11,7 @@ const rows = [
 ].map(([, id = '', promise = '', tests = '']) => ({ id, promise, tests }))
 
 describe('test/guarantees.md', () => {
-  it('numbers every promise once', () => {
+  it('gives every guarantee a unique id', () => {
     const ids = rows.map(({ id }) => id)
 
     expect(ids.length).toBeGreaterThan(20)

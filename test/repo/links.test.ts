@@ -36,7 +36,7 @@ const RELEASED_LINKS = [
   'docs/testing-apps.md#a-real-database', // since 0.9.0
 ]
 
-describe('the pages', () => {
+describe('the documentation pages', () => {
   it('have no broken links', () => {
     for (const page of pages) {
       const dead = linksOf(page).filter((target) => isBroken(target, page))
@@ -45,11 +45,11 @@ describe('the pages', () => {
     }
   })
 
-  it('that a release names still exist', () => {
+  it('still exist if a released error message or tooltip links to them', () => {
     expect(RELEASED_LINKS.filter((target) => isBroken(target, 'README.md'))).toEqual([])
   })
 
-  it('that the source and the template name exist', () => {
+  it('exist if the source code or the project template links to them', () => {
     const template = readdirSync(join(root, 'packages/troupe/template'), {
       recursive: true,
       withFileTypes: true,
@@ -64,7 +64,7 @@ describe('the pages', () => {
     expect(named.filter((target) => isBroken(target, 'README.md'))).toEqual([])
   })
 
-  it('in docs are all found from docs/README.md', () => {
+  it('are all linked from docs/README.md if they are under docs/, except decision records and pages kept for released links', () => {
     const listed = linksOf('docs/README.md').map((target) => posix.join('docs', target))
     const missing = docs.filter(
       (page) =>

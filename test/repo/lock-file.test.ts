@@ -12,7 +12,7 @@ interface LockFile {
   >
 }
 
-describe('the lock file', () => {
+describe('package-lock.json', () => {
   let folder = ''
   beforeAll(() => {
     folder = mkdtempSync(join(tmpdir(), 'troupe-lock-'))
@@ -37,11 +37,11 @@ describe('the lock file', () => {
     return file
   }
 
-  it('has the binaries of every platform and names no registry', () => {
+  it('has the binary packages of every platform and no registry URLs', () => {
     expect(fix(['--check'])).toEqual({ status: 0, stdout: '' })
   })
 
-  it('has no package whose lowest Node.js is above 20, about which npm would warn', () => {
+  it('has no package that requires a Node.js major version above 20', () => {
     const tooNew = Object.entries(lock().packages).filter(([, { engines }]) =>
       (engines?.node ?? '*').split('||').every((range) => Number(/\d+/.exec(range)?.[0]) > 20),
     )
@@ -49,7 +49,7 @@ describe('the lock file', () => {
     expect(tooNew.map(([at]) => at)).toEqual([])
   })
 
-  it('is refused without the binary of another platform, and mended', () => {
+  it("fails fix-lock.mjs --check when another platform's binary is missing, and passes after the script repairs it", () => {
     const { packages } = lock()
     const foreign = Object.keys(packages).find((at) => at.includes('@turbo/darwin'))
     expect(foreign).toBeDefined()
@@ -66,7 +66,7 @@ describe('the lock file', () => {
     expect(fix(['--check', file]).status).toBe(0)
   })
 
-  it('is refused when it names a registry, and mended', () => {
+  it('fails fix-lock.mjs --check when it has a registry URL, and passes after the script repairs it', () => {
     const changed = lock()
     const ws = changed.packages['node_modules/ws']
     expect(ws).toBeDefined()

@@ -28,7 +28,7 @@ const DEFAULTS: Record<string, object> = {
 const UNITS: Record<string, number> = { s: 1e3, min: 6e4, h: 36e5, KiB: 2 ** 10, MiB: 2 ** 20 }
 const sources = sourcesIn(['packages']).filter(({ path }) => !path.includes('.test'))
 
-describe('settings.md', () => {
+describe('docs/reference/settings.md', () => {
   // A comment before each table names its package and interfaces.
   const tables = page('settings')
     .split('<!-- ')
@@ -47,18 +47,21 @@ describe('settings.md', () => {
     expect(exported.filter((type) => !covered.has(type))).toEqual([])
   })
 
-  it.each(tables)('has the names and defaults of $folder $types', ({ folder, types, rows }) => {
-    const fields = types.flatMap((type) => fieldsOf(folder, type))
-    const known = fields.filter(({ value }) => value !== undefined)
+  it.each(tables)(
+    'lists the field names and defaults of $folder $types',
+    ({ folder, types, rows }) => {
+      const fields = types.flatMap((type) => fieldsOf(folder, type))
+      const known = fields.filter(({ value }) => value !== undefined)
 
-    expect(new Set(rows.keys())).toEqual(new Set(fields.map(({ name }) => name)))
-    expect(known.map(({ name }) => ({ name, value: normalized(rows.get(name) ?? '') }))).toEqual(
-      known,
-    )
-  })
+      expect(new Set(rows.keys())).toEqual(new Set(fields.map(({ name }) => name)))
+      expect(known.map(({ name }) => ({ name, value: normalized(rows.get(name) ?? '') }))).toEqual(
+        known,
+      )
+    },
+  )
 })
 
-describe('entity-api.md', () => {
+describe('docs/reference/entity-api.md', () => {
   // A comment before each table names its interface.
   const tables = page('entity-api').split('<!-- ')
 
@@ -77,7 +80,7 @@ describe('entity-api.md', () => {
   )
 })
 
-it('metrics.md has every metric with its help text', () => {
+it('docs/reference/metrics.md lists every metric with its help text', () => {
   const metrics = sources.flatMap(({ text }) => metricsIn(text))
   const ofApps = sourcesIn(['apps']).flatMap(({ text }) => metricsIn(text, /'(ad_\w+)'/))
 
@@ -91,11 +94,14 @@ it.each([
   [`"This node's links."`, "This node's links."],
   [String.raw`'This node\'s "open" links.'`, `This node's "open" links.`],
   ["`This node's links.`", "This node's links."],
-])('finds a metric whose help text is %s', (literal, help) => {
-  expect(metricsIn(`['links', ${literal}, read]`)).toEqual([['links', help]])
-})
+])(
+  'the metrics check extracts a help text from any kind of string literal: %s',
+  (literal, help) => {
+    expect(metricsIn(`['links', ${literal}, read]`)).toEqual([['links', help]])
+  },
+)
 
-it('commands.md has every command, and every flag with its variable and default', () => {
+it('docs/reference/commands.md lists every command, and every flag with its environment variable and default', () => {
   const main = readFileSync(join(root, 'packages/troupe/src/cli/main.ts'), 'utf8')
   const [declaration = '', option] = /function passwordFile\(\).*([^}]*)/.exec(main) ?? []
   const flags = main

@@ -27,14 +27,14 @@ describe.each([
   ['test/replicator/README.md', 30],
   ['test/sharding/README.md', 30],
   ['test/simulation/membership.md', 50],
-])('%s', (file, scenarios) => {
+])('the scenario table in %s', (file, scenarios) => {
   const rows = rowsOf(file)
 
-  it('has a row for each scenario', () => {
+  it('has more than the minimum number of rows', () => {
     expect(rows.length).toBeGreaterThan(scenarios)
   })
 
-  it('cites only reports that its tests name', () => {
+  it('cites only bug reports and specs that the listed test files also cite', () => {
     for (const { scenario, tests } of rows) {
       const texts = [...tests.matchAll(/`([^`]+\.test\.ts)`/g)].map(([, test = '']) =>
         readFileSync(join(root, test), 'utf8'),

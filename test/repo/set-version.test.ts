@@ -37,7 +37,7 @@ function setVersion(text: string) {
   return { status, stderr, texts: textsIn(copy) }
 }
 
-it('finds nothing to change for the version of the checkout', () => {
+it('set-version changes no file when it is given the current version', () => {
   expect(setVersion(version), `run: npm run set-version -- ${version}`).toEqual({
     status: 0,
     stderr: '',
@@ -45,26 +45,32 @@ it('finds nothing to change for the version of the checkout', () => {
   })
 })
 
-it.each(['987.0.1', '987.10.0-dev'])('writes %s in every place, and nothing else', (next) => {
-  const { texts } = setVersion(next)
+it.each(['987.0.1', '987.10.0-dev'])(
+  'set-version writes %s to every manifest, the lock file and the install docs, and changes nothing else',
+  (next) => {
+    const { texts } = setVersion(next)
 
-  for (const file of FILES) {
-    expect(texts[file], file).toContain(next)
-    expect(texts[file]!.replaceAll(next, version), file).toBe(checkout[file])
-    const own = texts[file]!.match(/"(troupe|@troupe\/[a-z-]+)": "\d.*|troupe[\w.-]*\.tgz/g) ?? []
-    expect(own.filter((each) => !each.includes(next))).toEqual([])
-    if (file.endsWith('.json') && file !== 'test/package.json')
-      expect(JSON.parse(texts[file]!).version, file).toBe(next)
-  }
-  const { packages } = JSON.parse(texts['package-lock.json']!)
-  for (const folder of ['', 'packages/crdt', 'apps/ad-server'])
-    expect(packages[folder].version, folder).toBe(next)
-})
+    for (const file of FILES) {
+      expect(texts[file], file).toContain(next)
+      expect(texts[file]!.replaceAll(next, version), file).toBe(checkout[file])
+      const own = texts[file]!.match(/"(troupe|@troupe\/[a-z-]+)": "\d.*|troupe[\w.-]*\.tgz/g) ?? []
+      expect(own.filter((each) => !each.includes(next))).toEqual([])
+      if (file.endsWith('.json') && file !== 'test/package.json')
+        expect(JSON.parse(texts[file]!).version, file).toBe(next)
+    }
+    const { packages } = JSON.parse(texts['package-lock.json']!)
+    for (const folder of ['', 'packages/crdt', 'apps/ad-server'])
+      expect(packages[folder].version, folder).toBe(next)
+  },
+)
 
-it.each(['', '1.2', 'v1.2.3', '1.2.3-beta'])('refuses "%s", and changes no file', (text) => {
-  expect(setVersion(text)).toEqual({
-    status: 2,
-    stderr: expect.stringContaining(`"${text}" is not X.Y.Z or X.Y.Z-dev`),
-    texts: checkout,
-  })
-})
+it.each(['', '1.2', 'v1.2.3', '1.2.3-beta'])(
+  'set-version rejects the invalid version "%s", and changes no file',
+  (text) => {
+    expect(setVersion(text)).toEqual({
+      status: 2,
+      stderr: expect.stringContaining(`"${text}" is not X.Y.Z or X.Y.Z-dev`),
+      texts: checkout,
+    })
+  },
+)

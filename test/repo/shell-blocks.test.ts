@@ -49,8 +49,8 @@ function expectToPaste(block: string) {
 
 const hasZsh = spawnSync('setsid', ['zsh', '--version']).status === 0
 
-describe.skipIf(!hasZsh)('shell blocks', () => {
-  it('of every page can be pasted into bash and zsh', () => {
+describe.skipIf(!hasZsh)('shell code blocks', () => {
+  it('in every Markdown page run the same commands when pasted into bash or zsh as in a script', () => {
     const blocks = pages().flatMap((page) =>
       Array.from(
         readFileSync(page, 'utf8').matchAll(
@@ -70,7 +70,7 @@ describe.skipIf(!hasZsh)('shell blocks', () => {
     ['npx troupe call order 1 add [500]', 'into zsh'],
     ['npx troupe tell "hello!there"', 'into bash'],
     ['npx troupe init <dir>', 'syntax error'],
-  ])('such as %j are refused', (block, problem) => {
+  ])('fail the check if they cannot be pasted into bash or zsh: %j', (block, problem) => {
     expect(() => expectToPaste(block)).toThrow(problem)
   })
 })

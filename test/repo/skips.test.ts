@@ -8,7 +8,10 @@ const POSTGRES = 'test/processes/stores/postgres-store.test.ts > PostgreSQL > op
 it.each([
   ['has everything', true, [NAMESPACES, POSTGRES]],
   ['lacks what cannot be installed', false, [POSTGRES]],
-])('CI fails the skipped tests that a host should run if it %s', (_, isMet, expected) => {
-  const needs = NEEDS.map((need: object) => ({ ...need, isMet: () => isMet }))
-  expect(unexcused([NAMESPACES, POSTGRES], needs)).toEqual(expected)
-})
+])(
+  'CI reports a skipped test unless the host lacks a requirement that cannot be installed (the host %s)',
+  (_, isMet, expected) => {
+    const needs = NEEDS.map((need: object) => ({ ...need, isMet: () => isMet }))
+    expect(unexcused([NAMESPACES, POSTGRES], needs)).toEqual(expected)
+  },
+)

@@ -18,11 +18,11 @@ it.each([
   ['test/simulation/a.long.test.ts', '', ['long']],
   ['test/processes/tools/a.long.test.ts', '', ['tools']],
   ['test/compat/releases/a.test.ts', '', ['compat']],
-])('runs %s with the text %j in the suites %j', (file, text, suites) => {
+])('suitesOf assigns the file %s with the content %j to the suites %j', (file, text, suites) => {
   expect(suitesOf(file, text)).toEqual(suites)
 })
 
-it('finds tags and sizes only in test files, because the long suite does not look into helpers', () => {
+it('no helper file uses long tags or imports sized.ts, because suite selection reads only test files', () => {
   const helpers = sourcesIn(['packages', 'apps', 'test']).filter(
     ({ path }) => !/\.test\.ts$|^test\/repo\/(sized|suites)\.ts$/.test(path),
   )
@@ -31,7 +31,7 @@ it('finds tags and sizes only in test files, because the long suite does not loo
   expect(found.map(({ path }) => path)).toEqual([])
 })
 
-it('leaves only existing files of the long suite to a release', () => {
+it('every file in FOR_RELEASES exists and belongs to the long or background suite', () => {
   const long = sourcesIn(['test']).filter(({ path, text }) =>
     suitesOf(path, text).some((suite) => suite === 'long' || suite === 'background'),
   )

@@ -7,12 +7,12 @@ import { MAY_IMPORT, violations } from './tidy-rules.ts'
 describe('the repository', () => {
   const files = sourcesIn(['packages', 'apps', 'test', 'scripts'])
 
-  it('keeps the house rules', { tags: 'long', timeout: 60_000 }, () => {
+  it('violates none of the rules in tidy-rules.ts', { tags: 'long', timeout: 60_000 }, () => {
     expect(files.length).toBeGreaterThan(100)
     expect(violations(files)).toEqual([])
   })
 
-  it('gives tests their PostgreSQL pools from one helper', () => {
+  it('creates PostgreSQL pools for tests only in the shared helper and in the listed sample apps', () => {
     const creators = files.filter(
       ({ path, text }) => path.startsWith('test/') && /new (pg\.)?Pool\(/.test(text),
     )
@@ -25,7 +25,7 @@ describe('the repository', () => {
     ])
   })
 
-  it('declares in each package.json no more than the table allows', () => {
+  it('declares in each package.json only the dependencies that MAY_IMPORT allows', () => {
     for (const [workspace, allowed] of Object.entries(MAY_IMPORT)) {
       const manifest = JSON.parse(readFileSync(join(root, workspace, 'package.json'), 'utf8')) as {
         dependencies?: Record<string, string>
@@ -37,21 +37,21 @@ describe('the repository', () => {
     }
   })
 
-  it('has a row in the table for every package and application', () => {
+  it('has an entry in MAY_IMPORT for every package and app', () => {
     const workspaces = ['packages', 'apps'].flatMap((folder) =>
       readdirSync(join(root, folder)).map((name) => `${folder}/${name}`),
     )
     expect(workspaces.toSorted()).toEqual(Object.keys(MAY_IMPORT).toSorted())
   })
 
-  it('says of every package what lives there', () => {
+  it('has a README.md in every package and app', () => {
     for (const workspace of Object.keys(MAY_IMPORT)) {
       expect(existsSync(join(root, workspace, 'README.md')), `${workspace}/README.md`).toBe(true)
     }
   })
 })
 
-describe('the house rules', () => {
+describe('the repository rules in tidy-rules.ts', () => {
   const at = (path: string, text: string) => violations([{ path, text }])
 
   it.each([
@@ -96,13 +96,13 @@ describe('the house rules', () => {
       'node:fs/promises is the outside world',
     ],
     ['the disk without its scheme', "import { readFile } from 'fs'", 'fs is the outside world'],
-  ])('find %s', (_, text, sentence) => {
+  ])('report a forbidden construct: %s', (_, text, sentence) => {
     const found = at('packages/actor/src/planted.ts', `${text}\n`)
     expect(found).toHaveLength(1)
     expect(found[0]).toContain(sentence)
   })
 
-  it('find a cycle', () => {
+  it('report an import cycle', () => {
     const found = violations([
       {
         path: 'packages/actor/src/a.ts',
@@ -141,17 +141,20 @@ describe('the house rules', () => {
     ['misc/planted.ts', "import { a } from '../errors.ts'", 'misc is not a layer'],
     ['client/http-client.ts', "import { a } from 'node:crypto'", 'runs in a browser too'],
     ['values.ts', "import { a } from 'node:util'", 'runs in a browser too'],
-  ])('find an import against the layers of troupe in %s', (file, text, sentence) => {
-    expect(at(`packages/troupe/src/${file}`, text)).toEqual([expect.stringContaining(sentence)])
-  })
+  ])(
+    'report an import that violates the layers of the troupe package, in %s',
+    (file, text, sentence) => {
+      expect(at(`packages/troupe/src/${file}`, text)).toEqual([expect.stringContaining(sentence)])
+    },
+  )
 
-  it('find an import against the layers of the ad server', () => {
+  it('report an import that violates the layers of the ad server', () => {
     expect(
       at('apps/ad-server/src/catalog/planted.ts', "import { a } from '../actors/a.ts'"),
     ).toEqual([expect.stringContaining('actors is not below catalog')])
   })
 
-  it('find an application that reaches behind the public entry', () => {
+  it("report an app that imports a package's internal spi entry", () => {
     const found = at(
       'apps/ad-server/src/planted.ts',
       "import { internal } from '@troupe/actor/spi'\n",
@@ -159,7 +162,7 @@ describe('the house rules', () => {
     expect(found[0]).toContain('may not import @troupe/actor')
   })
 
-  it('let the entries for telemetry import what they are for, and nobody else', () => {
+  it('allow OpenTelemetry and Prometheus imports only in their dedicated entry files', () => {
     const openTelemetry = "import { trace } from '@opentelemetry/api'\n"
     const prometheus = "import { Counter } from 'prom-client'\n"
 
@@ -178,13 +181,13 @@ describe('the house rules', () => {
     ).toEqual(['packages/actor/src/index.ts:1: ./prometheus.ts is an entry of its own'])
   })
 
-  it('find a Node built-in in the package that runs in browsers', () => {
+  it('report an import of a Node.js built-in in the crdt package, which runs in browsers', () => {
     expect(
       at('packages/crdt/src/planted.ts', "import { createHash } from 'node:crypto'\n"),
     ).toHaveLength(1)
   })
 
-  it('leave alone what only looks like it', () => {
+  it('do not report comments, strings and harmless code that resemble a violation', () => {
     const text = [
       '// setTimeout(() => Date.now())',
       "export const text = 'Math.random()'",
@@ -197,7 +200,7 @@ describe('the house rules', () => {
     expect(at('packages/actor/src/planted.ts', text.join('\n'))).toEqual([])
   })
 
-  it('exempt the listed edge files, and no others with similar names', () => {
+  it('allow Date.now in a listed platform file, but not in an unlisted file', () => {
     expect(
       at('packages/actor/src/node/node-platform.ts', 'export const now = () => Date.now()\n'),
     ).toEqual([])
@@ -207,7 +210,7 @@ describe('the house rules', () => {
   })
 })
 
-it('keeps the public types of actor from importing their implementations', () => {
+it('the repository rules report a cycle of type imports between actor-system.ts and its implementation', () => {
   const found = violations([
     {
       path: 'packages/actor/src/actor-system.ts',

@@ -120,42 +120,46 @@ function crashesOf(killed: Side, other: Side) {
 }
 
 // The tests mostly wait.
-describe.concurrent('the money of the ad server', { timeout: 400_000 }, () => {
-  afterAll(close)
+describe.concurrent(
+  "the ad server's spend across the latest release and the current code",
+  { timeout: 400_000 },
+  () => {
+    afterAll(close)
 
-  it('is exact, with every creative and site, through an upgrade and a rollback', async ({
-    expect,
-  }) => {
-    const cluster = await openCluster(expect)
-    let node = await cluster.start('released')
-    for (const side of ['current', 'released'] as const) {
-      const next = await cluster.start(side)
-      await cluster.campaignsSpreadOver(node, next)
-      await cluster.stop(node)
-      node = next
-    }
-    await cluster.expectBalanced(node)
-  })
-
-  for (const { killed, other, isIdle, state } of crashesOf('current', 'released'))
-    it(`is charged by a ${other} node after the crash of a ${killed} one that was ${state}`, async ({
+    it('is charged exactly, and attributed to creatives and sites, through an upgrade and a rollback', async ({
       expect,
     }) => {
       const cluster = await openCluster(expect)
-      const [victim, survivor] = await Promise.all([cluster.start(killed), cluster.start(other)])
-      await cluster.campaignsSpreadOver(victim, survivor)
-      await cluster.kill([victim], isIdle)
-      await cluster.expectBalanced(survivor)
+      let node = await cluster.start('released')
+      for (const side of ['current', 'released'] as const) {
+        const next = await cluster.start(side)
+        await cluster.campaignsSpreadOver(node, next)
+        await cluster.stop(node)
+        node = next
+      }
+      await cluster.expectBalanced(node)
     })
 
-  for (const { killed, other, isIdle, state } of crashesOf('released', 'current'))
-    it(`is charged by a ${other} node that starts after the crash of all ${killed} ones, which were ${state}`, async ({
-      expect,
-    }) => {
-      const cluster = await openCluster(expect)
-      const victims = await Promise.all([cluster.start(killed), cluster.start(killed)])
-      await cluster.campaignsSpreadOver(...victims)
-      await cluster.kill(victims, isIdle)
-      await cluster.expectBalanced(await cluster.start(other))
-    })
-})
+    for (const { killed, other, isIdle, state } of crashesOf('current', 'released'))
+      it(`is charged by a surviving ${other} node after a ${killed} node crashes while ${state}`, async ({
+        expect,
+      }) => {
+        const cluster = await openCluster(expect)
+        const [victim, survivor] = await Promise.all([cluster.start(killed), cluster.start(other)])
+        await cluster.campaignsSpreadOver(victim, survivor)
+        await cluster.kill([victim], isIdle)
+        await cluster.expectBalanced(survivor)
+      })
+
+    for (const { killed, other, isIdle, state } of crashesOf('released', 'current'))
+      it(`is charged by a new ${other} node after all ${killed} nodes crash while ${state}`, async ({
+        expect,
+      }) => {
+        const cluster = await openCluster(expect)
+        const victims = await Promise.all([cluster.start(killed), cluster.start(killed)])
+        await cluster.campaignsSpreadOver(...victims)
+        await cluster.kill(victims, isIdle)
+        await cluster.expectBalanced(await cluster.start(other))
+      })
+  },
+)

@@ -90,7 +90,7 @@ describe.each(COMPARED_APPS)('the ad server of release %s', (release) => {
   const { released, current } = sidesOf(release)
 
   it(
-    'keeps its routes, errors, metrics and books in an upgrade, and its books in a rollback',
+    'keeps its routes, errors, metrics, catalog and spend in an upgrade, and its catalog and spend in a rollback',
     { timeout: 400_000 },
     async () => {
       const store = await newStore('folder')
@@ -127,7 +127,7 @@ describe.each(COMPARED_APPS)('the ad server of release %s', (release) => {
   )
 
   it(
-    'forms one cluster with a current node, and is replaced by it',
+    'forms one cluster with a current node, which keeps the spend and serves ads after the old node stops',
     { timeout: 400_000 },
     async () => {
       const store = await newStore('PostgreSQL')
@@ -160,19 +160,23 @@ describe.each(COMPARED_APPS)('the ad server of release %s', (release) => {
     },
   )
 
-  it('keeps the figures of --json, and its exit codes', { timeout: 400_000 }, async () => {
-    async function run({ checkout, project }: Side, flags: string) {
-      const command = join(checkout, 'apps/ad-server/bin/troupe-ad-server.js')
-      return await program(project, [process.execPath, command, ...flags.split(' ')]).ended
-    }
-    async function figuresOf(side: Side) {
-      const { code, output } = await run(side, '--nodes 1 --page-port 0 --rate 0 --for 1s --json')
-      expect(code, output).toBe(0)
-      return fieldsOf(JSON.parse(/^\{.*"campaigns".*/m.exec(output)![0]))
-    }
+  it(
+    'has no --json field that the current version lacks, and the current version keeps the exit codes 1 and 2',
+    { timeout: 400_000 },
+    async () => {
+      async function run({ checkout, project }: Side, flags: string) {
+        const command = join(checkout, 'apps/ad-server/bin/troupe-ad-server.js')
+        return await program(project, [process.execPath, command, ...flags.split(' ')]).ended
+      }
+      async function figuresOf(side: Side) {
+        const { code, output } = await run(side, '--nodes 1 --page-port 0 --rate 0 --for 1s --json')
+        expect(code, output).toBe(0)
+        return fieldsOf(JSON.parse(/^\{.*"campaigns".*/m.exec(output)![0]))
+      }
 
-    expectKept(await figuresOf(released), await figuresOf(current), 'figures')
-    expect((await run(current, '--unknown')).code).toBe(2)
-    expect((await run(current, '--page-port 0 --catalog missing.json')).code).toBe(1)
-  })
+      expectKept(await figuresOf(released), await figuresOf(current), 'figures')
+      expect((await run(current, '--unknown')).code).toBe(2)
+      expect((await run(current, '--page-port 0 --catalog missing.json')).code).toBe(1)
+    },
+  )
 })

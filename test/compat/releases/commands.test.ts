@@ -33,7 +33,7 @@ async function helpOf({ checkout, project }: Side, command: string, ...args: str
   }
 }
 
-describe.each(COMPARED_APPS)('the commands of release %s', (release) => {
+describe.each(COMPARED_APPS)('command-line compatibility with release %s', (release) => {
   const { released, current } = sidesOf(release)
 
   /** Compares a command and all its subcommands. Returns what the release has in them. */
@@ -54,7 +54,7 @@ describe.each(COMPARED_APPS)('the commands of release %s', (release) => {
     return compared
   }
 
-  it('troupe keeps its subcommands, flags, variables, defaults and choices', async () => {
+  it('troupe keeps its subcommands, flags, environment variables, defaults and choices', async () => {
     expect(await compare(TROUPE)).toEqual(
       expect.arrayContaining([
         'start --port VALUE',
@@ -65,13 +65,13 @@ describe.each(COMPARED_APPS)('the commands of release %s', (release) => {
     )
   })
 
-  it('troupe-ad-server keeps its flags, variables and defaults', async () => {
+  it('troupe-ad-server keeps its flags, environment variables and defaults', async () => {
     expect(await compare(AD_SERVER)).toContain('--rate default 100')
     expect(await compare(AD_SERVER, 'node')).toContain('node --admin-token env: AD_ADMIN_TOKEN')
   })
 
   // This help is a fixed text, so it can name a flag that the parser has lost.
-  it('troupe-ad-server accepts the released flags', async () => {
+  it("troupe-ad-server still parses every flag that the release's help lists", async () => {
     const { flags } = await helpOf(released, AD_SERVER)
     const args = flags
       .filter((flag) => flag !== '--help')

@@ -8,7 +8,7 @@ import { newStore, patienceOf, sidesOf } from './sides.ts'
 describe('three nodes of release 0.8.0 on PostgreSQL', () => {
   const { released, current } = sidesOf('0.8.0')
 
-  it("get defaults: '0.9' under traffic, and a further deploy loses no job of a pool", async () => {
+  it("are upgraded to `defaults: '0.9'` under traffic, and a further deploy loses no job of a router pool", async () => {
     const variables = { TROUPE_STORE: await newStore('PostgreSQL'), ...patienceOf('0.8.0') }
     async function start(side: typeof current) {
       copyFileSync(join(import.meta.dirname, 'defaults-app.ts'), join(side.project, 'app.ts'))

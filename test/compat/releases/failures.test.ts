@@ -17,7 +17,7 @@ describe('a caller on release 0.9.0', () => {
     return [first, isReplaced ? raced : next]
   }
 
-  it("gets the results of the table of failures from actors with defaults: '0.10'", async () => {
+  it("gets the expected replies and errors from failing actors on a current node with `defaults: '0.10'`", async () => {
     const variables = { TROUPE_STORE: await newStore('folder'), ...patienceOf('0.9.0') }
     async function start({ project, checkout }: typeof current, own: Record<string, string>) {
       const app = readFileSync(join(import.meta.dirname, 'failures-app.ts'), 'utf8')

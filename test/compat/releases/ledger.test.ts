@@ -14,7 +14,7 @@ import { newStore, patienceOf, sidesOf } from './sides.ts'
 describe('three nodes of release 0.9.0 on PostgreSQL', () => {
   const { released, current } = sidesOf('0.9.0')
 
-  it("get defaults: '0.10' under traffic, and a further deploy repeats nothing and names what it drops", async () => {
+  it("are upgraded to `defaults: '0.10'` under traffic, and a further deploy repeats no work and logs how many jobs it drops", async () => {
     const [store, token] = [await newStore('PostgreSQL'), 'token-of-the-ledger-test']
     const pool = postgresPool(store)
     onTestFinished(() => pool.end())

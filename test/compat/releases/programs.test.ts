@@ -6,11 +6,11 @@ import { writeExamples } from '../../repo/examples.ts'
 import { COMPARED } from './releases.ts'
 import { sidesOf } from './sides.ts'
 
-describe.each(COMPARED)('the programs of release %s', (release) => {
+describe.each(COMPARED)('the manual examples and project template of release %s', (release) => {
   const { released, current } = sidesOf(release)
 
   // `api.txt` has no parameter or return types, so only the compiler finds a change of those.
-  it('compile against the current packages: the examples of its manual, and its template', async () => {
+  it('compile against the current packages', async () => {
     const examples = writeExamples(released.checkout, join(current.project, 'manual'))
     const template = join(released.checkout, 'packages/troupe/template')
     if (existsSync(template))

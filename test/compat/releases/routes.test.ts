@@ -111,7 +111,7 @@ async function send({ url }: AppNode, { request, body, headers }: Omit<Route, 'r
   }
 }
 
-describe.each(COMPARED_APPS)('the gateway of release %s', (release) => {
+describe.each(COMPARED_APPS)('the HTTP gateway compared with release %s', (release) => {
   const { released, current } = sidesOf(release)
   let old: AppNode
   let next: AppNode
@@ -123,7 +123,7 @@ describe.each(COMPARED_APPS)('the gateway of release %s', (release) => {
   afterAll(() => Promise.all([old?.stop('SIGKILL'), next?.stop('SIGKILL')]))
 
   it.each(ROUTES.filter(({ since = '0.2.0' }) => isAtLeast(release, since)))(
-    'replies $reply to $request, with every released field',
+    'still responds with $reply to $request, and includes every field and header of the release',
     async (route) => {
       const compare = async () => {
         const [before, now] = await Promise.all([send(old, route), send(next, route)])
@@ -149,7 +149,7 @@ describe.each(COMPARED_APPS)('the gateway of release %s', (release) => {
     expectKept(before, await metrics(next), 'metrics')
   })
 
-  it("gives a released client the current node's errors", async () => {
+  it("returns errors that the release's client turns into UserError and TroupeError", async () => {
     const box = next.client.box('a')
     await expect(box.refuse('sold out')).rejects.toMatchObject({
       name: 'UserError',
@@ -165,15 +165,18 @@ describe.each(COMPARED_APPS)('the gateway of release %s', (release) => {
     'inspect clerk a --json',
     'status --json',
     ...(hasRows(release) ? ['work --type clerk --json', 'inspect box a --raw'] : []),
-  ])('troupe %s prints the released fields, with the command of either side', async (line) => {
-    async function printed({ project, checkout }: Side, { url }: AppNode) {
-      const args = [...line.split(' '), '--url', url, '--token', TOKEN]
-      const { code, output } = await troupe(project, args, {}, checkout).ended
-      expect(code, output).toBe(0)
-      return fieldsOf(JSON.parse(output))
-    }
-    const before = await printed(released, old)
-    expectKept(before, await printed(current, next), 'fields')
-    expectKept(before, await printed(released, next), 'fields for the released command')
-  })
+  ])(
+    'the released and the current CLI both print all released fields for `troupe %s`',
+    async (line) => {
+      async function printed({ project, checkout }: Side, { url }: AppNode) {
+        const args = [...line.split(' '), '--url', url, '--token', TOKEN]
+        const { code, output } = await troupe(project, args, {}, checkout).ended
+        expect(code, output).toBe(0)
+        return fieldsOf(JSON.parse(output))
+      }
+      const before = await printed(released, old)
+      expectKept(before, await printed(current, next), 'fields')
+      expectKept(before, await printed(released, next), 'fields for the released command')
+    },
+  )
 })

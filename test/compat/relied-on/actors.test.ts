@@ -12,7 +12,7 @@ function compute(ms: number): void {
   for (const end = performance.now() + ms; performance.now() < end;);
 }
 
-it('a script tells an actor 20 messages and terminates, also after slow work', async () => {
+it('an actor handles 20 messages sent just before system.terminate(), even after earlier slow messages', async () => {
   const written: number[] = []
   const writer = Behaviors.receive<number | { replyTo: ActorRef<'Done'> }>((message) => {
     compute(typeof message === 'number' ? 0.3 : 60)
@@ -29,38 +29,42 @@ it('a script tells an actor 20 messages and terminates, also after slow work', a
   expect(written).toHaveLength(20)
 })
 
-it('each of 4,500 remote actors ends after its last message', { tags: 'long' }, async () => {
-  await using t = await TestCluster.start({ nodes: 2 })
-  const [a, b] = t.nodes
-  const nameOf = ({ path }: ActorRef<never>) => path.slice(path.lastIndexOf('/'))
-  const session = Behaviors.receive<ActorRef<string>>((replyTo, { self }) => {
-    replyTo.tell(nameOf(self))
-    return Behaviors.stopped
-  })
-  const sessions = Array.from({ length: 4_500 }, (_, n) =>
-    a.refFor(b, a.system.systemActorOf(session, `session-${n}`)),
-  )
-  const saidGoodbye = new Set<string>()
-  let endedInOrder = 0
-  const lobby = Behaviors.setup<string>((context) => {
-    for (const each of sessions) {
-      context.watch(each)
-      each.tell(context.self)
-    }
-    return Behaviors.receive(
-      (name) => (saidGoodbye.add(name), Behaviors.same),
-      (signal) => {
-        if (signal.type === 'Terminated' && saidGoodbye.has(nameOf(signal.ref))) endedInOrder++
-        return Behaviors.same
-      },
+it(
+  "a watcher gets each of 4,500 remote actors' last message before that actor's Terminated signal",
+  { tags: 'long' },
+  async () => {
+    await using t = await TestCluster.start({ nodes: 2 })
+    const [a, b] = t.nodes
+    const nameOf = ({ path }: ActorRef<never>) => path.slice(path.lastIndexOf('/'))
+    const session = Behaviors.receive<ActorRef<string>>((replyTo, { self }) => {
+      replyTo.tell(nameOf(self))
+      return Behaviors.stopped
+    })
+    const sessions = Array.from({ length: 4_500 }, (_, n) =>
+      a.refFor(b, a.system.systemActorOf(session, `session-${n}`)),
     )
-  })
-  b.system.systemActorOf(lobby, 'lobby')
-  await t.clock.advance('1s')
-  expect(endedInOrder).toBe(4_500)
-})
+    const saidGoodbye = new Set<string>()
+    let endedInOrder = 0
+    const lobby = Behaviors.setup<string>((context) => {
+      for (const each of sessions) {
+        context.watch(each)
+        each.tell(context.self)
+      }
+      return Behaviors.receive(
+        (name) => (saidGoodbye.add(name), Behaviors.same),
+        (signal) => {
+          if (signal.type === 'Terminated' && saidGoodbye.has(nameOf(signal.ref))) endedInOrder++
+          return Behaviors.same
+        },
+      )
+    })
+    b.system.systemActorOf(lobby, 'lobby')
+    await t.clock.advance('1s')
+    expect(endedInOrder).toBe(4_500)
+  },
+)
 
-it('a topic counts its subscribers, and gives those on another node each message in order', async () => {
+it('a topic delivers each message in order to a subscriber on another node, and one Unsubscribe undoes two Subscribes', async () => {
   await using t = await TestCluster.start({ nodes: 2 })
   const [a, b] = t.nodes
   const here = a.system.systemActorOf(Topic.create<number>('news'), 'news')
@@ -76,7 +80,7 @@ it('a topic counts its subscribers, and gives those on another node each message
   })
 })
 
-it('nodes link whose tls.ca is a whole chain, with certificates from any of its authorities', async () => {
+it('nodes connect when tls.ca holds a whole chain and their certificates come from different authorities in it', async () => {
   const root = certificateAuthority('root')
   const division = root.delegate('division')
   const own = division.delegate('cluster')

@@ -12,7 +12,7 @@ import {
 const SHOES = scenarioOf(campaignOf('shoes'))
 const MIDNIGHT_MS = Date.UTC(2026, 0, 2)
 
-it('the spend shows an ad within two seconds, and the report its click within eleven', async () => {
+it("a served ad appears in the campaign's spend within two seconds, and its click in the report within eleven", async () => {
   const { admin, get, serve, wait } = await startAds(SHOES)
   get(serve().clickUrl)
 
@@ -34,7 +34,7 @@ it('the spend shows an ad within two seconds, and the report its click within el
   ])
 })
 
-it('a campaign that was removed yesterday keeps its spend, and serves when created again', async () => {
+it('a campaign that was removed yesterday keeps its spend history, and is served when it is created again', async () => {
   const { admin, shown, wait } = await startAds(SHOES, { startMs: MIDNIGHT_MS - 10_000 })
   const history = async () => (await admin('GET /campaigns/shoes/spend')).body.history
   const yesterday = [{ date: '2026-01-01', spentMicros: 3_000 }]
@@ -55,7 +55,7 @@ it.each([
   ['a landing page', 1_000, { landingUrl: 'https://new.example/' }],
   ['a floor', 0, { floorMicros: 2e6 }],
 ])(
-  'an edit of %s reaches all slots within two seconds, %i ms after all bids have changed',
+  'an edit of %s reaches all ad slots within two seconds, even %i ms after all bids have changed',
   { tags: 'long' },
   async (_, afterMs, edit) => {
     const catalogOf = (

@@ -57,7 +57,7 @@ async function cluster(
   return { t, disks, data: (i: number) => DistributedData.get(t.nodes[i]!.system) }
 }
 
-it('a set that has expired is restored from its saved state, and keeps new elements', async () => {
+it('an expired ORSet can be restored by merging its saved state, and keeps the elements added with it', async () => {
   const Cart = ORSetKey.create<string>('cart')
   const { t, data } = await cluster({ expireAfterMs: { cart: 10_000 } })
   let saved: Uint8Array = new Uint8Array()
@@ -73,7 +73,7 @@ it('a set that has expired is restored from its saved state, and keeps new eleme
   expect([...copy.values()]).toEqual(['milk'])
 })
 
-it('a durable counter that has expired counts from 0, and keeps that across restarts', async () => {
+it('a durable counter that has expired counts from 0 again, and keeps the new count across restarts', async () => {
   const Hits = GCounterKey.create('hits')
   const { t, data } = await cluster({ expireAfterMs: { hits: 20_000 } })
   await t.run(data(0).update(Hits, (hits) => hits.increment(50), all))
@@ -89,7 +89,7 @@ it('a durable counter that has expired counts from 0, and keeps that across rest
   expect(seen).toEqual([1, 2, 3])
 })
 
-it('a subscription from before the store has loaded does not bring an expired key back', async () => {
+it('subscribing before the durable store has loaded does not bring an expired key back', async () => {
   const expireAfterMs = { rules: 10_000, stock: 10_000 }
   const { t, data } = await cluster({ expireAfterMs }, (each) => {
     each.subscribe(Rules, () => {})
@@ -114,7 +114,7 @@ it('a subscription from before the store has loaded does not bring an expired ke
   expect([...data(0).keys()]).toEqual([])
 })
 
-it('grantOnDemand works through a wrapper of the replicator', async () => {
+it('grantOnDemand works through a Proxy around DistributedData', async () => {
   const calls = new Set<string | symbol>()
   const traced = (data: DistributedData) =>
     new Proxy(data, {
@@ -133,7 +133,7 @@ it('grantOnDemand works through a wrapper of the replicator', async () => {
   end()
 })
 
-it('the youngest node sells the rights of a leaving node, if all nodes grant', async () => {
+it("a leaving node's BoundedCounter rights pass to the youngest node when all nodes use grantOnDemand", async () => {
   const t = await TestCluster.start({
     start: ({ system }) => void grantOnDemand(DistributedData.get(system), Stock),
   })
@@ -148,32 +148,35 @@ it('the youngest node sells the rights of a leaving node, if all nodes grant', a
 it.each([
   ['the default supervision', undefined],
   ['a backoff of its own', SupervisorStrategy.restartWithBackoff({ minMs: 50, maxMs: 500 })],
-])('with %s, a subscriber has its value soon after an outage', async (_, strategy) => {
-  let [isDown, applied] = [true, '']
-  const Pricer = actor<{ value: { value?: string } }>('pricer', ({ data }) => {
-    const pricer = Behaviors.setup<{ value: { value?: string } }>(({ self }) => {
-      data.replicator.tell(Replicate.subscribe(Rules, self as never))
-      return Behaviors.receive(({ value }) => {
-        if (isDown) throw new Error('the price service is down')
-        applied = value.value ?? ''
-        return Behaviors.same
+])(
+  'a subscriber that throws during an outage gets the current value soon after the outage, with %s',
+  async (_, strategy) => {
+    let [isDown, applied] = [true, '']
+    const Pricer = actor<{ value: { value?: string } }>('pricer', ({ data }) => {
+      const pricer = Behaviors.setup<{ value: { value?: string } }>(({ self }) => {
+        data.replicator.tell(Replicate.subscribe(Rules, self as never))
+        return Behaviors.receive(({ value }) => {
+          if (isDown) throw new Error('the price service is down')
+          applied = value.value ?? ''
+          return Behaviors.same
+        })
       })
+      return strategy ? Behaviors.supervise(pricer).onFailure(strategy) : pricer
     })
-    return strategy ? Behaviors.supervise(pricer).onFailure(strategy) : pricer
-  })
-  const app = defineApp({ name: 'shop', entities: {}, actors: [Pricer] })
-  const t = await testApp(app, { nodes: 1, strict: false, logger })
-  onTestFinished(() => t.stop())
-  await t.run(t.nodes[0].data.update(Rules, (rules) => rules.set('sale')))
-  await t.clock.advance('25s')
-  isDown = false
-  await t.clock.advance(strategy ? '1s' : '7s')
+    const app = defineApp({ name: 'shop', entities: {}, actors: [Pricer] })
+    const t = await testApp(app, { nodes: 1, strict: false, logger })
+    onTestFinished(() => t.stop())
+    await t.run(t.nodes[0].data.update(Rules, (rules) => rules.set('sale')))
+    await t.clock.advance('25s')
+    isDown = false
+    await t.clock.advance(strategy ? '1s' : '7s')
 
-  expect(applied).toBe('sale')
-})
+    expect(applied).toBe('sale')
+  },
+)
 
 it(
-  'a restored backup sells nothing twice if a newer copy starts within pruneAfterMs',
+  'a BoundedCounter restored from a backup sells nothing twice if a node with newer data starts within pruneAfterMs',
   { tags: 'long' },
   async () => {
     const { t, disks, data } = await cluster()

@@ -17,7 +17,7 @@ async function started<M>(behavior: () => Behavior<M>) {
   return { t, ref: refOf(t.nodes[0], type, 'x'), [Symbol.asyncDispose]: () => t.stop() }
 }
 
-it('PostStop refuses the requests that were stashed behind a failed load', async () => {
+it('after a sharded actor throws, its PostStop handler can reply to the stashed requests, which are not redelivered', async () => {
   type Command = { type: 'Get'; replyTo: ActorRef<string> } | { type: 'LoadFailed' }
   await using app = await started(() =>
     Behaviors.setup<Command>((context) => {
@@ -44,7 +44,7 @@ it('PostStop refuses the requests that were stashed behind a failed load', async
   await probe.expectNoMessage('3s')
 })
 
-it('PostStop writes a batch from the stash, and no message of it is handled twice', async () => {
+it('after a sharded actor throws, its PostStop handler can flush the stash, and no stashed message is handled twice', async () => {
   const [charged, written]: [number[], number[]] = [[], []]
   await using app = await started(() =>
     Behaviors.setup<number>((context) => {
@@ -56,7 +56,7 @@ it('PostStop writes a batch from the stash, and no message of it is handled twic
   expect({ charged, written }).toEqual({ charged: [1, 2], written: [1, 2] })
 })
 
-it('a resource writes a batch from the stash when it closes, and no message is handled twice', async () => {
+it("after a sharded actor throws, its resource's close() can flush the stash, and no stashed message is handled twice", async () => {
   const [charged, written]: [number[], number[]] = [[], []]
   await using app = await started(() =>
     Behaviors.setup<number>((context) => batchingUntilClose(context, charged, written)),
@@ -66,7 +66,7 @@ it('a resource writes a batch from the stash when it closes, and no message is h
   expect({ charged, written }).toEqual({ charged: [1, 2], written: [1, 2] })
 })
 
-it('a supervisor that stops the actor drops the steps behind a failed one', async () => {
+it('a sharded actor under SupervisorStrategy.stop drops the messages queued behind the failed one', async () => {
   const done: string[] = []
   const steps = Behaviors.receive<string>((step) => {
     if (step === 'charge') throw new Error('declined')
@@ -81,7 +81,7 @@ it('a supervisor that stops the actor drops the steps behind a failed one', asyn
   expect(done).toEqual(['reserve'])
 })
 
-it('a loop through context.self runs once after a throw', async () => {
+it("a sharded actor's tick loop through context.self is not duplicated after the actor throws", async () => {
   let ticks = 0
   await using app = await started(() =>
     Behaviors.setup<'Tick' | 'Fail' | 'Start'>((context) => {

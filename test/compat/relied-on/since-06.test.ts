@@ -27,7 +27,7 @@ const Echo = EntityType.create<{ type: 'Ping'; replyTo: ActorRef<string> }>('ech
   Behaviors.receive(({ replyTo }) => (replyTo.tell('pong'), Behaviors.same)),
 )
 
-it('generic helpers pass on apps, clients and dependencies', async () => {
+it('generic helper functions over App, Client and RequiredDeps compile and run', async () => {
   const appOf = <M>(main: Entity<M>) => defineApp({ name: 'generic', entities: { main } })
   const widened = <E extends Entities>(app: App<E>): App => app
   const local = <M, D, S extends Shape>(
@@ -45,14 +45,14 @@ it('generic helpers pass on apps, clients and dependencies', async () => {
   expect(await local(t.client)('a').add(2)).toBe(2)
 })
 
-it('a tool handles every kind of entry of an app', () => {
+it('code can read the name of both a plain entity and a `{ type }` entry in App.entities', () => {
   const namesOf = ({ entities }: App): string[] =>
     Object.values(entities).map((entry) => ('type' in entry ? entry.type.name : entry.name))
   const entities = { counter, echo: { type: Echo, role: 'worker' } }
   expect(namesOf(defineApp({ name: 'listed', entities }))).toEqual(['counter', 'echo'])
 })
 
-it('a test node has only the roles of its settings, whatever their spelling', async () => {
+it('a testApp node has only the roles in its settings, even if a role contains a space and a slash', async () => {
   let roles: readonly string[] = []
   const app = defineApp({
     name: 'roles',
@@ -66,7 +66,7 @@ it('a test node has only the roles of its settings, whatever their spelling', as
   })
 })
 
-it('takes the types of defineApp for those of any App', () => {
+it('the parameter and return types of defineApp can be used as those of a general App', () => {
   const untyped = JSON.parse('{ "name": "loaded", "entities": {} }')
   const appWith = (options: Partial<Parameters<typeof defineApp>[0]>): App =>
     defineApp({ name: 'made', entities: {}, ...options })
@@ -77,7 +77,7 @@ it('takes the types of defineApp for those of any App', () => {
 })
 
 it.each(['encodeState', 'writeChanges', 'an edge client'])(
-  'a copy of a set that %s has made brings no removed element back after a deploy',
+  'merging an old copy of an ORSet after a deploy brings no removed element back (copy made by %s)',
   { tags: 'long' },
   async (source) => {
     const [Room, Banned] = [ORSetKey.create<string>('room'), ORSetKey.create<string>('banned')]

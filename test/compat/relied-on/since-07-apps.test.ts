@@ -7,7 +7,7 @@ const entities = { counter }
 const base = defineApp({ name: 'base', entities, deps: { rate: () => 2 } })
 type Base = App<typeof entities, { rate: number }>
 
-it('helpers derive apps from apps', () => {
+it('generic helpers that pass an app to defineApp compile and return an equal app', () => {
   const checked = <E extends Entities, D extends RequiredDeps<E>>(
     app: Parameters<typeof defineApp<E, D>>[0],
   ): App<E, D> => defineApp<E, D>(app)
@@ -36,7 +36,7 @@ it('helpers derive apps from apps', () => {
   expect(defineApp(base)).toBe(base)
 })
 
-it('a configuration has fields that are no options', () => {
+it('defineApp accepts a configuration whose type has fields that are not app options', () => {
   interface Config extends Base {
     readonly owner?: string
   }
@@ -49,7 +49,7 @@ it('a configuration has fields that are no options', () => {
   expect(untyped.entities['counter']).toBe(counter)
 })
 
-it('a state that is a function is an invalid value', () => {
+it('entity() throws INVALID_VALUE when `state` is a function', () => {
   expect(() => entity('made', { state: (() => ({})) as never, methods: {} })).toThrow(
     expect.objectContaining({ code: 'INVALID_VALUE' }),
   )

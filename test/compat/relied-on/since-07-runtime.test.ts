@@ -62,9 +62,9 @@ async function withSpawned(
   return result
 }
 
-describe('a request with attempts', () => {
+describe('a request with several attempts, as in release 0.7.0', () => {
   it.each([StatusReply.error('unavailable'), new Error('unavailable')])(
-    'runs again after the late reply %o',
+    'is handled again if the late reply to its first attempt is an error: %o',
     async (failure) => {
       let calls = 0
       await using t = await sharded(worker(() => (++calls === 1 ? failure : 'rate')))
@@ -76,7 +76,7 @@ describe('a request with attempts', () => {
     },
   )
 
-  it('can be logged as JSON, and has no further fields', async () => {
+  it('can be serialized as JSON by the recipient, and has no extra fields', async () => {
     await using t = await sharded(
       worker((message) => Object.keys(JSON.parse(JSON.stringify(message)))),
     )
@@ -84,7 +84,7 @@ describe('a request with attempts', () => {
       expect(await request(ref, { type: 'Get' }, TWICE)).toEqual(['type', 'replyTo'])
   })
 
-  it('runs again if askAgain changes a field', async () => {
+  it('is handled again if askAgain changes a field between attempts', async () => {
     await using t = await sharded(worker((message) => Reflect.get(message, 'number')))
     let number = 0
     t.refs[0]!.tell({ type: 'Work', ms: 1_500 })
@@ -96,7 +96,7 @@ describe('a request with attempts', () => {
     expect(await askAgain(t.refs[0]!, create, TWICE)).toBe(2)
   })
 
-  it('overtakes in a priority mailbox', async () => {
+  it('overtakes queued messages in a priority mailbox', async () => {
     const priority = ({ type }: Command) => (type === 'Get' ? 0 : 1)
     const reply = withSpawned(
       worker(() => 'rate'),
@@ -109,7 +109,7 @@ describe('a request with attempts', () => {
     expect(await reply).toBe('rate')
   })
 
-  it('is refused by a full mailbox', async () => {
+  it("is rejected when the recipient's mailbox is full", async () => {
     const reply = withSpawned(
       worker(() => 'rate'),
       { mailboxCapacity: 1 },
@@ -121,7 +121,7 @@ describe('a request with attempts', () => {
     expect(await reply).toContain('is full, so Get was dropped')
   })
 
-  it('gets past a stuck routee', async () => {
+  it('is retried on another routee when the first routee of a pool is stuck', async () => {
     const reply = withSpawned(
       Routers.pool(
         2,
@@ -136,7 +136,7 @@ describe('a request with attempts', () => {
     expect(await reply).toBe('rate')
   })
 
-  it('keeps its virtual times, as majority reads do', async () => {
+  it('takes the same virtual time as in that release, as do majority writes and reads', async () => {
     const Visits = GCounterKey.create('visits')
     const desk = EntityType.create('desk', () => worker(() => 1))
     await using t = await testApp(defineApp({ name: 'shop', entities: { desk } }), { seed: 7 })
@@ -156,7 +156,7 @@ describe('a request with attempts', () => {
   })
 })
 
-it('a list holds one remote ref twice, and travels in a reply', async () => {
+it('a reply can contain the same remote actor ref twice, and both copies equal the original', async () => {
   const members: ActorRef<string>[] = []
   type Join = { type: 'Join'; member: ActorRef<string>; replyTo: ActorRef<ActorRef<string>[]> }
   await using t = await sharded(
@@ -175,7 +175,7 @@ it('a list holds one remote ref twice, and travels in a reply', async () => {
 })
 
 describe('a CRDT', () => {
-  it('ignores an assignment to its value outside strict mode', () => {
+  it('ignores an assignment to `value` outside strict mode, and throws a TypeError for Object.assign', () => {
     const register = LWWRegister.create<number>(clock('a'))
     runInThisContext('(register) => register.set(register.value = 2)')(register)
     expect(register.value).toBe(2)
@@ -186,7 +186,7 @@ describe('a CRDT', () => {
   it.each([
     ['a Buffer', (bytes: Uint8Array) => Buffer.from(Buffer.from(bytes).toString('hex'), 'hex')],
     ['an array from JSON', (bytes: Uint8Array) => JSON.parse(JSON.stringify([...bytes]))],
-  ])('merges a state in %s', (_, sent) => {
+  ])('merges an encoded state that is passed as %s', (_, sent) => {
     const [register, set] = [LWWRegister.create(clock('a')), ORSet.create(clock('a'))]
     register.set('tea')
     set.add({ name: 'tea' })
@@ -196,7 +196,7 @@ describe('a CRDT', () => {
     expect([copies[0].value, ...copies[1].values()]).toEqual(['tea', { name: 'tea' }])
   })
 
-  it('equals its copy', () => {
+  it('is equal under toStrictEqual to a copy made from its encoded state', () => {
     const [set, copy] = [GSet.create(), GSet.create()]
     set.add({ name: 'tea' })
     mergeState(copy, encodeState(set))
@@ -204,7 +204,7 @@ describe('a CRDT', () => {
   })
 })
 
-it("correct updates print nothing, and warnings fail no test under 'all'", async () => {
+it("valid CRDT updates print no error, and CRDT usage warnings do not fail a test with `strict: 'all'`", async () => {
   using printed = vi.spyOn(console, 'error').mockImplementation(() => {})
   const Cart = LWWMapKey.create<string, { count: number }>('cart')
   const t = await testApp(empty, { nodes: 2, strict: 'all' })
@@ -225,7 +225,7 @@ it("correct updates print nothing, and warnings fail no test under 'all'", async
   expect(t.errors).toEqual([])
 })
 
-describe('random runs', () => {
+describe('exploreApp with randomRuns', () => {
   interface Db {
     read(): Promise<number>
     write(count: number): Promise<unknown>
@@ -250,7 +250,7 @@ describe('random runs', () => {
   }
   const app = defineApp({ name: 'shop', entities: { stock }, deps: { db } })
 
-  it('pass with a query builder that they cannot delay', async () => {
+  it('passes when a dependency returns a thenable, such as a query builder, that it cannot delay', async () => {
     using _ = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     const result = await exploreApp(
       app,
@@ -262,7 +262,7 @@ describe('random runs', () => {
     expect(result).toEqual({ runs: 2 })
   })
 
-  it('find a race in the same run', async () => {
+  it('finds a race in the same numbered run as release 0.7.0', async () => {
     const search = exploreApp(
       app,
       { nodes: 1, faults: [], randomRuns: 50 },
@@ -281,7 +281,7 @@ describe('random runs', () => {
 describe('expectSteady with deploys', { tags: 'long' }, () => {
   const options = { nodes: 1, roundsPerDay: 1, deploy: true, allow: ['heap'] }
 
-  it('passes children that stop after 90 days', async () => {
+  it('does not report child actors that stop after 90 days as a leak', async () => {
     const trial = Behaviors.setup<string>(({ timers }) => {
       timers.startSingleTimer('end', 'End', 90 * DAY_MS)
       return Behaviors.receive(() => Behaviors.stopped)
@@ -297,7 +297,7 @@ describe('expectSteady with deploys', { tags: 'long' }, () => {
     expect(figures).toMatchObject({ 'running actors trials/*': 1 })
   })
 
-  it('passes sharded actors that are passivated after 60 days', async () => {
+  it('does not report sharded actors that are passivated after 60 days as a leak', async () => {
     const trial = EntityType.create<number>('trial', () => Behaviors.ignore)
     const figures = await expectSteady(
       defineApp({

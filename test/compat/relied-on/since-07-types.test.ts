@@ -32,7 +32,7 @@ const app = defineApp({ name: 'shop', entities: { counter } })
 const priced = defineApp({ name: 'shop', entities: { till }, deps: { rate: () => 2 } })
 type Shop = typeof app.entities
 
-it('helpers derive one app from another', async () => {
+it('generic helpers that derive one app from another with defineApp compile and run', async () => {
   const checked = <A extends App>(base: A): App => defineApp(base)
   const renamed = <A extends App>(base: A): App => defineApp({ ...base, name: 'shop' })
   const extended = <O extends Partial<Pick<App, 'settings' | 'actors'>>>(extra: O): App<Shop> =>
@@ -71,7 +71,7 @@ it('helpers derive one app from another', async () => {
   expect(await t.client.till('a').rate()).toBe(1)
 })
 
-it('the hooks of an app use this, its client and its dependencies', async () => {
+it("an app's setup hook can use `this`, the client and the resolved dependencies", async () => {
   const seen: string[] = []
   const hooked = defineApp({
     name: 'shop',
@@ -85,7 +85,7 @@ it('the hooks of an app use this, its client and its dependencies', async () => 
   expect(seen).toEqual(['shop', 'counter', '2', 'function'])
 })
 
-it('helpers take their types from testApp', async () => {
+it('helpers that derive their parameter types from testApp compile and run', async () => {
   const small = (options: Parameters<typeof testApp>[1]) => testApp(app, { ...options, nodes: 1 })
   const start = <O extends TestAppOptions>(options: O): Promise<ClusterHarness<Shop>> =>
     testApp(app, options)
@@ -98,7 +98,7 @@ it('helpers take their types from testApp', async () => {
   expect([await add(t), await handleOf(other, counter).add(2)]).toEqual([1, 2])
 })
 
-it('options that are typed from testApp are TestAppOptions', async () => {
+it('the options parameter of testApp is assignable to TestAppOptions', async () => {
   const small = (options: Parameters<typeof testApp>[1]): TestAppOptions => ({
     ...options,
     nodes: 1,
@@ -112,7 +112,7 @@ it('options that are typed from testApp are TestAppOptions', async () => {
   expectTypeOf<Parameters<Search>[1]['strict']>().toEqualTypeOf<TestAppOptions['strict']>()
 })
 
-it('a helper passes on the options and the scenario of a search', async () => {
+it('a generic helper can pass its options and scenario on to exploreApp', async () => {
   const search = <E>(
     of: App<E>,
     options: Omit<ExploreOptions, 'deps'>,

@@ -7,14 +7,14 @@ import { crdtTypes, GCounter, HybridClock } from 'troupe/crdt'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 
-it('a strict test passes with checks and faults that have no effect', async () => {
+it('a strict test still passes with a partition that has no effect and an awaitAssert callback that returns false', async () => {
   await using t = await testApp(defineApp({ name: 'shop' }), { nodes: 1, strict: 'warnings' })
   t.network.partition(['a'])
   expect(await t.createProbe().awaitAssert(() => false)).toBe(false)
   expect(t.errors).toEqual([])
 })
 
-it('a dependency stays open after its test', async () => {
+it("testApp does not dispose of an app's dependency when the test stops", async () => {
   let closed = 0
   const deps = { pool: () => ({ [Symbol.dispose]: () => void closed++ }) }
   const t = await testApp(defineApp({ name: 'shop', deps }), { nodes: 1 })
@@ -22,7 +22,7 @@ it('a dependency stays open after its test', async () => {
   expect(closed).toBe(0)
 })
 
-it('a partial unstash is recorded with its plain messages', () => {
+it('BehaviorTestKit records a partial unstash as an Unstashed effect with the plain messages', () => {
   const kit = BehaviorTestKit.create(
     Behaviors.receive<string>((message, context) => {
       const stash = context.stash(10)
@@ -35,14 +35,14 @@ it('a partial unstash is recorded with its plain messages', () => {
   expect(kit.retrieveEffects()).toContainEqual({ type: 'Unstashed', messages: ['a'] })
 })
 
-it('a counter keeps its snapshot, and matches by its getters', () => {
+it('a GCounter matches its getters in toMatchObject, and prints as its value in a snapshot', () => {
   const counter = GCounter.create(new HybridClock('a', { wallMs: () => 1 }))
   counter.increment(2)
   expect(counter).toMatchObject({ value: 2 })
   expect(counter).toMatchInlineSnapshot(`2`)
 })
 
-it('a stand-in for the clock passes on its synchronous condition', async () => {
+it("a fake VirtualClock.until can use its condition's result as a synchronous boolean", async () => {
   const results: boolean[] = []
   const clock: Pick<VirtualClock, 'until'> = {
     until: async (condition) => void results.push(condition()),
@@ -51,7 +51,7 @@ it('a stand-in for the clock passes on its synchronous condition', async () => {
   expect(results).toEqual([true])
 })
 
-it('a deep watcher reads the properties of a CRDT through a Proxy', () => {
+it('reading the properties of any CRDT through a Proxy does not throw', () => {
   const clock = new HybridClock('page', { wallMs: () => 1 })
   for (const type of crdtTypes)
     expect(() => Object.values(new Proxy(type.create(clock), {}))).not.toThrow()

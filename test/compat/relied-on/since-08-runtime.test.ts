@@ -45,37 +45,37 @@ describe('an unsupervised sharded actor whose onRecovered throws', () => {
       },
     })
 
-  it('fails one request, and serves the others', async () => {
+  it('fails only the first request if it throws once, and handles the later requests', async () => {
     await using t = await sharded(failing(1))
     expect(await t.add(3)).toEqual(['TARGET_TERMINATED', 1, 2])
   })
 
-  it('serves a request that waits behind a tell', async () => {
+  it('handles all requests if it throws once and the first queued message is a tell', async () => {
     await using t = await sharded(failing(1))
     t.ref.tell({ type: 'Wait' })
     expect(await t.add(2)).toEqual([1, 2])
   })
 
-  it('fails each request if it never starts', async () => {
+  it('fails each request with TARGET_TERMINATED if it throws at every start', async () => {
     await using t = await sharded(failing(Infinity))
     expect(await t.add(3)).toEqual(Array(3).fill('TARGET_TERMINATED'))
   })
 })
 
-describe('a stored actor', () => {
-  it('sends its first reply at the same virtual time', async () => {
+describe('a DurableState actor', () => {
+  it('sends its first reply after 2 ms of virtual time, as in release 0.8.0', async () => {
     await using t = await sharded(counter({}))
     const began = t.clock.now()
     await t.add(1)
     expect(t.clock.now() - began).toBe(2)
   })
 
-  it('does not wait for a job that onRecovered starts', async () => {
+  it('handles commands without waiting for a promise that onRecovered returns', async () => {
     await using t = await sharded(counter({ onRecovered: (): unknown => sleep(60_000) }))
     expect(await t.add(1)).toEqual([1])
   })
 
-  it('batches a burst with pipelining while a command is stashed', async () => {
+  it('with pipelining, batches a burst of 200 commands while another command is stashed', async () => {
     await using t = await sharded(counter({ pipelining: true }))
     t.ref.tell({ type: 'Wait' })
     await t.clock.advance('1s')
@@ -85,7 +85,7 @@ describe('a stored actor', () => {
 })
 
 describe('an actor', () => {
-  it('handles MessageAdaptionFailure in a test that allows no output', async () => {
+  it('can handle MessageAdaptionFailure without any warning or error being printed', async () => {
     const spies = [vi.spyOn(console, 'warn'), vi.spyOn(console, 'error')]
     onTestFinished(() => spies.forEach((spy) => spy.mockRestore()))
     let skipped = 0
@@ -110,7 +110,7 @@ describe('an actor', () => {
     expect(spies.flatMap((spy) => spy.mock.calls)).toEqual([])
   })
 
-  it('refuses a past date by catching the error of its timer', async () => {
+  it('can catch the error that startSingleTimer throws for a negative delay', async () => {
     await using t = await sharded(
       Behaviors.receive(({ replyTo }, { timers }) => {
         try {
@@ -124,7 +124,7 @@ describe('an actor', () => {
     expect(await t.add(1)).toEqual([-1])
   })
 
-  it('releases one stashed request in each turn', async () => {
+  it('can handle all stashed requests in order by unstashing one at a time', async () => {
     let served = -1
     await using t = await sharded(
       Behaviors.receive((command, context) => {
@@ -138,7 +138,7 @@ describe('an actor', () => {
     expect(await t.add(3)).toEqual([1, 2, 3])
   })
 
-  it('runs a request once if its attempts wait behind a slow job', async () => {
+  it('handles a request once, although its repeated attempts queue up behind a slow message', async () => {
     let runs = 0
     await using t = await sharded(
       Behaviors.receive(async ({ replyTo }) => {
@@ -154,7 +154,7 @@ describe('an actor', () => {
   })
 })
 
-it('a page reads flags and an MVRegister through a reactive Proxy', () => {
+it('flags and an MVRegister can be serialized as JSON through a deep reactive Proxy', () => {
   const reactive = <T>(value: T): T =>
     typeof value === 'object' && value !== null
       ? new Proxy(value, { get: (...args) => reactive(Reflect.get(...args)) })

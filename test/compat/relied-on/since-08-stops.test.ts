@@ -48,7 +48,7 @@ const POLLERS: Record<string, Behavior<'Poll'>> = {
   ),
 }
 
-describe.each(Object.entries(POLLERS))('a child that polls %s', (_, poller) => {
+describe.each(Object.entries(POLLERS))('a child actor that long-polls %s', (_, poller) => {
   const parent = (close = (): void => {}): Behavior<Command> =>
     Behaviors.setup((context) => {
       context.spawn(poller)
@@ -60,7 +60,7 @@ describe.each(Object.entries(POLLERS))('a child that polls %s', (_, poller) => {
     })
   const feed = EntityType.create('feed', (entity) => parent(() => entity.passivate()))
 
-  it("does not delay its parent's next incarnation", async () => {
+  it("does not delay its parent's restart after passivation", async () => {
     await using t = await testApp(defineApp({ name: 'news', entities: { feed } }), { nodes: 1 })
     const ref = refOf(t.nodes[0], feed, '1')
     await request(ref, { type: 'Get' })
@@ -71,7 +71,7 @@ describe.each(Object.entries(POLLERS))('a child that polls %s', (_, poller) => {
   })
 
   it.each(['sharded', 'singleton', 'local'])(
-    'does not delay the leave of a %s parent',
+    "does not delay its node's graceful leave under a %s parent",
     async (kind) => {
       const Listed = actor('listed', () => parent(), { singleton: kind === 'singleton' })
       const app = defineApp({

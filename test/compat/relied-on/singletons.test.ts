@@ -21,7 +21,7 @@ async function started<M>(behavior: () => Behavior<M>, more: Partial<SingletonOp
 }
 
 it.each(['a handover', 'a throw'])(
-  'at %s, PostStop writes a batch from the stash, and no message of it is handled twice',
+  "a singleton's PostStop handler can flush its stash after %s, and no stashed message is handled twice",
   async (event) => {
     const [charged, written]: [number[], number[]] = [[], []]
     await using office = await started(() =>
@@ -48,25 +48,28 @@ it.each([
   ['a second after a forced stop', 1_000, true],
   ['two seconds after a forced stop', 2_000, true],
   ['after 20 s', 20_000, false],
-])('PostStop writes its batch if a child stops %s', async (_, closeMs, hangs) => {
-  const [charged, written]: [number[], number[]] = [[], []]
-  await using office = await started(
-    () =>
-      Behaviors.setup<number>((context) => {
-        const connection = { open() {}, close: () => sleep(closeMs) }
-        context.spawn(Behaviors.withResource(connection, () => Behaviors.empty))
-        return batching(context, charged, written)
-      }),
-    // The instance does not obey it.
-    hangs ? { stopMessage: 0 } : {},
-  )
-  for (const cents of [1, 2]) office.ref.tell(cents)
-  await office.t.clock.advance(100)
-  await office.t.nodes[0].stop()
-  await office.t.clock.advance('3s')
-  const batch = hangs ? [1, 2, 0] : [1, 2]
-  expect({ charged, written }).toEqual({ charged: batch, written: batch })
-})
+])(
+  "a singleton's PostStop handler can flush its stash during a handover, even if a child is slow to stop: %s",
+  async (_, closeMs, hangs) => {
+    const [charged, written]: [number[], number[]] = [[], []]
+    await using office = await started(
+      () =>
+        Behaviors.setup<number>((context) => {
+          const connection = { open() {}, close: () => sleep(closeMs) }
+          context.spawn(Behaviors.withResource(connection, () => Behaviors.empty))
+          return batching(context, charged, written)
+        }),
+      // The instance does not obey it.
+      hangs ? { stopMessage: 0 } : {},
+    )
+    for (const cents of [1, 2]) office.ref.tell(cents)
+    await office.t.clock.advance(100)
+    await office.t.nodes[0].stop()
+    await office.t.clock.advance('3s')
+    const batch = hangs ? [1, 2, 0] : [1, 2]
+    expect({ charged, written }).toEqual({ charged: batch, written: batch })
+  },
+)
 
 it.each([
   ['a handover', 0, 200],
@@ -74,7 +77,7 @@ it.each([
   ['a handover', 12_000, 200],
   ['a throw', 0, 200],
 ])(
-  'at %s, a resource writes the batch after a child of %i ms and a flush of %i ms',
+  "a singleton's resource flushes the stash on close after %s (child stops in %i ms, flush takes %i ms)",
   async (event, childMs, flushMs) => {
     const [charged, written]: [number[], number[]] = [[], []]
     await using office = await started(() =>
@@ -93,7 +96,7 @@ it.each([
   },
 )
 
-it('stoppedWith writes the batch during a handover, and the successor gets none of it', async () => {
+it('a singleton can flush its stash in stoppedWith during a handover, and its successor gets none of those messages', async () => {
   const [charged, written]: [number[], number[]] = [[], []]
   await using office = await started(() =>
     Behaviors.setup<number | 'Close'>((context) => {
@@ -115,7 +118,7 @@ it('stoppedWith writes the batch during a handover, and the successor gets none 
   expect({ charged, written }).toEqual({ charged: [1, 2], written: [1, 2] })
 })
 
-it('an instance that only polls stops within half of stopTimeoutMs', async () => {
+it('a singleton that only polls with pipeToSelf stops within about half of stopTimeoutMs when its node leaves', async () => {
   let hasStopped = false
   await using office = await started(() =>
     Behaviors.setup<'Batch'>((context) => {
@@ -133,7 +136,7 @@ it('an instance that only polls stops within half of stopTimeoutMs', async () =>
   expect(isInTime).toBe(true)
 })
 
-it('a node keeps the newest 1,000 messages while no member has the role', async () => {
+it('a node buffers 1,000 messages for a singleton while no member has its role, and counts the excess as dead letters', async () => {
   await using office = await started(() => Behaviors.empty as Behavior<number>, { role: 'clerk' })
   const { counts } = office.t.nodes[1].system.deadLetters
   for (let n = 0; n < 1_500; n++) {
@@ -144,7 +147,7 @@ it('a node keeps the newest 1,000 messages while no member has the role', async 
   expect(counts.get('SingletonBufferFull')).toBe(500)
 })
 
-it('the ask that an instance throws on fails at once', async () => {
+it('an ask fails with TARGET_TERMINATED when the singleton throws while handling it', async () => {
   await using office = await started(() =>
     Behaviors.receive<{ replyTo: ActorRef<number> }>(() => {
       throw new Error('failed')
@@ -154,7 +157,7 @@ it('the ask that an instance throws on fails at once', async () => {
   expect(code).toBe('TARGET_TERMINATED')
 })
 
-it('an instance with a stopMessage refuses its stash, and the successor gets none of it', async () => {
+it('a singleton can reject its stashed requests on its stopMessage, and its successor gets none of them', async () => {
   type Command = { type: 'Acquire'; replyTo: ActorRef<string> } | { type: 'Stop' }
   let requests = 0
   const lock = () =>

@@ -42,7 +42,7 @@ const app = defineApp({
   actors: [News, Reader],
 })
 
-it('the id of a lost request names the same run of exploreApp, beside an idle topic', async () => {
+it('the exploreApp run id "lose-4" selects the same lost request as in release 0.5.0, even with an idle topic in the app', async () => {
   const faults: Record<ExploredFault, boolean> = {
     lose: true,
     delay: true,
@@ -62,7 +62,7 @@ it('the id of a lost request names the same run of exploreApp, beside an idle to
   })
 })
 
-it('a helper takes an AppHarness, and replaces its network and store', async () => {
+it('a test helper can build an AppHarness with its own network and store', async () => {
   await using t = await testApp(app, { nodes: 1 })
   const calls: string[] = []
   const recording: AppHarness = {
@@ -75,7 +75,7 @@ it('a helper takes an AppHarness, and replaces its network and store', async () 
 })
 
 it(
-  'a search among progress reports of every second fails within two hours',
+  'fishForMessage fails within two virtual hours, even if ignored messages keep arriving every second',
   { tags: ['long'] },
   async () => {
     await using t = await TestCluster.start({ nodes: 1 })
@@ -90,7 +90,7 @@ it(
   },
 )
 
-it('a strict test removes one expected error for each tell to an actor that cannot start', async () => {
+it('t.errors gets exactly one error for each tell to a sharded actor that throws in setup', async () => {
   const mailer = EntityType.create<Bid>('mailer', () =>
     Behaviors.setup(() => {
       throw new Error('SMTP_URL is not set')
@@ -108,7 +108,7 @@ it('a strict test removes one expected error for each tell to an actor that cann
   }
 })
 
-it('a helper replaces the store of a ClusterHarness', async () => {
+it('a test helper can build a ClusterHarness with its own store', async () => {
   await using t = await testApp(defineApp({ name: 'shop', entities: {} }), { nodes: 1 })
   const faults: string[] = []
   const store = { fail: () => void faults.push('fail'), cutOff() {}, heal() {} }
@@ -117,7 +117,7 @@ it('a helper replaces the store of a ClusterHarness', async () => {
   expect(faults).toEqual(['fail'])
 })
 
-it('a helper reads strict from the options that it passes on', async () => {
+it("a test helper can read TestAppOptions.strict as `boolean | 'all'` and pass it on to testApp", async () => {
   const options: TestAppOptions = { nodes: 1, strict: 'all' }
   const strict: boolean | 'all' = options.strict ?? true
   await using t = await testApp(app, { ...options, strict })

@@ -17,7 +17,7 @@ const logger: Logger = {
   child: () => logger,
 }
 
-it('beside serveLive, an upgrade reaches a listener while there is one, and else the routes', async () => {
+it("with serveLive, a foreign HTTP upgrade other than h2c goes to the server's upgrade listener if any, else to its routes", async () => {
   const app = defineApp({ name: 'shop', entities: {}, authenticate: () => ({ id: 'ann' }) })
   const cluster = { host: '127.0.0.1', port: 0 }
   const node = await start(app, { store: memoryStore(), cluster, logger })

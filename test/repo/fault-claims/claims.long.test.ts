@@ -22,7 +22,7 @@ function runningNode(t: Pick<Harness, 'nodes'>): NodeContext {
   return t.nodes.find(({ isRunning }) => isRunning) as NodeContext
 }
 
-describe('the recipe', async () => {
+describe('docs/recipes.md', async () => {
   const payment = await manualApp('recipes', 'self.deps.charge(cents, self.callId)')
   const keys = new Set<string>()
   const charge = async (_cents: number, key: string) => `charge-${keys.add(key).size}`
@@ -295,7 +295,7 @@ describe('the recipe', async () => {
   )
 })
 
-describe('the guide', async () => {
+describe('the code in the guides', async () => {
   const tutorial = await manualApp('tutorial', 'carrier.book(')
   survives('tutorial.md ships a paid order', tutorial.app, {}, async (t: Untyped, faults) => {
     const order = t.client.order('1', PATIENT)
@@ -426,7 +426,7 @@ describe('the guide', async () => {
   })
 })
 
-describe('the project', () => {
+describe('the template and example projects', () => {
   survives('template cancels only the unpaid order', template, {}, async (t, faults) => {
     const order = (id: string) => t.client.order(id, PATIENT)
     await order('unpaid').place(500)
