@@ -4,7 +4,7 @@ import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 
-it('a Set finds the ref of an actor or adapter from any node again', async () => {
+it('refs to the same actor or message adapter are identical in a Set when they arrive again from any node', async () => {
   type Toggle = { member: ActorRef<never>; replyTo: ActorRef<number> }
   const room = EntityType.create('room', () => {
     const members = new Set()
@@ -29,7 +29,7 @@ it('a Set finds the ref of an actor or adapter from any node again', async () =>
   expect(sizes).toEqual([1, 2, 3, 4, 5, 6, 5, 4, 3, 2, 1, 0])
 })
 
-it('the timeout of an actor that awaits a request to itself names the deadlock', async () => {
+it('the timeout error mentions a deadlock when an actor awaits a request to itself', async () => {
   type Command = {
     type: 'AtOnce' | 'AfterAwait' | 'NotAwaited' | 'Slow'
     replyTo: ActorRef<string>

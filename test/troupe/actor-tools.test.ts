@@ -58,17 +58,20 @@ async function started(settings = {}, parts = {}) {
   })
 }
 
-describe('actors', () => {
+describe('the actor tools (troupe ask, inspect and status)', () => {
   it.each([
     ['0.10', 'HANDLER_FAILED'],
     ['0.9', 'CALL_TIMED_OUT'],
-  ])('that throw give troupe ask, with defaults %s, the code %s', async (defaults, code) => {
-    await using t = await started({}, { defaults })
-    await expect(t.ask('voting', 'Throw')).rejects.toMatchObject({ name: 'TroupeError', code })
-    expect(t.errors.splice(0)).toHaveLength(1)
-  })
+  ])(
+    "report a handler's exception according to the app's defaults: version %s gives the code %s",
+    async (defaults, code) => {
+      await using t = await started({}, { defaults })
+      await expect(t.ask('voting', 'Throw')).rejects.toMatchObject({ name: 'TroupeError', code })
+      expect(t.errors.splice(0)).toHaveLength(1)
+    },
+  )
 
-  it('that have stopped after a failure are named in the status of their node', async () => {
+  it('warn about an actor that stopped after a failure, and name its node', async () => {
     const failing = Behaviors.receive(() => Promise.reject(new Error('bad')))
     const Lost = actor('lost', () =>
       Behaviors.supervise(failing).onFailure(SupervisorStrategy.stop),
@@ -83,7 +86,7 @@ describe('actors', () => {
     expect(warnings()).toEqual([expect.stringMatching(/^Stopped after a failure on a: lost\./)])
   })
 
-  it('are inspected while stuck, and are not started by it', async () => {
+  it('show the activity, mailbox size and timers of a stuck actor, and do not start an actor that is not running', async () => {
     await using t = await started()
     const id = 'a/ü %41'
     expect(await t.ask(`gauge/${id}`, 'Add')).toBe('1')
@@ -104,12 +107,12 @@ describe('actors', () => {
     expect(await t.inspect('voting')).toHaveLength(3)
   })
 
-  it('are not inspected by TYPE/ID in one string, and the error shows the two arguments', async () => {
+  it('reject TYPE/ID as one argument of inspect, and show the two-argument form in the error', async () => {
     await using t = await started()
     await expect(t.inspect('gauge/a/7')).rejects.toThrow('two arguments: inspect("gauge", "a/7")')
   })
 
-  it("of the runtime are no targets, and an error lists the app's", async () => {
+  it("reject the runtime's internal actors as targets, and list the app's actors in the error", async () => {
     await using t = await started()
     ShardedDaemonProcess.init(t.nodes[0].system, {
       name: 'jobs',
@@ -132,7 +135,7 @@ describe('actors', () => {
   })
 
   it(
-    'keep their one instance through a partition that is held for minutes',
+    'find singletons and sharded actors with their state intact after a three-minute partition with downing suspended',
     { tags: ['long'] },
     async () => {
       await using t = await started({ sharding: { passivateAfterMs: 3_600_000 } })
@@ -152,8 +155,8 @@ describe('actors', () => {
   )
 })
 
-describe('replicas', () => {
-  it('do not agree while they have equal values from different updates, or a node is silent', async () => {
+describe('keyReport', () => {
+  it('reports no agreement when replicas have equal values from different updates, or when a node does not reply', async () => {
     await using t = await started()
     t.network.partition([t.nodes[2]])
     await t.ask('voting', 'Local', 2)
@@ -170,7 +173,7 @@ describe('replicas', () => {
     await expect(t.key('vote')).rejects.toThrow(/no node has the key "vote"; the keys are: .*votes/)
   })
 
-  it('expire although they are looked at', async () => {
+  it('does not keep a key from expiring when it is called repeatedly', async () => {
     await using t = await started({ replicator: { expireAfterMs: { votes: 20_000 } } })
     await t.ask('voting', 'Majority')
     const look = async () => {
@@ -184,7 +187,7 @@ describe('replicas', () => {
   })
 })
 
-it('names a node of an earlier release, and claims nothing about it', async () => {
+it('actor and key reports state that a node runs an earlier release, and do not count it as agreeing', async () => {
   const old: NodeAnswer = { name: 'old', state: 'up' }
   const current = { ...old, name: 'new', answer: [{ name: 'gauge', kind: 'sharded' }] }
   const report = actorsReport([old, current], { name: 'gauge', id: '1' })
@@ -199,7 +202,7 @@ it('names a node of an earlier release, and claims nothing about it', async () =
   })
 })
 
-it('shows any reply as JSON of a bounded size', () => {
+it('shownJson formats errors, sets and cyclic values as JSON, and truncates long output', () => {
   const cycle: Record<string, unknown> = {}
   cycle['self'] = cycle
   expect(shownJson({ cause: new Error('no'), ids: new Set([1n]) })).toBe(

@@ -10,7 +10,7 @@ import { keyReport } from '../../packages/troupe/src/server/gateway/actor-routes
 const Cart = LWWMapKey.create<string, { count: number }>('cart')
 const Lines = ORSetKey.create<{ count: number }>('lines')
 
-it('troupe data names the node that has changed a value in place, until it is written again', async () => {
+it('troupe data names the node that mutated a value in place, until the value is written again', async () => {
   const monitors: Monitor[] = []
   const setup = (node: unknown) => void monitors.push(new Monitor(node as never))
   await using t = await testApp(defineApp({ name: 'shop', entities: {}, setup }))
@@ -37,7 +37,7 @@ it('troupe data names the node that has changed a value in place, until it is wr
   expect(await verdicts()).toEqual(agreed)
 })
 
-it('troupe data compares the content of replicas with equal digests, if their release reports it', async () => {
+it('troupe data compares the content hashes of replicas with equal digests, if their release reports a hash', async () => {
   const old = { json: '[]', digest: '1:1' }
   const reportOf = (...answers: Replica[]) =>
     keyReport(

@@ -22,7 +22,7 @@ import { Monitor } from '../../packages/troupe/src/node/monitor.ts'
 const starting = (start: (context: ActorContext<string>) => unknown): Behavior<string> =>
   Behaviors.setup((context) => (start(context), Behaviors.ignore))
 
-describe('inspection', () => {
+describe('actor inspection', () => {
   async function started(behavior: Behavior<string>) {
     const monitors: Monitor[] = []
     const t = await testApp(
@@ -52,7 +52,7 @@ describe('inspection', () => {
       for (let i = 0; i < width; i++) context.spawn(tree(below), `${prefix}${i}`)
     })
 
-  it('shows the descendants of each kind of actor, with their mailboxes', async () => {
+  it('shows the descendants of local, singleton and sharded actors, with their activity and mailbox sizes', async () => {
     await using t = await started(
       starting((context) => {
         context.spawn(tree([1]), 'group')
@@ -91,7 +91,7 @@ describe('inspection', () => {
       [`${'  '.repeat(9)}c0`, 'idle', '0', '0', '1 (0 listed)'],
     ],
   ])(
-    'reports the top of a %s tree to each node, and counts the rest',
+    'lists only part of a very %s actor tree and counts the rest, from any node',
     async (_shape, behavior, length, count, last) => {
       await using t = await started(behavior)
       const actors = await t.fromEachNode()
@@ -101,7 +101,7 @@ describe('inspection', () => {
     },
   )
 
-  it('still equals the whole result that a test for 0.7 expects', async () => {
+  it('returns a result that still equals the exact object that a test written for 0.7 expects', async () => {
     await using t = await started(tree([1]))
     const fields = {
       node: expect.any(String),
@@ -122,13 +122,13 @@ describe('inspection', () => {
     expect(await t.inspect('sharded', 'a')).toEqual({ ...fields, ...stored })
   })
 
-  it('does not say that an actor on a node of 0.7 has no children', () => {
+  it('reports the child count as unknown for an actor on a node that runs 0.7', () => {
     expect(childCountText({})).toContain('unknown')
     expect(childRows({})).toEqual([])
   })
 })
 
-describe('the flow of a message that spawns a child', () => {
+describe('the causal trace of a message that spawns a child', () => {
   type Child = (sink: ActorRef<string>) => Behavior<string>
 
   async function recorded(child: Child) {
@@ -168,11 +168,11 @@ describe('the flow of a message that spawns a child', () => {
       (sink) =>
         Behaviors.withResource({ open: async () => 1, close: () => {} }, () => reader(sink)),
     ],
-  ])('includes what the child sends from %s', async (_place, child) => {
+  ])('includes the messages that the child sends from %s', async (_place, child) => {
     expect((await recorded(child)).flow).toEqual(['Query', 'Read'])
   })
 
-  it('leaves out what the child sends when it restarts or stops later', async () => {
+  it('omits the messages that the child sends when it later restarts or stops', async () => {
     let starts = 0
     const { flow, count } = await recorded((sink) =>
       Behaviors.supervise(

@@ -55,12 +55,12 @@ const builtIn = Object.entries(crdt)
   )
   .map(([name]) => name)
 
-it('finds the built-in types', () => {
+it('crdtTypes has one entry for each exported CRDT type except ORMap', () => {
   expect(builtIn).toHaveLength(crdt.crdtTypes.length + 1)
 })
 
 it.each(builtIn)(
-  '%s replicates, travels in a message, and has a key for offline clients',
+  'a built-in CRDT type replicates, can be sent in a message, and has a key type for edge clients: %s',
   async (name) => {
     const { type, operation } = Object.values(subjects).find(
       (each) => each.type.typeName.split('<')[0] === name,
@@ -112,13 +112,13 @@ const highScore = (typeName: string) =>
     }
   }
 
-it('an unlisted custom type survives a deploy and travels, and the test advises listing it', async () => {
+it('a custom CRDT type missing from replicator.types still replicates and can be sent, and testApp suggests listing it', async () => {
   using printed = vi.spyOn(console, 'error').mockImplementation(() => {})
   await expectToSpread(replicator.keyOf('top', highScore('Unlisted')), (top) => top.raise(7))
   expect(printed.mock.calls).toEqual([[expect.stringMatching(/replicator\.types[^]*Unlisted/)]])
 })
 
-it("a listed custom type wins over another key's type of the same name", async () => {
+it("a custom CRDT type in replicator.types takes precedence over another key's type with the same name", async () => {
   using printed = vi.spyOn(console, 'error')
   const type = highScore('Listed')
   replicator.keyOf('other', highScore('Listed'))
@@ -126,7 +126,7 @@ it("a listed custom type wins over another key's type of the same name", async (
   expect(printed).not.toHaveBeenCalled()
 })
 
-it('two keys of the same map share one type, so that a custom one stays registered', () => {
+it('two ORMapKeys with the same value type share one CRDT type object', () => {
   const [a, b] = ['a', 'b'].map((name) => replicator.ORMapKey.create(name, crdt.ORSet).type)
   expect(a).toBe(b)
 })

@@ -41,18 +41,21 @@ const overdue = (
     })
   })
 
-describe.each(Object.entries(TIMERS))('%s', (_, start) => {
+describe.each(Object.entries(TIMERS))('an actor timer started with %s', (_, start) => {
   it.each([
     ['0.9', -5_000, /^fired$/],
     ['0.9', NaN, /got NaN$/],
     [undefined, -5_000, /got -5000.*Math\.max.*defaults: '0\.9'$/],
-  ] as const)('with defaults %s and a first delay of %d', async (defaults, delayMs, expected) => {
-    await using kit = ActorTestKit.create({ defaults })
-    const outcomes: string[] = []
-    kit.spawn(overdue((each) => outcomes.push(each), start, delayMs))
-    await kit.clock.advance(1)
-    expect(outcomes.join()).toMatch(expected)
-  })
+  ] as const)(
+    "accepts a negative first delay only with defaults '0.9', and rejects NaN (defaults: %s, delay: %d)",
+    async (defaults, delayMs, expected) => {
+      await using kit = ActorTestKit.create({ defaults })
+      const outcomes: string[] = []
+      kit.spawn(overdue((each) => outcomes.push(each), start, delayMs))
+      await kit.clock.advance(1)
+      expect(outcomes.join()).toMatch(expected)
+    },
+  )
 })
 
 it.each<[string, (options: object) => unknown]>([
@@ -65,14 +68,14 @@ it.each<[string, (options: object) => unknown]>([
     'a simulation',
     (options) => checkSimulation('app', { ...options, shrinkRunsMax: 0 }, async () => {}),
   ],
-])('%s refuses other defaults, and names the known ones', async (_, create) => {
+])('%s rejects an unknown `defaults` version, and lists the valid versions', async (_, create) => {
   await expect(async () => create({ defaults: '1.0' })).rejects.toThrow(
     "defaults must be '0.9', '0.10' or omitted, got '1.0'",
   )
   await expect(async () => create({ defaults: 0.9 })).rejects.toThrow('got the number 0.9')
 })
 
-it('each node of a test takes the defaults of its own release', async () => {
+it('each node in testApp uses the `defaults` version of its own release', async () => {
   const fired: Record<string, boolean> = {}
   const Timer = actor('timer', ({ name }) =>
     overdue((outcome) => (fired[name] = outcome === 'fired')),
@@ -85,7 +88,7 @@ it('each node of a test takes the defaults of its own release', async () => {
   expect(fired).toEqual({ a: false, b: true, c: false })
 })
 
-it('refuses all waiting asks after a throw in an unsupervised onRecovered', async () => {
+it('all waiting requests fail with NOT_DELIVERED when an unsupervised onRecovered throws', async () => {
   let starts = 0
   const desk = EntityType.create('desk', () =>
     DurableState.behavior<{ type: 'Get'; replyTo: ActorRef<number> }, number>({

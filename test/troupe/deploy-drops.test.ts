@@ -19,7 +19,7 @@ import type { RunningNode } from '../../packages/troupe/src/node/running-node.ts
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 const range = (count: number) => Array.from({ length: count }, (_, i) => i)
 
-describe('a method that stores nothing', () => {
+describe("a method that does not change its entity's state", () => {
   async function started() {
     const runs: string[] = []
     const nodes = new Map<string, RunningNode>()
@@ -53,13 +53,13 @@ describe('a method that stores nothing', () => {
   describe.each([
     ['another node', 2],
     ['the leaving node', 0],
-  ] as const)('called from %s', (_, caller) => {
+  ] as const)('when called from %s', (_, caller) => {
     it.each([
       ['takes 4 s', 1, 4_000, false],
       ['takes 25 s', 1, 25_000, false],
       ['throws after 4 s', 1, 4_000, true],
       ['waits in a queue of 5 s', 12, 400, false],
-    ])('runs once in a leave if it %s', async (_name, calls, ms, fails) => {
+    ])('runs only once although its node leaves, if it %s', async (_name, calls, ms, fails) => {
       await using t = await started()
       const names = t.onA.flatMap((id) => range(calls).map((i) => `${id}.${i}`))
       const replies = Promise.all(
@@ -82,7 +82,7 @@ describe('a method that stores nothing', () => {
     })
   })
 
-  it('runs once in a rebalance', async () => {
+  it('runs only once during a shard rebalance', async () => {
     await using t = await started()
     const added = t.nodes[2]
     await added.leave()
@@ -102,7 +102,7 @@ describe('a method that stores nothing', () => {
     ['takes 1 s on another node', false, 0, 1_000],
     ['moves to the next owner from behind a slow call', true, 12_000, 0],
   ])(
-    'runs once if a client repeats it after a leave has closed its request, and it %s',
+    'runs only once when a client retries it through another node during a leave, if it %s',
     async (_, isOnA, aheadMs, ms) => {
       await using t = await started()
       const id = t.ids.find((each) => t.onA.includes(each) === isOnA)!
@@ -127,7 +127,7 @@ describe('a method that stores nothing', () => {
   )
 })
 
-it("a client's slow read writes nothing outside a stop", async () => {
+it("a client's slow read-only call causes no store write outside a shutdown, unless it is a retry", async () => {
   let node!: RunningNode
   const report = entity('report', {
     state: 0,
@@ -156,7 +156,7 @@ it("a client's slow read writes nothing outside a stop", async () => {
   expect(write).toHaveBeenCalled()
 })
 
-describe('the work that a leave drops', () => {
+describe('unfinished work that is dropped when a node leaves', () => {
   type Job = { type: 'Stash' | 'Pipe' | 'Run' }
   const worker = Behaviors.handle<Job>({
     Stash: (job, context) => context.stash(10).stash(job),
@@ -198,7 +198,7 @@ describe('the work that a leave drops', () => {
   }
 
   it.each(['local', 'singleton', 'sharded'])(
-    "of a %s actor's child is counted, and logged in one line",
+    'is counted and logged in one line for the child of a %s actor',
     async (kind) => {
       const { counts, lines, times } = await leaveWith(kind, parent)
       const expected = { queued: times, stashed: 3 * times, piped: 2 * times, running: times }
@@ -212,14 +212,14 @@ describe('the work that a leave drops', () => {
     ['singleton', 0],
     ['sharded', 0],
   ])(
-    'of a %s actor includes its pipes, and the %d stashed messages that no successor gets',
+    'includes pending pipeToSelf results, and stashed messages that are not handed off (%s actor, %d stashed)',
     async (kind, stashed) => {
       const { counts, times } = await leaveWith(kind, worker, JOBS.slice(0, 5))
       expect(counts).toEqual({ queued: 0, stashed, piped: 2 * times, running: 0 })
     },
   )
 
-  it('excludes that of a child which its own parent stops', async () => {
+  it('excludes the work of a child that its parent stopped earlier', async () => {
     const stopping = Behaviors.setup<Job>((context) => {
       const child = context.spawn(worker)
       context.timers.startSingleTimer('stop', { type: 'Run' }, 1)
@@ -234,7 +234,7 @@ describe('the work that a leave drops', () => {
 })
 
 it.each([1, 3])(
-  'a child that cannot start, with %d messages, does not delay a leave without defaults',
+  'a child actor that keeps failing to start does not delay a leave in an app without `defaults` (%d queued messages)',
   async (messages) => {
     const failing = Behaviors.setup<string>(() => {
       throw new Error('the upstream is down')
@@ -281,7 +281,7 @@ describe('the dependencies of a node', () => {
     ['0.10', 'audit', ['audit begins', 'db begins', 'db ends']],
     ['0.9', undefined, ['db begins', 'audit begins', 'db ends', 'audit ends']],
   ] as const)(
-    'with defaults %s and %s hanging are disposed in a leave as %j',
+    "are disposed on leave in reverse order with defaults '0.10', and concurrently with '0.9' (%s, hanging: %s, events: %j)",
     async (defaults, hanging, expected) => {
       const events: string[] = []
       await using t = await testApp(appWith(defaults, events, hanging), {
@@ -294,7 +294,7 @@ describe('the dependencies of a node', () => {
     },
   )
 
-  it('get 5 s each if they hang, also in an app with tasks', async () => {
+  it('get 5 seconds each to dispose if they hang, even in an app with tasks', async () => {
     const job = entity('job', { state: 0, methods: {}, tasks: { work: { run: async () => {} } } })
     const hanging = () => ({ [Symbol.asyncDispose]: () => new Promise<void>(() => {}) })
     const app = defineApp({
@@ -316,7 +316,7 @@ describe('the dependencies of a node', () => {
     })
   })
 
-  it("are disposed in reverse at a test's end", async () => {
+  it('are disposed in reverse order when the test stops', async () => {
     const events: string[] = []
     const t = await testApp(appWith('0.10', events), { nodes: 2 })
     await t.nodes[1].leave()
@@ -331,7 +331,7 @@ describe('a request with retryTimeouts: false', () => {
   const RETRIES = { attempts: 3, retryTimeouts: false }
 
   it.each(['sharded', 'singleton'])(
-    'to a %s actor outlasts the restart of its node at the same address',
+    'succeeds when a node crashes and restarts at the same address (target: a %s actor)',
     async (kind) => {
       const behavior = () => Behaviors.handle<Get>({ Get: () => 'ok' })
       const [Cart, Desk] = [
@@ -364,7 +364,7 @@ describe('a request with retryTimeouts: false', () => {
     ['0.10', 'OUTCOME_UNKNOWN'],
     ['0.9', 'ASK_TIMED_OUT'],
   ] as const)(
-    'whose reply a full link drops fails, with defaults %s, with %s and without a retry',
+    'fails without a retry when a full link drops its reply (defaults: %s, code: %s)',
     async (defaults, code) => {
       const waiting: ActorRef<string>[] = []
       const Doc = actor<Get>(

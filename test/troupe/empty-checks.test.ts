@@ -54,35 +54,38 @@ const AT_THE_END: Record<string, Misuse> = {
   },
 }
 
-describe.each(Object.entries({ ...LISTED, ...AT_THE_END }))('the warning "%s"', (words, misuse) => {
-  async function run(defaults: '0.9' | undefined, isWrong: boolean) {
-    const lines = printed()
-    const t = await testApp(defineApp({ name: 'checks', defaults }), {
-      nodes: 2,
-      strict: 'warnings',
-    })
-    await misuse(t as Harness, isWrong)
-    return {
-      lines,
-      fails: await t.stop().then(
-        () => false,
-        () => true,
-      ),
+describe.each(Object.entries({ ...LISTED, ...AT_THE_END }))(
+  'the warning about an ineffective test check ("%s")',
+  (words, misuse) => {
+    async function run(defaults: '0.9' | undefined, isWrong: boolean) {
+      const lines = printed()
+      const t = await testApp(defineApp({ name: 'checks', defaults }), {
+        nodes: 2,
+        strict: 'warnings',
+      })
+      await misuse(t as Harness, isWrong)
+      return {
+        lines,
+        fails: await t.stop().then(
+          () => false,
+          () => true,
+        ),
+      }
     }
-  }
-  const lines = [expect.stringContaining(words)]
+    const lines = [expect.stringContaining(words)]
 
-  it('is printed once, and fails only a running test that has defaults', async () => {
-    expect(await run('0.9', true)).toEqual({ lines, fails: words in LISTED })
-    expect(await run(undefined, true)).toEqual({ lines, fails: false })
-  })
+    it('is printed once, and fails the test only if the app sets `defaults` and the warning arises before the test ends', async () => {
+      expect(await run('0.9', true)).toEqual({ lines, fails: words in LISTED })
+      expect(await run(undefined, true)).toEqual({ lines, fails: false })
+    })
 
-  it('spares the correct test', async () => {
-    expect(await run('0.9', false)).toEqual({ lines: [], fails: false })
-  })
-})
+    it('is not printed when the test uses the check correctly', async () => {
+      expect(await run('0.9', false)).toEqual({ lines: [], fails: false })
+    })
+  },
+)
 
-it('prints the empty faults of a TestCluster, with the line of the test', async () => {
+it("TestCluster warns about a fault or check that has no effect or names an unknown node, and shows the test's source location", async () => {
   const lines = printed()
   await using cluster = await TestCluster.start()
   cluster.network.partition(['c'])
@@ -95,7 +98,7 @@ it('prints the empty faults of a TestCluster, with the line of the test', async 
   )
 })
 
-it('does not warn of the random faults of a single node', async () => {
+it('simulateApp prints no warning when random partition faults have no effect on a single node', async () => {
   const lines = printed()
   await simulateApp(defineApp({ name: 'checks', defaults: '0.9' }), { nodes: 1, seeds: 3 }, (t) =>
     t.faults({ duration: '10s', kinds: ['Partition', 'Swizzle'] }),

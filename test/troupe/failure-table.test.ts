@@ -18,7 +18,12 @@ describe.each(KINDS)("a %s actor with defaults: '0.10'", (kind) => {
     )
   }
 
-  it('fails as the table says under each supervisor, for a caller on another node', () => check(1))
+  it('handles each failure as the failure table specifies for each supervisor, when the caller is on another node', () =>
+    check(1))
 
-  it('fails as the table says for a caller on its own node', { tags: 'long' }, () => check(0))
+  it(
+    'handles each failure as the failure table specifies for each supervisor, when the caller is on the same node',
+    { tags: 'long' },
+    () => check(0),
+  )
 })

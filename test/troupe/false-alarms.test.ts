@@ -21,7 +21,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 const { logger } = new CapturedLogs()
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 
-describe('a reminder that asks an actor', () => {
+describe('error reporting in tests for a reminder that sends a request to an actor', () => {
   type Open = { type: 'Open'; replyTo: ActorRef<string> }
   function lockers(flaw?: 'mute' | 'throw' | 'own code', defaults: '0.9' | '0.10' = '0.10') {
     const Locker = EntityType.create<Open>('locker', () =>
@@ -57,7 +57,7 @@ describe('a reminder that asks an actor', () => {
     return t.errors.splice(0).flatMap((error) => Reflect.get(error, 'code') ?? [])
   }
 
-  it('passes a search that loses its request', async () => {
+  it('does not fail exploreApp when the request is dropped and the retry succeeds', async () => {
     const { runs } = await exploreApp(lockers(), { faults: ['lose'], logger }, async (t) => {
       await t.client.rental('7').begin()
       await t.clock.advance('40s')
@@ -72,7 +72,7 @@ describe('a reminder that asks an actor', () => {
     ['mute', '0.10', ['ASK_TIMED_OUT']],
     ['throw', '0.10', ['HANDLER_FAILED']],
   ] as const)(
-    'with the flaw %s and defaults %s lists %j after a drop',
+    "omits the timeout of a dropped request under defaults '0.10', but lists real bugs (bug: %s, defaults: %s, codes: %j)",
     async (flaw, defaults, codes) => {
       expect(await errorsAfterDrop(lockers(flaw, defaults))).toEqual(codes)
     },
@@ -81,18 +81,21 @@ describe('a reminder that asks an actor', () => {
   it.each([
     ['mute', 'a short delay', 1, 'ASK_TIMED_OUT'],
     ['own code', 'a long delay', 200, 'STORE_ID'],
-  ] as const)('with the flaw %s fails its test during %s', async (flaw, _, delayMs, code) => {
-    await using t = await testApp(lockers(flaw), { logger })
-    t.store.fail()
-    t.store.fail(0)
-    t.network.delay(delayMs)
-    await t.client.rental('7').begin()
-    await t.clock.advance('1m')
-    expect(t.errors.splice(0)).toMatchObject([{ code }])
-  })
+  ] as const)(
+    'lists a real bug despite an injected network delay (bug: %s, during %s)',
+    async (flaw, _, delayMs, code) => {
+      await using t = await testApp(lockers(flaw), { logger })
+      t.store.fail()
+      t.store.fail(0)
+      t.network.delay(delayMs)
+      await t.client.rental('7').begin()
+      await t.clock.advance('1m')
+      expect(t.errors.splice(0)).toMatchObject([{ code }])
+    },
+  )
 
   it(
-    'fails a simulation that ends with its faults only if the actor is mute',
+    'fails a simulation that ends right after its faults only if the actor never replies',
     { tags: 'long' },
     async () => {
       const simulate = (flaw?: 'mute') =>
@@ -106,7 +109,7 @@ describe('a reminder that asks an actor', () => {
     },
   )
 
-  it('lists no timeout while a fault lasts, and that of a mute actor once it is healed', async () => {
+  it('omits timeouts during an injected fault, and lists the timeout of an unresponsive actor after the fault is healed', async () => {
     await using t = await testApp(lockers('mute'), { logger })
     t.network.delay(200)
     await t.client.rental('7').begin()
@@ -119,7 +122,7 @@ describe('a reminder that asks an actor', () => {
   })
 })
 
-describe('an unsupervised stored actor in a store outage', () => {
+describe('an unsupervised persistent actor under injected store faults', () => {
   type Add = { type: 'Add'; replyTo: ActorRef<number> }
   let isJammed = false
   function counters(defaults: '0.9' | '0.10', flaw?: 'handler' | 'load') {
@@ -144,33 +147,39 @@ describe('an unsupervised stored actor in a store outage', () => {
   it.each([
     ['0.10', []],
     ['0.9', ['WRITE_FAILED', 'RECOVERY_FAILED']],
-  ] as const)('with defaults %s lists %j', async (defaults, codes) => {
-    isJammed = false
-    await using t = await testApp(counters(defaults), { logger, arbiter: false })
-    const add = () => request(t.client.counter('a'), { type: 'Add' })
-    await add()
-    t.store.fail()
-    // Enough failures to open the circuit breaker.
-    for (let i = 0; i < 12; i++) await expect(add()).rejects.toThrow()
-    t.store.heal()
-    await t.clock.advance('30s')
+  ] as const)(
+    "adds store failures to t.errors only under defaults '0.9' (defaults: %s, codes: %j)",
+    async (defaults, codes) => {
+      isJammed = false
+      await using t = await testApp(counters(defaults), { logger, arbiter: false })
+      const add = () => request(t.client.counter('a'), { type: 'Add' })
+      await add()
+      t.store.fail()
+      // Enough failures to open the circuit breaker.
+      for (let i = 0; i < 12; i++) await expect(add()).rejects.toThrow()
+      t.store.heal()
+      await t.clock.advance('30s')
 
-    expect(await add()).toBeGreaterThan(1)
-    expect(t.errors.splice(0).map((error) => Reflect.get(error, 'code'))).toEqual(codes)
-  })
+      expect(await add()).toBeGreaterThan(1)
+      expect(t.errors.splice(0).map((error) => Reflect.get(error, 'code'))).toEqual(codes)
+    },
+  )
 
-  it.each(['handler', 'load'] as const)('still lists a throw in its %s', async (flaw) => {
-    isJammed = false
-    await using t = await testApp(counters('0.10', flaw), { logger })
-    const add = () => request(t.client.counter('a'), { type: 'Add' })
-    await add()
-    await t.restart()
-    t.store.delay(5)
-    isJammed = true
+  it.each(['handler', 'load'] as const)(
+    'still adds an exception from its own code to t.errors (thrown in: %s)',
+    async (flaw) => {
+      isJammed = false
+      await using t = await testApp(counters('0.10', flaw), { logger })
+      const add = () => request(t.client.counter('a'), { type: 'Add' })
+      await add()
+      await t.restart()
+      t.store.delay(5)
+      isJammed = true
 
-    await expect(add()).rejects.toThrow()
-    expect(t.errors.splice(0)).toHaveLength(1)
-  })
+      await expect(add()).rejects.toThrow()
+      expect(t.errors.splice(0)).toHaveLength(1)
+    },
+  )
 })
 
 describe('faults() of a simulation', () => {
@@ -195,16 +204,16 @@ describe('faults() of a simulation', () => {
     return count
   }
 
-  it('resolves only when the nodes use the store again', async () => {
+  it("resolves only after the store's circuit breaker has closed, with defaults '0.10'", async () => {
     expect(await seedsWithOpenBreaker('0.10')).toBe(0)
   })
 
-  it("may resolve earlier with defaults '0.9'", async () => {
+  it("may resolve while the store's circuit breaker is still open, with defaults '0.9'", async () => {
     expect(await seedsWithOpenBreaker('0.9')).toBeGreaterThan(0)
   })
 })
 
-describe('a mock server behind a captured fetch', () => {
+describe('a mock HTTP server called through a saved reference to the real fetch', () => {
   type Get = (body?: string) => Promise<Response>
   /** Runs `work` in a handler, and returns its result with the virtual time that it took. */
   async function inActor(
@@ -248,15 +257,18 @@ describe('a mock server behind a captured fetch', () => {
   const slow: RequestListener = (_, response) => void setTimeout(() => response.end('420'), 200)
 
   describe.each([undefined, '0.10'] as const)('with defaults %s', (defaults) => {
-    it.each([10_000, 700])('streams on virtual time that advances by %i ms', async (stepMs) => {
-      expect(await inActor(defaults, streaming, read, stepMs)).toEqual(['0123456789', 5_000])
-    })
+    it.each([10_000, 700])(
+      'streams its response on virtual time (clock step: %i ms)',
+      async (stepMs) => {
+        expect(await inActor(defaults, streaming, read, stepMs)).toEqual(['0123456789', 5_000])
+      },
+    )
 
-    it("loses to the app's shorter timeout", async () => {
+    it("responds too late when its timer is longer than the app's timeout", async () => {
       expect(await inActor(defaults, slow, readOrDefault)).toEqual(['default', 100])
     })
 
-    it('transfers large bodies in no virtual time while one of its timers runs', async () => {
+    it('transfers large bodies in zero virtual time, even while it has a pending timer', async () => {
       const guarded: RequestListener = (sent, response) => {
         setTimeout(() => response.destroy(), 5_000)
         sent.resume().on('end', () => response.end('x'.repeat(3e6)))
@@ -265,7 +277,7 @@ describe('a mock server behind a captured fetch', () => {
       expect(await inActor(defaults, guarded, size)).toEqual(['3000000', 0])
     })
 
-    it('takes no virtual time if it cancels its timer', async () => {
+    it('responds in zero virtual time if it cancels its timer', async () => {
       const guarded: RequestListener = (_, response) => {
         clearTimeout(setTimeout(() => response.destroy(), 1_000))
         response.end('420')
@@ -274,13 +286,13 @@ describe('a mock server behind a captured fetch', () => {
     })
   })
 
-  it("has real timers, and takes no virtual time, with defaults '0.9'", async () => {
+  it("uses real timers and responds in zero virtual time with defaults '0.9'", async () => {
     expect(await inActor('0.9', slow, readOrDefault)).toEqual(['420', 0])
   })
 })
 
 describe('exploreApp', () => {
-  it("keeps an actor's Terminated behind its delayed message", async () => {
+  it("delivers an actor's Terminated signal after that actor's delayed message", async () => {
     const seen: string[] = []
     const Boss = EntityType.create<string>('boss', () =>
       Behaviors.receive(
@@ -309,34 +321,37 @@ describe('exploreApp', () => {
   it.each([
     [1, /\naround the faults/],
     [20, /\nother last messages, oldest first:\n[^]*\naround the faults/],
-  ])('lists each message of a failed run once, with %i after the fault', async (count, layout) => {
-    const Bell = EntityType.create<string>('bell', () => Behaviors.ignore)
-    const Button = EntityType.create<string>('button', () =>
-      Behaviors.receive(
-        (_, context) => (refOf(context, Bell, 'hall').tell('Ring'), Behaviors.same),
-      ),
-    )
-    const app = defineApp({ name: 'house', entities: { bell: Bell, button: Button } })
+  ])(
+    'lists each message only once in a failure report (%i messages after the fault)',
+    async (count, layout) => {
+      const Bell = EntityType.create<string>('bell', () => Behaviors.ignore)
+      const Button = EntityType.create<string>('button', () =>
+        Behaviors.receive(
+          (_, context) => (refOf(context, Bell, 'hall').tell('Ring'), Behaviors.same),
+        ),
+      )
+      const app = defineApp({ name: 'house', entities: { bell: Bell, button: Button } })
 
-    const report = await exploreApp(app, { faults: ['lose'], logger }, async (t) => {
-      t.client.button('door').tell('Press')
-      await t.clock.advance('1s')
-      for (let i = 0; i < count; i++) t.client.bell('yard').tell(`Note${i}`)
-      await t.clock.advance('1s')
-      expect(t.messages({ type: 'Ring' })[0]?.outcome).toBe('Handled')
-    }).then(
-      () => '',
-      (error: Error) => error.message,
-    )
+      const report = await exploreApp(app, { faults: ['lose'], logger }, async (t) => {
+        t.client.button('door').tell('Press')
+        await t.clock.advance('1s')
+        for (let i = 0; i < count; i++) t.client.bell('yard').tell(`Note${i}`)
+        await t.clock.advance('1s')
+        expect(t.messages({ type: 'Ring' })[0]?.outcome).toBe('Handled')
+      }).then(
+        () => '',
+        (error: Error) => error.message,
+      )
 
-    const listed = report.match(/\b(Press|Note\d+)\b/g) ?? []
-    expect(listed).toHaveLength(count + 1)
-    expect(new Set(listed).size).toBe(count + 1)
-    expect(report).toMatch(layout)
-  })
+      const listed = report.match(/\b(Press|Note\d+)\b/g) ?? []
+      expect(listed).toHaveLength(count + 1)
+      expect(new Set(listed).size).toBe(count + 1)
+      expect(report).toMatch(layout)
+    },
+  )
 })
 
-it('messages() warns of a full log only for a recipient whose messages were evicted', async () => {
+it('t.messages() warns about a full log only for a recipient whose messages were evicted from it', async () => {
   const Box = EntityType.create<string>('box', () => Behaviors.ignore)
   const app = defineApp({ name: 'post', defaults: '0.10', entities: { box: Box } })
   await using t = await testApp(app, { nodes: 1, logger })
@@ -354,41 +369,49 @@ it('messages() warns of a full log only for a recipient whose messages were evic
   expect(t.errors.splice(0).map(String)).toEqual([expect.stringContaining('found none')])
 })
 
-it('waits fully for a hanging disposer only once', { tags: 'long' }, async () => {
-  using _silent = vi.spyOn(console, 'error').mockImplementation(() => {})
-  const realTimeout = setTimeout
-  const events: string[] = []
-  // Each disposer would end after half of the full wait, unless it hangs.
-  let hangs = true
-  const open = () => ({
-    [Symbol.asyncDispose]: () =>
-      new Promise<void>((resolve) => {
-        events.push('begun')
-        if (!hangs) realTimeout(() => resolve(void events.push('ended')), 500)
-      }),
-  })
-  const app = defineApp({ name: 'shop', defaults: '0.10', deps: { poller: open } })
-  await (await testApp(app, { nodes: 2 })).stop()
+it(
+  'testApp does not wait the full time again for a disposer that hung in an earlier test',
+  { tags: 'long' },
+  async () => {
+    using _silent = vi.spyOn(console, 'error').mockImplementation(() => {})
+    const realTimeout = setTimeout
+    const events: string[] = []
+    // Each disposer would end after half of the full wait, unless it hangs.
+    let hangs = true
+    const open = () => ({
+      [Symbol.asyncDispose]: () =>
+        new Promise<void>((resolve) => {
+          events.push('begun')
+          if (!hangs) realTimeout(() => resolve(void events.push('ended')), 500)
+        }),
+    })
+    const app = defineApp({ name: 'shop', defaults: '0.10', deps: { poller: open } })
+    await (await testApp(app, { nodes: 2 })).stop()
 
-  hangs = false
-  await (await testApp(app, { nodes: 2 })).stop()
+    hangs = false
+    await (await testApp(app, { nodes: 2 })).stop()
 
-  expect(events).toEqual(['begun', 'begun', 'begun', 'begun'])
-})
+    expect(events).toEqual(['begun', 'begun', 'begun', 'begun'])
+  },
+)
 
-it('waits fully again for a disposer that was only slow', { tags: 'long' }, async () => {
-  using _silent = vi.spyOn(console, 'error').mockImplementation(() => {})
-  let [open, closeMs] = [0, 1_100]
-  const pool = () => (
-    open++,
-    { [Symbol.asyncDispose]: () => realSleep(closeMs).then(() => void open--) }
-  )
-  const app = defineApp({ name: 'shop', defaults: '0.9', deps: { pool } })
-  await (await testApp(app, { nodes: 2 })).stop()
-  await vi.waitUntil(() => open === 0, 30_000)
+it(
+  'testApp waits the full time again for a disposer that was slow but finished in an earlier test',
+  { tags: 'long' },
+  async () => {
+    using _silent = vi.spyOn(console, 'error').mockImplementation(() => {})
+    let [open, closeMs] = [0, 1_100]
+    const pool = () => (
+      open++,
+      { [Symbol.asyncDispose]: () => realSleep(closeMs).then(() => void open--) }
+    )
+    const app = defineApp({ name: 'shop', defaults: '0.9', deps: { pool } })
+    await (await testApp(app, { nodes: 2 })).stop()
+    await vi.waitUntil(() => open === 0, 30_000)
 
-  closeMs = 50
-  await (await testApp(app, { nodes: 2 })).stop()
+    closeMs = 50
+    await (await testApp(app, { nodes: 2 })).stop()
 
-  expect(open).toBe(0)
-})
+    expect(open).toBe(0)
+  },
+)

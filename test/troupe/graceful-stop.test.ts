@@ -215,25 +215,28 @@ async function run(kind: string, stop: string, place: Place, defaults?: '0.9') {
   return { done: done.toSorted((x, y) => x - y), warnings, stopMs: stoppedAt - began }
 }
 
-describe.each(STOPS)('a %s actor in a %s', (kind, stop) => {
+describe.each(STOPS)('the graceful stop of a %s actor (cause: %s)', (kind, stop) => {
   // The shards of the last node have stopped by then.
   const places = Object.entries(PLACES).filter(
     ([name]) => kind === 'sharded' || stop !== 'last leave' || !name.includes('sharded'),
   )
-  it.each(places)('finishes the work in %s', async (_, place) => {
-    expect(await run(kind, stop, place)).toMatchObject({ done: IDS, warnings: [] })
-  })
+  it.each(places)(
+    'finishes all accepted work without a warning, wherever it is queued: %s',
+    async (_, place) => {
+      expect(await run(kind, stop, place)).toMatchObject({ done: IDS, warnings: [] })
+    },
+  )
 
   it.each([
     ["any child's pipes", below(onlyPiping)],
     ["a grandchild's pipes", below(below(piping(3_000, 100)))],
     ['a new child for each job', childPerJob],
     ['an exchange with a child', exchanging],
-  ])('finishes %s with defaults', async (_, place) => {
+  ])("also finishes follow-up work of child actors with defaults '0.9': %s", async (_, place) => {
     expect(await run(kind, stop, place, '0.9')).toMatchObject({ done: IDS, warnings: [] })
   })
 
-  it('stops in time, and with one warning, if a child polls endlessly', async () => {
+  it("completes within 9 seconds, and logs one warning with defaults '0.9', if a child polls endlessly", async () => {
     const polling: Place = () =>
       Behaviors.receive((job, context) => {
         if (job.id === 0)
@@ -250,27 +253,27 @@ describe.each(STOPS)('a %s actor in a %s', (kind, stop) => {
     expect((await run(kind, stop, below(polling))).stopMs).toBeLessThan(2_000)
   })
 
-  it("does not lose a child's long backlog silently", async () => {
+  it("logs a warning when it drops a child's long backlog", async () => {
     const expected = { warnings: [expect.stringContaining('child actor did not finish')] }
     expect(await run(kind, stop, below(awaiting(3_000)))).toMatchObject(expected)
   })
 })
 
-it("an idle entity stays while its child's backlog shrinks", async () => {
+it('an idle sharded actor is not passivated while its child is still working through a backlog', async () => {
   expect(await run('sharded', 'long idle', below(awaiting(3_000)))).toMatchObject({
     done: IDS,
     warnings: [],
   })
 })
 
-it('a message for the next incarnation does not cut the work of routees short', async () => {
+it("a passivating actor's routees finish their work even if a new message for the actor arrives meanwhile", async () => {
   expect(await run('sharded', 'passivate() and a message', PLACES['routees']!)).toMatchObject({
     done: IDS,
     warnings: [],
   })
 })
 
-it("a child that never finishes does not take the time of another actor's flush", async () => {
+it('messages that an actor flushes at shutdown are still processed, although its child does not finish in time', async () => {
   const done: number[] = []
   const Writer = actor('writer', () => awaiting(300)((id) => done.push(id)))
   const Batcher = actor<Job>('batcher', (node) => {

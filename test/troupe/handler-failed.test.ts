@@ -42,7 +42,7 @@ const picky = Behaviors.handle<Command>({ Bad: fail, Good: () => 'ok', Noop() {}
 
 afterEach(() => void vi.restoreAllMocks())
 
-describe('HANDLER_FAILED', () => {
+describe('the HANDLER_FAILED error', () => {
   it('names the actor and the message type, and has the exception only as its cause', async () => {
     const Picky = actor('picky', () => picky)
     let error: unknown
@@ -70,7 +70,7 @@ describe('HANDLER_FAILED', () => {
     })
   })
 
-  it('leaves a reply that was sent before the throw, on each node', async () => {
+  it('does not replace a reply that the handler sent before it threw, for local and remote callers', async () => {
     const Late = actor<Command>(
       'late',
       () =>
@@ -87,22 +87,25 @@ describe('HANDLER_FAILED', () => {
   it.each([
     ['starts no further attempt', 0, 'HANDLER_FAILED', 1],
     ['lets an attempt that is on its way decide', 1_500, 'second', 2],
-  ])('%s', async (_, throwsAfterMs, result, expectedRuns) => {
-    let runs = 0
-    const Slow = actor<{ type: 'Go'; replyTo: ActorRef<string> }>('slow', () =>
-      Behaviors.handle({ Go: () => (++runs > 1 ? 'second' : sleep(throwsAfterMs).then(fail)) }),
-    )
-    await using t = await start({ actors: [Slow] })
-    expect(
-      await codeOf(
-        request(refOf(t.nodes[0], Slow), { type: 'Go' }, { attempts: 3, timeoutMs: 1_000 }),
-      ),
-    ).toBe(result)
-    await t.clock.advance('5s')
-    expect(runs).toBe(expectedRuns)
-  })
+  ])(
+    'ends the retries of a request, unless a retry is already in flight: %s',
+    async (_, throwsAfterMs, result, expectedRuns) => {
+      let runs = 0
+      const Slow = actor<{ type: 'Go'; replyTo: ActorRef<string> }>('slow', () =>
+        Behaviors.handle({ Go: () => (++runs > 1 ? 'second' : sleep(throwsAfterMs).then(fail)) }),
+      )
+      await using t = await start({ actors: [Slow] })
+      expect(
+        await codeOf(
+          request(refOf(t.nodes[0], Slow), { type: 'Go' }, { attempts: 3, timeoutMs: 1_000 }),
+        ),
+      ).toBe(result)
+      await t.clock.advance('5s')
+      expect(runs).toBe(expectedRuns)
+    },
+  )
 
-  describe.each([false, true])('of a stored actor with pipelining: %s', (pipelining) => {
+  describe.each([false, true])('from a persistent actor (pipelining: %s)', (pipelining) => {
     type Add = { isBad?: boolean; replyTo: ActorRef<number> }
     const typeWith = (strategy: SupervisorStrategy) =>
       EntityType.create<Add>('stored', ({ id, epoch }) =>
@@ -118,7 +121,7 @@ describe('HANDLER_FAILED', () => {
         ).onFailure(strategy),
       )
 
-    it('reaches only the caller whose callback has thrown', async () => {
+    it('goes only to the caller whose persist callback threw', async () => {
       const Stored = typeWith(SupervisorStrategy.restart())
       await using t = await start({ entities: { stored: Stored } })
       const ref = refOf(t.nodes[0], Stored, 'a')
@@ -126,7 +129,7 @@ describe('HANDLER_FAILED', () => {
       expect(await Promise.all(replies)).toEqual([1, 'HANDLER_FAILED', 3])
     })
 
-    it('replaces neither the OUTCOME_UNKNOWN of a failed write, nor the reply to a command that waits for a load', async () => {
+    it('does not replace OUTCOME_UNKNOWN after a failed write, or NOT_DELIVERED after a failed load', async () => {
       const Stored = typeWith(SupervisorStrategy.resume)
       await using t = await start({ entities: { stored: Stored } }, { arbiter: false })
       const ref = refOf(t.nodes[0], Stored, 'a')
@@ -138,7 +141,7 @@ describe('HANDLER_FAILED', () => {
     })
   })
 
-  it('is explained in a test if the handler has thrown a UserError', async () => {
+  it('is explained in a strict test, with advice to reply instead, when the handler threw a UserError', async () => {
     const Shop = actor<Command>('shop', () =>
       Behaviors.receive(() => Promise.reject(new UserError('SOLD_OUT'))),
     )
@@ -167,19 +170,22 @@ describe('the restart of an actor()', () => {
     it.each<[string, Setup]>([
       ['does nothing', () => {}],
       ['sends a good message', ({ self }) => self.tell({ type: 'Noop' })],
-    ])('has no pause behind 200 bad tells, if its setup %s', async (_, setup) => {
-      await using t = await startWith(setup, picky, { singleton })
-      const at = t.clock.now()
-      // The first arrives alone, as it can from another node.
-      t.ref.tell({ type: 'Bad' })
-      await t.clock.advance(0)
-      for (const _each of range(199)) t.ref.tell({ type: 'Bad' })
-      expect(await request(t.ref, { type: 'Good' })).toBe('ok')
-      expect([t.clock.now() - at, t.starts.length]).toEqual([0, 201])
-    })
+    ])(
+      "is immediate after each of 200 queued messages that throw, if the actor's setup %s",
+      async (_, setup) => {
+        await using t = await startWith(setup, picky, { singleton })
+        const at = t.clock.now()
+        // The first arrives alone, as it can from another node.
+        t.ref.tell({ type: 'Bad' })
+        await t.clock.advance(0)
+        for (const _each of range(199)) t.ref.tell({ type: 'Bad' })
+        expect(await request(t.ref, { type: 'Good' })).toBe('ok')
+        expect([t.clock.now() - at, t.starts.length]).toEqual([0, 201])
+      },
+    )
   })
 
-  it('has no pause between 50 bad asks that are sent one after another', async () => {
+  it('is immediate after each of 50 sequential requests that throw', async () => {
     await using t = await startWith(() => {})
     const at = t.clock.now()
     for (const _ of range(50))
@@ -188,7 +194,7 @@ describe('the restart of an actor()', () => {
   })
 
   it.each([5, 40, 90, 300])(
-    'delays no good request by over 250 ms while a bad tell arrives every %d ms',
+    'delays a valid request by at most 250 ms after a stream of failing messages (one every %d ms)',
     async (gapMs) => {
       await using t = await startWith(() => {})
       for (const _ of range(100)) {
@@ -216,7 +222,7 @@ describe('the restart of an actor()', () => {
     ['schedules a bad message', ({ timers }) => timers.startSingleTimer('t', bad(), 150)],
     ['uses scheduleOnce', (context) => context.scheduleOnce(150, context.self, bad())],
     ['watches a child that fails', (context) => context.watch(context.spawn(child(fail)))],
-  ])('backs off if its setup %s', async (_, setup, behavior) => {
+  ])("uses exponential backoff if the actor's setup %s", async (_, setup, behavior) => {
     await using t = await startWith(setup, behavior)
     await t.clock.advance('20s')
     const gaps = t.starts.slice(1).map((at, i) => at - t.starts[i]!)
@@ -229,7 +235,7 @@ describe('the restart of an actor()', () => {
     ['two bad tells', 400, (self) => range(2).forEach(() => self.tell(bad()))],
     ['a bad ask', 1_100, (self) => void codeOf(request(self, { type: 'Bad' }))],
   ])(
-    'backs off between short streaks if each start makes a child send %s',
+    'is rate-limited if each start makes a child send a message that throws (%s)',
     async (_, startsMax, send) => {
       await using t = await startWith(
         (context) => void context.spawn(child(() => send(context.self))),
@@ -281,7 +287,7 @@ describe('the restart of an actor()', () => {
       () => {},
       unsupervisedRoutees(SupervisorStrategy.resume),
     ],
-  ])('reaches the longest pause if %s', async (_, setup, behavior) => {
+  ])('reaches the maximum backoff of 5 seconds if %s', async (_, setup, behavior) => {
     await using t = await startWith(setup, behavior)
     await t.clock.advance('30s')
     const pauses = t.starts.slice(1).map((at, i) => at - t.starts[i]!)
@@ -289,7 +295,7 @@ describe('the restart of an actor()', () => {
     expect(pauses.length).toBeLessThan(50)
   })
 
-  it('backs off while its load fails and a request waits in the stash, and then serves that', async () => {
+  it("backs off while the actor's initial load keeps failing, and a stashed request is served once the load succeeds", async () => {
     let [loads, isDown] = [0, true]
     type Message = Command | { type: 'Loaded' }
     const Price = actor<Command>('price', () =>
@@ -316,7 +322,7 @@ describe('the restart of an actor()', () => {
     ['0.10', 1],
     ['0.9', 8],
   ] as const)(
-    'with defaults %s, follows eight children that fail together %d times',
+    "happens once, or once per child with defaults '0.9', when eight watched children fail together (%s: %d restarts)",
     async (defaults, restarts) => {
       let starts = 0
       const Feeds = actor<Command>('feeds', () =>
@@ -337,7 +343,7 @@ describe('the restart of an actor()', () => {
   )
 })
 
-describe('an actor() that stays stopped', () => {
+describe('an actor() that has stopped permanently', () => {
   const limited = Behaviors.supervise(picky).onFailure(SupervisorStrategy.restart({ limit: 1 }))
   const stopping = Behaviors.receive<Command>(() => Behaviors.stopped)
   const firstFails = (count = 0) =>
@@ -356,7 +362,7 @@ describe('an actor() that stays stopped', () => {
     ['that has stopped itself', '0.10', stopping, 0],
     ['whose routees have stopped themselves', '0.10', Routers.pool(2, stopping), 0],
   ])(
-    'is logged only after a failure: one %s, with defaults %s',
+    'is logged as an error only if a failure caused the stop (an actor %s, defaults: %s)',
     async (_, defaults, behavior, lines) => {
       const error = vi.spyOn(logger as { error(fields: object, phrase: string): void }, 'error')
       const Lost = actor('lost', () => behavior)
@@ -374,7 +380,7 @@ describe('an actor() that stays stopped', () => {
   )
 })
 
-describe('the handle of an entity()', () => {
+describe('an entity() handle used as a value', () => {
   const CURE = 'a handle of an entity(), which would arrive empty; send its id'
   const account = entity('account', {
     state: {} as { other?: unknown },
@@ -391,7 +397,7 @@ describe('the handle of an entity()', () => {
   })
   const parts = { entities: { account }, actors: [Till] }
 
-  it('is refused in arguments, state and replicated data', async () => {
+  it('is rejected in arguments, state and replicated data, with advice to send its id instead', async () => {
     await using t = await start({ ...parts, defaults: undefined })
     const [node] = t.nodes
     const handle = refOf(node, account, 'a')
@@ -413,7 +419,7 @@ describe('the handle of an entity()', () => {
     ['0.10', 0, 'paid', 1],
     ['0.9', 1, 'NOT_SERIALIZABLE', 1],
   ] as const)(
-    'with defaults %s, in a message from node %d gives %s and %d errors of the test',
+    "is rejected in a remote message; in a local one, defaults '0.10' only report it (%s, node %d, result: %s, errors: %d)",
     async (defaults, from, result, errors) => {
       await using t = await start({ ...parts, defaults }, { nodes: 2, strict: 'all' })
       const node = t.nodes[from]

@@ -31,14 +31,14 @@ describe('Behaviors.handle', () => {
     undefined,
     { tag: 'stopped' },
     { tag: 'receive', onMessage() {}, mark: 'troupe.behavior' },
-  ])('replies with the result %j, and keeps the behavior', async (value) => {
+  ])("sends a handler's return value as the reply, and keeps the behavior: %j", async (value) => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(echo)
     expect(await request(ref, { type: 'Echo', value })).toBe(value)
     expect(await request(ref, { type: 'Echo', value: 2 })).toBe(2)
   })
 
-  it('awaits a promise or a thenable before it replies and takes the next message', async () => {
+  it('awaits a returned promise or thenable before it replies and handles the next message', async () => {
     await using kit = ActorTestKit.create()
     const [ref, probe] = [kit.spawn(echo), kit.createProbe<unknown>()]
     // oxlint-disable-next-line unicorn/no-thenable -- query builders return such objects
@@ -57,7 +57,7 @@ describe('Behaviors.handle', () => {
     ['withResource', Behaviors.withResource({ open() {}, close() {} }, () => second)],
     ['logMessages', Behaviors.logMessages(second)],
   ])(
-    'switches to a behavior of %s without a reply, also from an async handler',
+    'switches to a returned behavior without replying, even if a promise resolves to it: %s',
     async (_, next) => {
       await using kit = ActorTestKit.create()
       for (const value of [next, Promise.resolve(next)]) {
@@ -69,7 +69,7 @@ describe('Behaviors.handle', () => {
     },
   )
 
-  it('takes the result of context.delegate for a behavior', async () => {
+  it('treats the result of context.delegate as a behavior, not as a reply', async () => {
     await using kit = ActorTestKit.create()
     const pair = Behaviors.orElse(Behaviors.empty, second)
     const [ref, probe] = [
@@ -92,13 +92,13 @@ describe('Behaviors.handle', () => {
     {},
     'Echo',
     null,
-  ])('leaves the message %j unhandled', (message) => {
+  ])('returns Behaviors.unhandled for a message without a matching handler: %j', (message) => {
     const kit = BehaviorTestKit.create(echo)
     kit.run(message as never)
     expect(kit.returnedBehavior).toBe(Behaviors.unhandled)
   })
 
-  it('calls the methods of an instance with that as this, and an own handler with an inherited name', async () => {
+  it('accepts a class instance as the handlers, binds `this`, and calls an own handler named valueOf', async () => {
     type Get = { type: 'Get' | 'valueOf'; replyTo: ActorRef<number> }
     class Handlers {
       readonly #value = 7
@@ -114,7 +114,7 @@ describe('Behaviors.handle', () => {
     ])
   })
 
-  it('takes a replyTo that is no ref for an ordinary field', () => {
+  it('treats a replyTo that is not an actor ref as an ordinary field', () => {
     const kit = BehaviorTestKit.create(
       Behaviors.handle<{ type: 'Mail'; replyTo: string }>({ Mail() {} }),
     )
@@ -135,16 +135,16 @@ describe('Behaviors.handle', () => {
     await probe.expectMessage('PostStop')
   })
 
-  it('refuses a function in place of the handlers', () => {
+  it('rejects a function in place of the handlers object, and suggests Behaviors.receive', () => {
     expect(() => Behaviors.handle<Echo>((() => 1) as never)).toThrow('use Behaviors.receive')
   })
 })
 
-describe('the reply undefined', () => {
+describe('a reply of undefined', () => {
   type Ping = { type: 'Ping'; replyTo: ActorRef<void> }
   const Pinged = actor<Ping>('pinged', () => Behaviors.handle({ Ping() {} }), { singleton: true })
 
-  it('reaches an ask, an adapter and a probe on each node', async () => {
+  it('reaches a request, a message adapter and a probe, from the same node or another node', async () => {
     const Pinger = actor<
       { type: 'Go'; replyTo: ActorRef<string> } | { type: 'Done'; replyTo: ActorRef<string> }
     >('pinger', () =>
@@ -180,7 +180,7 @@ describe('the reply undefined', () => {
     ['0.10', 1],
     ['0.9', 0],
   ] as const)(
-    'is dropped by a mailbox with a warning, which under defaults %s lists %d errors',
+    "is dropped with a warning when sent to an actor's mailbox (defaults: %s, test errors: %d)",
     async (defaults, errors) => {
       const printed = vi.spyOn(console, 'error').mockImplementation(() => {})
       const Sink = actor<void>('sink', () => Behaviors.ignore)
@@ -196,8 +196,8 @@ describe('the reply undefined', () => {
   )
 })
 
-describe('the entry point troupe', () => {
-  it('exports the behaviors, every key factory and every consistency level of the layers, as the same objects', () => {
+describe('the main entry point of the troupe package', () => {
+  it('re-exports Behaviors, every key factory and every consistency level as the same objects as the underlying packages', () => {
     const replicated = Object.entries(replicatorLayer).filter(([name]) =>
       /Key$|^(read|write|keyOf|Replicate$)/.test(name),
     )
@@ -213,7 +213,7 @@ describe('the entry point troupe', () => {
       expect(Reflect.get(troupe, name), name).toBe(value)
   })
 
-  it("gives a sharded actor's factory the replicated data of its node", async () => {
+  it("provides an EntityType whose factory receives the node's replicated data", async () => {
     const Views = GCounterKey.create('views')
     const Page = EntityType.create<{ type: 'View'; replyTo: ActorRef<string> }>(
       'page',
@@ -234,7 +234,7 @@ describe('the entry point troupe', () => {
     ['0.9', ['id', 'typeName', 'shard', 'epoch', 'passivate']],
     ['0.10', ['id', 'typeName', 'shard', 'epoch', 'passivate', 'data']],
   ] as const)(
-    'with defaults %s, gives a copy of that context the fields %j',
+    "makes `data` an enumerable field of the EntityType context only with defaults '0.10' (defaults: %s, fields: %j)",
     async (defaults, fields) => {
       const Page = EntityType.create<{ type: 'Fields'; replyTo: ActorRef<string[]> }>(
         'page',

@@ -16,7 +16,7 @@ describe.each<[string, (context: ActorContext<unknown>) => void]>([
       context.ask(context.self, (replyTo) => ({ replyTo }), { timeoutMs: 1 }, broken, broken),
   ],
   ['an adapter', (context) => context.messageAdapter(broken).tell(1)],
-])('a throw in %s, which a signal handler ignores,', (_, convert) => {
+])("an exception in a converter of %s that the actor's signal handler ignores", (_, convert) => {
   const ignoring: Behavior<unknown> = Behaviors.setup((context) => {
     for (let i = 0; i < 50; i++) convert(context)
     return Behaviors.receive(
@@ -25,14 +25,14 @@ describe.each<[string, (context: ActorContext<unknown>) => void]>([
     )
   })
 
-  it('is logged ten times a minute', async () => {
+  it('is logged only ten times when it occurs 50 times in a row', async () => {
     await using kit = ActorTestKit.create()
     kit.spawn(ignoring)
     await kit.clock.advance(10)
     expect(kit.logs.records.filter(({ level }) => level === 'warn')).toHaveLength(10)
   })
 
-  it('is printed once in a strict test, which passes', async () => {
+  it('is printed once in a strict test, and does not fail the test', async () => {
     using printed = vi.spyOn(console, 'error').mockImplementation(() => {})
     await using t = await testApp(
       defineApp({ name: 'app', actors: [actor('price', () => ignoring)] }),
@@ -44,7 +44,7 @@ describe.each<[string, (context: ActorContext<unknown>) => void]>([
   })
 })
 
-it("a test prints the cause of an actor's failure", async () => {
+it('testApp prints the cause of the error when an actor fails', async () => {
   using printed = vi.spyOn(console, 'error').mockImplementation(() => {})
   const Failing = actor('failing', () => {
     throw new Error('not loaded', { cause: new Error('events are missing') })

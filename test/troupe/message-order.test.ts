@@ -115,15 +115,18 @@ async function reordered(kind: string, defaults: '0.9' | undefined): Promise<str
   return [...wrong]
 }
 
-describe.each(['local', 'sharded', 'singleton', 'stored', 'pipelined'])('a %s receiver', (kind) => {
-  it('gets each pair in order, from a local and a remote sender', async () => {
-    expect(await reordered(kind, '0.9')).toEqual([])
-  })
+describe.each(['local', 'sharded', 'singleton', 'stored', 'pipelined'])(
+  'message ordering at a %s actor',
+  (kind) => {
+    it("is preserved for each pair of delivery paths, from local and remote senders, with defaults '0.9'", async () => {
+      expect(await reordered(kind, '0.9')).toEqual([])
+    })
 
-  it('gets the reply after later messages without defaults', async () => {
-    expect(await reordered(kind, undefined)).toContain('reply then tell')
-  })
-})
+    it('lets a later tell overtake a context.ask reply when the app sets no `defaults`', async () => {
+      expect(await reordered(kind, undefined)).toContain('reply then tell')
+    })
+  },
+)
 
 const echo = Behaviors.receive<ActorRef<number>>((replyTo) => {
   replyTo.tell(1)
@@ -147,7 +150,7 @@ const asker = (
     })
   })
 
-it("context.ask delivers one result: the reply, the timeout, or what the app's own Askable returns", async () => {
+it('context.ask delivers exactly one result: the reply, a timeout error, or the result of a custom Askable', async () => {
   await using kit = ActorTestKit.create({ defaults: '0.9' })
   const ref = kit.spawn(echo)
   const own: Askable<ActorRef<number>> = {
@@ -160,7 +163,7 @@ it("context.ask delivers one result: the reply, the timeout, or what the app's o
   expect(results).toMatchObject([1, [1], { code: 'ASK_TIMED_OUT' }])
 })
 
-it("the reply of context.ask keeps the asker's trace", async () => {
+it('the reply to context.ask is handled in the trace context of the actor that asked', async () => {
   const trace = new AsyncLocalStorage<unknown>()
   const system = ActorSystem.create(Behaviors.empty, 'traced', {
     defaults: '0.9',

@@ -65,53 +65,59 @@ it.each([
   ['a singleton', (node: Node) => refOf(node, Single)],
   ['a sharded actor', (node: Node) => refOf(node, sharded, 'a')],
   ['a stored actor', (node: Node) => refOf(node, stored, 'a')],
-])('%s skips the repeats and expired requests of every node', async (_, refOn) => {
-  const { t } = await start()
-  for (const ref of t.nodes.map((node) => refOn(node))) {
-    ran = []
-    const outcomes = [
-      request(ref, { type: 'Slow', ms: 2_500 }, { startWithinMs: 500 }),
-      request(ref, { type: 'Late' }, { startWithinMs: 500 }),
-      request(ref, { type: 'Repeated' }, { timeoutMs: 1_000, attempts: 3 }),
-    ].map(codeOf)
-    await t.clock.advance('5s')
-    expect(await Promise.all(outcomes)).toEqual(['done', 'NOT_DELIVERED', 'done'])
-    expect(ran).toEqual(['Slow', 'Repeated'])
-  }
-  let page = ''
-  for (const node of t.nodes) page += await (await node.fetch('/_troupe/metrics')).text()
-  const sum = (name: string) =>
-    [...page.matchAll(new RegExp(`^troupe_${name}_total.* (\\d+)$`, 'gm'))].reduce(
-      (total, [, count]) => total + Number(count),
-      0,
-    )
-  expect([sum('requests_expired'), sum('repeats_skipped')]).toEqual([3, 6])
-})
+])(
+  'an actor skips duplicate retries and requests past their startWithinMs, from any node: %s',
+  async (_, refOn) => {
+    const { t } = await start()
+    for (const ref of t.nodes.map((node) => refOn(node))) {
+      ran = []
+      const outcomes = [
+        request(ref, { type: 'Slow', ms: 2_500 }, { startWithinMs: 500 }),
+        request(ref, { type: 'Late' }, { startWithinMs: 500 }),
+        request(ref, { type: 'Repeated' }, { timeoutMs: 1_000, attempts: 3 }),
+      ].map(codeOf)
+      await t.clock.advance('5s')
+      expect(await Promise.all(outcomes)).toEqual(['done', 'NOT_DELIVERED', 'done'])
+      expect(ran).toEqual(['Slow', 'Repeated'])
+    }
+    let page = ''
+    for (const node of t.nodes) page += await (await node.fetch('/_troupe/metrics')).text()
+    const sum = (name: string) =>
+      [...page.matchAll(new RegExp(`^troupe_${name}_total.* (\\d+)$`, 'gm'))].reduce(
+        (total, [, count]) => total + Number(count),
+        0,
+      )
+    expect([sum('requests_expired'), sum('repeats_skipped')]).toEqual([3, 6])
+  },
+)
 
 it.each([
   ['its state is loaded', '1s', stored],
   ['its node is fenced', '1m', sharded],
-] as const)('a request expires while %s', async (_, delay, type) => {
-  const { t } = await start()
-  const ref = refOf(t.nodes[0], type, 'a')
-  if (type === sharded) await ref.start({ timeoutMs: 1_000 })
-  t.store.delay(delay)
-  await t.clock.advance('6s')
-  const outcome = codeOf(request(ref, { type: 'Late' }, { startWithinMs: 500 }))
-  await t.clock.advance('2s')
-  t.store.heal()
-  expect([await outcome, ran]).toEqual(['NOT_DELIVERED', []])
-  expect(t.messages({ type: 'Late' })).toMatchObject([{ outcome: 'Dropped' }])
-})
+] as const)(
+  'a request fails with NOT_DELIVERED and does not run if startWithinMs passes while its target waits (%s)',
+  async (_, delay, type) => {
+    const { t } = await start()
+    const ref = refOf(t.nodes[0], type, 'a')
+    if (type === sharded) await ref.start({ timeoutMs: 1_000 })
+    t.store.delay(delay)
+    await t.clock.advance('6s')
+    const outcome = codeOf(request(ref, { type: 'Late' }, { startWithinMs: 500 }))
+    await t.clock.advance('2s')
+    t.store.heal()
+    expect([await outcome, ran]).toEqual(['NOT_DELIVERED', []])
+    expect(t.messages({ type: 'Late' })).toMatchObject([{ outcome: 'Dropped' }])
+  },
+)
 
-it('a stored actor that was idle runs the repeat of a slow first command', async () => {
+it('a persistent actor that has just been started runs both a slow first command and its retry', async () => {
   const { t } = await start()
   const options = { timeoutMs: 1_000, attempts: 2 }
   await codeOf(request(refOf(t.nodes[0], stored, 'a'), { type: 'Slow', ms: 1_500 }, options))
   expect(ran).toEqual(['Slow', 'Slow'])
 })
 
-it('the request of an explored scenario expires too', async () => {
+it('startWithinMs also expires a request inside an exploreApp scenario', async () => {
   const outcomes: unknown[] = []
   await exploreApp(app, { faults: ['delay'], messages: { type: 'Slow' } }, async (t) => {
     for (const node of t.nodes) {
@@ -123,7 +129,7 @@ it('the request of an explored scenario expires too', async () => {
   expect(outcomes.slice(0, 3)).toEqual(Array(3).fill('NOT_DELIVERED'))
 })
 
-it('a repeat that a test has held still runs', async () => {
+it('a retry still runs when a test has intercepted and later delivered both attempts', async () => {
   const { t } = await start()
   const first = t.intercept({ type: 'Job' })
   const asked = request(
@@ -138,27 +144,30 @@ it('a repeat that a test has held still runs', async () => {
 it.each([
   [0, 'Check its network'],
   [2_000, 'Its own timers are late'],
-])('a node that is cut off, with turns of %i ms, says: %s', async (turnMs, advice) => {
-  const lines: string[] = []
-  const logger = pino({ timestamp: false }, { write: (line) => lines.push(line) })
-  const cluster = await TestCluster.start({
-    nodes: 2,
-    arbiter: true,
-    logger: ({ name }) => logger.child({ name }),
-  })
-  onTestFinished(() => cluster.stop())
-  cluster.network.partition(['a'], ['b'])
-  rosters.get(cluster.world)!.serve = () => new Promise(() => {})
-  for (let i = 0; i < 6; i++) {
-    const resume = cluster.nodes[0].pause()
-    await cluster.clock.advance(turnMs)
-    resume()
-    await cluster.clock.advance(2_010 - turnMs)
-  }
-  expect(lines.find((line) => /"name":"a".*node is cut off/.test(line))).toContain(advice)
-})
+])(
+  'the log of a cut-off node blames the network or its own late timers, depending on its pauses (%i ms: %s)',
+  async (turnMs, advice) => {
+    const lines: string[] = []
+    const logger = pino({ timestamp: false }, { write: (line) => lines.push(line) })
+    const cluster = await TestCluster.start({
+      nodes: 2,
+      arbiter: true,
+      logger: ({ name }) => logger.child({ name }),
+    })
+    onTestFinished(() => cluster.stop())
+    cluster.network.partition(['a'], ['b'])
+    rosters.get(cluster.world)!.serve = () => new Promise(() => {})
+    for (let i = 0; i < 6; i++) {
+      const resume = cluster.nodes[0].pause()
+      await cluster.clock.advance(turnMs)
+      resume()
+      await cluster.clock.advance(2_010 - turnMs)
+    }
+    expect(lines.find((line) => /"name":"a".*node is cut off/.test(line))).toContain(advice)
+  },
+)
 
-it('a node warns once a minute of the type whose asks mostly fail', async () => {
+it('a node warns at most once a minute about an actor type when most requests to it fail', async () => {
   const { t, warnings } = await start(1)
   async function load(seconds: number, types: string[]) {
     for (let i = 0; i < seconds; i++) {
@@ -175,7 +184,7 @@ it('a node warns once a minute of the type whose asks mostly fail', async () => 
   expect(warnings).toMatchObject([{ type: 'single' }, { type: 'single' }])
 })
 
-it('store.delay slows each request, and heal releases those that wait', async () => {
+it('store.delay slows each store request, and store.heal releases the waiting requests', async () => {
   const { t } = await start()
   async function timed(act = async () => {}) {
     const startedAt = t.clock.now()
@@ -214,19 +223,22 @@ describe.each([3, 5])('a majority read on %i nodes', (nodes) => {
   it.each([
     ['all links', undefined],
     ['the links of one node', ['c']],
-  ])('asks no further peer when %s stay slow', async (_, slow) => {
-    const { t } = await start(nodes)
-    t.network.delay('100ms', slow)
-    await slowestOf(t, 15)
-    await t.clock.advance('1s')
-    const post = vi.spyOn(t.nodes[0].cluster.remoting, 'post')
-    await slowestOf(t, 30)
-    const reads = post.mock.calls.filter(([, , sent]) => (sent as Job).type === 'Read')
-    expect(reads).toHaveLength((30 * (nodes - 1)) / 2)
-  })
+  ])(
+    'contacts only the minimum number of peers when latency is steadily high on %s',
+    async (_, slow) => {
+      const { t } = await start(nodes)
+      t.network.delay('100ms', slow)
+      await slowestOf(t, 15)
+      await t.clock.advance('1s')
+      const post = vi.spyOn(t.nodes[0].cluster.remoting, 'post')
+      await slowestOf(t, 30)
+      const reads = post.mock.calls.filter(([, , sent]) => (sent as Job).type === 'Read')
+      expect(reads).toHaveLength((30 * (nodes - 1)) / 2)
+    },
+  )
 })
 
-it("names an expired node lease in an ask's timeout, and only for actors that wait for it", async () => {
+it("an ask's timeout error mentions an expired node lease for sharded actors and singletons, but not for local actors", async () => {
   await using t = await testApp(app, { arbiter: true, logger: pino({ level: 'silent' }) })
   const [a] = t.nodes
   const blamesLease = async () => {
@@ -246,7 +258,7 @@ it("names an expired node lease in an ask's timeout, and only for actors that wa
   t.store.heal()
 })
 
-it('does not blame the lease of a node that was downed and is shutting down', async () => {
+it("an ask's timeout error does not mention the node lease when the node was downed and is shutting down", async () => {
   const started: RunningNode[] = []
   const observed = defineApp({
     ...app,

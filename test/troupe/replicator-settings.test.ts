@@ -6,7 +6,7 @@ import { expect, it } from 'vitest'
 const appWith = (replicator: object) =>
   defineApp({ name: 'cache', entities: {}, durableKeys: ['cache-*'], settings: { replicator } })
 
-it('an app limits and expires its replicated keys', async () => {
+it('settings.replicator limits the number of keys with keysMax, and expires keys with expireAfterMs', async () => {
   await using t = await testApp(
     appWith({
       expireAfterMs: { 'cache-*': 10_000 },
@@ -27,7 +27,7 @@ it('an app limits and expires its replicated keys', async () => {
   expect([...data.keys()]).toEqual([])
 })
 
-it('skipped time expires keys too', async () => {
+it('expireAfterMs also expires a key when a test skips an hour of virtual time', async () => {
   await using t = await testApp(appWith({ expireAfterMs: { 'cache-*': 3_600_000 } }))
   const { data } = t.nodes[0]
   await t.clock.advance('2m')
@@ -49,7 +49,7 @@ it.each([
   [{ writeBehindMs: null }, 'settings.replicator.writeBehindMs'],
   [{ types: {} }, 'settings.replicator.types'],
   [{ areNeighbours: true }, 'settings.replicator.areNeighbours'],
-])('refuses %j by name', (replicator, text) => {
+])('defineApp rejects an invalid replicator setting and names it: %j', (replicator, text) => {
   expect(() => appWith(replicator)).toThrow(text)
 })
 
@@ -57,6 +57,9 @@ it.each([
   [{ keysMax: 0 }, 'keysMax must be > 0'],
   [{ expireAfterMs: { 'a*': 0 } }, 'expireAfterMs: a* must be > 0'],
   [{ writeBehindMs: -1 }, 'writeBehindMs must be >= 0'],
-])('refuses %j at start', async (replicator, text) => {
-  await expect(testApp(appWith(replicator))).rejects.toThrow(text)
-})
+])(
+  'a node fails to start with an out-of-range replicator setting: %j',
+  async (replicator, text) => {
+    await expect(testApp(appWith(replicator))).rejects.toThrow(text)
+  },
+)

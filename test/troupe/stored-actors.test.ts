@@ -56,7 +56,7 @@ const Office = actor('office', () => purse('office'), { singleton: true })
 const app = defineApp({ name: 'bank', entities: { purse: Purses }, actors: [Office] })
 const KINDS = ['durable', 'events', 'pipelined']
 
-it('shows the state of each kind of persistent actor, also after it is loaded again', async () => {
+it('inspect shows the state of each kind of persistent actor, including after a restart and a delete', async () => {
   await using t = await testApp(app, { nodes: 1 })
   const ids = [...KINDS, 'wrapped']
   const expectAfter = async (type: Command['type'], isStored: boolean, state: string) => {
@@ -77,7 +77,7 @@ it('shows the state of each kind of persistent actor, also after it is loaded ag
   expect(await t.inspect('office')).toMatchObject([{ isStored: true, state: '{ cents: 5 }' }])
 })
 
-it('needs no store, and leaves isStored undefined only for a persistent behavior that does not know', async () => {
+it('inspect works while the store is unreachable, and isStored is undefined only while a load or write is pending', async () => {
   await using t = await testApp(app, { nodes: 1 })
   const { ignoreRef: replyTo } = t.nodes[0].system
   await request(t.client.purse('stored'), { type: 'Add' })
@@ -98,7 +98,7 @@ it('needs no store, and leaves isStored undefined only for a persistent behavior
   ])
 })
 
-it("leaves an unknown isStored out of each node's report", async () => {
+it('the actor report from any node omits isStored while a persistent actor is still loading', async () => {
   const monitors: Monitor[] = []
   const setup = (node: unknown): void => void monitors.push(new Monitor(node as never))
   await using t = await testApp(defineApp({ ...app, setup }), { nodes: 2 })
@@ -114,28 +114,33 @@ it("leaves an unknown isStored out of each node's report", async () => {
   }
 })
 
-it.each(KINDS)('lists each stored state of a %s actor with its message', async (kind) => {
-  const kit = ActorTestKit.create()
-  const guardian = Behaviors.setup<Command>((context) => {
-    Persistence.start(context.system, { store: memoryStore() })
-    const ref = context.spawn(purse(kind), 'purse')
-    return Behaviors.receive((command) => (ref.tell(command), Behaviors.same))
-  })
-  const system = ActorSystem.create(guardian, 'a', { platform: kit.system.platform, observer: {} })
-  const [recorder, timeline] = [new MessageRecorder(system, 'a'), new Timeline()]
-  traceMessages(system, 'a', recorder)
-  for (const type of ['Add', 'Get', 'Add'] as const)
-    system.tell({ type, replyTo: system.ignoreRef })
-  await kit.clock.advance(1_000)
-  for (const event of recorder.collect().events) timeline.add(event)
-  const { entries } = timeline.select({ type: 'purse', withActors: true })
-  expect(entries.flatMap(({ name, effects }) => effects.map((each) => `${name} ${each}`))).toEqual([
-    'Add state is now { cents: 5 }',
-    'Add state is now { cents: 10 }',
-  ])
-})
+it.each(KINDS)(
+  'the call timeline lists each persisted state with the message that caused it (actor kind: %s)',
+  async (kind) => {
+    const kit = ActorTestKit.create()
+    const guardian = Behaviors.setup<Command>((context) => {
+      Persistence.start(context.system, { store: memoryStore() })
+      const ref = context.spawn(purse(kind), 'purse')
+      return Behaviors.receive((command) => (ref.tell(command), Behaviors.same))
+    })
+    const system = ActorSystem.create(guardian, 'a', {
+      platform: kit.system.platform,
+      observer: {},
+    })
+    const [recorder, timeline] = [new MessageRecorder(system, 'a'), new Timeline()]
+    traceMessages(system, 'a', recorder)
+    for (const type of ['Add', 'Get', 'Add'] as const)
+      system.tell({ type, replyTo: system.ignoreRef })
+    await kit.clock.advance(1_000)
+    for (const event of recorder.collect().events) timeline.add(event)
+    const { entries } = timeline.select({ type: 'purse', withActors: true })
+    expect(
+      entries.flatMap(({ name, effects }) => effects.map((each) => `${name} ${each}`)),
+    ).toEqual(['Add state is now { cents: 5 }', 'Add state is now { cents: 10 }'])
+  },
+)
 
-it('runs virtual time between the attempts of a request that fails early', async () => {
+it('testApp advances virtual time between the attempts of a request whose first attempt fails immediately', async () => {
   let starts = 0
   const Flaky = EntityType.create<Command>('flaky', () => {
     if (++starts % 2 === 1) throw new Error('not yet')

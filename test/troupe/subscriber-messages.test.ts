@@ -15,13 +15,13 @@ import { MessageRecorder } from '../../packages/troupe/src/entity/timeline/messa
 const Prices = LWWMapKey.create<string, number>('prices')
 const Views = GCounterKey.create('views')
 
-it("derives a subscriber's message type from its key", () => {
+it("SubscribeReplyOf derives a subscriber's message type from its key", () => {
   expectTypeOf<SubscribeReplyOf<typeof Prices>>().toEqualTypeOf<
     SubscribeReply<LWWMap<string, number>, ReadonlyLWWMap<string, number>>
   >()
 })
 
-it('shows the key and value of a Changed message in the timeline', async () => {
+it('the call timeline shows the key and value of a Changed message', async () => {
   const Board = actor<SubscribeReplyOf<typeof Prices | typeof Views>>('board', ({ data }) =>
     Behaviors.setup(({ self }) => {
       data.replicator.tell(Replicate.subscribe(Prices, self))

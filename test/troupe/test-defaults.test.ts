@@ -6,7 +6,7 @@ import { describe, expect, it, vi } from 'vitest'
 const base = { name: 'shop', defaults: '0.9' } as const
 const downing = { strategy: 'KeepMajority' } as const
 
-describe('the arbiter', () => {
+describe('the arbiter in tests', () => {
   it.each([
     [{}, {}, true],
     [{}, { real: true }, true],
@@ -16,10 +16,13 @@ describe('the arbiter', () => {
     [{}, { cluster: { acceptablePauseMs: 1_000 } }, false],
     [{ settings: { cluster: { seeds: [] } } }, {}, false],
     [{ settings: { cluster: { seeds: [] } } }, { arbiter: true }, true],
-  ])('of the app %j under testApp with %j: %s', async (app, options, isOn) => {
-    await using t = await testApp(defineApp({ ...base, ...app }), { nodes: 1, ...options })
-    expect(t.nodes[0].cluster.settings.arbiter !== undefined).toBe(isOn)
-  })
+  ])(
+    'is on by default under testApp if the app sets `defaults` and selects no downing (app: %j, options: %j, on: %s)',
+    async (app, options, isOn) => {
+      await using t = await testApp(defineApp({ ...base, ...app }), { nodes: 1, ...options })
+      expect(t.nodes[0].cluster.settings.arbiter !== undefined).toBe(isOn)
+    },
+  )
 
   it.each([
     [{}, true],
@@ -28,13 +31,16 @@ describe('the arbiter', () => {
     [{ arbiter: false }, false],
     [{ settings: () => ({ downing }) }, false],
     [{ seedNodes: async () => ['a:2551'] }, false],
-  ])('of a TestCluster with %o: %s', async (options, isOn) => {
-    await using t = await TestCluster.start({ nodes: 2, defaults: '0.9', ...options })
-    expect(t.nodes[1].cluster.settings.arbiter !== undefined).toBe(isOn)
-  })
+  ])(
+    'is on by default in a TestCluster with `defaults`, unless downing or seed nodes are set (options: %o, on: %s)',
+    async (options, isOn) => {
+      await using t = await TestCluster.start({ nodes: 2, defaults: '0.9', ...options })
+      expect(t.nodes[1].cluster.settings.arbiter !== undefined).toBe(isOn)
+    },
+  )
 })
 
-describe('disposeDeps', () => {
+describe('the disposeDeps option of testApp', () => {
   const openPool = () => ({
     ends: 0,
     async [Symbol.asyncDispose]() {
@@ -53,7 +59,7 @@ describe('disposeDeps', () => {
   }
 
   it.each([{ nodes: 1 }, { nodes: 3 }, { nodes: 1, real: true }])(
-    'disposes each pool once, and no shared one, with %j',
+    "disposes each node's own dependency once, but not a dependency shared between nodes: %j",
     async (options) => {
       const { app, shared, ends } = shop()
       for (let test = 0; test < 3; test++) {
@@ -63,7 +69,7 @@ describe('disposeDeps', () => {
     },
   )
 
-  it('covers nodes that have crashed, left or been deployed', async () => {
+  it('also disposes the dependencies of nodes that were restarted, have left or were replaced in a deploy', async () => {
     const { app, shared, made, ends } = shop()
     const t = await testApp(app)
     await t.deploy(app)
@@ -73,7 +79,7 @@ describe('disposeDeps', () => {
     expect([made.length, ends(), shared.ends]).toEqual([7, [1], 0])
   })
 
-  it('spares a shared pool when the only node is deployed', async () => {
+  it('does not dispose a shared dependency when the only node is redeployed', async () => {
     const { app, shared, ends } = shop()
     const t = await testApp(app, { nodes: 1 })
     await t.deploy(app)
@@ -81,7 +87,7 @@ describe('disposeDeps', () => {
     expect([ends(), shared.ends]).toEqual([[1], 0])
   })
 
-  it('disposes after each run of a search, also one that fails', async () => {
+  it('disposes the dependencies after each run of simulateApp and exploreApp, including a run that fails', async () => {
     const { app, shared, made, ends } = shop()
     const scenario = async () => expect(made.filter((pool) => pool.ends === 0)).toHaveLength(1)
     await simulateApp(app, { nodes: 1, seeds: 3 }, scenario)
@@ -92,7 +98,7 @@ describe('disposeDeps', () => {
     expect([ends(), shared.ends]).toEqual([[1], 0])
   })
 
-  it('spares what the test passes in, and everything if it is off', async () => {
+  it('does not dispose a dependency that the test passes in, and disposes nothing when the option is off', async () => {
     const [{ app, ends }, own] = [shop(), openPool()]
     await (await testApp(app, { nodes: 1, deps: { own } })).stop()
     await (await testApp(app, { nodes: 1, disposeDeps: false })).stop()
@@ -100,7 +106,7 @@ describe('disposeDeps', () => {
     expect([ends(), own.ends]).toEqual([[0], 0])
   })
 
-  it('warns of a disposer that throws or hangs, and passes', async () => {
+  it('prints a warning for a disposer that throws or hangs, without failing the test', async () => {
     using printed = vi.spyOn(console, 'error').mockImplementation(() => {})
     const deps = {
       throws: () => ({ [Symbol.dispose]: () => JSON.parse('{') }),
@@ -114,7 +120,7 @@ describe('disposeDeps', () => {
   })
 })
 
-it('keeps virtual time when an earlier test, which has timed out, ends', async () => {
+it('a testApp keeps its virtual time when the testApp of an earlier, timed-out test stops', async () => {
   let isSleeping = false
   const sleep = async () => {
     const from = Date.now()

@@ -22,7 +22,7 @@ const supported = fc.anything({ key: text, values, withMap: true, withSet: true 
 
 afterEach(() => vi.restoreAllMocks())
 
-it('returns every supported value as it was', () => {
+it('encode and decode round-trip every supported value', () => {
   fc.assert(
     fc.property(supported, (value) => {
       deepStrictEqual(decode(Buffer.from(encode(value, 'value')).toString()), value)
@@ -31,18 +31,18 @@ it('returns every supported value as it was', () => {
   )
 })
 
-it('refuses the shortest arguments that are nested too deeply', () => {
+it('decodeArguments accepts 100 levels of nesting and rejects 101', () => {
   expect(decodeArguments('['.repeat(100) + ']'.repeat(100))).toHaveLength(1)
   expect(() => decodeArguments('['.repeat(101) + ']'.repeat(101))).toThrow('100 levels deep')
 })
 
-it('takes values of another realm', () => {
+it('encode accepts a Map and a Date from another V8 context', () => {
   expect(decode(encode(runInNewContext('({ a: new Map([[1, new Date(2)]]) })'), 'value'))).toEqual({
     a: new Map([[1, new Date(2)]]),
   })
 })
 
-it('refuses what it would change, and says where that is', () => {
+it('encode rejects values that would not round-trip, and names their path in the error', () => {
   class Prices extends Map {}
   const circular: unknown[] = []
   circular.push(circular)
@@ -60,19 +60,23 @@ it('refuses what it would change, and says where that is', () => {
   expect(() => encode(Array(1e5).fill('x'.repeat(1e5)), 'result')).toThrow('exceeds the limit')
 })
 
-it('accepts a value of exactly the limit, and refuses one byte more', { tags: 'long' }, () => {
-  const digits = fc.integer({ min: 0, max: 400 }).map((count) => 10n ** BigInt(count))
-  const bigints = digits.chain((power) => fc.constantFrom(power, power - 1n, -power, 1n - power))
-  fc.assert(
-    fc.property(fc.oneof(supported, bigints), (item) => {
-      const encoded = encode([item], 'value')
-      const bytes = Buffer.byteLength(encoded)
-      expect(encode([item], 'value', bytes)).toBe(encoded)
-      expect(() => encode([item], 'value', bytes - 1)).toThrow('exceeds the limit')
-    }),
-    { seed: 1, numRuns: 1_000 },
-  )
-})
+it(
+  'encode accepts a value of exactly the byte limit, and rejects a value one byte over it',
+  { tags: 'long' },
+  () => {
+    const digits = fc.integer({ min: 0, max: 400 }).map((count) => 10n ** BigInt(count))
+    const bigints = digits.chain((power) => fc.constantFrom(power, power - 1n, -power, 1n - power))
+    fc.assert(
+      fc.property(fc.oneof(supported, bigints), (item) => {
+        const encoded = encode([item], 'value')
+        const bytes = Buffer.byteLength(encoded)
+        expect(encode([item], 'value', bytes)).toBe(encoded)
+        expect(() => encode([item], 'value', bytes - 1)).toThrow('exceeds the limit')
+      }),
+      { seed: 1, numRuns: 1_000 },
+    )
+  },
+)
 
 /** How many bigints `work` converts to text. */
 function conversionsIn(work: () => void): number {
@@ -83,7 +87,7 @@ function conversionsIn(work: () => void): number {
   return count
 }
 
-it('converts only the bigints that can fit', () => {
+it('encode does not convert a bigint to text if it cannot fit in the size limit', () => {
   const refusing = (value: unknown) => () =>
     expect(() => encode(value, 'state', 1_000)).toThrow('exceeds the limit')
 
@@ -94,7 +98,7 @@ it('converts only the bigints that can fit', () => {
 })
 
 it.each([undefined, Number.NaN, -0, 1n, new Date(0), new Map(), new Uint8Array(), { $type: 1 }])(
-  'stops reading at the limit, although %o is much longer when encoded',
+  'encode stops reading an array at the size limit, counting each item at its encoded length: %o',
   (item) => {
     let reads = 0
     const items = new Proxy(Array(10_000).fill(item), {
@@ -110,11 +114,14 @@ it.each([
   ['bigint', '{"$type":"bigint","value":[{"$type":"bigint","value":"7"}]}'],
   ['Set', '{"$type":"Set","value":{"$type":"Set","value":[7]}}'],
   ['Map', '{"$type":"Map","value":{"$type":"Map","value":[[7,7]]}}'],
-])('refuses a %s tag around another, which would convert its content again', (_, json) => {
-  expect(() => decode(json)).toThrow('invalid "value"')
-})
+])(
+  'decode rejects a %s tag whose value contains another tag of the same type instead of plain content',
+  (_, json) => {
+    expect(() => decode(json)).toThrow('invalid "value"')
+  },
+)
 
-it('reads a bigint that is written as a number or in hexadecimal', () => {
+it('decode accepts a tagged bigint written as a JSON number or in hexadecimal', () => {
   expect(decode('[{"$type":"bigint","value":12},{"$type":"bigint","value":"0xc"}]')).toEqual([
     12n,
     12n,

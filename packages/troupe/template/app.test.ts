@@ -2,7 +2,7 @@ import { expectSteady, testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 import app from './app.ts'
 
-it('cancels an unpaid order after a deploy and a crash of every node', async () => {
+it('the app cancels an unpaid order after a deploy and a crash of every node', async () => {
   await using shop = await testApp(app) // three nodes on virtual time
   await shop.client.order('1').place(500)
   await shop.deploy(app) // one node at a time; to test a change, pass the previous release to testApp
@@ -12,10 +12,14 @@ it('cancels an unpaid order after a deploy and a crash of every node', async () 
   await expect(shop.client.order('1').pay()).rejects.toMatchObject({ code: 'NOT_OPEN' })
 })
 
-it('holds nothing but its orders after days of traffic', { timeout: 120_000 }, async () => {
-  const allow = ['stored records order', 'stored state bytes order'] // orders are never deleted
-  await expectSteady(app, { allow, nodes: 1 }, async (shop, round) => {
-    await shop.client.order(`${round}`).place(500)
-    if (round % 2 === 0) await shop.client.order(`${round}`).pay()
-  })
-})
+it(
+  'the app accumulates nothing except its orders over days of traffic',
+  { timeout: 120_000 },
+  async () => {
+    const allow = ['stored records order', 'stored state bytes order'] // orders are never deleted
+    await expectSteady(app, { allow, nodes: 1 }, async (shop, round) => {
+      await shop.client.order(`${round}`).place(500)
+      if (round % 2 === 0) await shop.client.order(`${round}`).pay()
+    })
+  },
+)

@@ -52,8 +52,8 @@ beforeEach(() => {
   return () => spy.mockRestore()
 })
 
-describe('a test app', () => {
-  it('prints an unsupervised exception once for each kind of actor', async () => {
+describe('testApp', () => {
+  it('prints an unsupervised exception once per actor type', async () => {
     await using t = await testApp(app, { nodes: 1, strict: true })
     for (const id of ['1', '2']) {
       t.client.gauge(id).tell({ type: 'Fail' })
@@ -69,7 +69,7 @@ describe('a test app', () => {
     expect(t.errors).toEqual([])
   })
 
-  it("lists exceptions under strict: 'all', and prints none with a logger", async () => {
+  it("records an actor's exception under strict: 'all', and does not print it when a logger is given", async () => {
     const t = await testApp(app, { nodes: 1, strict: 'all', logger: pino({ level: 'silent' }) })
     t.client.gauge('1').tell({ type: 'Fail' })
     await t.clock.until(() => t.errors.length > 0)
@@ -80,16 +80,19 @@ describe('a test app', () => {
   it.each([
     ['a function', () => 1],
     ['5 MB', 'x'.repeat(5e6)],
-  ])('reports a message with %s that did not have to cross a link', async (_, extra) => {
-    await using t = await testApp(app, { nodes: 1, strict: 'all' })
-    const [a] = t.nodes
-    for (const ref of [refOf(a, Gauge, '1'), refOf(a, Single), refOf(a, Local)])
-      expect(await request(ref, { type: 'Count', extra })).toBe(1)
-    expect(
-      printed.map((text) => /actor (\w+).*Count cannot be serialized/.exec(text)?.[1]),
-    ).toEqual(['gauge', 'single'])
-    expect(t.errors.splice(0)).toHaveLength(2)
-  })
+  ])(
+    'reports a message that cannot be serialized even when it is delivered locally: a message with %s',
+    async (_, extra) => {
+      await using t = await testApp(app, { nodes: 1, strict: 'all' })
+      const [a] = t.nodes
+      for (const ref of [refOf(a, Gauge, '1'), refOf(a, Single), refOf(a, Local)])
+        expect(await request(ref, { type: 'Count', extra })).toBe(1)
+      expect(
+        printed.map((text) => /actor (\w+).*Count cannot be serialized/.exec(text)?.[1]),
+      ).toEqual(['gauge', 'single'])
+      expect(t.errors.splice(0)).toHaveLength(2)
+    },
+  )
 
   const fail = (): never => {
     throw new Error('no unit')
@@ -111,7 +114,7 @@ describe('a test app', () => {
         ),
       ),
     ],
-  ])('lists the mistake of %s', async (_, behavior) => {
+  ])("records an error under strict: 'all' for a failure that involves %s", async (_, behavior) => {
     const entities = { wrong: EntityType.create('wrong', () => behavior) }
     await using t = await testApp(defineApp({ name: 'gauges', entities }), {
       nodes: 1,
@@ -123,7 +126,7 @@ describe('a test app', () => {
     ])
   })
 
-  it('passivates an idle behavior in skipped time, and not earlier', async () => {
+  it('passivates an idle behavior when virtual time passes the idle timeout, and not earlier', async () => {
     await using t = await testApp(app, { nodes: 1 })
     const counts = []
     for (const pause of ['2m', '119s', '151s', '1d'] as const) {
@@ -133,14 +136,14 @@ describe('a test app', () => {
     expect(counts).toEqual([1, 2, 1, 1])
   })
 
-  it('says that a probe has ended with its node', async () => {
+  it("rejects a probe's receiveMessage with an error that names the crash of the probe's node", async () => {
     await using t = await testApp(app, { nodes: 1 })
     const probe = t.createProbe()
     t.nodes[0].crash()
     await expect(probe.receiveMessage()).rejects.toThrow('The probe ended when node a crashed')
   })
 
-  it('says in a failure that a node was downed', async () => {
+  it('mentions a downed node in the failure report of a simulation', async () => {
     const simulation = simulateApp(app, { seeds: 1, shrinkRunsMax: 0 }, async (t) => {
       t.network.partition(['c'])
       await t.clock.until(() => false, '50s', 'the impossible')
@@ -150,7 +153,7 @@ describe('a test app', () => {
     )
   })
 
-  it('draws replicated writes and their acknowledgements on request', async () => {
+  it('includes replicated writes and their acknowledgments in diagram() only with writes: true', async () => {
     await using t = await testApp(app)
     await request(t.client.gauge('1'), { type: 'Count' })
     const consistency = writeMajority({ timeoutMs: 1_000 })
@@ -167,15 +170,19 @@ describe('a test app', () => {
     expect(t.diagram()).not.toContain('votes')
   })
 
-  it('names t.run when a quorum is awaited without it', { tags: 'long' }, async () => {
-    await using t = await testApp(app)
-    const read = t.nodes[0].data.get(Votes, { consistency: readMajority({ timeoutMs: 1_000 }) })
-    await vi.waitFor(() => expect(printed.join()).toContain('t.run'), 20_000)
-    expect((await t.run(read)).type).toBe('NotFound')
-  })
+  it(
+    'prints a hint to use t.run when a majority read is left pending without it',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app)
+      const read = t.nodes[0].data.get(Votes, { consistency: readMajority({ timeoutMs: 1_000 }) })
+      await vi.waitFor(() => expect(printed.join()).toContain('t.run'), 20_000)
+      expect((await t.run(read)).type).toBe('NotFound')
+    },
+  )
 })
 
-it('lists the exception of a handler after a failed start with the same text', async () => {
+it("testApp records a handler's exception even if a failed start has already reported the same error message", async () => {
   let starts = 0
   const fail = (): never => {
     throw new Error('the database is down')

@@ -33,7 +33,7 @@ const app = defineApp({
 })
 
 describe('actor()', () => {
-  it('runs on each node, or once in the cluster', async () => {
+  it('runs one instance on each node, or one in the whole cluster with singleton: true', async () => {
     await using t = await testApp(app)
     const replies = []
     for (const definition of [Local, Single])
@@ -47,11 +47,11 @@ describe('actor()', () => {
     [{ bufferSize: 10 }, 'bufferSize of actor jobs applies only to a singleton'],
     [{ singleton: true, stopTimeoutMs: -1 }, 'must be a whole number from 0 to 3600000, got -1'],
     [{ singleton: true, bufferSize: Infinity }, 'from 0 to 1000000, got Infinity'],
-  ])('refuses the options %j', (options, text) => {
+  ])('rejects invalid options: %j', (options, text) => {
     expect(() => actor('jobs', () => Behaviors.empty, options)).toThrow(text)
   })
 
-  it('gives a singleton its stopTimeoutMs and bufferSize', async () => {
+  it('applies the stopTimeoutMs and bufferSize options to a singleton', async () => {
     const hanging = () => Behaviors.receive<string>(() => new Promise(() => {}))
     const Jobs = actor('jobs', hanging, { singleton: true, stopTimeoutMs: 2_000, bufferSize: 3 })
     const logs = new CapturedLogs()
@@ -69,17 +69,20 @@ describe('actor()', () => {
     await left
   })
 
-  it.each([Local, Single])('restarts $name with new state, and keeps its mailbox', async (each) => {
-    await using t = await testApp(app, { nodes: 1 })
-    const ref = refOf({ system: t.nodes[0].system }, each)
-    await t.run(count(ref))
-    const failedAt = t.clock.now()
-    ref.tell({ type: 'Fail' })
-    expect(await t.run(count(ref))).toBe('a1')
-    expect(t.clock.now() - failedAt).toBeGreaterThanOrEqual(100)
-  })
+  it.each([Local, Single])(
+    'restarts a failed actor with fresh state after a backoff, and keeps its mailbox: $name',
+    async (each) => {
+      await using t = await testApp(app, { nodes: 1 })
+      const ref = refOf({ system: t.nodes[0].system }, each)
+      await t.run(count(ref))
+      const failedAt = t.clock.now()
+      ref.tell({ type: 'Fail' })
+      expect(await t.run(count(ref))).toBe('a1')
+      expect(t.clock.now() - failedAt).toBeGreaterThanOrEqual(100)
+    },
+  )
 
-  it('doubles its pause only for failures in a row', async () => {
+  it('increases the restart backoff only for consecutive failures', async () => {
     await using t = await testApp(app, { nodes: 1, logger: new CapturedLogs().logger })
     const ref = refOf(t.nodes[0], Local)
     async function timeOfFailures(between: () => void) {
@@ -93,7 +96,7 @@ describe('actor()', () => {
     expect(await timeOfFailures(() => {})).toBeGreaterThan(6_000)
   })
 
-  it('bounds its mailbox on request, and warns of a backlog that a stop drops', async () => {
+  it('rejects with MAILBOX_FULL beyond mailboxCapacity, and logs a warning when a shutdown drops queued messages', async () => {
     const hanging = Behaviors.receive<Command>(() => new Promise(() => {}))
     const Slow = actor('slow', () => hanging, { mailboxCapacity: 2 })
     const logs = new CapturedLogs()
@@ -105,7 +108,7 @@ describe('actor()', () => {
     expect(logs.matching({ pattern: /did not finish its mailbox/ })).toHaveLength(1)
   })
 
-  it('starts after the dependencies, and replies to setup', async () => {
+  it("starts actors after the app's dependencies are created and before setup needs their replies", async () => {
     const Labelled = actor('labelled', ({ system }) =>
       counting(depsOf<{ label: string }>(system).label),
     )
@@ -124,7 +127,7 @@ describe('actor()', () => {
     expect(replies.sort()).toEqual(['a1', 'a2', 'a3', 'x1', 'x1', 'x1'])
   })
 
-  it('stops after shards and singletons, in reverse order, before the last writes and the dependencies', async () => {
+  it('stops local actors in reverse order, after shards and singletons and before the dependencies are disposed', async () => {
     const events: string[] = []
     const Closes = GCounterKey.create('closes')
     const closing = (name: string, afterMs: number, last = () => {}) =>
@@ -164,7 +167,7 @@ describe('actor()', () => {
     expect(t.nodes[1].data.read(Closes)?.value).toBe(1)
   })
 
-  it('runs a singleton that a release adds before all nodes have it, and rolls it back without delay', async () => {
+  it('starts a newly added singleton during a partial deploy, and hands it over promptly during a rollback', async () => {
     const before = { ...app, actors: [] }
     await using t = await testApp(before)
     const replies: string[] = []
@@ -184,7 +187,7 @@ describe('actor()', () => {
     expect(t.clock.now() - leftAt).toBeLessThan(10_000)
   })
 
-  it('leaves a singleton to an older node that starts it late in its setup', async () => {
+  it('does not start a singleton on a younger node while an older node is about to start it in a slow setup', async () => {
     const byHand = defineApp({
       name: 'shop',
       entities: {},
@@ -200,7 +203,7 @@ describe('actor()', () => {
     expect(await count(refOf(t.nodes[1], Single))).toBe('a1')
   })
 
-  it('gives no shard to a release that fails in setup', async () => {
+  it('does not move shards to a node whose new release fails in setup', async () => {
     await using t = await testApp(app)
     const ids = 'uvwxyz'.split('')
     const countAll = () => Promise.all(ids.map((id) => count(t.client.byKey(id))))
@@ -226,13 +229,13 @@ describe('actor()', () => {
     ['needs a synchronous function', () => actor('x', Behaviors.ignore as never)],
     ['Behaviors.withResource', () => actor('x', (async () => {}) as never)],
     ['singelton', () => actor('x', () => Behaviors.ignore, { singelton: true } as never)],
-  ])('refuses a wrong definition: %s', (message, define) => {
+  ])('rejects an invalid definition with an explanatory error: %s', (message, define) => {
     expect(define).toThrow(message)
   })
 })
 
 describe('refOf', () => {
-  it('reaches every kind of definition from an actor', async () => {
+  it('lets an actor reach a local actor, a singleton, an EntityType and an entity()', async () => {
     const Caller = actor('caller', () =>
       Behaviors.receive<{ replyTo: ActorRef<unknown[]> }>(async ({ replyTo }, context) => {
         const refs = [refOf(context, Local), refOf(context, Single), refOf(context, Sharded, 'x')]
@@ -247,7 +250,7 @@ describe('refOf', () => {
     expect(await reply).toEqual(['b1', 'a1', 'x1', 1])
   })
 
-  it('works across a deploy, with the definitions of the earlier release', async () => {
+  it("returns refs that keep working after a deploy, although they came from the earlier release's definitions", async () => {
     await using t = await testApp(app, { nodes: 2 })
     const [a] = t.nodes
     const [local, sharded, handle] = [
@@ -266,7 +269,7 @@ describe('refOf', () => {
     ])
   })
 
-  it('gives a test refs that cross a link inside a message', async () => {
+  it('returns refs in a test that can be sent to another node inside a message', async () => {
     type Target = Pick<EntityRef<Command>, 'tell'>
     const Forwarder = actor(
       'forwarder',
@@ -304,7 +307,7 @@ describe('refOf', () => {
     expect(ids).toEqual(['x', 'x'])
   })
 
-  it('reaches actors from a method or task, but no entity()', async () => {
+  it('reaches actors from an entity method or task, but throws for an entity() and suggests self.call', async () => {
     const sender = entity('sender', {
       state: '',
       methods: {
@@ -328,7 +331,7 @@ describe('refOf', () => {
     await expect(t.client.sender('1').call()).rejects.toThrow('use self.call')
   })
 
-  it('names what is wrong with its arguments', async () => {
+  it('throws a specific error for an unknown definition, a missing or extra id, or an invalid first argument', async () => {
     await using t = await testApp({ ...app, actors: [Single] }, { nodes: 1 })
     const [a] = t.nodes
     expect(() => refOf(a, Local)).toThrow(/no actor\(\) named local; add it to actors.*: single/)

@@ -40,9 +40,9 @@ function loseZone(t: Harness) {
   t.store.cutOff(['b', 'c'])
 }
 
-describe('a node that is cut off', () => {
+describe('a node that is cut off from the cluster', () => {
   it(
-    'times out majorities, confirms other levels, and restarts when it learns of its eviction',
+    'times out majority reads and writes, confirms weaker writes, and restarts when it learns of its eviction',
     { tags: 'long' },
     async () => {
       const lines: string[] = []
@@ -72,7 +72,7 @@ describe('a node that is cut off', () => {
     },
   )
 
-  it('confirms a waiting write when its peer is back during a store outage', async () => {
+  it('confirms a pending majority write once the partition heals, even while the store is still down', async () => {
     const lines: string[] = []
     const logger = pino({ timestamp: false }, { write: (line) => lines.push(line) })
     await using t = await testApp(app, { arbiter: true, logger })
@@ -101,7 +101,7 @@ describe('a node that is cut off', () => {
     [{}, 200],
     [{ readyWhenCutOff: false }, 503],
   ])(
-    'with settings %j is ready until its lease ends, and then replies %i',
+    'reports ready until its node lease ends; afterward, with the settings %j, the readiness probe returns %i',
     async (given, status) => {
       await using t = await testApp(appWith(given), { arbiter: true })
       const probe = async () => {
@@ -121,13 +121,13 @@ describe('a node that is cut off', () => {
     },
   )
 
-  it('confirms no durable write, at any level', async () => {
+  it('fails a write to a durable key with StoreFailure, even with writeLocal', async () => {
     await using t = await testApp(app, { arbiter: true })
     loseZone(t)
     expect(await write(t, 1, writeLocal, Stored)).toBe('StoreFailure')
   })
 
-  it('does not exist under downing', async () => {
+  it('still confirms a majority write on the minority side if the cluster uses downing instead of an arbiter', async () => {
     await using t = await testApp(app)
     loseZone(t)
     await t.clock.advance('3s')
@@ -135,8 +135,8 @@ describe('a node that is cut off', () => {
   })
 })
 
-describe('arbiter: true', () => {
-  it('stops entities in a store outage, and confirms majority writes of keys in memory', async () => {
+describe('testApp with arbiter: true', () => {
+  it('fences all nodes during a store outage, but still confirms majority writes to non-durable keys', async () => {
     await using t = await testApp(app, { arbiter: true })
     const before = uidsOf(t)
     t.store.fail()
@@ -150,7 +150,7 @@ describe('arbiter: true', () => {
   })
 
   it(
-    'evicts a node without the store, also while the test skips time',
+    'evicts a node that cannot reach the store, even while the test skips virtual time',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app, { arbiter: true })
@@ -161,7 +161,7 @@ describe('arbiter: true', () => {
     },
   )
 
-  it('gives a new node the durable keys of a vacant slot', async () => {
+  it('recovers the durable keys of a crashed node when a new node takes over its node slot', async () => {
     await using t = await testApp(app, { arbiter: true, nodes: 4 })
     await t.nodes[3]!.leave()
     t.network.partition(['c'])
@@ -174,7 +174,7 @@ describe('arbiter: true', () => {
     await t.clock.until(() => t.nodes[0].data.read(Stored)?.has('2') === true)
   })
 
-  it('loses no message in a cut of 3 s, and delivers them with a retransmission', async () => {
+  it('delivers all messages sent during a 3-second partition by retransmission after it heals', async () => {
     await using t = await testApp(app, { arbiter: true })
     const probe = t.nodes[1].createProbe<string>()
     const where = () => refOf(t.nodes[1], Office).tell({ type: 'Where', replyTo: probe.ref })
@@ -191,7 +191,7 @@ describe('arbiter: true', () => {
     expect(await probe.receiveMessages(30)).toEqual(Array(30).fill('a'))
   })
 
-  it('removes an expelled node as stopped, without the removal margin of a graceful exit', async () => {
+  it('removes a downed node within two seconds, and marks its MemberRemoved event as isReplaced', async () => {
     await using t = await testApp(app, { arbiter: true })
     const [a, b] = t.nodes
     const events = b.createProbe<ClusterEvent>()
@@ -203,7 +203,7 @@ describe('arbiter: true', () => {
   })
 
   it.each([50, 800])(
-    'reads from a majority within %i ms if a third node fails just after two evictions',
+    'completes a majority read within %i ms when another node crashes right after two of five nodes were evicted',
     { tags: 'long' },
     async (timeoutMs) => {
       await using t = await testApp(app, { arbiter: true, nodes: 5 })
@@ -217,7 +217,7 @@ describe('arbiter: true', () => {
     },
   )
 
-  it('calls through the side that keeps the store, from the first line on', async () => {
+  it('starts with no node fenced, and routes client calls through the side of a partition that can reach the store', async () => {
     await using t = await testApp(app, { arbiter: true })
     expect(t.nodes.map(({ cluster }) => cluster.isFenced)).toEqual([false, false, false])
     t.network.partition(['c'])
@@ -225,60 +225,72 @@ describe('arbiter: true', () => {
     expect(await t.client.counter('x').add()).toBe(1)
   })
 
-  it('works in simulateApp and exploreApp', { tags: 'long' }, async () => {
-    const cutOff = vi.spyOn(TestStore.prototype, 'cutOff')
-    onTestFinished(() => cutOff.mockRestore())
-    let wasFenced = false
-    await simulateApp(app, { arbiter: true, seeds: 3 }, async (t) => {
-      const faults = t.faults({ duration: '40s', count: 0 })
-      for (let second = 0; second < 40; second++) {
-        await t.clock.advance('1s')
-        const fenced = t.nodes.filter((node) => node.isRunning && node.cluster.isFenced)
-        wasFenced ||= fenced.length === 1
-      }
-      await faults
-    })
-    expect(wasFenced).toBe(true)
-    expect(cutOff).toHaveBeenCalledTimes(3)
-    const { runs } = await exploreApp(app, { arbiter: true }, async (t) => {
-      expect(t.nodes[0].cluster.settings.arbiter).toBeDefined()
-      expect(await t.client.counter('x').add()).toBe(1)
-    })
-    expect(runs).toBeGreaterThan(0)
-  })
+  it(
+    'is also supported by simulateApp, which injects store cutoffs, and by exploreApp',
+    { tags: 'long' },
+    async () => {
+      const cutOff = vi.spyOn(TestStore.prototype, 'cutOff')
+      onTestFinished(() => cutOff.mockRestore())
+      let wasFenced = false
+      await simulateApp(app, { arbiter: true, seeds: 3 }, async (t) => {
+        const faults = t.faults({ duration: '40s', count: 0 })
+        for (let second = 0; second < 40; second++) {
+          await t.clock.advance('1s')
+          const fenced = t.nodes.filter((node) => node.isRunning && node.cluster.isFenced)
+          wasFenced ||= fenced.length === 1
+        }
+        await faults
+      })
+      expect(wasFenced).toBe(true)
+      expect(cutOff).toHaveBeenCalledTimes(3)
+      const { runs } = await exploreApp(app, { arbiter: true }, async (t) => {
+        expect(t.nodes[0].cluster.settings.arbiter).toBeDefined()
+        expect(await t.client.counter('x').add()).toBe(1)
+      })
+      expect(runs).toBeGreaterThan(0)
+    },
+  )
 
-  it('works on real time, with delays', { tags: 'long' }, async () => {
-    await using t = await testApp(app, { arbiter: true, real: true })
-    t.network.delay(50, ['a'])
-    const startedAt = performance.now()
-    expect(await write(t, 0, writeMajority({ timeoutMs: 30_000 }))).toBe('UpdateSuccess')
-    expect(performance.now() - startedAt).toBeGreaterThan(95)
-    loseZone(t)
-    await t.clock.until(() => membersOf(t)[0] === 1)
-    expect(await write(t, 1)).toBe('UpdateTimeout')
-  })
+  it(
+    'supports network delays and the eviction of cut-off nodes in real time',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app, { arbiter: true, real: true })
+      t.network.delay(50, ['a'])
+      const startedAt = performance.now()
+      expect(await write(t, 0, writeMajority({ timeoutMs: 30_000 }))).toBe('UpdateSuccess')
+      expect(performance.now() - startedAt).toBeGreaterThan(95)
+      loseZone(t)
+      await t.clock.until(() => membersOf(t)[0] === 1)
+      expect(await write(t, 1)).toBe('UpdateTimeout')
+    },
+  )
 
-  it('leaves no store timeout behind on real time', { tags: 'long' }, async () => {
-    const t = await testApp(app, { arbiter: true, real: true, nodes: 1 })
-    const [started, cleared] = [
-      vi.spyOn(globalThis, 'setTimeout'),
-      vi.spyOn(globalThis, 'clearTimeout'),
-    ]
-    onTestFinished(() => void vi.restoreAllMocks())
-    const timeouts = () =>
-      started.mock.results
-        .filter((_, i) => started.mock.calls[i]![1] === 10_000)
-        .map(({ value }) => value)
-    t.store.cutOff(['a'])
-    await t.clock.until(() => timeouts().length > 0)
-    await t.stop()
-    const ended = cleared.mock.calls.flat()
-    expect(timeouts().filter((timer) => !ended.includes(timer))).toHaveLength(0)
-  })
+  it(
+    'clears the timeouts of pending store requests when it stops in real time',
+    { tags: 'long' },
+    async () => {
+      const t = await testApp(app, { arbiter: true, real: true, nodes: 1 })
+      const [started, cleared] = [
+        vi.spyOn(globalThis, 'setTimeout'),
+        vi.spyOn(globalThis, 'clearTimeout'),
+      ]
+      onTestFinished(() => void vi.restoreAllMocks())
+      const timeouts = () =>
+        started.mock.results
+          .filter((_, i) => started.mock.calls[i]![1] === 10_000)
+          .map(({ value }) => value)
+      t.store.cutOff(['a'])
+      await t.clock.until(() => timeouts().length > 0)
+      await t.stop()
+      const ended = cleared.mock.calls.flat()
+      expect(timeouts().filter((timer) => !ended.includes(timer))).toHaveLength(0)
+    },
+  )
 })
 
 it.each([false, true])(
-  'network.delay costs a majority a round trip, arbiter: %s',
+  'network.delay adds one round trip to a majority write that needs a delayed link (arbiter: %s)',
   async (arbiter) => {
     await using t = await testApp(app, { arbiter })
     const tookMs = async (node: number, consistency = majority) => {
@@ -300,7 +312,7 @@ it.each([false, true])(
   },
 )
 
-it('lets a shard coordinator take over on the slow links of a local cluster', async () => {
+it('a new shard coordinator takes over when the injected link delay exceeds the sharding retry interval', async () => {
   await using t = await testApp(app, { sharding: { retryMs: 100 } })
   for (const { system } of t.nodes) injectedDelayMs.set(system.platform.network!, 400)
   t.network.delay(400)
@@ -308,7 +320,7 @@ it('lets a shard coordinator take over on the slow links of a local cluster', as
   expect(await t.client.counter('x').add()).toBe(1)
 })
 
-it('refuses bad nodes, durations and settings by name', async () => {
+it('testApp rejects unknown nodes, invalid delays and invalid arbiter settings with specific errors', async () => {
   await using t = await testApp(app, { nodes: 1, arbiter: true })
   expect(() => t.store.cutOff(['x'])).toThrow('there is no node x; the nodes are a')
   expect(() => t.store.cutOff('a' as never)).toThrow('store.cutOff takes an array of nodes')

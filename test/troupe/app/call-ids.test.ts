@@ -80,7 +80,7 @@ async function start(options: { keepsFailures?: boolean } = {}) {
   return { t, keys, callAsUser, warnings, runs: () => runs, [Symbol.asyncDispose]: () => t.stop() }
 }
 
-describe('a call id that a user sends again after minutes', () => {
+describe("an end user's call that is repeated with the same call id", () => {
   it.each([
     'pay',
     'payOnly',
@@ -91,17 +91,20 @@ describe('a call id that a user sends again after minutes', () => {
     'topUpNested',
     'failAfterTopUp',
     'hangAfterTopUp',
-  ] as const)('does not reach the payment provider again through %s', async (method) => {
-    await using s = await start()
-    await s.callAsUser(method)
-    await s.t.clock.advance('5m')
+  ] as const)(
+    'does not repeat an external side effect keyed by self.callId when repeated after five minutes: %s',
+    async (method) => {
+      await using s = await start()
+      await s.callAsUser(method)
+      await s.t.clock.advance('5m')
 
-    await s.callAsUser(method)
+      await s.callAsUser(method)
 
-    expect(s.keys).toHaveLength(1)
-  })
+      expect(s.keys).toHaveLength(1)
+    },
+  )
 
-  it('is not used again through an idempotency key', async () => {
+  it('does not repeat a side effect keyed by self.callId when the call id is derived from an idempotency key', async () => {
     await using s = await start()
 
     for (const _ of [1, 2]) await s.callAsUser('payOnly', 'key')
@@ -109,7 +112,7 @@ describe('a call id that a user sends again after minutes', () => {
     expect(s.keys).toHaveLength(1)
   })
 
-  it('does not repeat a change two calls away', async () => {
+  it('is not run again after five minutes if it changed an entity through two nested calls', async () => {
     await using s = await start()
     await s.callAsUser('addFarAway')
     await s.t.clock.advance('5m')
@@ -117,18 +120,21 @@ describe('a call id that a user sends again after minutes', () => {
     expect([await s.callAsUser('addFarAway'), s.runs()]).toEqual(['1', 1])
   })
 
-  it.each(['plain', 'look'] as const)('costs no lasting receipt for %s', async (method) => {
-    await using s = await start()
-    await s.callAsUser(method)
-    await s.t.clock.advance('5m')
+  it.each(['plain', 'look'] as const)(
+    'runs again after five minutes if the method neither read self.callId nor changed another entity: %s',
+    async (method) => {
+      await using s = await start()
+      await s.callAsUser(method)
+      await s.t.clock.advance('5m')
 
-    const second = await s.callAsUser(method)
+      const second = await s.callAsUser(method)
 
-    expect([second, s.runs()]).toEqual(method === 'plain' ? ['2', 0] : ['0', 2])
-  })
+      expect([second, s.runs()]).toEqual(method === 'plain' ? ['2', 0] : ['0', 2])
+    },
+  )
 
   it(
-    'is remembered for a day, and its nested calls are forgotten before it',
+    'is deduplicated for a day under an idempotency key, and afterward runs again together with its nested calls',
     { tags: 'long' },
     async () => {
       await using s = await start()
@@ -143,13 +149,13 @@ describe('a call id that a user sends again after minutes', () => {
   )
 })
 
-describe('a repeat of a keyed call that failed after a nested change', () => {
+describe('a call with an idempotency key that fails after a nested change', () => {
   it.each([
     [true, 1, 0],
     [false, 2, 0],
     [undefined, 2, 1],
   ])(
-    'with keepsFailures %s runs %i times, with %i warnings',
+    'is run again on a repeat unless keepsFailures is true (keepsFailures: %s, runs: %i, warnings: %i)',
     async (keepsFailures, runs, warnings) => {
       await using s = await start(keepsFailures === undefined ? {} : { keepsFailures })
       const call = () =>
@@ -168,7 +174,7 @@ describe('a repeat of a keyed call that failed after a nested change', () => {
     },
   )
 
-  it('warns once for a method, and not after nested reads or without a key', async () => {
+  it('logs the keepsFailures warning once per method, and not for nested reads or calls without a key', async () => {
     await using s = await start()
     await s.callAsUser('failAfterLook', 'a')
     await s.callAsUser('failAfterAdd')
@@ -179,7 +185,7 @@ describe('a repeat of a keyed call that failed after a nested change', () => {
     expect(s.warnings()).toBe(1)
   })
 
-  it('repeats the failure for a user, and runs a call again that has not used self.call', async () => {
+  it('returns the stored failure to an end user under keepsFailures, whereas a failed call without self.call runs again', async () => {
     await using s = await start({ keepsFailures: true })
 
     for (const _ of [1, 2]) expect(await s.callAsUser('failAfterAdd', 'a')).toBe('SOLD_OUT')

@@ -19,7 +19,7 @@ const deck = entity('deck', {
 })
 const app = defineApp({ name: 'cards', entities: { card, deck } })
 
-it('ends the reads of a node at their timeout or signal while the store is slow', async () => {
+it('list, stream and find honor their timeout and signal options while the store is slow', async () => {
   const inner = memoryStore()
   let isSlow = false
   const slowly = async <T>(read: Promise<T>) => (isSlow && (await sleep(2_000)), read)
@@ -49,7 +49,7 @@ it.each<[string, (client: Client<typeof app.entities>) => unknown]>([
   ['a nested call', (client) => client.deck('a').edit()],
   ['a stream', (client) => all(client.card.stream('a', 'edits', { as: undefined }))],
   ['a watch', (client) => client.card.watch('a', { as: undefined })],
-])('warns once when %s has as: undefined', async (_, use) => {
+])('a node logs one warning when the `as` option is explicitly undefined in %s', async (_, use) => {
   const { logger, phrases } = complaints()
   await using t = await testApp(app, { nodes: 1, logger })
   await t.client.card('a', { timeout: '5s' }).edit()

@@ -65,7 +65,7 @@ async function filled(count: number, before?: (write: Write) => unknown) {
   return Object.assign(t, { watched, rows })
 }
 
-it('reads and writes as much for a call with 5,000 rows as with 10, also on a new owner', async () => {
+it('a call on a newly loaded entity transfers about as many store bytes with 5,000 collection entries as with 10', async () => {
   const cost = async (count: number) => {
     await using t = await filled(count)
     await t.restart()
@@ -78,7 +78,7 @@ it('reads and writes as much for a call with 5,000 rows as with 10, also on a ne
   expect((await cost(5_000)) / (await cost(10))).toBeLessThan(1.1)
 })
 
-it('reads a row from the store once, and forgets it with the entity', async () => {
+it('an entity caches a collection entry after the first read, and drops the cache when the entity is deleted', async () => {
   await using t = await filled(1)
   await t.restart()
   expect(await t.client.shop('s').forgiving()).toEqual(['x', 1])
@@ -90,8 +90,8 @@ it('reads a row from the store once, and forgets it with the entity', async () =
   expect(await t.client.shop('s').forgiving()).toEqual([undefined, 1])
 })
 
-describe('hidden rows', () => {
-  it('are erased in bounded writes after a deletion, until nothing is left', async () => {
+describe('the leftover rows of a deleted entity or trimmed stream', () => {
+  it('are erased after a deletion in writes of at most 1,000 rows, until nothing of the entity is left', async () => {
     const sizes: number[] = []
     await using t = await filled(3_000, ({ rows = [] }) => sizes.push(rows.length))
     sizes.length = 0
@@ -103,7 +103,7 @@ describe('hidden rows', () => {
   })
 
   it(
-    'are erased by the next owner without a call, and the rows of the recreated entity stay',
+    'are erased after a restart without any call, while the rows of the recreated entity are kept',
     { tags: 'long' },
     async () => {
       let delayMs = 0
@@ -118,7 +118,7 @@ describe('hidden rows', () => {
     },
   )
 
-  it('are erased after a trim: a few in its own write, and many in the background', async () => {
+  it("are erased in the trim's own write if there are few, and in the background if there are many", async () => {
     await using t = await filled(2_500)
     await t.client.shop('s').keepLast(10)
     await t.clock.advance('1s')
@@ -130,19 +130,23 @@ describe('hidden rows', () => {
   })
 })
 
-describe('a purge', () => {
+describe('purging an entity', () => {
   const purge = () => node.repair({ action: 'Purge', type: 'shop', id: 's', generation: 0 })
 
-  it('erases many rows in several writes', { tags: 'long' }, async () => {
-    await using t = await filled(10_000)
-    const { writes } = t.watched.counts
-    expect(await t.run(purge())).toEqual({ isApplied: true })
-    expect(t.watched.counts.writes - writes).toBeGreaterThan(4)
-    expect(await t.watched.contentOf('shop|s')).toEqual(NOTHING_LEFT)
-  })
+  it(
+    'erases 20,000 rows in several writes, and leaves nothing in the store',
+    { tags: 'long' },
+    async () => {
+      await using t = await filled(10_000)
+      const { writes } = t.watched.counts
+      expect(await t.run(purge())).toEqual({ isApplied: true })
+      expect(t.watched.counts.writes - writes).toBeGreaterThan(4)
+      expect(await t.watched.contentOf('shop|s')).toEqual(NOTHING_LEFT)
+    },
+  )
 
   it(
-    'leaves an empty entity that erases the rest if its node crashes',
+    'hides the remaining rows and finishes erasing them if the node restarts during the purge',
     { tags: 'long' },
     async () => {
       let isPurging = false
@@ -160,14 +164,18 @@ describe('a purge', () => {
   )
 })
 
-it('holds back transactions while 8 MiB of rows wait for the store', { tags: 'long' }, async () => {
-  const sizes: number[] = []
-  await using t = await filled(0, ({ rows = [] }) => (sizes.push(rows.length), sleep(50)))
-  await Promise.all(range(40).map((i) => t.client.shop('s').fill(i, 1, 1_000_000)))
-  expect([await t.rows(), Math.max(...sizes)]).toEqual([80, 18])
-})
+it(
+  'an entity delays further calls while 8 MiB of rows are waiting to be written',
+  { tags: 'long' },
+  async () => {
+    const sizes: number[] = []
+    await using t = await filled(0, ({ rows = [] }) => (sizes.push(rows.length), sleep(50)))
+    await Promise.all(range(40).map((i) => t.client.shop('s').fill(i, 1, 1_000_000)))
+    expect([await t.rows(), Math.max(...sizes)]).toEqual([80, 18])
+  },
+)
 
-it('retries a call whose read has failed, even if the method catches the error', async () => {
+it('a call is retried when a collection read fails in the store, even if the method catches the error', async () => {
   const { store, inner } = watchedStore()
   await using t = await testApp(app, { store, nodes: 1 })
   await t.client.shop('s').fill(0, 1)
@@ -179,7 +187,7 @@ it('retries a call whose read has failed, even if the method catches the error',
   await t.clock.advance('1s')
 })
 
-it('makes only the calls that add rows wait while a member may run 0.2.0', async () => {
+it('while a member may run release 0.2.0, only calls that add collection or stream rows have to wait', async () => {
   const { logger, phrases } = complaints()
   const { store, contentOf } = watchedStore()
   await using t = await testApp(app, { store, logger, nodes: 1 })
@@ -192,7 +200,7 @@ it('makes only the calls that add rows wait while a member may run 0.2.0', async
   expect([await waiting, phrases]).toEqual([1, []])
 })
 
-it('refuses a store without rows at start, and names what needs them', async () => {
+it('an app fails to start on a store without row support, and the error names its collections and streams', async () => {
   const store = { ...watchedStore().store, rows: undefined } as never
   await expect(testApp(app, { store, nodes: 1 })).rejects.toMatchObject({
     code: 'START_FAILED',
@@ -200,7 +208,7 @@ it('refuses a store without rows at start, and names what needs them', async () 
   })
 })
 
-it('shows the start of each collection and the end of each stream', async () => {
+it('inspect shows the first 20 entries of each collection and the last 20 entries of each stream', async () => {
   await using t = await filled(30)
   await t.client.shop('s').fill(0, 1, 1_000)
   await t.client.shop('s').keepLast(25)
@@ -219,7 +227,7 @@ it('shows the start of each collection and the end of each stream', async () => 
 })
 
 it(
-  'sends a bounded number of the reads of one method to the store at once',
+  'a method has at most 64 collection reads in flight to the store at once',
   { tags: 'long' },
   async () => {
     const { store } = watchedStore()
@@ -238,7 +246,7 @@ it(
   },
 )
 
-it('reads a stream from its start while each append trims it', async () => {
+it('a client reads consecutive stream entries from the start while concurrent appends keep trimming the stream', async () => {
   const device = entity('device', {
     state: {},
     streams: { readings: 0 },

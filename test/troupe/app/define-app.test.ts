@@ -5,7 +5,7 @@ import { expect, expectTypeOf, it } from 'vitest'
 
 const counter = entity('counter', { state: 0, methods: { add: (self) => ++self.state } })
 
-it('runs an app without entities, and infers its types', async () => {
+it('defineApp accepts an app without entities, which runs and has inferred types', async () => {
   const app = defineApp({
     name: 'shop',
     actors: [actor('idle', () => Behaviors.ignore)],
@@ -18,13 +18,13 @@ it('runs an app without entities, and infers its types', async () => {
   expect(t.client.counter).toBeUndefined()
 })
 
-it('adds empty entities to a copy, and returns a complete app itself', () => {
+it('defineApp returns a copy with empty entities if they are omitted, and returns a complete app unchanged', () => {
   const bare: App = defineApp(Object.freeze({ name: 'shop' }))
   expect(bare).toEqual({ name: 'shop', entities: {} })
   expect(defineApp(bare)).toBe(bare)
 })
 
-it('refuses entities that are undefined, misspelled or missing from their declared type', () => {
+it('defineApp rejects entities that are undefined, misspelled, or missing although the type argument requires them', () => {
   expect(() => defineApp({ name: 'shop', entities: undefined as never })).toThrow('expected an app')
   // @ts-expect-error The option is misspelled.
   expect(() => defineApp({ name: 'shop', entites: { counter } })).toThrow('entites')
@@ -32,7 +32,7 @@ it('refuses entities that are undefined, misspelled or missing from their declar
   defineApp<{ counter: typeof counter }>({ name: 'shop' })
 })
 
-it('keeps the types that programs for 0.7 derive from it', () => {
+it('defineApp keeps the types that programs written for 0.7 derive from it', () => {
   const keysOf = (options: Parameters<typeof defineApp>[0]) => Object.keys(options.entities)
   const app = defineApp({ name: 'shop', entities: { counter } })
   const untyped = defineApp(JSON.parse('{ "name": "loaded", "entities": {} }'))

@@ -105,7 +105,7 @@ async function all(ids: AsyncIterable<string>) {
   return found
 }
 
-describe('a call', () => {
+describe('an entity call', () => {
   it.each([
     [
       'user',
@@ -115,7 +115,7 @@ describe('a call', () => {
     ['state', { code: 'INVALID_VALUE', message: expect.stringContaining('state.items[0]') }],
     ['result', code('VALUE_TOO_LARGE')],
   ] as const)(
-    'that fails (%s) changes nothing and fails no other call',
+    'changes nothing when it fails, and does not affect concurrent calls (failure: %s)',
     { tags: 'long' },
     async (how, error) => {
       await using t = await testApp(app)
@@ -133,16 +133,20 @@ describe('a call', () => {
     },
   )
 
-  it("fails with the caller's stack", { tags: 'long' }, async () => {
-    await using t = await testApp(app)
-    async function checkout() {
-      await t.client.box('a').fail('bug')
-    }
-    await expect(checkout()).rejects.toMatchObject({ stack: expect.stringContaining('checkout') })
-  })
+  it(
+    'rejects with an error whose stack includes the calling function',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app)
+      async function checkout() {
+        await t.client.box('a').fail('bug')
+      }
+      await expect(checkout()).rejects.toMatchObject({ stack: expect.stringContaining('checkout') })
+    },
+  )
 
   it(
-    'carries copies of rich values through every node and a restart',
+    'copies Date, Map and bigint values, and returns them intact on every node after a restart',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app)
@@ -165,7 +169,7 @@ describe('a call', () => {
   )
 
   it(
-    'writes nothing when it changes nothing, and concurrent calls share writes',
+    'causes no write if it changes nothing, and shares writes with concurrent calls',
     { tags: 'long' },
     async () => {
       const { store, writes } = ownStore()
@@ -181,25 +185,29 @@ describe('a call', () => {
     },
   )
 
-  it('does not reveal state before it is durable', { tags: 'long' }, async () => {
-    const { store } = ownStore(async ({ id }) => {
-      if (id === 'box|a') await sleep(500).then(() => Promise.reject(new Error('disk on fire')))
-    })
-    await using t = await testApp(app, { store })
-    const a = t.client.box('a', { timeout: '3s' })
-    const outcomes = await Promise.allSettled([
-      a.add(1),
-      a.get(),
-      a.forward('b', [1]),
-      a.relay(['b']),
-    ])
-    const reason = { code: 'CALL_TIMED_OUT', message: expect.stringContaining('disk on fire') }
-    expect(outcomes).toMatchObject(outcomes.map(() => ({ reason })))
-    expect(await all(t.client.box.list())).toEqual([])
-  })
+  it(
+    'does not reply or affect other entities while its state cannot be stored',
+    { tags: 'long' },
+    async () => {
+      const { store } = ownStore(async ({ id }) => {
+        if (id === 'box|a') await sleep(500).then(() => Promise.reject(new Error('disk on fire')))
+      })
+      await using t = await testApp(app, { store })
+      const a = t.client.box('a', { timeout: '3s' })
+      const outcomes = await Promise.allSettled([
+        a.add(1),
+        a.get(),
+        a.forward('b', [1]),
+        a.relay(['b']),
+      ])
+      const reason = { code: 'CALL_TIMED_OUT', message: expect.stringContaining('disk on fire') }
+      expect(outcomes).toMatchObject(outcomes.map(() => ({ reason })))
+      expect(await all(t.client.box.list())).toEqual([])
+    },
+  )
 
   it(
-    'that was refused is not applied by a repeat that was already under way',
+    'is not applied by a retry already in flight if the caller received a rejection',
     { tags: 'long' },
     async () => {
       let failures = 1
@@ -231,7 +239,7 @@ describe('a call', () => {
     expect([await a.addChecked('2' as never), await a.addLater(3)]).toEqual([2, 5])
   })
 
-  it('explains a schema for one argument that is not in an array', async () => {
+  it('suggests writing [schema] when the schema of a single argument is not in an array', async () => {
     const note = entity('note', {
       state: '',
       schemas: { set: z.string() as StandardSchema },
@@ -241,7 +249,7 @@ describe('a call', () => {
     await expect(t.client.note('a').set('x')).rejects.toThrow('write [schema]')
   })
 
-  it('is refused with an unknown method, a bad id or a misspelled option', async () => {
+  it('is rejected for an unknown method, an invalid entity id or a misspelled option', async () => {
     await using t = await testApp(app)
     for (const name of ['missing', 'constructor', '__proto__', 'toString']) {
       await expect(t.client.box('a')[name as 'get']()).rejects.toMatchObject(code('UNKNOWN_METHOD'))
@@ -250,16 +258,20 @@ describe('a call', () => {
     await expect(t.client.box('a', { timeoutMs: 1 } as never).get()).rejects.toThrow('timeoutMs')
   })
 
-  it('may be slower than one attempt, but not than methodTimeout', { tags: 'long' }, async () => {
-    await using t = await testApp(app)
-    const a = t.nodes[0].client.box('a')
-    expect(await a.slow(12_000)).toBe(1)
-    await expect(a.slow(40_000)).rejects.toMatchObject(code('METHOD_TIMED_OUT'))
-    await t.clock.advance('20s')
-    expect(await a.add(0)).toBe(1)
-  })
+  it(
+    'succeeds after 12 seconds, but fails with METHOD_TIMED_OUT and changes nothing if it exceeds methodTimeout',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app)
+      const a = t.nodes[0].client.box('a')
+      expect(await a.slow(12_000)).toBe(1)
+      await expect(a.slow(40_000)).rejects.toMatchObject(code('METHOD_TIMED_OUT'))
+      await t.clock.advance('20s')
+      expect(await a.add(0)).toBe(1)
+    },
+  )
 
-  it('stops waiting when its signal aborts', async () => {
+  it('rejects with the abort reason when its signal is aborted', async () => {
     await using t = await testApp(app)
     const abort = new AbortController()
     const call = t.client.box('a', { signal: abort.signal }).slow(10_000)
@@ -275,7 +287,7 @@ describe('a call', () => {
     expect(outcomes.at(-1)).toMatchObject({ reason: code('MAILBOX_FULL') })
   })
 
-  it('fails at once when the mailbox is full', async () => {
+  it("fails with MAILBOX_FULL and is not applied when the entity's mailbox is full", async () => {
     const small = entity('small', {
       state: 0,
       mailboxCapacity: 2,
@@ -295,24 +307,28 @@ describe('a call', () => {
 })
 
 describe('an idempotency key', () => {
-  it('holds across nodes, restarts and deletion for 24 hours', { tags: 'long' }, async () => {
-    await using t = await testApp(app)
-    const options = { idempotencyKey: 'k' }
-    for (const { client } of t.nodes) expect(await client.box('a', options).add(5)).toBe(5)
-    await expect(t.client.box('a', options).add(6)).rejects.toMatchObject(
-      code('IDEMPOTENCY_KEY_REUSED'),
-    )
-    await t.client.box('a').remove()
-    await t.restart()
-    await t.clock.advance('23h')
-    expect([await t.client.box('a').add(1), await t.client.box('a', options).add(5)]).toEqual([
-      1, 5,
-    ])
-    await t.clock.advance('2h')
-    expect(await t.client.box('a', options).add(5)).toBe(6)
-  })
+  it(
+    'deduplicates a call for 24 hours, across nodes, restarts and the deletion of the entity',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app)
+      const options = { idempotencyKey: 'k' }
+      for (const { client } of t.nodes) expect(await client.box('a', options).add(5)).toBe(5)
+      await expect(t.client.box('a', options).add(6)).rejects.toMatchObject(
+        code('IDEMPOTENCY_KEY_REUSED'),
+      )
+      await t.client.box('a').remove()
+      await t.restart()
+      await t.clock.advance('23h')
+      expect([await t.client.box('a').add(1), await t.client.box('a', options).add(5)]).toEqual([
+        1, 5,
+      ])
+      await t.clock.advance('2h')
+      expect(await t.client.box('a', options).add(5)).toBe(6)
+    },
+  )
 
-  it('is refused with other arguments when the first call changed only another entity', async () => {
+  it('cannot be reused with other arguments, even if the first call changed only another entity', async () => {
     await using t = await testApp(app)
     const keyed = t.client.box('a', { idempotencyKey: 'k' })
     expect([await keyed.addTo('b', 5), await keyed.addTo('b', 5)]).toEqual([5, 5])
@@ -321,7 +337,7 @@ describe('an idempotency key', () => {
     }
   })
 
-  it('is refused with other arguments when the first call failed after a nested change', async () => {
+  it('cannot be reused with other arguments if the first call failed after a nested change', async () => {
     await using t = await testApp(app)
     const keyed = t.client.box('a', { idempotencyKey: 'k' })
     await expect(keyed.addTo('b', 500)).rejects.toMatchObject(code('TOO_MUCH'))
@@ -329,7 +345,7 @@ describe('an idempotency key', () => {
   })
 
   it(
-    'does not make later writes larger, nor keep expired call ids in the store',
+    'does not enlarge later writes to the entity, and still deduplicates after log compaction and a restart',
     { tags: 'long' },
     async () => {
       const { store, writes } = ownStore()
@@ -352,8 +368,8 @@ describe('an idempotency key', () => {
   )
 })
 
-describe('calls between entities', () => {
-  it('fail at once in a cycle, and print the chain', async () => {
+describe('calls and sends between entities', () => {
+  it('fail with CALL_CYCLE when they form a cycle, and the error shows the call chain', async () => {
     await using t = await testApp(app)
     await expect(t.client.box('a').relay(['b', 'a'])).rejects.toMatchObject({
       code: 'CALL_CYCLE',
@@ -361,7 +377,7 @@ describe('calls between entities', () => {
     })
   })
 
-  it('are applied once when the calling method runs twice', async () => {
+  it('are applied once when the calling method is rerun after a failed write', async () => {
     let failures = 1
     const { store } = ownStore(
       ({ id }) => id === 'box|a' && failures-- > 0 && Promise.reject(new Error('lost')),
@@ -371,16 +387,20 @@ describe('calls between entities', () => {
     for (const id of 'abc') expect(await t.client.box(id).add(0)).toBe(1)
   })
 
-  it('recover when two separate chains wait for each other', { tags: 'long' }, async () => {
-    await using t = await testApp(app)
-    expect(
-      await Promise.all([t.client.box('a').relay(['b']), t.client.box('b').relay(['a'])]),
-    ).toEqual([1, 1])
-    for (const id of 'ab') expect(await t.client.box(id).add(0)).toBe(2)
-  })
+  it(
+    'complete when two independent call chains deadlock on each other',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app)
+      expect(
+        await Promise.all([t.client.box('a').relay(['b']), t.client.box('b').relay(['a'])]),
+      ).toEqual([1, 1])
+      for (const id of 'ab') expect(await t.client.box(id).add(0)).toBe(2)
+    },
+  )
 
   it(
-    'keep a failing send visible and in order, without blocking other targets',
+    'are delivered in order once a failing target recovers, and do not block sends to other targets meanwhile',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app)
@@ -402,7 +422,7 @@ describe('calls between entities', () => {
     },
   )
 
-  it('are refused when the outbox is full', async () => {
+  it('fail with OUTBOX_FULL when one method makes more than 10,000 sends', async () => {
     await using t = await testApp(app)
     await expect(t.client.box('a').forward('b', Array(10_001).fill(0))).rejects.toMatchObject({
       code: 'OUTBOX_FULL',
@@ -416,7 +436,7 @@ describe('a reminder', () => {
     ['with', () => memoryStore()],
     ['without', () => ownStore().store],
   ])(
-    'fires after a full restart, on a store %s a due-time index',
+    'fires on time after a full restart unless it was canceled (store %s a due-time index)',
     { tags: 'long' },
     async (_, store) => {
       await using t = await testApp(app, { store: store() })
@@ -433,7 +453,7 @@ describe('a reminder', () => {
   )
 
   it(
-    'repeats until its entity is deleted, which then leaves nothing in the store',
+    'recurs until its entity is deleted, after which nothing is left in the store',
     { tags: 'long' },
     async () => {
       const store = memoryStore()
@@ -447,7 +467,7 @@ describe('a reminder', () => {
     },
   )
 
-  it('refuses a timestamp in place of a delay, and accepts any date', async () => {
+  it('rejects a numeric timestamp in place of a delay, and accepts a Date far in the future', async () => {
     await using t = await testApp(app)
     await expect(t.client.box('a').remindAt(t.clock.now() + 1_000)).rejects.toThrow('new Date(')
     await t.client.box('a').remindAt(new Date('2100-01-01'))
@@ -460,7 +480,7 @@ describe('a reminder', () => {
     expect((await t.client.box('a').get()).count).toBe(1)
   })
 
-  it('is retried with backoff', { tags: 'long' }, async () => {
+  it('is retried with backoff until its handler succeeds', { tags: 'long' }, async () => {
     await using t = await testApp(app)
     await t.client.box('a').setBroken(true)
     await t.client.box('a').once('x')
@@ -475,40 +495,48 @@ describe('a reminder', () => {
 })
 
 describe('an app', () => {
-  it('lists more ids than one page', { tags: 'long' }, async () => {
-    await using t = await testApp(app)
-    await Promise.all(Array.from({ length: 1_200 }, (_, i) => t.client.box(`${i}`).add(i + 1)))
-    expect(new Set(await all(t.client.box.list())).size).toBe(1_200)
-    expect(await all(t.client.box.list({ tag: 'odd' }))).toHaveLength(600)
-  })
+  it(
+    'lists all entity ids, with or without a tag filter, when they span several pages',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app)
+      await Promise.all(Array.from({ length: 1_200 }, (_, i) => t.client.box(`${i}`).add(i + 1)))
+      expect(new Set(await all(t.client.box.list())).size).toBe(1_200)
+      expect(await all(t.client.box.list({ tag: 'odd' }))).toHaveLength(600)
+    },
+  )
 
-  it('migrates earlier state and refuses later state', { tags: 'long' }, async () => {
-    const store = memoryStore()
-    const next = defineApp({
-      name: 'boxes',
-      entities: {
-        box: entity('box', {
-          state: { total: 0n },
-          version: 2,
-          migrate: (old) => ({ total: BigInt(old.count) }),
-          methods: { add: (self) => ++self.state.total },
-        }),
-      },
-    })
-    const results = []
-    for (const release of [app, next, app, next]) {
-      await using t = await testApp(release as typeof app, { store })
-      results.push(
-        await t.client
-          .box('a')
-          .add(1)
-          .catch((error) => error.code),
-      )
-    }
-    expect(results).toEqual([1, 2n, 'STATE_TOO_NEW', 3n])
-  })
+  it(
+    'migrates state from an earlier version, and rejects state from a later version with STATE_TOO_NEW',
+    { tags: 'long' },
+    async () => {
+      const store = memoryStore()
+      const next = defineApp({
+        name: 'boxes',
+        entities: {
+          box: entity('box', {
+            state: { total: 0n },
+            version: 2,
+            migrate: (old) => ({ total: BigInt(old.count) }),
+            methods: { add: (self) => ++self.state.total },
+          }),
+        },
+      })
+      const results = []
+      for (const release of [app, next, app, next]) {
+        await using t = await testApp(release as typeof app, { store })
+        results.push(
+          await t.client
+            .box('a')
+            .add(1)
+            .catch((error) => error.code),
+        )
+      }
+      expect(results).toEqual([1, 2n, 'STATE_TOO_NEW', 3n])
+    },
+  )
 
-  it('creates dependencies on each node unless the test replaces them, and disposes them', async () => {
+  it('creates its dependencies on each node unless the test overrides them, and disposes them when the node leaves', async () => {
     const events: string[] = []
     const user = entity('user', {
       state: {},
@@ -533,7 +561,7 @@ describe('an app', () => {
   })
 
   it(
-    'is ready on a restarted node only when the replicated data has arrived',
+    'becomes ready on a restarted node only after the replicated data has arrived',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app, { sharding: { retryMs: 10 } })
@@ -560,17 +588,21 @@ describe('an app', () => {
     ).toBe('x')
   })
 
-  it('gives methods the virtual clock and the seed', { tags: 'long' }, async () => {
-    const run = async (seed: number) => {
-      await using t = await testApp(app, { seed })
-      await t.clock.advance('7d')
-      return await t.client.box('a').surroundings()
-    }
-    const first = await run(1)
-    expect(first[0]).toBe(first[1])
-    expect(await run(1)).toEqual(first)
-    for (const value of (await run(2)).slice(2)) expect(first).not.toContain(value)
-  })
+  it(
+    'gives methods virtual time and seeded random values under testApp',
+    { tags: 'long' },
+    async () => {
+      const run = async (seed: number) => {
+        await using t = await testApp(app, { seed })
+        await t.clock.advance('7d')
+        return await t.client.box('a').surroundings()
+      }
+      const first = await run(1)
+      expect(first[0]).toBe(first[1])
+      expect(await run(1)).toEqual(first)
+      for (const value of (await run(2)).slice(2)) expect(first).not.toContain(value)
+    },
+  )
 
   it.each([0, 1, 2] as const)(
     'serves calls when node %i crashes, leaves or is partitioned',

@@ -6,7 +6,7 @@ import { formatCallId } from '../../../packages/troupe/src/client/call-ids.ts'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
 import { complaints } from './watched-store.ts'
 
-it('erases the result of a numbered call from the store without a further call', async () => {
+it('the stored result of a sequence-numbered client call is erased after it expires, without a further call', async () => {
   const store = memoryStore()
   const key = entity('key', { state: 0, methods: { issue: (self) => `secret-${++self.state}` } })
   let node!: RunningNode
@@ -80,7 +80,7 @@ const booksOf = async (t: Awaited<ReturnType<typeof shopApp>>) => ({
 })
 
 it.each(['shop', 'agent'] as const)(
-  'a task that calls the %s gets a kept failure for a day, and then pays for its purchase',
+  'a task retrying a keyed call gets the stored failure for a day, and then the call and its nested calls run again (%s)',
   { tags: 'long' },
   async (name) => {
     await using t = await shopApp()
@@ -93,7 +93,7 @@ it.each(['shop', 'agent'] as const)(
 )
 
 it.each(['shop', 'agent'] as const)(
-  'a client that repeats its key at the %s as the kept failure ends pays for its purchase',
+  'a keyed call retried every minute runs again exactly once, with its nested calls, after its stored failure expires (%s)',
   async (name) => {
     await using t = await shopApp()
     const buy = () =>

@@ -24,8 +24,8 @@ const logger = {
   child: () => logger,
 }
 
-describe('the report of a failure', () => {
-  it('says which actors were passivated and why, and leaves out one that threw', async () => {
+describe('the failure report of testApp', () => {
+  it('lists the passivated actors with the reason, and omits an actor that threw', async () => {
     await using t = await testApp(app, { nodes: 1, logger, sharding: { passivateAfterMs: 2_000 } })
     await request(t.client.room('idle'), { type: 'Join' })
     await request(t.client.room('closed'), { type: 'Close' })
@@ -38,7 +38,7 @@ describe('the report of a failure', () => {
     )
   })
 
-  it("has an actor's exception and the test's own error under `await using`", async () => {
+  it("includes both an actor's exception and the test's own error under `await using`", async () => {
     using printed = vi.spyOn(console, 'error').mockImplementation(ignore)
     const test = async (): Promise<void> => {
       await using t = await testApp(app, { nodes: 1, logger, strict: 'all' })
@@ -57,7 +57,7 @@ describe('the report of a failure', () => {
 })
 
 it.each([false, true])(
-  'leave() resolves if its node crashes meanwhile (real: %s)',
+  "a test node's leave() resolves if the node crashes while leaving (real: %s)",
   async (real) => {
     await using t = await testApp(app, { nodes: 2, real })
     const leaving = t.nodes[1].leave()

@@ -82,9 +82,9 @@ const FRAMEWORKS: Record<string, Parameters<typeof appOf>[0]> = {
   },
 }
 
-describe.each([false, true])('with real: %s', (real) => {
+describe.each([false, true])("testApp's fetch (real: %s)", (real) => {
   it.each(Object.entries(FRAMEWORKS))(
-    'reaches the routes of %s, also after a restart',
+    "calls the app's HTTP routes, before and after a restart (framework: %s)",
     async (_, routes) => {
       const http = vi.fn(routes)
       await using t = await testApp(appOf(http), { real, nodes: 1 })
@@ -101,7 +101,7 @@ describe.each([false, true])('with real: %s', (real) => {
   )
 })
 
-it('carries bodies, headers and redirects as fetch does', async () => {
+it("testApp's fetch handles bodies, headers and redirects like the standard fetch", async () => {
   await using t = await testApp(appOf(plain), { nodes: 1 })
   const large = 'é'.repeat(1_000_000)
   expect((await (await t.fetch('/echo', post(large))).text()) === large).toBe(true)
@@ -129,7 +129,7 @@ it('carries bodies, headers and redirects as fetch does', async () => {
   await expect(t.fetch('echo')).rejects.toThrow('a path such as')
 })
 
-it('streams a reply on virtual time, until it is cancelled or its node crashes', async () => {
+it("testApp's fetch streams a response on virtual time until it is canceled, is aborted or its node crashes", async () => {
   await using t = await testApp(appOf(plain))
   const open = async (init?: RequestInit) =>
     ((await t.fetch('/ticks', init)).body as ReadableStream<Uint8Array>).getReader()
@@ -155,7 +155,7 @@ it('streams a reply on virtual time, until it is cancelled or its node crashes',
   expect(await (await t.fetch('/add', post('{"n":1}'))).text()).toBe('1')
 })
 
-it('fails as production does', async () => {
+it("testApp's fetch returns 500 when a route throws, and rejects on a connection reset, a hanging route or a stopped node", async () => {
   await using t = await testApp(appOf(plain), { nodes: 1 })
   using printed = vi.spyOn(console, 'error').mockImplementation(() => {})
   const thrown = await t.fetch('/throw')
@@ -173,7 +173,7 @@ it('fails as production does', async () => {
   await expect(t.fetch('/echo')).rejects.toMatchObject({ code: 'NODE_STOPPED' })
 })
 
-it('reports an app without routes, and an http option that returns none', async () => {
+it("testApp's fetch returns 404 for an app without routes, and rejects if the http option returns no listener", async () => {
   await using bare = await testApp(defineApp({ name: 'bare', entities }), { nodes: 1 })
   const response = await bare.fetch('/orders')
   expect([response.status, await response.text()]).toEqual([
@@ -187,7 +187,7 @@ it('reports an app without routes, and an http option that returns none', async 
   await expect(wrong.fetch('/')).rejects.toMatchObject({ code: 'INVALID_DEFINITION' })
 })
 
-it("sends the request of a node's fetch to that node", async () => {
+it("a test node's fetch sends the request to that node, and rejects with NODE_STOPPED after it crashes", async () => {
   const named = defineApp({
     name: 'named',
     entities: {},

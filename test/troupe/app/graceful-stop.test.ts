@@ -64,12 +64,12 @@ async function jobs(options: TestAppOptions = {}, methodTimeout?: number) {
   }
 }
 
-describe('a node that leaves', () => {
+describe('a node that leaves the cluster', () => {
   it.each([
     ['the coordinator', 0],
     ['another node', 1],
   ] as const)(
-    'finishes a method that starts just before its backlog moves: %s',
+    'finishes a slow method that starts just before the queued calls are handed off (leaving node: %s)',
     { tags: 'long' },
     async (_, index) => {
       await using app = await jobs()
@@ -92,23 +92,27 @@ describe('a node that leaves', () => {
     },
   )
 
-  it('does not make other shards wait for a slow method', { tags: 'long' }, async () => {
-    await using app = await jobs()
-    const [slow, other] = app.idsOn(1)
-    const { client } = app.t.nodes[0]
-    const result = client.job(slow).run('slow', [{ ms: 25_000 }])
-    await app.t.clock.advance(100)
+  it(
+    'hands off its other shards without waiting for a slow method in one shard',
+    { tags: 'long' },
+    async () => {
+      await using app = await jobs()
+      const [slow, other] = app.idsOn(1)
+      const { client } = app.t.nodes[0]
+      const result = client.job(slow).run('slow', [{ ms: 25_000 }])
+      await app.t.clock.advance(100)
 
-    const left = app.leave(1)
-    await app.t.clock.advance('1s')
+      const left = app.leave(1)
+      await app.t.clock.advance('1s')
 
-    expect((await app.t.inspect('job', other)).node).not.toBe('b')
-    expect(app.finished).toEqual([])
-    await Promise.all([left, result])
-  })
+      expect((await app.t.inspect('job', other)).node).not.toBe('b')
+      expect(app.finished).toEqual([])
+      await Promise.all([left, result])
+    },
+  )
 
   it(
-    'starts no new call in the shard of a slow method, and hands those calls over in order',
+    'starts no new call in a shard that waits for a slow method, and hands those calls off in order',
     { tags: 'long' },
     async () => {
       await using app = await jobs({ sharding: { shards: 3 } })
@@ -130,7 +134,7 @@ describe('a node that leaves', () => {
     },
   )
 
-  it('serves the nested calls of a slow method, also into its own shard and by way of another node', async () => {
+  it('serves the nested calls of a slow method, including calls into its own shard and calls that return via another node', async () => {
     await using app = await jobs({ sharding: { shards: 3 } })
     const [slow, neighbour] = app.idsOn(1)
     const [remote] = app.idsOn(2)
@@ -152,7 +156,7 @@ describe('a node that leaves', () => {
   })
 
   it(
-    'serves a nested call that was waiting behind another slow method',
+    'serves a nested call that is queued behind another slow method',
     { tags: 'long' },
     async () => {
       await using app = await jobs({ sharding: { shards: 3 } })
@@ -174,7 +178,7 @@ describe('a node that leaves', () => {
   )
 
   it(
-    'serves nested calls to one entity one after the other, without waiting for a repeat',
+    'serves two nested calls to the same entity in sequence, without waiting for a retry',
     { tags: 'long' },
     async () => {
       await using app = await jobs({ sharding: { shards: 3 } })
@@ -195,7 +199,7 @@ describe('a node that leaves', () => {
   )
 
   it(
-    'serves a nested call that is queued when the backlogs move, without waiting for a repeat',
+    'serves a nested call that is still queued when other queued calls are handed off, without waiting for a retry',
     { tags: 'long' },
     async () => {
       await using app = await jobs({ sharding: { shards: 3 } })
@@ -217,7 +221,7 @@ describe('a node that leaves', () => {
   )
 
   it(
-    'finishes a late method and its nested calls when it is the last node',
+    'finishes a method that starts during the shutdown, and its nested calls, when it is the last node',
     { tags: 'long' },
     async () => {
       await using app = await jobs({ nodes: 1 })
@@ -238,26 +242,33 @@ describe('a node that leaves', () => {
     },
   )
 
-  it('finishes a slow method when the coordinator does not answer', { tags: 'long' }, async () => {
-    await using app = await jobs({ cluster: { stableAfterMs: 300_000 } })
-    const [id] = app.idsOn(1)
-    const result = app.t.nodes[2].client.job(id).run('slow', [{ ms: 25_000 }])
-    await app.t.clock.advance(100)
-    app.t.nodes[0].crash()
+  it(
+    'finishes a slow method when the shard coordinator has crashed',
+    { tags: 'long' },
+    async () => {
+      await using app = await jobs({ cluster: { stableAfterMs: 300_000 } })
+      const [id] = app.idsOn(1)
+      const result = app.t.nodes[2].client.job(id).run('slow', [{ ms: 25_000 }])
+      await app.t.clock.advance(100)
+      app.t.nodes[0].crash()
 
-    expect(await app.leave(1)).toBeLessThan(LEAVE_MS_MAX)
+      expect(await app.leave(1)).toBeLessThan(LEAVE_MS_MAX)
 
-    expect(await result).toBe(1)
-    expect(app.started).toEqual(['slow'])
-  })
-
-  it.each([1, 3])('is gone within seconds when nothing runs (%i nodes)', async (nodes) => {
-    await using app = await jobs({ nodes })
-    expect(await app.leave(0)).toBeLessThan(nodes === 1 ? 200 : 3_000)
-  })
+      expect(await result).toBe(1)
+      expect(app.started).toEqual(['slow'])
+    },
+  )
 
   it.each([1, 3])(
-    'does not wait for ever for a longer methodTimeout (%i nodes)',
+    'leaves within three seconds when no method is running (%i nodes)',
+    async (nodes) => {
+      await using app = await jobs({ nodes })
+      expect(await app.leave(0)).toBeLessThan(nodes === 1 ? 200 : 3_000)
+    },
+  )
+
+  it.each([1, 3])(
+    'stops an entity by force within 48 seconds, even if its methodTimeout is longer (%i nodes)',
     { tags: 'long' },
     async (nodes) => {
       await using app = await jobs({ nodes }, 600_000)
@@ -273,7 +284,7 @@ describe('a node that leaves', () => {
     },
   )
 
-  it('keeps to a leaveTimeoutMs that the user has set', async () => {
+  it('honors a configured leaveTimeoutMs, and the interrupted method runs again on another node', async () => {
     await using app = await jobs({ sharding: { leaveTimeoutMs: 4_000 } })
     const [id] = app.idsOn(1)
     const result = app.t.nodes[0].client.job(id).run('slow', [{ ms: 20_000 }])
@@ -286,8 +297,8 @@ describe('a node that leaves', () => {
   })
 })
 
-describe('a rebalance after a join', () => {
-  it('repeats no method, also one with nested calls', async () => {
+describe('a shard rebalance after a node joins', () => {
+  it('does not rerun slow methods or their nested calls', async () => {
     await using app = await jobs({ nodes: 2, sharding: { shards: 4 } })
     const { t } = app
     await app.leave(1)
@@ -310,7 +321,7 @@ describe('a rebalance after a join', () => {
   })
 
   it(
-    'serves a late method whose nested call returns to its shard by way of another node',
+    'completes a method that starts during the handoff and calls back into its own shard via another node',
     { tags: 'long' },
     async () => {
       await using app = await jobs({ nodes: 2, sharding: { shards: 2, rebalanceMs: 1_000 } })

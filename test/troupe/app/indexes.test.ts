@@ -48,7 +48,7 @@ async function storeWith(count: number, app: typeof plain = plain, store = memor
 
 describe('a new index', () => {
   it(
-    'is filled through a failover and concurrent changes, with few entities in memory',
+    'is backfilled despite a leader crash and concurrent changes, with fewer than 200 entities in memory',
     { tags: 'long' },
     async () => {
       const store = await storeWith(1_200)
@@ -82,7 +82,7 @@ describe('a new index', () => {
   )
 
   it(
-    'waits for every member, and is incomplete again when one without it writes',
+    'is incomplete until every member declares it, and again after a member without the index writes',
     { tags: 'long' },
     async () => {
       const app = { ...plain }
@@ -116,15 +116,18 @@ describe('a new index', () => {
     [undefined, /is undefined.*under defaults$/],
     [NaN, /is NaN.*under defaults$/],
     [null, /or a Date$/],
-  ])('suggests defaults only for a part that a missing field gives: %s', async (part, message) => {
-    await using t = await testApp(indexed, { nodes: 1 })
-    await expect(t.client.item('a').set(part as number)).rejects.toMatchObject({
-      code: 'INVALID_KEY',
-      message: expect.stringMatching(message),
-    })
-  })
+  ])(
+    'suggests `defaults` in its INVALID_KEY error only for a value that a missing field could cause: %s',
+    async (part, message) => {
+      await using t = await testApp(indexed, { nodes: 1 })
+      await expect(t.client.item('a').set(part as number)).rejects.toMatchObject({
+        code: 'INVALID_KEY',
+        message: expect.stringMatching(message),
+      })
+    },
+  )
 
-  it('stores a default with its entry, so that both agree after the default changes', async () => {
+  it("stores a field's default value in the state, so that state and index entry agree after the default changes", async () => {
     const store = await storeWith(1)
     for (const size of [99, 1]) {
       const item = entity('item', {
@@ -142,7 +145,7 @@ describe('a new index', () => {
   })
 
   it(
-    'names the entities that cannot be indexed or loaded, until they are changed or purged',
+    'makes find fail and name the entities that cannot be indexed or loaded, until they are fixed or purged',
     { tags: 'long' },
     async () => {
       const store = await storeWith(3)
@@ -180,7 +183,7 @@ describe('a new index', () => {
   )
 })
 
-it('counts an entity as filled only when an owner with the index has stored its entry', async () => {
+it('an index backfill counts an entity as done only after a node that declares the index has stored its entry', async () => {
   const store = await storeWith(1)
   const other = appOf(entity('item', { ...base, indexes: { other: byPrice } }))
   {
@@ -197,7 +200,7 @@ it('counts an entity as filled only when an owner with the index has stored its 
   expect(await find()).toEqual(['0'])
 })
 
-describe('with migrate', () => {
+describe('find on an entity type with migrate', () => {
   const migrating = (migrate: (old: Item) => Item) =>
     appOf(entity('item', { ...base, indexes: { byPrice }, version: 2, migrate: migrate as never }))
   const prices = async (app: typeof indexed, store: PersistenceStore, from?: number) => {
@@ -205,7 +208,7 @@ describe('with migrate', () => {
     return (await all(t.client.item.find('byPrice', [], { from }))).map(({ state }) => state.price)
   }
 
-  it('find returns and orders the migrated states, and a rollback still reads them', async () => {
+  it('returns the migrated states in index order, and still returns the original states after a rollback', async () => {
     const store = await storeWith(3, indexed)
     expect(await prices(indexed, store)).toEqual([1, 2, 3])
     const negated = migrating(({ price }) => ({ price: -price }))
@@ -213,7 +216,7 @@ describe('with migrate', () => {
     expect(await prices(indexed, store)).toEqual([1, 2, 3])
   })
 
-  it('a result that differs each time is stored, so that it agrees with the entry', async () => {
+  it('returns stable, sorted results when migrate is not deterministic', async () => {
     const store = await storeWith(3)
     let next = 100
     const random = migrating(() => ({ price: next-- }))
@@ -223,7 +226,7 @@ describe('with migrate', () => {
   })
 })
 
-it('keeps entries through a repair of stored work, and erases them in a purge', async () => {
+it('index entries survive a Drop repair of a reminder, and are erased by a Purge', async () => {
   const store = await storeWith(2, indexed)
   await using t = await testApp(indexed, { store, nodes: 1 })
   const node = nodes[0] as RunningNode
@@ -238,7 +241,7 @@ it('keeps entries through a repair of stored work, and erases them in a purge', 
   expect(await ids(t.client.item.find('byPrice'))).toEqual(['0'])
 })
 
-it('works from the first call in setup, on a new store', async () => {
+it('find works inside setup when the store is new', async () => {
   let found: unknown
   const app = defineApp({
     name: 'items',
@@ -249,7 +252,7 @@ it('works from the first call in setup, on a new store', async () => {
   expect(found).toEqual([])
 })
 
-it('says that setup cannot wait for a fill', async () => {
+it('find inside setup fails with INDEX_INCOMPLETE if the index needs a backfill, which starts only after setup', async () => {
   const app = defineApp({
     name: 'items',
     entities: indexed.entities,
@@ -260,7 +263,7 @@ it('says that setup cannot wait for a fill', async () => {
   )
 })
 
-it('refuses a bad query with a code', async () => {
+it('find rejects an unknown index, an invalid key or an invalid option with a specific error code', async () => {
   await using t = await testApp(indexed, { nodes: 1 })
   const find = t.client.item.find.bind(undefined) as (...args: unknown[]) => AsyncIterable<never>
   for (const [code, ...args] of [
@@ -278,7 +281,7 @@ it('refuses a bad query with a code', async () => {
   await expect(all(find('byPrice'))).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' })
 })
 
-it('gives a code to every failure of list while the store is away, and keeps that of 0.2.0', async () => {
+it('list fails with STORE_UNAVAILABLE while the store is down, and with CIRCUIT_OPEN after repeated failures, as in 0.2.0', async () => {
   await using t = await testApp(
     defineApp({ name: 'shop', entities: { item: entity('item', base) } }),
   )
@@ -294,7 +297,7 @@ it('gives a code to every failure of list while the store is away, and keeps tha
   expect([...codes]).toEqual(['STORE_UNAVAILABLE', 'CIRCUIT_OPEN'])
 })
 
-it('refuses a bad definition, and a store without indexes', async () => {
+it('an index definition is rejected if it is not a function, or if the store does not support indexes', async () => {
   expect(() => entity('item', { ...base, indexes: { byPrice: 'price' as never } })).toThrow(
     'indexes must be up to 32 functions',
   )

@@ -3,7 +3,7 @@ import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 import { range } from './watched-store.ts'
 
-it('an entity has up to 100,000 tags, and a call that exceeds them changes nothing', async () => {
+it('an entity can have 100,000 tags, and a call that exceeds the limit fails and changes nothing', async () => {
   const post = entity('post', {
     state: 0,
     tags: (count) => range(count).map(String),
@@ -26,7 +26,7 @@ it('an entity has up to 100,000 tags, and a call that exceeds them changes nothi
 })
 
 it(
-  'calls beyond 64 MiB of waiting arguments stay with their caller, and are applied once',
+  "calls beyond an entity's limit of 64 MiB of queued arguments wait at the caller, and are each applied once",
   { tags: 'long' },
   async () => {
     let open = () => {}

@@ -39,13 +39,13 @@ const codeOf = (promise: Promise<unknown>) =>
   )
 const open = <T>(items: AsyncIterable<T>) => items[Symbol.asyncIterator]()
 
-it('ends a query or watch whose schema hangs', async () => {
+it('a query or watch fails with METHOD_TIMED_OUT when its argument validation hangs', async () => {
   await using t = await testApp(app)
   const attempts = [t.client.room('r').hangs(''), open(t.client.room.watch('r').hangs('')).next()]
   expect(await Promise.all(attempts.map(codeOf))).toEqual(['METHOD_TIMED_OUT', 'METHOD_TIMED_OUT'])
 })
 
-it('logs a few lines when a rule throws for many subscribers', async () => {
+it('a node logs only ten errors when an access rule throws for 50 subscribers', async () => {
   const { logger, phrases } = complaints()
   await using t = await testApp(app, { logger })
   const watches = range(50).map(() => open(t.client.room.watch('r', { as }).echo('')))
@@ -56,14 +56,14 @@ it('logs a few lines when a rule throws for many subscribers', async () => {
   expect(phrases).toHaveLength(10)
 })
 
-it('logs a few lines when a method throws for many calls of a user', async () => {
+it('a node logs only ten errors when a method throws in 50 calls from a user', async () => {
   const { logger, phrases } = complaints()
   await using t = await testApp(app, { logger, nodes: 1 })
   await Promise.all(range(50).map(() => codeOf(t.client.room('r', { as }).pay())))
   expect(phrases).toEqual(range(10).map(() => 'method threw an unexpected error for a user'))
 })
 
-it('gives one user only a share of the subscriptions of an entity', async () => {
+it("an entity limits each user's share of its subscriptions, without affecting other users", async () => {
   await using t = await testApp(app)
   const watch = (id: string) =>
     open(t.client.room.watch('r', { as: { id } }).echo('x'.repeat(16_000)))
@@ -76,7 +76,7 @@ it('gives one user only a share of the subscriptions of an entity', async () => 
   expect(await codeOf(watch('eve').next())).toBe('none')
 })
 
-it('does not report the invalid arguments of a nested call as those of the user', async () => {
+it('a user gets a generic error, not the code INVALID_ARGUMENTS, when a nested call has invalid arguments', async () => {
   await using t = await testApp(app)
   expect(await codeOf(t.client.room('r').pay())).toBe('INVALID_ARGUMENTS')
   await expect(t.client.room('r', { as }).pay()).rejects.toMatchObject({

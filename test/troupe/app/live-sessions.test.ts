@@ -112,8 +112,8 @@ async function start(options: TestAppOptions = {}, settings = {}) {
   }
 }
 
-describe('a session', () => {
-  it('refuses further calls of a user who holds half of a full node', async () => {
+describe('a WebSocket session', () => {
+  it("rejects calls with TOO_MANY_REQUESTS when its user's waiting calls take too much of waitingBytesMax", async () => {
     await using node = await start({}, { waitingBytesMax: 1_000_000 })
     const ann = node.connect('ann')
     await node.advance(1)
@@ -126,7 +126,7 @@ describe('a session', () => {
     expect(ann.count('result') + ann.count('error')).toBe(10)
   })
 
-  it('waits for the check of its token that an earlier connection has started', async () => {
+  it('shares a pending token check with an earlier connection that presented the same token', async () => {
     await using node = await start()
     const get = vi.spyOn(node.users, 'get').mockReturnValue(Promise.resolve({ id: 'ann' }))
     const peers = [node.connect('ann'), node.connect('ann')]
@@ -140,7 +140,7 @@ describe('a session', () => {
   })
 
   it(
-    'survives any frame, reveals nothing that is not listed, and holds nothing afterwards',
+    'handles fuzzed frames without internal errors, exposes nothing outside `access`, and frees its resources',
     { tags: 'long' },
     async () => {
       await using s = await start()
@@ -177,7 +177,7 @@ describe('a session', () => {
     },
   )
 
-  it('refuses an internal name, or a listed one of another kind, as if it were not listed', async () => {
+  it('replies FORBIDDEN to an internal name, and to a name that is allowed only for another kind of request', async () => {
     await using s = await start()
     const peer = s.connect('ann')
     await s.advance(1)
@@ -196,7 +196,7 @@ describe('a session', () => {
   })
 
   it(
-    'asks for the token after five minutes, and goes on only for the same caller',
+    'requests a new token after five minutes, and closes unless the token identifies the same caller',
     { tags: 'long' },
     async () => {
       await using s = await start()
@@ -224,7 +224,7 @@ describe('a session', () => {
     },
   )
 
-  it('ends when the client is silent, or does not read', async () => {
+  it('closes when the client sends no token, does not respond to pings, or does not read', async () => {
     await using s = await start()
     const peers = [
       s.connect(),
@@ -242,7 +242,7 @@ describe('a session', () => {
     await s.expectNothingHeld()
   })
 
-  it('counts the pages that wait for a client that does not read, and sends no more of them', async () => {
+  it('stops sending stream pages to a client that does not read, and counts the waiting pages as buffered bytes', async () => {
     await using s = await start()
     await s.t.client.room('r').post('x'.repeat(600_000))
     const peer = s.connect('ann', { reads: false })
@@ -255,7 +255,7 @@ describe('a session', () => {
   })
 
   it(
-    'ends when the client goes on calling without reading, or holds most of a full node',
+    'closes when the client keeps calling without reading, or buffers the most while the node is short of memory',
     { tags: 'long' },
     async () => {
       await using s = await start()
@@ -278,7 +278,7 @@ describe('a session', () => {
     },
   )
 
-  it('is read more slowly beyond its rate', async () => {
+  it('throttles reading from a client that exceeds its rate limit, without closing the connection', async () => {
     await using s = await start()
     const [fast, other] = [s.connect('ann'), s.connect('ann')]
     await s.advance(1)
@@ -292,7 +292,7 @@ describe('a session', () => {
     expect([fast.closed, other.isPaused]).toEqual([undefined, false])
   })
 
-  it('shares a rate with the other connections of its user, and pays for each value', async () => {
+  it("shares a rate limit with the user's other connections, and counts the number of argument values against it", async () => {
     await using s = await start()
     const peers = range(5).map(() => s.connect('ann'))
     await s.advance(1)
@@ -306,7 +306,7 @@ describe('a session', () => {
     expect(paused()).toEqual([false, false, false])
   })
 
-  it('refuses arguments that are slow to decode, and bounds those that the watches of a user keep', async () => {
+  it("rejects arguments that are slow to decode, and limits the total size of a user's watch arguments", async () => {
     await using s = await start()
     const peer = s.connect('ann')
     await s.advance(1)
@@ -327,21 +327,25 @@ describe('a session', () => {
     await s.expectNothingHeld()
   })
 
-  it('does not keep the frame that opened a subscription', { tags: 'long' }, async () => {
-    setFlagsFromString('--expose-gc')
-    const gc = runInNewContext('gc') as () => void
-    const used = () => (gc(), process.memoryUsage().heapUsed)
-    await using s = await start()
-    const peer = s.connect('ann')
-    await s.advance(1)
-    const before = used()
-    for (const i of range(40)) peer.request('watch', 'count', '[]'.padEnd(MIB - i))
-    await s.advance(100)
-    expect(peer.count('value')).toBe(40)
-    expect(used() - before).toBeLessThan(15 * MIB)
-  })
+  it(
+    'does not retain the frame that opened a subscription in memory',
+    { tags: 'long' },
+    async () => {
+      setFlagsFromString('--expose-gc')
+      const gc = runInNewContext('gc') as () => void
+      const used = () => (gc(), process.memoryUsage().heapUsed)
+      await using s = await start()
+      const peer = s.connect('ann')
+      await s.advance(1)
+      const before = used()
+      for (const i of range(40)) peer.request('watch', 'count', '[]'.padEnd(MIB - i))
+      await s.advance(100)
+      expect(peer.count('value')).toBe(40)
+      expect(used() - before).toBeLessThan(15 * MIB)
+    },
+  )
 
-  it('is refused beyond the connections of its user, and displaces the oldest one without a token', async () => {
+  it('is refused beyond 100 connections per user, and the oldest unauthenticated session is closed when there are too many', async () => {
     await using s = await start()
     const peers = [...range(101).map(() => s.connect('ann')), s.connect('bob')]
     await s.advance(1)
@@ -354,7 +358,7 @@ describe('a session', () => {
   })
 })
 
-it('does not tell a client that a call was not applied when only its retry was refused', async () => {
+it('SocketClient keeps retrying when a retry gets TOO_MANY_REQUESTS, but fails a first attempt with that code', async () => {
   const sockets: { events: SocketEvents; refs: number[] }[] = []
   const timers = new Map<() => void, number>()
   const client = new SocketClient(
@@ -397,7 +401,7 @@ it('does not tell a client that a call was not applied when only its retry was r
   expect([refs.length, await retried, await fresh]).toEqual([1, 1, 'TOO_MANY_REQUESTS'])
 })
 
-it('answers no query after a write of unknown outcome until that write can no longer land', async () => {
+it('an entity serves no query after a write with an unknown outcome until that write can no longer take effect', async () => {
   const steps: (() => unknown)[] = []
   const { store, counts } = watchedStore(() => steps.shift()?.())
   await using s = await start({ store })

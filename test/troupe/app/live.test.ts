@@ -97,7 +97,7 @@ async function nodesOf(t: TestApp<typeof app.entities>) {
 }
 
 describe('a query', () => {
-  it('reads the last durable state while a method runs or a write is in flight', async () => {
+  it('returns the last durable state without waiting while a method runs or a write is in flight', async () => {
     let delayMs = 0
     await using t = await testApp(app, { store: watchedStore(() => sleep(delayMs)).store })
     const handle = t.client.room('r')
@@ -115,7 +115,7 @@ describe('a query', () => {
     expectTypeOf<ReturnType<typeof handle.starts>>().toEqualTypeOf<Promise<string[]>>()
   })
 
-  it('cannot change the state, and gets validated arguments', async () => {
+  it('throws a TypeError if it mutates the state, and receives arguments validated by its schema', async () => {
     await using t = await testApp(app, { nodes: 1 })
     const handle = t.client.room('r')
     await handle.rename('a')
@@ -129,8 +129,8 @@ describe('a query', () => {
   })
 })
 
-describe('a user', () => {
-  it('reaches only the listed names whose rule returns true', async () => {
+describe('an end user (the `as` option)', () => {
+  it('can use only the methods, queries and streams whose access rule returns true', async () => {
     const { logger, phrases } = complaints()
     await using t = await testApp(app, { logger })
     await t.client.room('r').invite('ann')
@@ -161,7 +161,7 @@ describe('a user', () => {
     expect(phrases).toEqual(['access rule failed, so the caller was refused'])
   })
 
-  it('has idempotency keys of its own, and repeats one only while the rule allows it', async () => {
+  it('has separate idempotency keys from other callers, and cannot replay a key after losing access', async () => {
     await using t = await testApp(app)
     for (const { id } of [ann, bob]) await t.client.room('r').invite(id)
     const post = (as?: typeof ann) => t.client.room('r', { as, idempotencyKey: 'k' }).post('hi')
@@ -171,7 +171,7 @@ describe('a user', () => {
   })
 
   it.each([undefined, 'k'])(
-    'gets the stored outcome of a retry that ended its access (key %s)',
+    "gets the stored result on retrying a call that revoked the user's own access (idempotency key: %s)",
     async (idempotencyKey) => {
       await using t = await testApp(app, { nodes: 1 })
       for (const { id } of [ann, bob]) await t.client.room('r').invite(id)
@@ -198,7 +198,7 @@ describe('a user', () => {
 })
 
 describe('a watch', () => {
-  it('yields the current result and each different one, through failover', async () => {
+  it('yields the current result and then each changed result, even across a failover', async () => {
     await using t = await testApp(app)
     const { owner, one } = await nodesOf(t)
     const stop = new AbortController()
@@ -229,7 +229,7 @@ describe('a watch', () => {
   })
 
   it(
-    'runs a query once for all watchers unless it reads the caller, and rests while nothing changes',
+    'evaluates its query once for all watchers unless the query reads the caller, and does no work while nothing changes',
     { tags: 'long' },
     async () => {
       const { store, counts } = watchedStore()
@@ -251,28 +251,32 @@ describe('a watch', () => {
   )
 })
 
-describe('a follower', () => {
-  it('gets each entry once and in order, whichever node goes', { tags: 'long' }, async () => {
-    await using t = await testApp(app)
-    await t.client.room('r').invite('ann')
-    await t.client.room('r').fill(2_500)
-    const options = [{}, { last: 2 }, { after: 2_400, as: ann }, { last: 0 }]
-    const followers = options.map((each) =>
-      collect(t.client.room.stream('r', 'messages', { ...each, follow: true }), seqOf),
-    )
-    await t.clock.advance('1s')
-    for (const node of t.nodes) {
-      const posts = Promise.all(range(10).map(() => t.client.room('r').post('hi')))
-      await t.clock.advance(1)
-      await node.restart()
-      await posts
-    }
-    await t.clock.advance('20s')
-    expect(followers).toEqual([1, 2_499, 2_401, 2_501].map((first) => from(first, 2_530)))
-  })
+describe('a stream reader with follow: true', () => {
+  it(
+    'gets each entry once and in order while every node is restarted in turn',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app)
+      await t.client.room('r').invite('ann')
+      await t.client.room('r').fill(2_500)
+      const options = [{}, { last: 2 }, { after: 2_400, as: ann }, { last: 0 }]
+      const followers = options.map((each) =>
+        collect(t.client.room.stream('r', 'messages', { ...each, follow: true }), seqOf),
+      )
+      await t.clock.advance('1s')
+      for (const node of t.nodes) {
+        const posts = Promise.all(range(10).map(() => t.client.room('r').post('hi')))
+        await t.clock.advance(1)
+        await node.restart()
+        await posts
+      }
+      await t.clock.advance('20s')
+      expect(followers).toEqual([1, 2_499, 2_401, 2_501].map((first) => from(first, 2_530)))
+    },
+  )
 
   it(
-    'reads what it has missed from the store, unless that was trimmed or deleted',
+    'catches up on missed entries, and fails with STREAM_TRIMMED or STREAM_RESET if they were trimmed or deleted',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app)
@@ -296,7 +300,7 @@ describe('a follower', () => {
     },
   )
 
-  it('gets nothing from a revocation on, even if the same write restores its access', async () => {
+  it('fails with FORBIDDEN and gets no later entry once its access is revoked, even if the same write restores the access', async () => {
     await using t = await testApp(app)
     const { owner } = await nodesOf(t)
     const handle = owner.client.room('r')
@@ -322,28 +326,32 @@ describe('a follower', () => {
   })
 })
 
-it('lists each subscribed user once, also after the loss of a node', { tags: 'long' }, async () => {
-  await using t = await testApp(app)
-  for (const { id } of [ann, bob]) await t.client.room('r').invite(id)
-  const { owner, one, two } = await nodesOf(t)
-  const online = async () => {
-    await t.clock.advance('30s')
-    return await t.client.room('r').online()
-  }
-  const stop = new AbortController()
-  const seen = collect(one.client.room.watch('r', { as: bob }).online())
-  collect(one.client.room.stream('r', 'messages', { as: ann, follow: true, signal: stop.signal }))
-  collect(two.client.room.watch('r', { as: ann }).topic())
-  collect(two.client.room.watch('r', { as: { id: 'eve' } }).topic())
-  expect(await online()).toEqual(['ann', 'bob'])
-  await owner.restart()
-  stop.abort()
-  expect(await online()).toEqual(['ann', 'bob'])
-  two.crash()
-  expect([await online(), seen.at(-1)]).toEqual([['bob'], ['bob']])
-})
+it(
+  'self.watchers lists each subscribed user once, and removes a user whose node has crashed',
+  { tags: 'long' },
+  async () => {
+    await using t = await testApp(app)
+    for (const { id } of [ann, bob]) await t.client.room('r').invite(id)
+    const { owner, one, two } = await nodesOf(t)
+    const online = async () => {
+      await t.clock.advance('30s')
+      return await t.client.room('r').online()
+    }
+    const stop = new AbortController()
+    const seen = collect(one.client.room.watch('r', { as: bob }).online())
+    collect(one.client.room.stream('r', 'messages', { as: ann, follow: true, signal: stop.signal }))
+    collect(two.client.room.watch('r', { as: ann }).topic())
+    collect(two.client.room.watch('r', { as: { id: 'eve' } }).topic())
+    expect(await online()).toEqual(['ann', 'bob'])
+    await owner.restart()
+    stop.abort()
+    expect(await online()).toEqual(['ann', 'bob'])
+    two.crash()
+    expect([await online(), seen.at(-1)]).toEqual([['bob'], ['bob']])
+  },
+)
 
-it('refuses a definition whose names clash or lead nowhere', () => {
+it('entity() rejects a name shared by a method and a query, and an access rule with an unknown or ambiguous name', () => {
   const define = (options: object) => () =>
     entity('a', { state: 0, methods: { get: () => 0 }, ...options })
   expect(define({ queries: { get: () => 0 } })).toThrow('both a method and a query')

@@ -57,56 +57,65 @@ it.each([
   ['Get', 'aA', [/one persistence id.*till\/a, till\/A/s]],
   ['Get', 'ab', []],
   ['ChangeAndWrite', 'ab', []],
-])("%s to the stored actors %s warns %s, only with 'warnings'", async (type, ids, warnings) => {
-  for (const strict of ['all', 'warnings'] as const) {
-    expect(printed).toEqual([])
-    await using t = await testApp(app, { strict, nodes: 1 })
-    for (const id of ids) await request(refOf(t.nodes[0], till, id), { type })
-    expect(t.errors.splice(0)).toHaveLength(printed.length)
-  }
-  expect(printed).toEqual(warnings.map((each) => expect.stringMatching(each)))
-})
+])(
+  "strict: 'warnings' reports DurableState misuse that strict: 'all' ignores (command: %s, ids: %s, warnings: %s)",
+  async (type, ids, warnings) => {
+    for (const strict of ['all', 'warnings'] as const) {
+      expect(printed).toEqual([])
+      await using t = await testApp(app, { strict, nodes: 1 })
+      for (const id of ids) await request(refOf(t.nodes[0], till, id), { type })
+      expect(t.errors.splice(0)).toHaveLength(printed.length)
+    }
+    expect(printed).toEqual(warnings.map((each) => expect.stringMatching(each)))
+  },
+)
 
-it.each(['tags', 'lists'])('an update of %s that returns another CRDT is named', async (key) => {
-  await using t = await testApp(app, { nodes: 1 })
-  const { data } = t.nodes[0]
-  const [Tags, Lists] = [
-    GSetKey.create('tags'),
-    ORMapKey.create<string, ORSet<string>>('lists', ORSet),
-  ]
-  await data.update(Tags, (tags) => tags)
-  await data.update(Lists, (map) => map.update('old', (set) => (set.add('tea'), set)))
-  await data.update(Lists, (map) => map.get('old'))
-  expect(printed).toEqual([])
-  if (key === 'tags') await data.update(Tags, () => GSet.create())
-  else await data.update(Lists, (map) => map.update('new', () => map.get('old')))
-  expect(printed).toEqual([expect.stringMatching(`returned another CRDT.*\\s+key: ${key}`)])
-})
+it.each(['tags', 'lists'])(
+  'testApp prints a warning when an update function returns a different CRDT (key: %s)',
+  async (key) => {
+    await using t = await testApp(app, { nodes: 1 })
+    const { data } = t.nodes[0]
+    const [Tags, Lists] = [
+      GSetKey.create('tags'),
+      ORMapKey.create<string, ORSet<string>>('lists', ORSet),
+    ]
+    await data.update(Tags, (tags) => tags)
+    await data.update(Lists, (map) => map.update('old', (set) => (set.add('tea'), set)))
+    await data.update(Lists, (map) => map.get('old'))
+    expect(printed).toEqual([])
+    if (key === 'tags') await data.update(Tags, () => GSet.create())
+    else await data.update(Lists, (map) => map.update('new', () => map.get('old')))
+    expect(printed).toEqual([expect.stringMatching(`returned another CRDT.*\\s+key: ${key}`)])
+  },
+)
 
 it.each([
   ['Throw', 'send the error as a reply'],
   ['Forget', 'each path of the handler replies'],
   ['Unknown', 'add a handler'],
-])('the timeout of %s advises: %s', async (type, advice) => {
-  await using t = await testApp(app, { nodes: 1 })
-  await expect(request(refOf(t.nodes[0], Desk), { type })).rejects.toThrow(advice)
-})
+])(
+  'the timeout error of a request suggests a fix for the missing reply (message: %s, advice: %s)',
+  async (type, advice) => {
+    await using t = await testApp(app, { nodes: 1 })
+    await expect(request(refOf(t.nodes[0], Desk), { type })).rejects.toThrow(advice)
+  },
+)
 
-it('a ref in stored state is named', async () => {
+it('storing an actor ref in entity state fails with an error that names the field', async () => {
   await using t = await testApp(app, { nodes: 1 })
   await expect(t.client.job('a').keepRef()).rejects.toThrow('state.desk is an actor ref')
 })
 
-it('bytes that went through JSON are named', () => {
+it('mergeState suggests base64 when it is given encoded bytes that were passed through JSON', () => {
   const sent = JSON.parse(JSON.stringify(encodeState(GSet.create())))
   expect(() => mergeState(GSet.create(), sent)).toThrow('base64')
 })
 
-it('a function as the initial state is named', () => {
+it('entity() rejects a function as the initial state, and asks for the value instead', () => {
   expect(() => entity('user', { state: () => ({}), methods: {} })).toThrow('pass the initial value')
 })
 
-it('a test prints why an asynchronous access rule refuses', async () => {
+it('an asynchronous access rule rejects with FORBIDDEN, and testApp prints that rules must be synchronous', async () => {
   const access = { open: (async () => true) as never }
   const door = entity('door', { state: 0, methods: { open: () => 1 }, access })
   await using t = await testApp(defineApp({ name: 'a', entities: { door } }), { nodes: 1 })
@@ -117,25 +126,30 @@ it('a test prints why an asynchronous access rule refuses', async () => {
 
 const Labels = GSetKey.create<string>('labels')
 
-it.each(['the end', 'an update', 'a tick'])('%s finds a change outside an update', async (by) => {
-  const t = await testApp(app, { nodes: 1 })
-  const { data } = t.nodes[0]
-  await data.update(Labels, (labels) => {
-    labels.add('tea')
-  })
-  await data.update(Labels, (labels) => {
-    labels.add('outer')
-    void data.update(Labels, (same) => same.add('inner'))
-  })
-  await t.clock.advance('5s')
-  expect(printed).toEqual([])
-  ;(data.read(Labels) as GSet<string>).add('jam')
-  if (by === 'an update') await data.update(Labels, (labels) => labels.add('egg'))
-  if (by === 'a tick') await t.clock.advance('5s')
-  expect(printed).toHaveLength(by === 'the end' ? 0 : 1)
-  await t.stop()
-  expect(printed).toEqual([expect.stringMatching(/outside an update.*data\.update.*key: labels/s)])
-})
+it.each(['the end', 'an update', 'a tick'])(
+  'testApp prints a warning when a CRDT is mutated outside data.update (detected at: %s)',
+  async (by) => {
+    const t = await testApp(app, { nodes: 1 })
+    const { data } = t.nodes[0]
+    await data.update(Labels, (labels) => {
+      labels.add('tea')
+    })
+    await data.update(Labels, (labels) => {
+      labels.add('outer')
+      void data.update(Labels, (same) => same.add('inner'))
+    })
+    await t.clock.advance('5s')
+    expect(printed).toEqual([])
+    ;(data.read(Labels) as GSet<string>).add('jam')
+    if (by === 'an update') await data.update(Labels, (labels) => labels.add('egg'))
+    if (by === 'a tick') await t.clock.advance('5s')
+    expect(printed).toHaveLength(by === 'the end' ? 0 : 1)
+    await t.stop()
+    expect(printed).toEqual([
+      expect.stringMatching(/outside an update.*data\.update.*key: labels/s),
+    ])
+  },
+)
 
 const Loop = actor('loop', () =>
   Behaviors.receive<{ type: 'Again'; left: number }>(({ type, left }, { self }) => {
@@ -203,22 +217,25 @@ it.each<[string, RegExp, (t: Kitchen, isWrong: boolean) => unknown]>([
       })
     },
   ],
-])("%s is named only with 'warnings', and its correction is not", async (_, warning, run) => {
-  for (const [strict, isWrong] of [
-    ['all', true],
-    ['warnings', false],
-    ['warnings', true],
-  ] as const) {
-    expect(printed).toEqual([])
-    await using t = await open(strict)
-    await run(t, isWrong)
-    await t.clock.advance('1s')
-    expect(t.errors.splice(0)).toHaveLength(printed.length)
-  }
-  expect(printed).toEqual([expect.stringMatching(warning)])
-})
+])(
+  "strict: 'warnings' reports a mistake but not its corrected form, and strict: 'all' does not report it: %s",
+  async (_, warning, run) => {
+    for (const [strict, isWrong] of [
+      ['all', true],
+      ['warnings', false],
+      ['warnings', true],
+    ] as const) {
+      expect(printed).toEqual([])
+      await using t = await open(strict)
+      await run(t, isWrong)
+      await t.clock.advance('1s')
+      expect(t.errors.splice(0)).toHaveLength(printed.length)
+    }
+    expect(printed).toEqual([expect.stringMatching(warning)])
+  },
+)
 
-it("'warnings' ends an endless loop, and the actor works afterwards", async () => {
+it("strict: 'warnings' stops an endless loop of messages to self, and the actor keeps working afterward", async () => {
   await using t = await open('warnings')
   for (const left of [Infinity, 0]) {
     refOf(t.nodes[0], Loop).tell({ type: 'Again', left })
@@ -233,7 +250,7 @@ it("'warnings' ends an endless loop, and the actor works afterwards", async () =
   expect(t.errors.splice(0)).toMatchObject([{ message: expect.stringContaining('in a loop') }])
 })
 
-it('a reply that is used as the value names data.read, and still equals a plain reply', async () => {
+it('calling a CRDT method on a replicator reply throws an error that suggests data.read', async () => {
   await using t = await open('warnings')
   const { data } = t.nodes[0]
   const updated = await data.update(Labels, (labels) => labels.add('tea'))

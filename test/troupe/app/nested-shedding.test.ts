@@ -77,7 +77,7 @@ async function flood(method: Method, options: { shedsNestedCalls?: boolean }) {
 }
 
 it.each(['place', 'catches'] as const)(
-  'keeps replying through %s, and a refused run has no effect',
+  'with shedsNestedCalls, an overloaded app keeps replying, and a method whose nested call is shed has no effect: %s',
   { tags: 'long' },
   async (method) => {
     const { replies, placed, reserved, paid, warnings } = await flood(method, {
@@ -90,7 +90,7 @@ it.each(['place', 'catches'] as const)(
 )
 
 it.each(['paysFirst', 'readsCallId'] as const)(
-  'refuses no nested call of %s',
+  'shedsNestedCalls sheds no nested call of a method that has already changed another entity or read self.callId: %s',
   { tags: 'long' },
   async (method) => {
     expect(await flood(method, { shedsNestedCalls: true })).toMatchObject({
@@ -101,7 +101,7 @@ it.each(['paysFirst', 'readsCallId'] as const)(
 )
 
 it.each(['paysMeanwhile', 'doesNotWait'] as const)(
-  'runs a dropped nested call of %s after all',
+  'a shed nested call still runs if its method makes another call concurrently or does not await it: %s',
   { tags: 'long' },
   async (method) => {
     const { placed, reserved, paid } = await flood(method, { shedsNestedCalls: true })
@@ -110,7 +110,7 @@ it.each(['paysMeanwhile', 'doesNotWait'] as const)(
   },
 )
 
-it('sheds a nested call that has to run at most once', async () => {
+it('a nested call that must run after being shed is not shed a second time', async () => {
   const { shed, unawaited, placed } = await flood('doesNotWait', { shedsNestedCalls: true })
 
   // Each other run was ended by one refusal, and the first calls met no backlog.
@@ -118,7 +118,7 @@ it('sheds a nested call that has to run at most once', async () => {
   expect(shed - (unawaited - placed)).toBeLessThan(placed)
 })
 
-it('names the option once when nested calls pile up, unless it is false', async () => {
+it('a node logs one warning that suggests shedsNestedCalls when nested calls pile up, unless the option is false', async () => {
   expect(await flood('place', {})).toMatchObject({
     placed: 60,
     warnings: [expect.stringContaining('shedsNestedCalls')],
@@ -129,7 +129,7 @@ it('names the option once when nested calls pile up, unless it is false', async 
   })
 })
 
-it('rejects a value that is not a boolean', () => {
+it('entity() rejects a shedsNestedCalls value that is not a boolean', () => {
   expect(() => entity('stock', { state: 0, methods: {}, shedsNestedCalls: 1 as never })).toThrow(
     'shedsNestedCalls must be true or false',
   )

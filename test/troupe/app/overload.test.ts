@@ -98,8 +98,8 @@ const outcomeOf = (call: Promise<unknown>) =>
 const countOf = (outcomes: string[], wanted: string) =>
   outcomes.filter((each) => each === wanted).length
 
-describe('memory', () => {
-  it('passivates the least recently used entities, which lose nothing', async () => {
+describe("a node's entity memory management", () => {
+  it('passivates entities to stay within memoryBytesMax, without losing their state', async () => {
     await using app = await start({ memoryBytesMax: 500_000 })
     for (const i of range(20)) await app.t.client.stock(`${i}`).fill(100_000 + i)
     await app.t.clock.advance(10)
@@ -109,7 +109,7 @@ describe('memory', () => {
     expect(app.node.memory.bytes).toBeLessThanOrEqual(500_000)
   })
 
-  it('counts a released entity until it has stopped', async () => {
+  it('counts the memory of an evicted entity until the entity has stopped', async () => {
     await using app = await start({ memoryBytesMax: 500_000 })
     const counted = vi.spyOn(app.node.budget, 'countPassivating')
     for (const i of range(20)) await app.t.client.stock(`${i}`).fill(100_000)
@@ -123,24 +123,27 @@ describe('memory', () => {
   it.each([
     ['until they have stopped', true, 1],
     ['for a second at most', false, 1_000],
-  ])('loads no entity while many released ones are still in memory, %s', async (_, stop, ms) => {
-    const { store, counts } = watchedStore()
-    await using app = await start({}, { store })
-    await app.t.client.stock('loaded').fill(1)
-    app.node.budget.countPassivating(100e6)
-    const read = app.node.call({ type: 'stock', id: 'a', method: 'length', args: [] })
-    await app.t.clock.advance(500)
-    expect([await app.t.client.stock('loaded').length(), counts.loads]).toEqual([1, 1])
+  ])(
+    'delays loading an entity while evicted entities still hold much memory: %s',
+    async (_, stop, ms) => {
+      const { store, counts } = watchedStore()
+      await using app = await start({}, { store })
+      await app.t.client.stock('loaded').fill(1)
+      app.node.budget.countPassivating(100e6)
+      const read = app.node.call({ type: 'stock', id: 'a', method: 'length', args: [] })
+      await app.t.clock.advance(500)
+      expect([await app.t.client.stock('loaded').length(), counts.loads]).toEqual([1, 1])
 
-    if (stop) app.node.budget.countPassivating(-100e6)
-    await app.t.clock.advance(ms)
+      if (stop) app.node.budget.countPassivating(-100e6)
+      await app.t.clock.advance(ms)
 
-    expect(counts.loads).toBe(2)
-    expect(await app.t.run(read)).toBe(0)
-  })
+      expect(counts.loads).toBe(2)
+      expect(await app.t.run(read)).toBe(0)
+    },
+  )
 
   it(
-    'counts receipts, and recognizes their keys after the passivation',
+    'counts receipts toward the limit, and still deduplicates their idempotency keys after passivation',
     { tags: 'long' },
     async () => {
       await using app = await start({ memoryBytesMax: 40_000 })
@@ -154,7 +157,7 @@ describe('memory', () => {
     },
   )
 
-  it('keeps an entity that runs a method or has a watcher', async () => {
+  it('does not evict an entity that is running a method or has a watcher', async () => {
     const { store, counts } = watchedStore()
     await using app = await start(
       { memoryBytesMax: 1 },
@@ -174,7 +177,7 @@ describe('memory', () => {
     expect(app.node.budget.subscribedBytes).toBe(0)
   })
 
-  it('forgets ids without a state within seconds, also when there is room', async () => {
+  it('passivates entities without a state within seconds, even when memory is available', async () => {
     await using app = await start()
     await app.t.client.stock('stored').fill(1)
     for (const i of range(10)) await app.t.client.stock(`unknown-${i}`).length()
@@ -185,9 +188,9 @@ describe('memory', () => {
   })
 })
 
-describe('waiting calls', () => {
+describe("a node's budget for waiting calls", () => {
   it(
-    'refuses first the requests for the entity that holds most, and then all but those of the node',
+    'first refuses external requests for the entity with the largest backlog, then all external requests, but no internal calls',
     { tags: 'long' },
     async () => {
       await using app = await start({ waitingBytesMax: 200_000 })
@@ -212,7 +215,7 @@ describe('waiting calls', () => {
     },
   )
 
-  it('finds the entity that holds most also when its oldest call is small', async () => {
+  it('identifies the entity with the most waiting bytes, even when its oldest call is small', async () => {
     await using app = await start({ waitingBytesMax: 1_000_000 })
     const { t, node } = app
     const call = (id: string, args: unknown[]) =>
@@ -226,7 +229,7 @@ describe('waiting calls', () => {
   })
 
   it(
-    'refuses the calls of other nodes while its own calls fill the budget',
+    "refuses external requests forwarded by another node while the node's own calls fill the budget",
     { tags: 'long' },
     async () => {
       await using app = await start({ waitingBytesMax: 200_000 }, { nodes: 2 })
@@ -249,7 +252,7 @@ describe('waiting calls', () => {
   )
 
   it(
-    'lets sends beyond their share wait in the store, while those to other entities go on',
+    'postpones excess sends to a slow entity in the store, while sends to other entities are delivered',
     { tags: 'long' },
     async () => {
       await using app = await start({ waitingBytesMax: 200_000, memoryBytesMax: 1 })
@@ -268,7 +271,7 @@ describe('waiting calls', () => {
     },
   )
 
-  it('writes nothing for a read that has only waited', async () => {
+  it('causes no store write for read-only calls that had to wait in the queue', async () => {
     const { store, counts } = watchedStore()
     await using app = await start({}, { store })
     await app.t.client.stock('a').fill(1)
@@ -279,7 +282,7 @@ describe('waiting calls', () => {
   })
 })
 
-describe('time', () => {
+describe('load shedding by queueing time', () => {
   let others = 0
 
   /** Three times what the entity can serve, for ten seconds. */
@@ -293,7 +296,7 @@ describe('time', () => {
   }
 
   it(
-    'answers at its capacity under a standing backlog, and applies no refused call',
+    'keeps replying at full capacity under sustained overload, and applies no refused call',
     { tags: 'long' },
     async () => {
       await using app = await start()
@@ -307,7 +310,7 @@ describe('time', () => {
   )
 
   it(
-    'counts a refused attempt as shed, and not as a quick call that failed',
+    'counts a refused call as shed in the metrics, not as a failed method call',
     { tags: 'long' },
     async () => {
       await using app = await start()
@@ -320,7 +323,7 @@ describe('time', () => {
     },
   )
 
-  it('does not pass on the OVERLOADED that a method has thrown, because the method has started', async () => {
+  it('hides the OVERLOADED code when a method throws it, because the code would imply that the method did not run', async () => {
     await using app = await start()
 
     await expect(app.t.client.stock('a').relay()).rejects.toSatisfy(
@@ -328,24 +331,32 @@ describe('time', () => {
     )
   })
 
-  it('drops the calls of clients that have hung up', { tags: 'long' }, async () => {
-    await using app = await start()
-    await flood(app.t, () => app.request('a', 60_000, () => true))
+  it(
+    'drops the calls of disconnected clients under sustained overload',
+    { tags: 'long' },
+    async () => {
+      await using app = await start()
+      await flood(app.t, () => app.request('a', 60_000, () => true))
 
-    expect(await app.t.client.stock('a').count()).toBeLessThan(130)
-  })
+      expect(await app.t.client.stock('a').count()).toBeLessThan(130)
+    },
+  )
 
-  it('lets a dropped call of the node itself time out', { tags: 'long' }, async () => {
-    await using app = await start()
-    const outcomes = await flood(app.t, () =>
-      outcomeOf(app.t.client.stock('a', { timeout: 2_000 }).reserve(100)),
-    )
+  it(
+    'reports a dropped internal call as CALL_TIMED_OUT, not as OVERLOADED',
+    { tags: 'long' },
+    async () => {
+      await using app = await start()
+      const outcomes = await flood(app.t, () =>
+        outcomeOf(app.t.client.stock('a', { timeout: 2_000 }).reserve(100)),
+      )
 
-    expect(new Set(outcomes)).toEqual(new Set(['ok', 'CALL_TIMED_OUT']))
-    expect(await app.t.client.stock('a').count()).toBeLessThan(130)
-  })
+      expect(new Set(outcomes)).toEqual(new Set(['ok', 'CALL_TIMED_OUT']))
+      expect(await app.t.client.stock('a').count()).toBeLessThan(130)
+    },
+  )
 
-  it('drops no nested call', { tags: 'long' }, async () => {
+  it('sheds no nested call by default', { tags: 'long' }, async () => {
     await using app = await start()
     let callers = 0
     await flood(app.t, () => outcomeOf(app.t.client.stock(`caller-${callers++}`).forward('a')))
@@ -363,14 +374,14 @@ describe('time', () => {
       }),
     ).then((each) => new Set(each.flat()))
 
-  it('sheds nothing from a steady queue that meets its deadlines', { tags: 'long' }, async () => {
+  it('sheds no call from a steady queue that meets its deadlines', { tags: 'long' }, async () => {
     await using app = await start()
 
     expect(await loop(18, 5, () => app.request('a', 2_000))).toEqual(new Set(['ok']))
   })
 
   it(
-    'runs abandoned calls, also a burst of them, in a steady queue',
+    'still runs the calls of disconnected clients, even a burst of them, when the queue is steady',
     { tags: 'long' },
     async () => {
       await using app = await start()
@@ -386,7 +397,7 @@ describe('time', () => {
     },
   )
 
-  it('does not refuse the calls to other entities beside one that does not keep up', async () => {
+  it('does not refuse calls to other entities while one entity is overloaded', async () => {
     await using app = await start()
     const slow = () => outcomeOf(app.t.client.stock('slow', { timeout: 3_000 }).reserve(1_000))
     const overloaded = loop(8, 5, slow)
@@ -396,7 +407,7 @@ describe('time', () => {
     expect(await overloaded).toContain('CALL_TIMED_OUT')
   })
 
-  it('forgets a backlog that has drained', async () => {
+  it('refuses no call after a backlog has drained', async () => {
     await using app = await start()
     await loop(5, 2, () => outcomeOf(app.t.client.stock('a').reserve(1_000)))
     await app.t.clock.advance('6s')
@@ -404,7 +415,7 @@ describe('time', () => {
     expect(await loop(20, 1, () => app.request(`other-${others++}`, 500))).toEqual(new Set(['ok']))
   })
 
-  it('runs the late and abandoned calls of one burst', async () => {
+  it('runs all calls of a single burst, even if they have timed out and their clients have disconnected', async () => {
     await using app = await start()
     await Promise.all(range(50).map(() => app.request('a', 500, () => true)))
     await app.t.clock.advance('6s')
@@ -413,8 +424,8 @@ describe('time', () => {
   })
 })
 
-describe("a user's asynchronous schema", () => {
-  it('does not hold up other callers, and keeps the order of that user', async () => {
+describe("asynchronous argument validation of a user's call", () => {
+  it("does not delay other users, and preserves the order of that user's calls", async () => {
     await using app = await start()
     const as = (id: string) => app.t.client.stock('a', { as: { id } })
     const refused = range(20).map(() => outcomeOf(as('eve').post('hi')))
@@ -436,7 +447,7 @@ describe("a user's asynchronous schema", () => {
     expect(new Set(await Promise.all(refused))).toEqual(new Set(['FORBIDDEN']))
   })
 
-  it('fails after the methodTimeout if it hangs', async () => {
+  it("fails with METHOD_TIMED_OUT if it hangs, and the user's next call then succeeds", async () => {
     await using app = await start()
     const ann = app.t.client.stock('a', { as: { id: 'ann' } })
 
@@ -447,9 +458,9 @@ describe("a user's asynchronous schema", () => {
   })
 })
 
-describe('what an operator sees', () => {
+describe("a node's diagnostics", () => {
   it(
-    'exports latency, failures by code and waiting calls, and names the hot entity',
+    'export call latency, failures by code and waiting calls, and identify the busiest entity',
     { tags: 'long' },
     async () => {
       await using app = await start()
@@ -480,7 +491,7 @@ describe('what an operator sees', () => {
     },
   )
 
-  it('names the cause in the lastError of a reminder, a send and a task', async () => {
+  it('include the underlying cause in the lastError of a reminder, a send and a task', async () => {
     await using app = await start()
     for (const method of ['later', 'queue', 'begin'] as const)
       await app.t.client.stock('a')[method]()
@@ -493,7 +504,7 @@ describe('what an operator sees', () => {
   })
 })
 
-describe('settings', () => {
+describe('the settings option of defineApp', () => {
   it.each([
     [
       { memoryBytesMax: '1gb' },
@@ -503,13 +514,13 @@ describe('settings', () => {
     [{ sharding: 5 }, 'settings.sharding must be an object'],
     [{ memoryByteMax: 1 }, 'memoryBytesMax'],
     [null, 'settings must be an object'],
-  ])('refuses %j', (settings, message) => {
+  ])('rejects an invalid value: %j', (settings, message) => {
     expect(() => defineApp({ name: 'shop', entities: {}, settings: settings as never })).toThrow(
       message,
     )
   })
 
-  it('applies in a test unless an option says otherwise, and without the addresses of a deployment', async () => {
+  it('applies under testApp unless a test option overrides it, except for deployment settings such as host and minMembers', async () => {
     const cluster = { host: '192.0.2.1', minMembers: 5, roles: ['shop'] }
     await using app = await start(
       { cluster, sharding: { passivateAfterMs: 1_000, shards: 700 } },
@@ -524,7 +535,7 @@ describe('settings', () => {
   })
 })
 
-describe('the store', () => {
+describe("a node's use of the store", () => {
   const timer = entity('timer', {
     state: { runs: 0, text: '' },
     streams: { log: '' },
@@ -546,7 +557,7 @@ describe('the store', () => {
   }
 
   it(
-    'is scraped with a few reads, which find the failing work among much other',
+    'reads at most 24 records for a metrics scrape, and still counts all 15 failing reminders among 100 healthy ones',
     { tags: 'long' },
     async () => {
       await using app = await spied()
@@ -562,7 +573,7 @@ describe('the store', () => {
     },
   )
 
-  it('is polled from where the last poll ended, and still yields an entry that was written into the past', async () => {
+  it('resumes each poll for due work from the last position, and still finds work written with a past due time', async () => {
     await using app = await spied()
     const { t, store } = app
     await t.client.timer('model').set('ring', 3_600_000)
@@ -595,7 +606,7 @@ describe('the store', () => {
     )
   })
 
-  it('is asked only for the start of the record for a page of a stream', async () => {
+  it("reads only the first 2,048 bytes of an entity's record to serve a page of its stream", async () => {
     await using app = await spied()
     await app.t.client.timer('a').write()
     const entries = []

@@ -85,9 +85,9 @@ async function withBoards() {
 afterEach(() => void vi.restoreAllMocks())
 
 describe.each([{}, { version: 2, indexVersion: 1 }])(
-  'a release with defaults and %o',
+  'a release that adds defaults, with the options %o',
   (options) => {
-    it('fills states and rows for every reader, and only a method that uses the state writes', async () => {
+    it('applies the defaults to stored states and rows on every read path, without a write for a query, find or stream read', async () => {
       await using t = await withBoards()
       const { board } = await t.deploy(second(options))
       const before = await t.stored('a')
@@ -108,7 +108,7 @@ describe.each([{}, { version: 2, indexVersion: 1 }])(
       expect(await board('new').members()).toEqual([])
     })
 
-    it('stores the upgraded state when a method assigns it, once', async () => {
+    it('stores the upgraded state when a method first assigns it, and writes nothing on an identical second assignment', async () => {
       await using t = await withBoards()
       const { board } = await t.deploy(second(options))
       await board('a').assign()
@@ -121,8 +121,8 @@ describe.each([{}, { version: 2, indexVersion: 1 }])(
   },
 )
 
-describe('defaults', () => {
-  it('keep the new field through a rollback, and refill one that a method drops', async () => {
+describe('entity defaults', () => {
+  it("keep a new field's value through a rollback, and restore the default if a method removes the field", async () => {
     await using t = await withBoards()
     const { board, wall } = await t.deploy(second())
     expect([await board('a').join('bob'), await wall('b').join('eve')]).toEqual([2, 2])
@@ -145,12 +145,12 @@ describe('defaults', () => {
     [{ rowDefaults: { cards: 1 } }, 'rowDefaults.cards must be an object'],
     [{ indexVersion: 2 }, 'indexVersion 2 must not be above version 1'],
     [{ indexVersion: 0 }, 'indexVersion must be a positive'],
-  ])('refuse %o by name', (options, message) => {
+  ])('are rejected with an error that names the invalid option: %o', (options, message) => {
     const given = { state: {}, collections: { cards: {} }, methods: {}, ...options }
     expect(() => entity('board', given as never)).toThrow(`entity board: ${message}`)
   })
 
-  it('are typed by the state and the row', () => {
+  it('are type-checked against the state and row types', () => {
     const type = entity('board', {
       state: { count: 0 },
       // @ts-expect-error -- count is a number
@@ -164,7 +164,7 @@ describe('defaults', () => {
   })
 })
 
-it('finds an entity of a later version after a rollback, but refuses to read its state', async () => {
+it('after a rollback, find returns an entity stored in a later version, but reading its state throws', async () => {
   await using t = await withBoards()
   await (await t.deploy(second({ version: 2, indexVersion: 1 }))).board('a').join('bob')
   await t.deploy(v1)
@@ -173,7 +173,7 @@ it('finds an entity of a later version after a rollback, but refuses to read its
   expect(() => a?.state).toThrow('board|a is stored in version 2')
 })
 
-it('warns once about a missing type and a missing field', async () => {
+it('a node warns once about stored entities of an undeclared type, and once about a field missing from a stored state', async () => {
   const printed = vi.spyOn(console, 'error').mockImplementation(() => {})
   const typeOf = (name: string, state: object = {}) =>
     entity(name, {
@@ -198,7 +198,7 @@ it('warns once about a missing type and a missing field', async () => {
   expect(t.errors).toMatchObject([{ message: expect.stringContaining('"field":"count"') }])
 })
 
-describe('deploy', () => {
+describe("testApp's deploy", () => {
   const mixes = async (real: boolean) => {
     await using t = await testApp(v1, { real, sharding: { shards: 6 } })
     const releases = async () =>
@@ -216,13 +216,17 @@ describe('deploy', () => {
     expect(await releases()).toEqual(new Set([1]))
   }
   it(
-    'runs both releases, keeps the new one after a restart, and rolls back',
+    'runs two releases side by side, keeps the new release after a restart, and rolls back',
     { tags: 'long' },
     () => mixes(false),
   )
-  it('does the same on real time', { tags: 'long', timeout: 120_000 }, () => mixes(true))
+  it(
+    'in real time, runs two releases side by side, keeps the new release after a restart, and rolls back',
+    { tags: 'long', timeout: 120_000 },
+    () => mixes(true),
+  )
 
-  it('stops at a release that fails to start, and refuses bad input before it stops a node', async () => {
+  it('rejects an unknown node or another app name before stopping any node, and rejects if the release fails to start', async () => {
     await using t = await withBoards()
     await expect(t.deploy(v1, { nodes: ['a', 'x'] })).rejects.toThrow('there is no node x')
     await expect(t.deploy({ ...v1, name: 'other' })).rejects.toThrow('have the same name')
@@ -252,7 +256,7 @@ describe('deploy', () => {
     [13_000, ['start', 'returned after abort', 'disposed', 'start']],
     [1e9, ['start', 'disposed', 'start']],
   ])(
-    'drains a task of %d ms, starts no other, and then disposes dependencies',
+    'waits a limited time for a running task, and starts no new task before disposing the dependencies (task: %d ms)',
     async (ms, expected) => {
       const events: string[] = []
       const job = entity('job', {
@@ -281,7 +285,7 @@ describe('deploy', () => {
   )
 })
 
-describe('a field that only the defaults have supplied', () => {
+describe('a state field added in a later release', () => {
   const release = (options: object, state: object = {}) => {
     const profile = entity('profile', {
       ...options,
@@ -297,7 +301,7 @@ describe('a field that only the defaults have supplied', () => {
   }
 
   it.each([{}, { version: 2, migrate: (old: object) => old }])(
-    'keeps an assigned default when a later release changes it, with %o',
+    'keeps an explicitly assigned value that equaled the default when a later release changes the default (options: %o)',
     async (options) => {
       const defaultsOf = (value: boolean) => ({ isPublic: value, mail: { isWeekly: value } })
       await using t = await testApp(release({}), { nodes: 1 })
@@ -314,7 +318,7 @@ describe('a field that only the defaults have supplied', () => {
     },
   )
 
-  it('is reported once if migrate turns it into undefined or NaN, unlike a field that was cleared', async () => {
+  it('causes one warning if migrate returns undefined or NaN for it, unlike a field that was already undefined', async () => {
     const { logger } = complaints()
     const warn = vi.spyOn(logger, 'warn')
     await using t = await testApp(release({}), { nodes: 1, logger })
@@ -340,7 +344,7 @@ describe('a field that only the defaults have supplied', () => {
 })
 
 it.each(['read', 'clear'] as const)(
-  'stores a default after a method that can %s it, but not after a query',
+  'a default value is stored after a method accesses the field, but not after a query does (method: %s)',
   async (method) => {
     const release = (defaults?: { topics: Set<string> }) => {
       const user = entity('user', {

@@ -105,28 +105,32 @@ const keptStore = (): PersistenceStore => withMethods(memoryStore(), { close: as
 describe.each([
   ['in the record', 3],
   ['in rows', 66],
-])('work %s', (_, count) => {
-  it('drops sends, and delivers the others in order', { tags: 'long' }, async () => {
-    await using app = await testApp(appOf())
-    const { work, change } = toolsOf(app)
-    await app.client.user('u').send([-1, ...range(count)])
-    await app.client.user('u').send([count])
-    await app.clock.advance('20m')
-    const [first, , third] = await work()
+])('repair of sends and reminders stored %s', (_, count) => {
+  it(
+    'drops the selected sends, after which the remaining sends are delivered in order',
+    { tags: 'long' },
+    async () => {
+      await using app = await testApp(appOf())
+      const { work, change } = toolsOf(app)
+      await app.client.user('u').send([-1, ...range(count)])
+      await app.client.user('u').send([count])
+      await app.clock.advance('20m')
+      const [first, , third] = await work()
 
-    expect(await work({ isFailing: true })).toEqual([first])
-    expect(first).toMatchObject({ kind: 'send', name: 'put', key: 'inbox/i', lastError: 'DOWN' })
-    await change('Drop', third!)
-    expect(await work({ isFailing: true })).toEqual([first])
-    await change('Drop', first!)
-    await app.clock.advance('1s')
-    expect((await app.inspect('inbox', 'i')).state).toEqual(range(count + 1).toSpliced(1, 1))
-    expect(await work()).toEqual([])
-    await expect(change('Drop', first!)).rejects.toMatchObject({ code: 'NOT_FOUND' })
-  })
+      expect(await work({ isFailing: true })).toEqual([first])
+      expect(first).toMatchObject({ kind: 'send', name: 'put', key: 'inbox/i', lastError: 'DOWN' })
+      await change('Drop', third!)
+      expect(await work({ isFailing: true })).toEqual([first])
+      await change('Drop', first!)
+      await app.clock.advance('1s')
+      expect((await app.inspect('inbox', 'i')).state).toEqual(range(count + 1).toSpliced(1, 1))
+      expect(await work()).toEqual([])
+      await expect(change('Drop', first!)).rejects.toMatchObject({ code: 'NOT_FOUND' })
+    },
+  )
 
   it(
-    'retries a reminder now, and a send behind the one that blocks it',
+    'retries a reminder immediately, and retries a send together with the failing send that blocks it',
     { tags: 'long' },
     async () => {
       await using app = await testApp(appOf())
@@ -152,7 +156,7 @@ describe.each([
     ['a failed migration', 1, 2, /cannot be read or migrated/],
     ['a newer version', 2, 1, /stored in version 2/],
   ])(
-    'lists and drops work after %s, and leaves the state and its tags',
+    'lists and drops the reminders of an entity that cannot be loaded, and keeps its state and tags (cause: %s)',
     { tags: 'long' },
     async (_why, from, to, reason) => {
       const store = keptStore()
@@ -184,7 +188,7 @@ describe.each([
 })
 
 it(
-  'lists in pages without a load, past damaged records and types that are gone',
+  'the repair List action pages through stored work without loading entities, despite damaged records and removed types',
   { tags: 'long' },
   async () => {
     const inner = keptStore()
@@ -236,7 +240,7 @@ it(
 )
 
 it(
-  'drops a hanging reminder at once, and not its successor of the same name',
+  'the repair Drop action cancels a hanging reminder immediately, and does not affect a later reminder of the same name',
   { tags: 'long' },
   async () => {
     await using app = await testApp(appOf())
@@ -255,7 +259,7 @@ it(
 )
 
 it.each([500, 600_000])(
-  'applies a call once that has %i ms to go when other work is dropped',
+  'a running call is applied once when a repair drops a reminder of its entity (call duration: %i ms)',
   { tags: 'long' },
   async (ms) => {
     await using app = await testApp(appOf())
@@ -272,7 +276,7 @@ it.each([500, 600_000])(
   },
 )
 
-it('purges everything, refuses the retry of an older call, and spares a later entity', async () => {
+it('Purge erases an entity and fails its running call, and a repeated Purge does not erase the recreated entity', async () => {
   const { store, inner, contentOf } = watchedStore()
   await using app = await testApp(appOf(), {
     store: withMethods(store, { peek: (id) => inner.peek!(id) }),
@@ -304,7 +308,7 @@ it('purges everything, refuses the retry of an older call, and spares a later en
   expect((await app.inspect('user', 'u')).state).toMatchObject({ name: 'Bob' })
 })
 
-it('changes nothing while a member may run 0.2.0', async () => {
+it('a repair is refused and changes nothing while a member may run release 0.2.0', async () => {
   await using app = await testApp(appOf(), { cluster: { disabledFeatures: ['EntityRows'] } })
   const { work, change } = toolsOf(app)
   await app.client.user('u').plan('fail', 86_400_000)
@@ -313,7 +317,7 @@ it('changes nothing while a member may run 0.2.0', async () => {
   expect(await work()).toHaveLength(1)
 })
 
-it('names the method that a store lacks', async () => {
+it('listing stored work fails with an error that names peek() if the store lacks that method', async () => {
   await using app = await testApp(appOf(), {
     store: { ...watchedStore().store, peek: undefined } as never,
   })
@@ -322,7 +326,7 @@ it('names the method that a store lacks', async () => {
 })
 
 it(
-  'measures depth and age, and takes neither slow work nor far reminders for failing',
+  'the stored-work gauges report count and age, and do not count slow work or future reminders as failing',
   { tags: 'long' },
   async () => {
     await using app = await testApp(appOf())
@@ -342,7 +346,7 @@ it(
   },
 )
 
-it('counts each send that waits behind a failing one', async () => {
+it('the stored-work gauges count each send that waits behind a failing send', async () => {
   await using app = await testApp(appOf(), { store: keptStore(), nodes: 1 })
   const { gauges } = toolsOf(app)
   await app.client.user('u').send([-1, ...range(599)])
@@ -353,7 +357,7 @@ it('counts each send that waits behind a failing one', async () => {
   expect((await gauges()).slice(0, 2)).toEqual([600, 1])
 })
 
-it('keeps counting a blocked send while new work moves its entity past the count', async () => {
+it("the stored-work gauges still count a failing send when new work changes its entity's due time during the scan", async () => {
   const inner = keptStore()
   let onPage = async (): Promise<void> => {}
   const due: PersistenceStore['due'] = async (query) => {

@@ -55,7 +55,7 @@ const ids = Array.from({ length: 12 }, (_, i) => `${i}`)
 const NO_WORKER = 'no member has the role worker'
 
 describe('an entity() with a role', () => {
-  it('runs its methods, tasks and reminders on that role, and is reached from the others', async () => {
+  it('runs its methods, tasks and reminders only on nodes with that role, and is reachable from other nodes', async () => {
     await using t = await testApp(app, { roles, arbiter: true, strict: true })
     const { client } = t.nodes[0]
     for (const id of ids) await client.cart(id).order()
@@ -75,7 +75,7 @@ describe('an entity() with a role', () => {
     expect(found).toHaveLength(24)
   })
 
-  it('keeps the types of its clients, its state and its dependencies', async () => {
+  it('keeps its TypeScript types for clients, state and dependencies', async () => {
     await using t = await testApp(app)
     expectTypeOf(t.client.printing('1').print).returns.toEqualTypeOf<Promise<number>>()
     expectTypeOf((await t.inspect('printing', '1')).state.ranOn).toExtend<string[]>()
@@ -96,16 +96,20 @@ describe('an entity() with a role', () => {
     await expectSteady(app, options, (t) => t.client.cart('1').remind())
   })
 
-  it('stays on the workers in real time', { tags: 'long' }, async () => {
-    await using t = await testApp(app, { roles, real: true })
-    for (const id of ids) await t.nodes[0].client.printing(id).print()
-    const nodes = await Promise.all(ids.map(async (id) => (await t.inspect('printing', id)).node))
-    expect(nodes).not.toContain('a')
-  })
+  it(
+    'is hosted only on nodes with that role when the test runs in real time',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app, { roles, real: true })
+      for (const id of ids) await t.nodes[0].client.printing(id).print()
+      const nodes = await Promise.all(ids.map(async (id) => (await t.inspect('printing', id)).node))
+      expect(nodes).not.toContain('a')
+    },
+  )
 })
 
 describe('an actor() with a role', () => {
-  it('runs on each node with that role, and is refused on another', async () => {
+  it('runs on nodes with that role, and refOf throws on a node without the role', async () => {
     await using t = await testApp(app, { roles })
     expect(await request(refOf(t.nodes[2], Local), where)).toBe('c')
     expect(() => refOf(t.nodes[0], Local)).toThrow(
@@ -113,7 +117,7 @@ describe('an actor() with a role', () => {
     )
   })
 
-  it('moves as a singleton past an older node without the role, and loses no request', async () => {
+  it('hands a singleton over to the next node with the role, skipping nodes without it, and loses no request', async () => {
     await using t = await testApp(app, { roles: { api: ['b'], worker: ['a', 'c'] }, arbiter: true })
     const single = refOf(t.nodes[1], Single)
     const first = await request(single, where)
@@ -129,7 +133,7 @@ describe('an actor() with a role', () => {
     expect(t.clock.now() - startedAt).toBeLessThan(8_000)
   })
 
-  it('lets its node stop at once, although the next nodes by age lack the role', async () => {
+  it("does not delay the leave of a singleton's host when the next-oldest nodes lack the role", async () => {
     const slow = async () => (await new Promise((done) => setTimeout(done, 100)), Behaviors.same)
     const Busy = actor<'Work'>('busy', () => Behaviors.receive(slow), {
       role: 'worker',
@@ -151,7 +155,7 @@ describe('an actor() with a role', () => {
     expect(t.clock.now() - startedAt).toBeLessThan(5_000)
   })
 
-  it('replies as a singleton to the setup of an older node without the role', async () => {
+  it('runs a singleton that can reply during the setup of older nodes without the role', async () => {
     const replies: string[] = []
     const asking = defineApp({
       name: 'shop',
@@ -166,7 +170,7 @@ describe('an actor() with a role', () => {
 })
 
 it.each([[['a', 'b', 'c']], [['c', 'b', 'a']]])(
-  'an EntityType with a coordinatorRole of all nodes gains and loses its role in the order %j',
+  'an EntityType with a cluster-wide coordinatorRole can gain and lose a role in rolling deploys (node order: %j)',
   { tags: 'long' },
   async (order) => {
     const before = defineApp({ name: 'shop', entities: { sharded: Sharded } })
@@ -190,21 +194,21 @@ it.each([[['a', 'b', 'c']], [['c', 'b', 'a']]])(
   },
 )
 
-describe('the roles of a test', () => {
+describe('node roles in testApp', () => {
   const rolesIn = ({
     nodes,
   }: {
     nodes: readonly { cluster: { settings: { roles: unknown } } }[]
   }) => nodes.map(({ cluster }) => String(cluster.settings.roles))
 
-  it('are all that the app names, if nothing gives any', async () => {
+  it('default to all roles that the app uses when neither the test nor the settings assign any', async () => {
     await using t = await testApp(app, { nodes: 2 })
     expect(rolesIn(t)).toEqual(['api,worker', 'api,worker'])
     await using other = await testApp(sharded)
     expect(await request(other.client.sharded('x'), where)).toBe('x')
   })
 
-  it("add to the app's settings, and outlast a restart and a deploy", async () => {
+  it("are added to the roles in the app's settings, and persist across a restart and a deploy", async () => {
     const eu = { ...app, settings: { cluster: { roles: ['eu'] } } }
     await using t = await testApp(eu, { roles: { worker: ['b'] }, nodes: 2 })
     await t.restart()
@@ -212,7 +216,7 @@ describe('the roles of a test', () => {
     expect(rolesIn(t)).toEqual(['', 'eu,worker'])
   })
 
-  it('stay empty for a release without any, after one whose settings gave some', async () => {
+  it("become empty when a deploy removes the roles from the app's settings", async () => {
     await using t = await testApp({ ...sharded, settings: { cluster: { roles: ['worker'] } } })
     await t.deploy(sharded, { nodes: ['a'] })
     expect(rolesIn(t)).toEqual(['', 'worker', 'worker'])
@@ -223,7 +227,7 @@ describe('the roles of a test', () => {
     [{ 'api,worker': ['a'] }, 'roles: a role is one name'],
     [{ worker: 'a' }, 'roles.worker must be an array, as in { worker: ["b","c"] }'],
     [['worker'], 'roles must list the nodes of each role'],
-  ])('are refused as %j', async (given, text) => {
+  ])('are rejected when invalid: %j', async (given, text) => {
     await expect(testApp(app, { roles: given as never })).rejects.toThrow(text)
   })
 })
@@ -235,7 +239,7 @@ describe('a deploy that adds an EntityType with a role', () => {
   const cluster = () => testApp(release({}), { roles, arbiter: true })
   const ORDER = /role worker coordinates the entity type sharded.*nodes with its role first/
 
-  it('names the type, the role and the order if another node goes first', async () => {
+  it('fails if a node without the role is deployed first, with an error that names the type, the role and the required order', async () => {
     await using t = await cluster()
     await expect(t.deploy(sharded)).rejects.toThrow(ORDER)
     const probe = async () => (await t.nodes[0].fetch('/_troupe/ready')).json()
@@ -246,14 +250,18 @@ describe('a deploy that adds an EntityType with a role', () => {
     expect(await probe()).toEqual({ ready: true })
   })
 
-  it('advises separate deploys for types on two roles', { tags: 'long' }, async () => {
-    await using t = await cluster()
-    await expect(t.deploy(both, { nodes: ['b'] })).rejects.toThrow(
-      /role api coordinates the entity type session.*separate deploys/,
-    )
-  })
+  it(
+    'fails with advice to use separate deploys if it adds types for two different roles',
+    { tags: 'long' },
+    async () => {
+      await using t = await cluster()
+      await expect(t.deploy(both, { nodes: ['b'] })).rejects.toThrow(
+        /role api coordinates the entity type session.*separate deploys/,
+      )
+    },
+  )
 
-  it('succeeds with one deploy for each role, whose nodes go first', async () => {
+  it('succeeds with one deploy per role when the nodes with that role are deployed first', async () => {
     await using t = await cluster()
     await t.deploy(sharded, { nodes: ['b', 'c', 'a'] })
     await t.deploy(both, { nodes: ['a', 'b', 'c'] })
@@ -261,15 +269,19 @@ describe('a deploy that adds an EntityType with a role', () => {
     expect(await request(refOf(t.nodes[1], Session, 'y'), where)).toBe('y')
   })
 
-  it('names the coordinatorRole of a type that has one', { tags: 'long' }, async () => {
-    await using t = await cluster()
-    const next = release({ sharded: { type: Sharded, role: 'api', coordinatorRole: 'worker' } })
-    await expect(t.deploy(next)).rejects.toThrow(ORDER)
-  })
+  it(
+    "names the type's coordinatorRole instead of its role in the error about the deploy order",
+    { tags: 'long' },
+    async () => {
+      await using t = await cluster()
+      const next = release({ sharded: { type: Sharded, role: 'api', coordinatorRole: 'worker' } })
+      await expect(t.deploy(next)).rejects.toThrow(ORDER)
+    },
+  )
 })
 
 describe('a role that no member has', () => {
-  it('is named once in the log, by the probe and by timeouts, and its node stays ready', async () => {
+  it('is reported once in the log, and by the readiness probe, a metric and timeout errors, while the node stays ready', async () => {
     const logs = new CapturedLogs()
     await using t = await testApp(app, { roles, arbiter: true, logger: logs.logger })
     const [a, b, c] = t.nodes
@@ -294,7 +306,7 @@ describe('a role that no member has', () => {
   })
 
   it(
-    'is named at the start and by settled() when a test misspells it',
+    'is reported at startup and by settled() when a test misspells the role',
     { tags: 'long' },
     async () => {
       using warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
@@ -306,17 +318,17 @@ describe('a role that no member has', () => {
     },
   )
 
-  it('is named when an EntityType keeps the nodes from becoming ready', async () => {
+  it('is named in the startup error when an EntityType needs it', async () => {
     await expect(testApp(sharded, { roles: { api: ['a'] }, nodes: 1 })).rejects.toThrow(NO_WORKER)
   })
 
-  it('is named by a request to an EntityType', async () => {
+  it('is named in the error of a request to an EntityType that needs it', async () => {
     await using t = await testApp(sharded, { roles: { worker: ['b'] }, nodes: 2 })
     await t.nodes[1].leave()
     await expect(request(t.client.sharded('x'), where)).rejects.toThrow(NO_WORKER)
   })
 
-  it('gets no wakes for its reminders, which would keep those of other types waiting', async () => {
+  it('causes no buffered wake-up messages for due reminders, which run once a node with the role returns', async () => {
     await using t = await testApp(app, { roles, arbiter: true })
     for (const id of ids) await t.client.printing(id).print()
     for (const node of t.nodes.slice(1)) await node.leave()
@@ -334,15 +346,18 @@ it.each([
   [{ report: { type: report, role: ['worker'] } }, 'got ["worker"]'],
   [{ report: { type: report, roles: 'worker' } }, 'roles'],
   [{ report, old: { type: report, role: 'worker' } }, 'lists report with different roles'],
-])('defineApp refuses the roles of listing %#', (entities, text) => {
-  expect(() => defineApp({ name: 'shop', entities } as never)).toThrow(text)
-})
+])(
+  'defineApp rejects an invalid or conflicting role in its entities (case %#)',
+  (entities, text) => {
+    expect(() => defineApp({ name: 'shop', entities } as never)).toThrow(text)
+  },
+)
 
-it('actor() refuses a bad role', () => {
+it('actor() rejects an invalid role name', () => {
   expect(() => actor('x', () => Behaviors.empty, { role: 'a b' })).toThrow('actor x: a role is')
 })
 
-it('refOf says what to do under ActorTestKit', async () => {
+it('refOf under ActorTestKit throws an error that suggests testApp or a stub', async () => {
   await using kit = ActorTestKit.create()
   expect(() => refOf(kit, Single)).toThrow(/ActorTestKit.*testApp.*a stub in place of single/)
 })
@@ -365,7 +380,7 @@ describe('a periodic timer of a sharded actor', () => {
     return logs.matching({ pattern: /periodic timer/ })
   }
 
-  it('causes one warning for its type if passivation comes before it has fired', async () => {
+  it('causes one warning per entity type if the actor is passivated before the timer first fires', async () => {
     expect(await warningsWith(1_800_000)).toMatchObject([
       {
         fields: { entityType: 'ticker', timer: 'expire' },
@@ -374,7 +389,7 @@ describe('a periodic timer of a sharded actor', () => {
     ])
   })
 
-  it('causes none if it has fired, also if its handler starts it again', async () => {
+  it('causes no warning if it fired before passivation, even if the handler restarted it', async () => {
     expect([...(await warningsWith(60_000)), ...(await warningsWith(60_000, true))]).toEqual([])
   })
 })

@@ -10,7 +10,7 @@ const counter = entity('counter', {
   methods: { add: (self) => `${++self.state}`.padEnd(500) },
 })
 
-it('takes one store round trip for a new call on a busy entity, also soon after a restart', async () => {
+it('a call with a new idempotency key on a busy entity needs one write and no row read, even soon after a restart', async () => {
   const { store, counts } = watchedStore()
   const reads = vi.spyOn(store.rows!, 'get')
   await using t = await testApp(defineApp({ name: 'shop', entities: { counter } }), {
@@ -31,7 +31,7 @@ it('takes one store round trip for a new call on a busy entity, also soon after 
   expect(await Promise.all(range(1_600).map(add))).toEqual(first)
 })
 
-it('keeps the receipt of a numbered call in the record, and converts it for earlier releases at a stop', async () => {
+it('the receipt of a sequence-numbered call is stored in the record, and converted to the older format at shutdown', async () => {
   const { store, contentOf } = watchedStore()
   let node!: RunningNode
   const app = defineApp({

@@ -51,8 +51,8 @@ const app = defineApp({ name: 'shop', entities: { shop, inbox } })
 const keys = (count: number) => range(count).map(String)
 const NOTHING_LEFT = { revision: 0, format: undefined, others: 0, text: '' }
 
-describe('the cost of a call', () => {
-  it('does not grow with the waiting sends', { tags: 'long' }, async () => {
+describe('the store traffic of a call', () => {
+  it('does not grow with the number of pending sends', { tags: 'long' }, async () => {
     const bytesFor = async (calls: number) => {
       const { store, counts } = watchedStore()
       await using t = await testApp(app, { store, nodes: 1 })
@@ -63,7 +63,7 @@ describe('the cost of a call', () => {
   })
 
   it(
-    'does not grow with reminders, sends and receipts, also on a new owner',
+    'stays small on a newly loaded entity with 9,000 reminders, 9,000 pending sends and 100 large receipts',
     { tags: 'long' },
     async () => {
       const { store, counts } = watchedStore()
@@ -87,26 +87,30 @@ describe('the cost of a call', () => {
   )
 })
 
-describe('a new owner', () => {
-  it('reads no more for a due reminder when ten times as many wait', { tags: 'long' }, async () => {
-    const bytesFor = async (count: number) => {
-      const { store, counts } = watchedStore()
-      await using t = await testApp(app, { store, nodes: 1 })
-      await t.client.shop('a').plan(keys(count), 864e5)
-      await t.client.shop('a').plan(['due'], 600_000)
-      await t.restart()
-      const before = counts.bytesRead
-      await t.clock.advance('11m')
-      expect(await t.client.shop('a').rung()).toEqual(['due'])
-      return counts.bytesRead - before
-    }
-    expect(await bytesFor(9_000)).toBeLessThan(1.1 * (await bytesFor(900)))
-  })
+describe('an entity that is loaded after a restart', () => {
+  it(
+    'reads about as many bytes to run one due reminder with 9,000 pending reminders as with 900',
+    { tags: 'long' },
+    async () => {
+      const bytesFor = async (count: number) => {
+        const { store, counts } = watchedStore()
+        await using t = await testApp(app, { store, nodes: 1 })
+        await t.client.shop('a').plan(keys(count), 864e5)
+        await t.client.shop('a').plan(['due'], 600_000)
+        await t.restart()
+        const before = counts.bytesRead
+        await t.clock.advance('11m')
+        expect(await t.client.shop('a').rung()).toEqual(['due'])
+        return counts.bytesRead - before
+      }
+      expect(await bytesFor(9_000)).toBeLessThan(1.1 * (await bytesFor(900)))
+    },
+  )
 })
 
-describe('an entity with rows', () => {
+describe('an entity that stores receipts, sends or reminders in rows', () => {
   it(
-    'returns large results again from the store, and loads few of them',
+    'returns 300 large stored results for repeated idempotency keys, without reading them all when it loads',
     { tags: 'long' },
     async () => {
       const { store, counts } = watchedStore()
@@ -136,7 +140,7 @@ describe('an entity with rows', () => {
   })
 
   it(
-    'delivers its sends once and in order after a restart, and returns to format 1',
+    'delivers its sends once and in order after a restart, and then returns to record format 1',
     { tags: 'long' },
     async () => {
       const { store, contentOf } = watchedStore()
@@ -157,7 +161,7 @@ describe('an entity with rows', () => {
     },
   )
 
-  it('replaces and cancels reminders that it has not read, and runs the rest in order', async () => {
+  it('replaces and cancels reminders that it has not loaded, and runs the remaining reminders in order', async () => {
     const { store, contentOf } = watchedStore()
     await using t = await testApp(app, { store, nodes: 1 })
     await t.client.shop('a').plan(keys(200), 3_600_000)
@@ -171,7 +175,7 @@ describe('an entity with rows', () => {
   })
 
   it(
-    'counts reminders that it has not read toward the limit, and a replaced one once',
+    'counts reminders that it has not loaded toward the limit of 10,000, and allows replacing one at the limit',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app, { nodes: 1 })
@@ -184,8 +188,8 @@ describe('an entity with rows', () => {
   )
 })
 
-describe('the store keeps nothing of', () => {
-  it('an id that was only read', async () => {
+describe('store cleanup', () => {
+  it('stores nothing for an entity that was only read', async () => {
     const { store, inner, counts } = watchedStore()
     await using t = await testApp(app, { store })
     await t.client.shop('typo').rung()
@@ -193,7 +197,7 @@ describe('the store keeps nothing of', () => {
     expect(await inner.load('shop|typo', 0)).toMatchObject({ type: 'Loaded', revision: 0 })
   })
 
-  it('a deleted entity, although a crash has lost the release of a send', async () => {
+  it("leaves nothing of a deleted entity, even if a crash lost the message that releases a send's receipt", async () => {
     const { store, contentOf } = watchedStore()
     await using t = await testApp(app, { store, nodes: 1 })
     await t.client.inbox('main').open()
@@ -212,7 +216,7 @@ describe('the store keeps nothing of', () => {
   })
 
   it.each([100, 400_000])(
-    'an expired result of %i characters, without a further call',
+    'erases an expired result of %i characters without a further call',
     async (length) => {
       const { store, contentOf } = watchedStore()
       await using t = await testApp(app, { store, nodes: 1 })
@@ -226,7 +230,7 @@ describe('the store keeps nothing of', () => {
   )
 
   it(
-    'the results from before a deletion, if the entity is created again',
+    'erases the results from before a deletion, even if the entity is recreated',
     { tags: 'long' },
     async () => {
       const { store, contentOf } = watchedStore()
@@ -239,7 +243,7 @@ describe('the store keeps nothing of', () => {
     },
   )
 
-  it('a write that arrives after its entity was removed', async () => {
+  it('rejects a delayed write that arrives after its entity was removed', async () => {
     let delayed: Write | undefined
     const { store, inner, contentOf } = watchedStore((write) => {
       if (delayed !== undefined) return
@@ -259,7 +263,7 @@ it.each([
   ['sends', 'OUTBOX_FULL'],
   ['reminders', 'VALUE_TOO_LARGE'],
 ] as const)(
-  'too many %s fail at the limit, even if the method catches that',
+  'a method that exceeds the limit of 10,000 %s fails and stores nothing, even if it catches the error',
   async (kind, code) => {
     await using t = await testApp(app, { nodes: 1 })
     await expect(t.client.shop('a').flood(kind)).rejects.toMatchObject({ code })
@@ -268,7 +272,7 @@ it.each([
   },
 )
 
-it('an assigned state is kept when a later release changes the initial state', async () => {
+it('an assigned state that equals the initial state is kept when a later release changes the initial state', async () => {
   const release = (plan: string) => {
     const customer = entity('customer', {
       state: { plan },
@@ -321,7 +325,7 @@ describe('erasing expired results', () => {
     expect(await t.client.note('a').add()).toBe(2)
   })
 
-  it('keeps no entity in memory', { tags: 'long' }, async () => {
+  it('does not leave the entity loaded in memory afterward', { tags: 'long' }, async () => {
     const { store, contentOf } = await storeWithResult()
     await using t = await testApp(release(1), { store, nodes: 1 })
     const { system } = t.nodes[0]
@@ -333,7 +337,7 @@ describe('erasing expired results', () => {
     expect(actors()).toBe(before)
   })
 
-  it('adds no warning to the one about a type that the app no longer has', async () => {
+  it("logs only the warning about an unknown type when the app does not declare the entity's type", async () => {
     const { store } = await storeWithResult()
     const { logger, phrases } = complaints()
     await using t = await testApp(app, { store, nodes: 1, logger })

@@ -49,7 +49,7 @@ const auditor = entity('auditor', {
   },
 })
 
-it('types unannotated arguments by their schemas, and lets callers pass the input', async () => {
+it('unannotated method parameters get the output types of their schemas, and callers may pass the input types', async () => {
   type Account = ReturnType<Client<{ account: typeof account }>['account']>
   expectTypeOf<Parameters<Account['deposit']>>().toEqualTypeOf<[number, string | undefined]>()
   expectTypeOf<Parameters<Account['list']>>().toEqualTypeOf<[string, number]>()
@@ -65,7 +65,7 @@ it('types unannotated arguments by their schemas, and lets callers pass the inpu
   await expect(t.client.account('a').date(5)).rejects.toMatchObject({ code: 'INVALID_ARGUMENTS' })
 })
 
-it('lets a caller leave the check of a wider type to the schema', () => {
+it('a caller may pass a wider type for an argument that a schema validates, but not a value that can never pass', () => {
   const status = z.enum(['paid', 'sent'])
   const order = entity('order', {
     state: 0,
@@ -112,7 +112,7 @@ it('lets a caller leave the check of a wider type to the schema', () => {
   expect([route, fake, inferred]).toHaveLength(3)
 })
 
-it('types the state of inspect', async () => {
+it("inspect returns the state with the entity's declared TypeScript type", async () => {
   interface Stock {
     count: number
   }
@@ -129,7 +129,7 @@ it('types the state of inspect', async () => {
   expect(plain.state).toEqual({ count: 1 })
 })
 
-it('keeps programs compiling that were written without these types', async () => {
+it('code written for earlier releases, which did not infer argument and inspect types, still compiles', async () => {
   const methods = { add: (self: Self<number>, n: number) => (self.state += n) }
   const annotated: Entity<typeof methods> = entity('annotated', {
     state: 0,
@@ -166,7 +166,7 @@ it('keeps programs compiling that were written without these types', async () =>
   expect(untyped.nodes).toHaveLength(1)
 })
 
-it('accepts a test app that was written by hand for 0.2.0', async () => {
+it('a hand-written TestApp implementation for release 0.2.0 still type-checks', async () => {
   const entities = { auditor, account }
   await using t = await testApp(defineApp({ name: 'old', entities }), { nodes: 1 })
   const { client, nodes, network, store, clock } = t
@@ -199,7 +199,7 @@ const tree: z.ZodType<{ children: Tree[]; size: number | null }> = z.any()
 const untyped: StandardSchema = z.string()
 const unsorted = [z.string(), z.number()]
 
-it('accepts every schema that can satisfy its method', () => {
+it("entity() accepts, at compile time, schemas whose output can match the method's parameters", () => {
   const fitting = entity('fitting', {
     state: 0,
     schemas: {
@@ -258,7 +258,7 @@ it('accepts every schema that can satisfy its method', () => {
   expect(fitting.name).toBe('fitting')
 })
 
-it('lets generic functions define entities with schemas', () => {
+it('generic functions can define entities with schemas, and the parameter types are preserved', () => {
   const cell = <T>(initial: T, schema: z.ZodType<T>) =>
     entity('cell', {
       state: { value: initial },
@@ -294,7 +294,7 @@ it('lets generic functions define entities with schemas', () => {
   expect(defineApp({ name: 'generic', entities }).name).toBe('generic')
 })
 
-it('refuses a schema that can never satisfy its method', () => {
+it("entity() rejects, at compile time, a schema whose output can never match the method's parameters", () => {
   const define = () =>
     entity('wrong', {
       state: 0,
@@ -340,7 +340,7 @@ it('refuses a schema that can never satisfy its method', () => {
   expect(define).toThrow('schemas.missing does not name a method or query')
 })
 
-it('lets a method with a schema be used like any function', () => {
+it("a handle's method with a schema type-checks in call, bind, map and other higher-order uses", () => {
   const till = entity('till', {
     state: 0,
     schemas: {
@@ -376,7 +376,7 @@ it('lets a method with a schema be used like any function', () => {
   expect(use).toBeTypeOf('function')
 })
 
-it('lets a generic function call and annotate the entity that it defines', () => {
+it('a generic function can call an entity that it defines with a schema, and assign it to an Entity type', () => {
   const define = <T>(schema: z.ZodType<T>, initial: T, self: Self<0>) => {
     const cell = entity('cell', {
       state: 0,

@@ -61,9 +61,9 @@ const logger = {
   child: () => logger,
 }
 
-describe.each([false, true])('with real: %s', (real) => {
+describe.each([false, true])('settled() (real: %s)', (real) => {
   it(
-    'runs reminders, tasks and sends through backoff, and leaves later reminders',
+    'waits for reminders, tasks and sends, including their retries, but not for reminders that are due later',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app, { real, nodes: 1, logger })
@@ -79,7 +79,7 @@ describe.each([false, true])('with real: %s', (real) => {
   )
 })
 
-it('does not wait for later occurrences of a repeating reminder', async () => {
+it('settled() does not wait for later occurrences of a repeating reminder', async () => {
   await using t = await testApp(app)
   const startedAt = t.clock.now()
   await t.client.job('a').repeat('note', 10_000)
@@ -90,7 +90,7 @@ it('does not wait for later occurrences of a repeating reminder', async () => {
   expect(t.clock.now() - startedAt).toBeLessThan(2_000)
 })
 
-it('finds the work of entities that are not loaded', async () => {
+it('settled() waits for the stored work of entities that are not loaded', async () => {
   const store = memoryStore()
   const first = await testApp(app, { store, logger })
   await first.client.job('a').chain(30_000)
@@ -105,7 +105,7 @@ it('finds the work of entities that are not loaded', async () => {
   ])
 })
 
-it('settles under random faults', async () => {
+it('settled() waits for all pending work under random faults in simulateApp', async () => {
   await simulateApp(app, { seeds: 2, logger }, async (t) => {
     const faults = t.faults({ duration: '20s' })
     await t.client.job('a', { timeout: '10m' }).chain(10_000)
@@ -115,46 +115,54 @@ it('settles under random faults', async () => {
   })
 })
 
-it('names the work that is stuck after an hour', { tags: 'long' }, async () => {
-  await using t = await testApp(app, { logger })
-  await t.client.job('a').chain(10 * 3_600_000)
-  await t.client.job('b').sendBroken()
-  const startedAt = t.clock.now()
-  const { message } = (await t.settled().catch((error: unknown) => error)) as Error
-  expect(message).toMatch(/job\/a: reminder flaky, \d\d failed attempts, last error: .*not yet/)
-  expect(message).toMatch(
-    /job\/b: send broken to job\/target, \d\d failed attempts, .*no such field/,
-  )
-  expect(Math.round((t.clock.now() - startedAt) / 60_000)).toBe(60)
-})
+it(
+  'settled() rejects after an hour of virtual time, and names the failing reminders and sends',
+  { tags: 'long' },
+  async () => {
+    await using t = await testApp(app, { logger })
+    await t.client.job('a').chain(10 * 3_600_000)
+    await t.client.job('b').sendBroken()
+    const startedAt = t.clock.now()
+    const { message } = (await t.settled().catch((error: unknown) => error)) as Error
+    expect(message).toMatch(/job\/a: reminder flaky, \d\d failed attempts, last error: .*not yet/)
+    expect(message).toMatch(
+      /job\/b: send broken to job\/target, \d\d failed attempts, .*no such field/,
+    )
+    expect(Math.round((t.clock.now() - startedAt) / 60_000)).toBe(60)
+  },
+)
 
-it('names a task that hangs', { tags: 'long' }, async () => {
+it('settled() rejects with the name of a task that hangs', { tags: 'long' }, async () => {
   await using t = await testApp(app, { logger })
   await t.client.job('a').run('hang')
   await expect(t.settled()).rejects.toThrow('job/a: task hang (key k), still running')
 })
 
-it('names an entity that cannot be loaded', { tags: 'long' }, async () => {
-  const store = memoryStore()
-  const first = await testApp(app, { nodes: 1, store })
-  await first.client.job('a').repeat('note', 1_000)
-  await first.stop()
-  const migrate = () => {
-    throw new Error('bad migration')
-  }
-  const next = entity('job', { state: 0, version: 2, migrate, methods: {} })
-  await using t = await testApp(defineApp({ name: 'jobs', entities: { job: next } }), {
-    nodes: 1,
-    store,
-    logger,
-  })
-  await t.clock.advance('2s')
-  await expect(t.settled()).rejects.toThrow(
-    /job\/a: reminder note.*cannot be loaded.*bad migration/,
-  )
-})
+it(
+  'settled() rejects with the name of an entity that has due work but cannot be loaded',
+  { tags: 'long' },
+  async () => {
+    const store = memoryStore()
+    const first = await testApp(app, { nodes: 1, store })
+    await first.client.job('a').repeat('note', 1_000)
+    await first.stop()
+    const migrate = () => {
+      throw new Error('bad migration')
+    }
+    const next = entity('job', { state: 0, version: 2, migrate, methods: {} })
+    await using t = await testApp(defineApp({ name: 'jobs', entities: { job: next } }), {
+      nodes: 1,
+      store,
+      logger,
+    })
+    await t.clock.advance('2s')
+    await expect(t.settled()).rejects.toThrow(
+      /job\/a: reminder note.*cannot be loaded.*bad migration/,
+    )
+  },
+)
 
-it('works on a store that cannot peek and has no due index', async () => {
+it('settled() works on a store without peek() or a due-time index', async () => {
   const store = Object.assign(memoryStore(), { peek: undefined, due: undefined, rows: undefined })
   const relay = entity('relay', {
     state: 0,
@@ -169,13 +177,13 @@ it('works on a store that cannot peek and has no due index', async () => {
   expect((await t.inspect('relay', 'b')).state).toBe(1)
 })
 
-it('fails at once for a task that has no attempts left', async () => {
+it('settled() rejects for a task that has no attempts left, and shows its last error', async () => {
   await using t = await testApp(app, { logger })
   await t.client.job('a').run('doomed')
   await expect(t.settled()).rejects.toThrow(/no attempts left\n.*2 failed attempts.*out of paper/)
 })
 
-it('says that the nodes are down or the store fails, but only if work is left', async () => {
+it('settled() reports stopped nodes and a failing store, but only if work is pending', async () => {
   await using t = await testApp(app, { nodes: 1, logger })
   await t.client.job('a').repeat('note', 60_000)
   await t.settled()
@@ -188,7 +196,7 @@ it('says that the nodes are down or the store fails, but only if work is left', 
   )
 })
 
-it('names the option real when a timeout has overtaken real I/O', async () => {
+it('a virtual-time timeout during real I/O suggests the option { real: true }', async () => {
   await using t = await testApp(app, { nodes: 1, logger })
   await expect(t.client.job('a').spawn()).rejects.toThrow(/a child process.*\{ real: true \}/)
 })

@@ -9,7 +9,7 @@ const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 const IDS = Array.from({ length: 30 }, (_, i) => `cart-${i}`)
 const cart = entity('cart', { state: 0, methods: { add: (self) => ++self.state } })
 
-describe('a node in setup', () => {
+describe('a node that is running setup', () => {
   it('gets no shards while another node is ready', async () => {
     let setupMs = 0
     const app = defineApp({
@@ -53,7 +53,7 @@ describe('a node in setup', () => {
   })
 })
 
-describe('a setup that waits for a reminder', () => {
+describe('a setup function that waits for a reminder', () => {
   let hasRates = false
   let failingWrites = 0
   const board = entity('board', { state: 0, methods: { post: () => void (hasRates = true) } })
@@ -73,21 +73,24 @@ describe('a setup that waits for a reminder', () => {
     { nodes: 1, delayMs: 0, failures: 0 },
     { nodes: 3, delayMs: 15_000, failures: 0 },
     { nodes: 1, delayMs: 500, failures: 2 },
-  ])('gets it from an entity that it has called: %j', async ({ nodes, delayMs, failures }) => {
-    hasRates = false
-    const store = memoryStore({
-      fault: ({ type }) => (type === 'Write' && failingWrites-- > 0 ? 'FailsBefore' : undefined),
-    })
-    const setup: typeof app.setup = async ({ client }) => {
-      await client.fetcher('a').begin(delayMs)
-      failingWrites = failures
-      await waitForRates()
-    }
-    await using t = await testApp({ ...app, setup }, { nodes, store })
-    expect(t.nodes).toHaveLength(nodes)
-  })
+  ])(
+    'completes, because the reminders of an entity that it has called run during setup: %j',
+    async ({ nodes, delayMs, failures }) => {
+      hasRates = false
+      const store = memoryStore({
+        fault: ({ type }) => (type === 'Write' && failingWrites-- > 0 ? 'FailsBefore' : undefined),
+      })
+      const setup: typeof app.setup = async ({ client }) => {
+        await client.fetcher('a').begin(delayMs)
+        failingWrites = failures
+        await waitForRates()
+      }
+      await using t = await testApp({ ...app, setup }, { nodes, store })
+      expect(t.nodes).toHaveLength(nodes)
+    },
+  )
 
-  it('gets it from an entity that it has queried', async () => {
+  it('completes, because the reminders of an entity that it has queried run during setup', async () => {
     hasRates = false
     await using t = await testApp(app, { nodes: 1 })
     await t.client.fetcher('a').begin(20_000)
@@ -97,7 +100,7 @@ describe('a setup that waits for a reminder', () => {
   })
 })
 
-it('gives behaviors and later factories the dependencies of their node', async () => {
+it('depsOf gives behaviors and later dependency factories the dependencies of their node', async () => {
   type Deps = { first: string; second: string }
   const greeter = EntityType.create<{ replyTo: ActorRef<string> }>('greeter', () =>
     Behaviors.setup(({ system }) =>

@@ -117,10 +117,10 @@ async function start(subject: Subject, { isRepeated = true, seed = 1 } = {}) {
 }
 
 describe.each(['topic', 'key', 'prefix', 'service'] as const)(
-  "a sharded actor's ref, subscribed to a %s,",
+  "a sharded actor's ref subscribed to a %s",
   { tags: 'long' },
   (subject) => {
-    it('gets each change once through a passivation and a move, and none after it has unsubscribed', async () => {
+    it('receives each change once across a passivation and a shard move, and none after unsubscribing', async () => {
       await using run = await start(subject)
       await run.publish()
       await run.tell('Passivate')
@@ -143,7 +143,7 @@ describe.each(['topic', 'key', 'prefix', 'service'] as const)(
       expect(run.got).toEqual([])
     })
 
-    it('is reached on its new node without subscribing again', async () => {
+    it("receives changes on the actor's new node without subscribing again", async () => {
       await using run = await start(subject, { isRepeated: false })
       await run.move(1)
       await run.publish(2)
@@ -155,7 +155,7 @@ describe.each(['topic', 'key', 'prefix', 'service'] as const)(
       expect([...changed]).toHaveLength(1)
     })
 
-    it('gets each change once after all nodes have subscribed it at the same time', async () => {
+    it('receives a change once after all nodes have subscribed it concurrently', async () => {
       await using run = await start(subject)
       for (const node of run.t.nodes)
         change('subscribe', subject, node, refOf(node, run.Reader, 'r'))
@@ -168,7 +168,7 @@ describe.each(['topic', 'key', 'prefix', 'service'] as const)(
 
 describe("a sharded actor's ref", () => {
   it(
-    'gets each publication of a steady stream once while the actor moves twice',
+    'receives each message of a steady topic stream exactly once while the actor moves twice',
     { tags: 'long' },
     async () => {
       await using run = await start('topic')
@@ -188,24 +188,28 @@ describe("a sharded actor's ref", () => {
     },
   )
 
-  it('gets a cluster event once after a move', { tags: 'long' }, async () => {
-    await using run = await start('cluster')
-    await run.move(1)
-    await run.tell('Start')
-    await run.tell('Passivate')
-    await run.tell('Start')
-    run.t.nodes[2].crash()
-    await run.t.clock.advance('30s')
-    const count = (type: string) => run.received.filter((each) => each.type === type).length
-    expect([count('CurrentClusterState'), count('MemberRemoved')]).toEqual([2, 1])
-  })
+  it(
+    'receives a cluster event once after the actor has moved and resubscribed',
+    { tags: 'long' },
+    async () => {
+      await using run = await start('cluster')
+      await run.move(1)
+      await run.tell('Start')
+      await run.tell('Passivate')
+      await run.tell('Start')
+      run.t.nodes[2].crash()
+      await run.t.clock.advance('30s')
+      const count = (type: string) => run.received.filter((each) => each.type === type).length
+      expect([count('CurrentClusterState'), count('MemberRemoved')]).toEqual([2, 1])
+    },
+  )
 
-  it('adds no actor of the runtime to the messages of a test', async () => {
+  it('adds no internal actor to the message log of a test when it subscribes to a key', async () => {
     await using run = await start('key')
     expect(new Set(run.t.messages().map(({ to }) => to))).toEqual(new Set(['news', 'reader/r']))
   })
 
-  it('is one subscriber of the event stream, however often it is looked up', async () => {
+  it('counts as one event stream subscriber, however often it is looked up with refOf', async () => {
     await using run = await start('topic')
     const [a] = run.t.nodes
     const kind = eventKind<unknown>('test')
@@ -220,7 +224,7 @@ describe("a sharded actor's ref", () => {
     expect(run.got).toEqual([1])
   })
 
-  it('cannot be watched or registered, and its watcher stops without an error', async () => {
+  it('cannot be watched or registered with the receptionist, and can be passed to unwatch', async () => {
     const Room = EntityType.create<never>('room', () => Behaviors.ignore)
     const Watcher = actor<{ type: 'watch' | 'watchWith'; replyTo: ActorRef<unknown> }>(
       'watcher',
@@ -250,16 +254,19 @@ describe("a sharded actor's ref", () => {
 
 describe('a node that has just become ready', () => {
   // With this seed, gossip alone brings the subscription too late.
-  it.each([true, false])('publishes to the other nodes (arbiter: %s)', async (arbiter) => {
-    const app = defineApp({ name: 'press', entities: {}, actors: [News] })
-    await using t = await testApp(app, { arbiter, seed: 3 })
-    const display = t.nodes[2].createProbe<{ type: 'Item'; n: number }>()
-    refOf(t.nodes[2], News).tell({ type: 'Subscribe', subscriber: display.ref })
-    for (const n of [0, 1]) {
-      await t.clock.advance('5s')
-      await t.deploy(app, { nodes: [t.nodes[n]!.name] })
-      refOf(t.nodes[n]!, News).tell({ type: 'Publish', message: { type: 'Item', n } })
-      expect(await display.receiveMessages(1)).toEqual([{ type: 'Item', n }])
-    }
-  })
+  it.each([true, false])(
+    'publishes topic messages to existing subscribers on other nodes (arbiter: %s)',
+    async (arbiter) => {
+      const app = defineApp({ name: 'press', entities: {}, actors: [News] })
+      await using t = await testApp(app, { arbiter, seed: 3 })
+      const display = t.nodes[2].createProbe<{ type: 'Item'; n: number }>()
+      refOf(t.nodes[2], News).tell({ type: 'Subscribe', subscriber: display.ref })
+      for (const n of [0, 1]) {
+        await t.clock.advance('5s')
+        await t.deploy(app, { nodes: [t.nodes[n]!.name] })
+        refOf(t.nodes[n]!, News).tell({ type: 'Publish', message: { type: 'Item', n } })
+        expect(await display.receiveMessages(1)).toEqual([{ type: 'Item', n }])
+      }
+    },
+  )
 })

@@ -5,7 +5,7 @@ import { testApp } from 'troupe/test'
 import { TestCluster } from 'troupe/testkit/cluster'
 import { expect, it, onTestFinished } from 'vitest'
 
-it('removes an entity that was deleted while a member could not read rows', async () => {
+it('the record of an entity deleted while a member lacked row support is removed once all members support rows', async () => {
   const note = entity('note', {
     state: '',
     methods: {
@@ -30,7 +30,7 @@ it('removes an entity that was deleted while a member could not read rows', asyn
   expect(await hasRecord()).toBe(false)
 })
 
-it('leaves no unhandled rejection when an ask is aborted before the next turn', async () => {
+it('an ask that is aborted immediately leaves no unhandled rejection', async () => {
   const unhandled: unknown[] = []
   const note = (reason: unknown) => void unhandled.push(reason)
   process.on('unhandledRejection', note)
@@ -50,7 +50,7 @@ it('leaves no unhandled rejection when an ask is aborted before the next turn', 
 })
 
 it.each(['remind', 'send'] as const)(
-  'postpones work that fails and ends its node in turns, after %s',
+  'stored work that alternates between throwing and crashing its node is postponed, which limits the crashes (%s)',
   { tags: 'long' },
   async (start) => {
     let [attempts, crashes] = [0, 0]

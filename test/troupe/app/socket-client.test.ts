@@ -40,8 +40,8 @@ const outcome = (call: Promise<unknown>): Promise<string> =>
 describe.each([
   ['a node', false],
   ['a node of 0.3.0', true],
-])('when the token changes, with %s', (_, hasOldNode) => {
-  test('the next user acts as itself, and the watch of the previous one ends', async ({
+])('a browser client whose token changes (connected to %s)', (_, hasOldNode) => {
+  test("makes later calls as the new user, and ends the previous user's watch with UNAUTHENTICATED", async ({
     open,
     sleep,
   }) => {
@@ -62,7 +62,7 @@ describe.each([
     ])
   })
 
-  test('a watch ends within seconds, although the page makes no request', async ({
+  test("ends the previous user's watch within seconds, even if the page makes no further request", async ({
     open,
     sleep,
   }) => {
@@ -78,7 +78,9 @@ describe.each([
     expect(anns).toMatchObject({ values: [{ id: 'ann' }], end: 'UNAUTHENTICATED' })
   })
 
-  test('a new token of the same user gives later calls its caller', async ({ open }) => {
+  test("applies the claims of a new token for the same user to later calls, and keeps the user's watch", async ({
+    open,
+  }) => {
     let token = 'ann free'
     const { shop, device } = open({ token: () => token })
     device.hasOldNode = hasOldNode
@@ -91,7 +93,7 @@ describe.each([
     expect([device.connections, watch.end]).toEqual([hasOldNode ? 2 : 1, undefined])
   })
 
-  test('a function that signs each time keeps its watch, until it signs out', async ({
+  test('keeps a watch while the token function returns a new token on every call, and ends it on sign-out', async ({
     open,
     service,
     sleep,
@@ -110,7 +112,10 @@ describe.each([
     expect(watch.end).toBe('UNAUTHENTICATED')
   })
 
-  test('a function that signs each time gets all its calls through', async ({ open, orders }) => {
+  test('completes all calls when the token function returns a new token on every call', async ({
+    open,
+    orders,
+  }) => {
     let signed = 0
     const { shop, device } = open({ token: () => `ann free ${++signed}` })
     device.hasOldNode = hasOldNode
@@ -127,8 +132,8 @@ describe.each([
   })
 })
 
-describe('when the token changes', () => {
-  test('a call between two changes is not sent as the user before or after it', async ({
+describe('a browser client whose token changes', () => {
+  test('rejects a call made as user B when the token switches from A to B and back, instead of sending it as A', async ({
     open,
     orders,
   }) => {
@@ -147,7 +152,7 @@ describe('when the token changes', () => {
     ])
   })
 
-  test('a call from before the first connection is not sent as the next user', async ({
+  test('does not send a call made before the first connection as the next user', async ({
     open,
     orders,
   }) => {
@@ -164,9 +169,7 @@ describe('when the token changes', () => {
     ])
   })
 
-  test('a reader that was busy during the change does not resume as the next user', async ({
-    open,
-  }) => {
+  test('does not resume a paused watch as the next user after a reconnect', async ({ open }) => {
     let token = 'ann'
     const { shop, device } = open({ token: () => token })
     const values = shop.watch('s').me()[Symbol.asyncIterator]()
@@ -179,7 +182,10 @@ describe('when the token changes', () => {
     expect(await outcome(values.next())).toBe('UNAUTHENTICATED')
   })
 
-  test('a watch gets the caller of a newer token at the next renewal', async ({ open, sleep }) => {
+  test('updates a watch with the claims of the latest token at the next token renewal', async ({
+    open,
+    sleep,
+  }) => {
     let token = 'ann free'
     const { shop } = open({ token: () => token })
     await shop('s').me()
@@ -193,7 +199,7 @@ describe('when the token changes', () => {
     expect(watch.values.map(({ plan }) => plan)).toEqual(['admin', 'free'])
   })
 
-  test('a sign-out shows no further result, refuses new calls, and lets an open one finish', async ({
+  test('ends watches and rejects new calls on sign-out, but lets a pending call finish', async ({
     open,
     service,
     sleep,
@@ -212,7 +218,7 @@ describe('when the token changes', () => {
     expect([await last, await outcome(shop('s').me())]).toEqual([1, 'UNAUTHENTICATED'])
   })
 
-  test('requests that began just before the first token was stored use it', async ({ open }) => {
+  test('uses a token that is stored just after the first call began', async ({ open }) => {
     const storage: { token?: string } = {}
     const call = open({ token: () => storage.token })
       .shop('s')
@@ -224,9 +230,12 @@ describe('when the token changes', () => {
   })
 })
 
-describe('a token that is not yet or no longer there', () => {
+describe('a browser client with a stale or missing token', () => {
   for (const stale of ['expired', 'unreadable'])
-    test(`is replaced at page load, when it is ${stale}`, async ({ open, sleep }) => {
+    test(`uses the new token when an ${stale} token is replaced at page load`, async ({
+      open,
+      sleep,
+    }) => {
       let token = stale
       const { shop, device } = open({ token: () => token })
       const [watch, call] = [read(shop.watch('s').me()), shop('s').me()]
@@ -238,7 +247,7 @@ describe('a token that is not yet or no longer there', () => {
       expect([watch.values.length, watch.end, device.connections]).toEqual([1, undefined, 1])
     })
 
-  test('ends no watch when its function throws only during a reconnect', async ({
+  test('keeps a watch when the token function throws only during a reconnect', async ({
     open,
     sleep,
   }) => {
@@ -257,7 +266,9 @@ describe('a token that is not yet or no longer there', () => {
     expect(watch).toMatchObject({ values: [{ orders: 0 }, { orders: 1 }], end: undefined })
   })
 
-  test('is fetched for the next call when its function has dropped it', async ({ open }) => {
+  test('fetches a new token for the next call after the token function has dropped its cached token', async ({
+    open,
+  }) => {
     let cached: string | undefined = 'ann'
     const { shop } = open({ token: () => cached ?? Promise.resolve((cached = 'bob')) })
     await shop('s').me()
@@ -267,7 +278,10 @@ describe('a token that is not yet or no longer there', () => {
     expect(await shop('s').me()).toMatchObject({ id: 'bob' })
   })
 
-  test('shows no entries that had arrived for the previous user', async ({ open, service }) => {
+  test('does not deliver stream entries that were buffered for the previous user', async ({
+    open,
+    service,
+  }) => {
     let token = 'ann'
     const { shop } = open({ token: () => token })
     for (const text of 'abc') await service('show', text)
@@ -281,8 +295,8 @@ describe('a token that is not yet or no longer there', () => {
   })
 })
 
-describe('an asynchronous token', () => {
-  test('is fetched once for a connection', async ({ open }) => {
+describe('an asynchronous token function', () => {
+  test('is called once per connection, not once per call', async ({ open }) => {
     let fetches = 0
     const { shop } = open({ token: async () => (fetches++, 'ann') })
 
@@ -292,7 +306,10 @@ describe('an asynchronous token', () => {
     expect(fetches).toBe(1)
   })
 
-  test('is fetched again after a failure at page load, for some seconds', async ({ open, now }) => {
+  test('is retried when it fails at page load, and the call fails with UNAUTHENTICATED within 15 seconds if it keeps failing', async ({
+    open,
+    now,
+  }) => {
     const failing = (failures: number) => {
       const token = async () => (failures-- > 0 ? Promise.reject(new Error('ECONNREFUSED')) : 'ann')
       return outcome(open({ token }).shop('s').me())
@@ -304,8 +321,11 @@ describe('an asynchronous token', () => {
   })
 })
 
-describe('a client', () => {
-  test('reports its status, and nothing once it is closed', async ({ open, sleep }) => {
+describe('a browser client', () => {
+  test('reports status changes through onStatus, and reports none after it is closed', async ({
+    open,
+    sleep,
+  }) => {
     const [statuses, stop] = [[] as string[], new AbortController()]
     let token = 'ann'
     const { shop, device } = open({
@@ -350,7 +370,7 @@ describe('a client', () => {
     ])
   })
 
-  test('stays within its limit when 60 watches are remounted in one turn', async ({
+  test('stays within the subscription limit when 60 watches are aborted and reopened in the same tick', async ({
     open,
     sleep,
   }) => {
@@ -369,7 +389,7 @@ describe('a client', () => {
     expect(rows.filter(({ values, end }) => values.length === 1 && !end)).toHaveLength(60)
   })
 
-  test("applies its calls across steps of the device's clock and a short sleep", async ({
+  test("completes its calls despite jumps of the device's clock and a short device sleep", async ({
     open,
   }) => {
     const { shop, device } = open({ token: 'ann' })
@@ -384,7 +404,7 @@ describe('a client', () => {
     expect(await shop('s', { timeout: '2s' }).order(2)).toBe(3)
   })
 
-  test('does not repeat a call after a sleep in which its receipt has expired', async ({
+  test("does not retry a call after a device sleep long enough for the call's receipt to expire", async ({
     open,
     service,
     sleep,
@@ -405,14 +425,14 @@ describe('a client', () => {
   })
 })
 
-describe('on a link of 12 kB a second', () => {
+describe('a browser client on a 12 kB/s link', () => {
   const slowPage = (open: Shop['open']) => {
     const page = open({ token: 'ann' })
     page.device.bytesPerSecond = 12_000
     return page
   }
 
-  test('a watch skips to the latest result, and a reply overtakes it', async ({
+  test("skips to the latest result of a watch, and receives a call's reply ahead of large watch results", async ({
     open,
     service,
     sleep,
@@ -431,7 +451,7 @@ describe('on a link of 12 kB a second', () => {
     expect(Number(watch.values.at(-1)!.banner)).toBe(100)
   })
 
-  test('a small watch does not wait for the large result of another', async ({
+  test('receives a small watch result without waiting for the large result of another watch', async ({
     open,
     service,
     sleep,
@@ -447,7 +467,9 @@ describe('on a link of 12 kB a second', () => {
     expect([large.values.length, small.values.length]).toEqual([0, 1])
   })
 
-  test('a large call, a large page and the call after it use one connection', async ({ open }) => {
+  test('keeps one connection through a large call, a large stream page and a subsequent call', async ({
+    open,
+  }) => {
     const { shop, device } = slowPage(open)
     const text = `a${'😀'.repeat(250_000)}`
 

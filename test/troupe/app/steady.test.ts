@@ -43,7 +43,7 @@ function withActor(setUp: (context: ActorContext<number>) => (round: number) => 
 }
 
 describe('expectSteady', () => {
-  it('names a growing figure, its values and how to allow it', async () => {
+  it('fails with a message that names the growing metric, its daily values and the allow option to ignore it', async () => {
     const check = expectSteady(empty, { ...QUICK, allow: [/bytes/g] }, (t, round) =>
       t.run(t.nodes[0].data.update(GCounterKey.create(`rate:${round}`), (n) => n.increment())),
     )
@@ -56,7 +56,7 @@ describe('expectSteady', () => {
     ])
   })
 
-  it('resolves with the figures of an app whose tombstones and deleted entities are level', async () => {
+  it('resolves with the metrics of an app whose tombstones and deleted entities do not accumulate', async () => {
     const Online = LWWMapKey.create<string, boolean>('online')
     const figures = await expectSteady(visits, QUICK, async (t, round) => {
       await t.client.visit(`v${round}`).start(round)
@@ -83,7 +83,7 @@ describe('expectSteady', () => {
     [{ real: true }, 'leave out real'],
     [{ warmupDay: 2 }, 'did you mean warmUpDays?'],
     [{ nodes: 1, roundsPerDay: 2_000 }, 'shorten the round, or lower roundsPerDay'],
-  ])('refuses %j', async (options, text) => {
+  ])('rejects invalid options with INVALID_SETTING: %j', async (options, text) => {
     await expect(
       expectSteady(empty, options as never, (t) => t.clock.advance('50s')),
     ).rejects.toMatchObject({
@@ -93,8 +93,8 @@ describe('expectSteady', () => {
   })
 })
 
-describe('expectSteady over many days', { tags: 'long', timeout: 180_000 }, () => {
-  it('finds entities that stay, and a state that grows', async () => {
+describe('expectSteady over many simulated days', { tags: 'long', timeout: 180_000 }, () => {
+  it('detects entities that are never deleted, and an entity state that keeps growing', async () => {
     const play = (id: (round: number) => string) =>
       growingIn(expectSteady(visits, QUICK, (t, round) => t.client.visit(id(round)).start(round)))
 
@@ -102,13 +102,13 @@ describe('expectSteady over many days', { tags: 'long', timeout: 180_000 }, () =
     expect(await play(() => 'one')).toEqual(['stored state bytes visit|*'])
   })
 
-  it('passes a history that is full after nine days', async () => {
+  it('passes a bounded list that stops growing after nine days', async () => {
     const check = expectSteady(visits, QUICK, (t, round) => t.client.visit('one').start(round, 18))
 
     expect(await failureOf(check)).toBe('passed')
   })
 
-  it('finds children, timers and subscriptions that never end', async () => {
+  it('detects child actors, timers and death watches that accumulate', async () => {
     const check = withActor((context) => (round) => {
       if (round < 0) return
       context.watch(context.spawn(Behaviors.empty, `child-${round}`))
@@ -121,7 +121,7 @@ describe('expectSteady over many days', { tags: 'long', timeout: 180_000 }, () =
   })
 
   it.each([[['heap']], [[]]])(
-    'finds children that each deploy ends, with allow: %j',
+    'detects leaking child actors even though each deploy stops them (allow: %j)',
     async (allow) => {
       const check = withActor((context) => () => context.spawn(Behaviors.empty))
 
@@ -131,7 +131,7 @@ describe('expectSteady over many days', { tags: 'long', timeout: 180_000 }, () =
     },
   )
 
-  it('passes timers that last a month, and resolves with a day that had a deploy', async () => {
+  it('passes month-long timers that deploys clear, and resolves with the metrics of a day with a deploy', async () => {
     const check = withActor((context) => (round) => {
       if (round >= 0) context.timers.startSingleTimer(`t${round}`, -1, 31 * 86_400_000)
     })
@@ -141,7 +141,7 @@ describe('expectSteady over many days', { tags: 'long', timeout: 180_000 }, () =
     })
   })
 
-  it('finds children that outlast a long timer', async () => {
+  it('detects leaking child actors when their parent also has a week-long timer', async () => {
     const check = withActor((context) => (round) => {
       if (round < 0) return
       context.spawn(Behaviors.empty)
@@ -151,7 +151,7 @@ describe('expectSteady over many days', { tags: 'long', timeout: 180_000 }, () =
     expect(await growingIn(check({ ...QUICK, deploy: true }))).toEqual(['running actors desk/*'])
   })
 
-  it('names the lines that start the timers that stay', async () => {
+  it('names the source lines that started the leaked timers', async () => {
     let line = 0
     const check = withActor((context) => (round) => {
       line = Number(/steady\.test\.ts:(\d+)/.exec(new Error().stack!)![1])
@@ -170,7 +170,7 @@ describe('expectSteady over many days', { tags: 'long', timeout: 180_000 }, () =
     ])
   })
 
-  it('finds sharded subscribers that a topic keeps', async () => {
+  it('detects sharded actors that accumulate as subscribers of a topic', async () => {
     const Notices = actor('notices', () => Topic.create<string>('notices'))
     const Session = EntityType.create<string>('session', () => Behaviors.ignore)
     const app = defineApp({ name: 'steady', entities: { session: Session }, actors: [Notices] })
@@ -185,7 +185,7 @@ describe('expectSteady over many days', { tags: 'long', timeout: 180_000 }, () =
     expect(await growingIn(check)).toEqual(['subscriptions to the topic notices'])
   })
 
-  it("sees Buffers, subclasses of collections, a function's properties and fields of any name", async () => {
+  it('detects heap growth in Buffers, collection subclasses, function properties and fields named like `prototype`', async () => {
     class Users extends Map<number, string> {}
     class Ids extends Set<string> {}
     class Lines extends Array<string> {}
@@ -221,7 +221,7 @@ describe('expectSteady over many days', { tags: 'long', timeout: 180_000 }, () =
     )
   })
 
-  it('names the variables and fields that grow in the heap, and no bounded cache or mock', async () => {
+  it('names the variables and fields that grow on the heap, and ignores a bounded cache and a mock', async () => {
     class Audit {
       readonly #lines: string[] = []
       note = (round: number) => this.#lines.push(`round ${round}`)

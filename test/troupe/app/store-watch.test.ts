@@ -62,22 +62,25 @@ async function watched(isFolder = false, data?: PersistenceStore) {
   return { clock: kit.clock, shared: SharedStore.get(kit.system), database, watch, store }
 }
 
-describe('the watch of a store', () => {
+describe('StoreWatch', () => {
   it.each([
     ['a database', false, 10],
     ['a folder', true, 2],
-  ])('raises the version in %s only while data is written', async (_, isFolder, writes) => {
-    const { clock, database, store } = await watched(isFolder)
-    await clock.advance('1m')
-    expect(database.record?.version).toBe(1)
-    for (let i = 0; i < 20; i++) {
-      await store.write(WRITE)
-      await clock.advance(500)
-    }
-    expect(database.record?.version).toBe(1 + writes)
-  })
+  ])(
+    'increments the version of its marker record only while data is being written (store: %s)',
+    async (_, isFolder, writes) => {
+      const { clock, database, store } = await watched(isFolder)
+      await clock.advance('1m')
+      expect(database.record?.version).toBe(1)
+      for (let i = 0; i < 20; i++) {
+        await store.write(WRITE)
+        await clock.advance(500)
+      }
+      expect(database.record?.version).toBe(1 + writes)
+    },
+  )
 
-  it('finds a restore at its next read, and refuses all later calls', async () => {
+  it('detects a restore from backup at its next read, and then rejects writes and loads', async () => {
     const { clock, shared, database, watch, store } = await watched()
     const backup = database.record
     await store.write(WRITE)
@@ -100,7 +103,7 @@ describe('the watch of a store', () => {
     expect(database).toMatchObject({ writes: [5], record: backup })
   })
 
-  it('lets no write through between a failed call and the next read', async () => {
+  it('checks for a restore after a failed write before it allows the next write', async () => {
     const { database, store } = await watched()
     database.outcome = new Error('connection lost')
     await expect(store.write(WRITE)).rejects.toThrow('connection lost')
@@ -109,14 +112,14 @@ describe('the watch of a store', () => {
     expect(database.writes).toEqual([])
   })
 
-  it('takes a lower revision as proof', async () => {
+  it('treats a write conflict with a lower stored revision as proof of a restore', async () => {
     const { shared, database, store } = await watched()
     database.outcome = { type: 'Conflict', revision: 3 }
     await store.write(WRITE)
     expect(shared.stopReason).toContain('account|ada was at revision 5, and is now at 3')
   })
 
-  it('lets no write through while it examines a lower revision', async () => {
+  it('holds back other writes while it checks whether a lower revision means a restore', async () => {
     const data = memoryStore()
     const state = { bytes: new Uint8Array(1), version: 1 }
     let late: Promise<unknown> | undefined
@@ -134,7 +137,7 @@ describe('the watch of a store', () => {
     expect(await data.ids({ limit: 9 })).toEqual([WRITE.id])
   })
 
-  it('does not stop for a delayed write to an entity that was removed and created again', async () => {
+  it('does not report a restore for a delayed write to an entity that was removed and recreated', async () => {
     const { shared, store } = await watched(false, memoryStore())
     const write = { ...WRITE, state: { bytes: new Uint8Array(1), version: 1 } }
     for (const after of [0, 1, 2, 3, 4]) await store.write({ ...write, after })
@@ -150,7 +153,7 @@ describe('the watch of a store', () => {
     ['a removed entity', WRITE, 0],
     ['a higher revision', WRITE, 6],
     ['a pipelined write whose predecessor has failed', { ...WRITE, fence: undefined }, 3],
-  ])('does not take %s as proof', async (_, write, revision) => {
+  ])('does not report a restore for a write conflict caused by %s', async (_, write, revision) => {
     const { shared, database, store } = await watched()
     database.outcome = { type: 'Conflict', revision }
     await store.write(write)
@@ -160,7 +163,7 @@ describe('the watch of a store', () => {
   })
 })
 
-describe('with seeds', () => {
+describe('a cluster that uses seed nodes and a folder store', () => {
   const counter = entity('counter', { state: 0, methods: { add: (self) => ++self.state } })
   const app = defineApp({ name: 'shop', entities: { counter } })
   const logger = pino({ level: 'silent' })
@@ -172,7 +175,7 @@ describe('with seeds', () => {
   }
 
   it(
-    'a seed refuses a node on a copied or another folder, and admits one on its own',
+    'refuses a node that uses a copy of the folder or a different folder, and admits a node on the same folder',
     { tags: 'long' },
     async () => {
       const [live, copy] = folders()
@@ -191,7 +194,7 @@ describe('with seeds', () => {
     },
   )
 
-  it('a node stops when its folder is replaced by a backup', { tags: 'long' }, async () => {
+  it('stops a node whose folder is replaced by a backup', { tags: 'long' }, async () => {
     const [live, copy] = folders()
     const options = { store: live, logger, cluster: { seeds: [] } }
     await (await start(app, options)).stop()

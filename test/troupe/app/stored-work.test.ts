@@ -74,7 +74,7 @@ const app = defineApp({ name: 'work', entities: { job, wallet } })
 const keys = (count: number) => range(count).map(String)
 
 describe('a reminder', () => {
-  it('without a delay does not wait for the poll', async () => {
+  it('runs immediately when it has no delay, without waiting for the store poll', async () => {
     await using t = await testApp(app)
     for (const id of keys(5)) {
       await t.client.job(id).plan('ring', 0)
@@ -94,7 +94,7 @@ describe('a reminder', () => {
   })
 
   it(
-    'runs before a later call, however many others hang in front of it',
+    'runs before a call that arrives after its due time, even if five earlier reminders hang',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app, { nodes: 1 })
@@ -105,7 +105,7 @@ describe('a reminder', () => {
     },
   )
 
-  it('that keeps hanging lets the call through that cancels it', { tags: 'long' }, async () => {
+  it('can be canceled by a call although it hangs on every attempt', { tags: 'long' }, async () => {
     await using t = await testApp(app, { nodes: 1 })
     await t.client.job('a').plan('hang', 0, keys(12))
     await t.clock.advance('8m')
@@ -113,7 +113,7 @@ describe('a reminder', () => {
     expect(await t.inspect('job', 'a')).toMatchObject({ reminderCount: 0 })
   })
 
-  it('that repeats faster than it runs delays a crowd of calls only once', async () => {
+  it('does not run between queued calls, even if it recurs faster than it finishes', async () => {
     await using t = await testApp(app, { nodes: 1 })
     await t.client.job('a').plan('work', 1_000, ['2000'], 1_000)
     await t.clock.advance('5s')
@@ -121,7 +121,7 @@ describe('a reminder', () => {
     expect(new Set(states.map(({ runs }) => runs)).size).toBe(1)
   })
 
-  it('whose change the store refuses fails with backoff, and can be cancelled', async () => {
+  it('is retried with backoff when the store refuses its change, and can still be canceled', async () => {
     const { store } = watchedStore()
     const write: typeof store.write = (change) =>
       Buffer.from(change.state?.bytes ?? []).includes('"isClosed":true')
@@ -136,7 +136,7 @@ describe('a reminder', () => {
     await t.client.job('a').cancel('close', [''])
   })
 
-  it('of an entity that cannot be loaded is attempted with backoff', async () => {
+  it('is retried with backoff while its entity cannot be loaded, and runs once the entity can be loaded', async () => {
     const release = (version: number) => {
       const trial = entity('trial', {
         state: 0,
@@ -165,7 +165,7 @@ describe('a reminder', () => {
 
 describe('a node', () => {
   it.each(['reminders', 'sends'])(
-    'runs no more %s at once than workConcurrency',
+    'runs at most workConcurrency %s at once',
     { tags: 'long' },
     async (kind) => {
       const { logger, phrases } = complaints()
@@ -188,7 +188,7 @@ describe('a node', () => {
     },
   )
 
-  it('runs the work of one type while that of another hangs', async () => {
+  it('runs the reminders of one entity type while those of another type hang', async () => {
     await using t = await testApp({ ...app, workConcurrency: 2 }, { nodes: 1 })
     for (const id of keys(10)) await t.client.job(id).plan('hang', 0)
     await t.client.wallet('a').later()
@@ -196,7 +196,7 @@ describe('a node', () => {
     expect(await t.inspect('wallet', 'a')).toMatchObject({ state: 1 })
   })
 
-  it('keeps no permit idle for an entity that is busy with calls, and still runs its work', async () => {
+  it('does not reserve a workConcurrency permit for an entity that is busy with calls, and still runs its reminder later', async () => {
     await using t = await testApp({ ...app, workConcurrency: 1 }, { nodes: 1 })
     const { client } = t.nodes[0]
     await client.job('first').plan('work', 0, ['1000'])
@@ -209,11 +209,11 @@ describe('a node', () => {
     await calls
   })
 
-  it('refuses a workConcurrency below 1', () => {
+  it('rejects a workConcurrency below 1', () => {
     expect(() => defineApp({ ...app, workConcurrency: 0 })).toThrow('workConcurrency')
   })
 
-  it('runs no reminder of an entity that its setup has not called, until that has finished', async () => {
+  it('runs no reminder during setup for an entity that setup has not called', async () => {
     let [isSlow, finishedAt] = [false, 0]
     await using t = await testApp(
       {
@@ -237,8 +237,8 @@ describe('a node', () => {
   })
 })
 
-describe('a setup', () => {
-  it('sees the due reminder of an entity that it calls', async () => {
+describe("an app's setup function", () => {
+  it("sees the effect of an overdue reminder when it calls that reminder's entity", async () => {
     let isClosed: boolean | undefined
     await using t = await testApp(
       { ...app, setup: async ({ client }) => ({ isClosed } = await client.job('a').get()) },
@@ -251,7 +251,7 @@ describe('a setup', () => {
     expect(isClosed).toBe(true)
   })
 
-  it('can wait for a send that is queued behind an older one', async () => {
+  it('can wait for a send that is queued behind a send from before the restart', async () => {
     let balance: number | undefined
     await using t = await testApp(
       {
@@ -274,15 +274,19 @@ describe('a setup', () => {
 })
 
 describe('a send', () => {
-  it('does not wait for the busy targets of its sender', { tags: 'long' }, async () => {
-    await using t = await testApp(app, { nodes: 1 })
-    await Promise.all(keys(130).map((id) => t.client.job('a').paySlowly(id, 60_000)))
-    await t.client.job('a').pay('idle', 1)
-    await t.clock.advance('5s')
-    expect(await t.client.wallet('idle').get()).toBe(1)
-  })
+  it(
+    'reaches an idle target while 130 other targets of the same sender are busy',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app, { nodes: 1 })
+      await Promise.all(keys(130).map((id) => t.client.job('a').paySlowly(id, 60_000)))
+      await t.client.job('a').pay('idle', 1)
+      await t.clock.advance('5s')
+      expect(await t.client.wallet('idle').get()).toBe(1)
+    },
+  )
 
-  it("is refused if the target's schema refuses its arguments", async () => {
+  it("fails the sending method with INVALID_ARGUMENTS if the target's schema rejects the arguments", async () => {
     await using t = await testApp(app, { nodes: 1 })
     await expect(t.client.job('a').pay('a', 2.5)).rejects.toMatchObject({
       code: 'INVALID_ARGUMENTS',
@@ -292,16 +296,20 @@ describe('a send', () => {
     expect(await t.client.wallet('a').get()).toBe(2)
   })
 
-  it('shares writes with the other sends to its target', { tags: 'long' }, async () => {
-    const { store, counts } = watchedStore(() => sleep(10))
-    await using t = await testApp(app, { store })
-    await Promise.all(range(3_000).map(() => t.nodes[0].client.job('a').pay('a', 1)))
-    await t.clock.advance('1s')
-    expect(await t.client.wallet('a').get()).toBe(3_000)
-    expect(counts.writes).toBeLessThan(40)
-  })
+  it(
+    'is batched with other sends to the same target, so that 3,000 sends need fewer than 40 writes',
+    { tags: 'long' },
+    async () => {
+      const { store, counts } = watchedStore(() => sleep(10))
+      await using t = await testApp(app, { store })
+      await Promise.all(range(3_000).map(() => t.nodes[0].client.job('a').pay('a', 1)))
+      await t.clock.advance('1s')
+      expect(await t.client.wallet('a').get()).toBe(3_000)
+      expect(counts.writes).toBeLessThan(40)
+    },
+  )
 
-  it('gets through while calls keep the mailbox almost full', async () => {
+  it("is delivered while calls keep the target's mailbox almost full", async () => {
     await using t = await testApp(app, { nodes: 1 })
     const callers = range(8).map(async () => {
       for (let i = 0; i < 10; i++) await t.client.wallet('a').depositSlowly(100)
@@ -315,7 +323,7 @@ describe('a send', () => {
   })
 
   it(
-    'waits for a full mailbox without a failure, and leaves room for calls',
+    "waits without logging a failure when the target's mailbox is full, and leaves room for calls",
     { tags: 'long' },
     async () => {
       const { logger, phrases } = complaints()
@@ -328,21 +336,25 @@ describe('a send', () => {
   )
 })
 
-it('slow work that succeeds is not reported as failing', { tags: 'long' }, async () => {
-  const { logger, phrases } = complaints()
-  await using t = await testApp(app, { logger })
-  for (const id of 'abc') await t.client.job(id).paySlowly('a', 120_000)
-  await t.client.job('a').plan('work', 0, ['25000'])
-  await t.clock.advance('7m')
-  expect([await t.client.wallet('a').get(), await t.client.job('a').get()]).toMatchObject([
-    3,
-    { runs: 1 },
-  ])
-  expect(phrases.filter((phrase) => !phrase.startsWith('slow call;'))).toEqual([])
-})
+it(
+  'slow sends and reminders that succeed are not logged as failing',
+  { tags: 'long' },
+  async () => {
+    const { logger, phrases } = complaints()
+    await using t = await testApp(app, { logger })
+    for (const id of 'abc') await t.client.job(id).paySlowly('a', 120_000)
+    await t.client.job('a').plan('work', 0, ['25000'])
+    await t.clock.advance('7m')
+    expect([await t.client.wallet('a').get(), await t.client.job('a').get()]).toMatchObject([
+      3,
+      { runs: 1 },
+    ])
+    expect(phrases.filter((phrase) => !phrase.startsWith('slow call;'))).toEqual([])
+  },
+)
 
 it(
-  'the nested calls of work that fails for over a day are applied once, and then forgotten',
+  'the nested calls of a reminder or send that fails for over a day are applied once, and their receipts are then erased',
   { tags: 'long' },
   async () => {
     const { store, contentOf } = watchedStore()
@@ -362,7 +374,7 @@ it(
   },
 )
 
-it('repeats of waiting calls take no places in the mailbox', async () => {
+it('retries of calls that are already queued do not use up mailboxCapacity', async () => {
   await using t = await testApp(app, { nodes: 1 })
   const a = t.nodes[0].client.wallet('a')
   const waiting = [
@@ -374,7 +386,7 @@ it('repeats of waiting calls take no places in the mailbox', async () => {
   expect(await t.run(last)).toBe(11)
 })
 
-it('an inspection names the running method and does not wait for it', async () => {
+it('inspect names the running method without waiting for it to finish', async () => {
   await using t = await testApp(app)
   const calls = Promise.all([t.client.job('a').wait(20_000), t.client.job('a').get()])
   await t.clock.advance('1s')
@@ -392,7 +404,7 @@ describe('self.signal', () => {
     expect(seen.aborts).toEqual([expect.stringContaining('methodTimeout')])
   })
 
-  it('aborts when a write that the method depends on fails', async () => {
+  it('aborts when an earlier write that the method depends on fails', async () => {
     let failures = 1
     const { store } = watchedStore(
       () => failures-- > 0 && sleep(500).then(() => Promise.reject(new Error('lost'))),

@@ -17,7 +17,7 @@ const room = entity('room', {
   },
 })
 
-it('gives a user no entry that was appended between the access check and the read of a page', async () => {
+it("a user's stream read returns no entry appended after the access check but before the page was read", async () => {
   const store = memoryStore()
   await using t = await testApp(defineApp({ name: 'rooms', entities: { room } }), { store })
   await t.client.room('r').post('public')

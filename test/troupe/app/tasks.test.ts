@@ -97,8 +97,8 @@ function toolsOf(t: Pick<TestApp, 'run'>) {
   }
 }
 
-describe('a run', () => {
-  it('begins when its start is durable, in the same write and without the poll', async () => {
+describe('a task', () => {
+  it('starts as soon as the single write that schedules it is durable, without waiting for the store poll', async () => {
     const { store, counts } = watchedStore(() => sleep(500))
     await using t = await start(jobOf(forEver), { store })
     const call = t.client.job('a').start()
@@ -109,28 +109,32 @@ describe('a run', () => {
     expect([started.length, counts.writes]).toEqual([1, 1])
   })
 
-  it('lasts for hours without passivation, wakes or alerts', { tags: 'long' }, async () => {
-    const { store, inner, counts } = watchedStore()
-    const { logger, phrases } = complaints()
-    await using t = await running({ store, logger, sharding: { passivateAfterMs: 5_000 } })
-    const { list, metrics } = toolsOf(t)
-    let listed = 0
-    store.due = (query) => inner.due!(query).then((page) => ((listed += page.length), page))
-    await t.clock.advance('65m')
-    expect([started.length, t.task.signal.aborted, counts.loads]).toEqual([1, false, 1])
-    expect(counts.writes).toBeLessThan(65 * 6)
-    expect(listed).toBe(0)
-    expect(await list()).toMatchObject([{ kind: 'task', name: 'main', status: 'running' }])
-    expect(await metrics()).toMatchObject({
-      stored_work_due: 0,
-      stored_work_age_seconds: 0,
-      tasks_running: 1,
-    })
-    expect(phrases).toEqual([])
-  })
+  it(
+    'runs for over an hour without being passivated, polled as due work or logged as a problem',
+    { tags: 'long' },
+    async () => {
+      const { store, inner, counts } = watchedStore()
+      const { logger, phrases } = complaints()
+      await using t = await running({ store, logger, sharding: { passivateAfterMs: 5_000 } })
+      const { list, metrics } = toolsOf(t)
+      let listed = 0
+      store.due = (query) => inner.due!(query).then((page) => ((listed += page.length), page))
+      await t.clock.advance('65m')
+      expect([started.length, t.task.signal.aborted, counts.loads]).toEqual([1, false, 1])
+      expect(counts.writes).toBeLessThan(65 * 6)
+      expect(listed).toBe(0)
+      expect(await list()).toMatchObject([{ kind: 'task', name: 'main', status: 'running' }])
+      expect(await metrics()).toMatchObject({
+        stored_work_due: 0,
+        stored_work_age_seconds: 0,
+        tasks_running: 1,
+      })
+      expect(phrases).toEqual([])
+    },
+  )
 
   it(
-    'restarts after each crash without a call, and keeps its id and its attempts',
+    'restarts after each node crash without a call, keeps its taskId, and does not use up its attempts',
     { tags: 'long' },
     async () => {
       await using t = await running({ nodes: 3 }, { attempts: 1 })
@@ -147,7 +151,7 @@ describe('a run', () => {
   )
 
   it(
-    'is logged and listed from its third crash, until an attempt lasts ten minutes',
+    'is logged and listed as failing from its third node crash until an attempt lasts ten minutes',
     { tags: 'long' },
     async () => {
       const { logger, phrases } = complaints()
@@ -189,7 +193,7 @@ describe('a run', () => {
     },
   )
 
-  it('counts as failing behind the healthy work of other entities, also after a reload', async () => {
+  it('is counted as failing after a restart, even when other entities have healthy work that is due earlier', async () => {
     const job = jobOf(() => Promise.reject(new Error('down')), { attempts: 1 })
     await using t = await start(job, { logger: complaints().logger })
     for (const i of range(10)) await t.client.job(`${i}`).expire(600_000)
@@ -200,7 +204,7 @@ describe('a run', () => {
     expect(await toolsOf(t).metrics()).toMatchObject({ stored_work_failing: 1 })
   })
 
-  it('is aborted by a leave, which does not wait for it or use an attempt', async () => {
+  it('is aborted when its node leaves, and restarts on another node without delaying the leave or using up an attempt', async () => {
     await using t = await running({ nodes: 2 }, { attempts: 1 })
     const [owner, before] = [await ownerOf(t), t.clock.now()]
     await owner.leave()
@@ -214,7 +218,7 @@ describe('a run', () => {
     })
   })
 
-  it('is retried with backoff and jitter, and failed is repeated until it succeeds', async () => {
+  it('is retried with backoff and jitter, and its failed() handler is retried until it succeeds', async () => {
     const times: number[] = []
     const callIds: string[] = []
     const job = jobOf(() => Promise.reject(new RangeError(`down ${times.push(Date.now())}`)), {
@@ -236,8 +240,8 @@ describe('a run', () => {
   })
 })
 
-describe('a commit', () => {
-  it('is a transaction with a result, and changes nothing if it throws', async () => {
+describe('task.commit', () => {
+  it('runs as a transaction that returns a result, and changes nothing if it throws', async () => {
     await using t = await running()
     const error = new RangeError('no')
     const thrown = t.task.commit((self) => (self.state.push(1), Promise.reject(error)))
@@ -261,14 +265,17 @@ describe('a commit', () => {
     ['cancels', (self: Self<number[]>) => self.cancelTask('main', { key: '0' }), 1],
     ['restarts', (self: Self<number[]>) => self.start('main', { key: '0' }), 2],
     ['deletes', (self: Self<number[]>) => self.delete(), 1],
-  ])('that %s its own run is the last of the attempt', async (_, change, runs) => {
-    await using t = await running()
-    const commits = [t.task.commit(change), t.task.commit(push(1))]
-    expect(await t.run(Promise.all(commits.map(codeOf)))).toEqual(['resolved', 'CALL_ENDED'])
-    expect([await t.a.get(), started.length, t.task.signal.aborted]).toEqual([[], runs, true])
-  })
+  ])(
+    'rejects later commits of the attempt with CALL_ENDED after a commit that %s its own task',
+    async (_, change, runs) => {
+      await using t = await running()
+      const commits = [t.task.commit(change), t.task.commit(push(1))]
+      expect(await t.run(Promise.all(commits.map(codeOf)))).toEqual(['resolved', 'CALL_ENDED'])
+      expect([await t.a.get(), started.length, t.task.signal.aborted]).toEqual([[], runs, true])
+    },
+  )
 
-  it('that waits behind a cancel is refused, even before the cancel is durable', async () => {
+  it('is rejected when queued behind a cancellation, even before the cancellation is durable', async () => {
     await using t = await running({ store: watchedStore(() => sleep(500)).store })
     const calls = [t.a.wait(100), t.a.cancel()]
     await t.clock.advance(50)
@@ -277,7 +284,7 @@ describe('a commit', () => {
     expect([await commit, await t.a.get()]).toEqual(['CALL_ENDED', []])
   })
 
-  it('follows a reminder that was due before it', async () => {
+  it('runs after a reminder that became due before the commit was queued', async () => {
     await using t = await running()
     await t.a.expire(100)
     const call = t.a.wait(300)
@@ -286,7 +293,7 @@ describe('a commit', () => {
     await call
   })
 
-  it('is discarded if its attempt times out while it runs, and frees the turn', async () => {
+  it("is discarded if the task's attempt times out while it runs, and the entity then serves the next call", async () => {
     await using t = await running({}, { timeout: 500, attempts: 1 })
     const commit = t.task.commit((self) => (self.state.push(1), sleep(20_000)))
     const before = t.clock.now()
@@ -294,48 +301,55 @@ describe('a commit', () => {
     expect(t.clock.now() - before).toBeLessThan(1_000)
   })
 
-  it('is discarded if its attempt ends while it waits for rows', { tags: 'long' }, async () => {
-    const { store, inner } = watchedStore()
-    await using t = await running({ store }, { timeout: 2_000, concurrency: 1 })
-    await t.a.start(9_999, 'main', 1)
-    await t.restart()
-    await t.a.get()
-    await until(t, () => started.length === 2)
-    store.rows!.range = (...args) => sleep(300).then(() => inner.rows!.range(...args))
-    const commit = started[1]!.commit((self) => {
-      self.state.push(1)
-      self.start('main', { key: '9999' })
-    })
-    expect([await t.run(codeOf(commit)), await t.a.get()]).toEqual(['CALL_ENDED', []])
-  })
+  it(
+    "is discarded if the task's attempt ends while the commit waits for a row read",
+    { tags: 'long' },
+    async () => {
+      const { store, inner } = watchedStore()
+      await using t = await running({ store }, { timeout: 2_000, concurrency: 1 })
+      await t.a.start(9_999, 'main', 1)
+      await t.restart()
+      await t.a.get()
+      await until(t, () => started.length === 2)
+      store.rows!.range = (...args) => sleep(300).then(() => inner.rows!.range(...args))
+      const commit = started[1]!.commit((self) => {
+        self.state.push(1)
+        self.start('main', { key: '9999' })
+      })
+      expect([await t.run(codeOf(commit)), await t.a.get()]).toEqual(['CALL_ENDED', []])
+    },
+  )
 
   it.each([
     ['lost', []],
     ['stored', [1]],
-  ])('without a reply from the store ends the attempt, if it was %s', async (fate, state) => {
-    const { store, inner } = watchedStore(async (write) => {
-      if (!isFailing) return
-      isFailing = false
-      await sleep(50)
-      if (fate === 'stored') await inner.write(write)
-      throw new Error('connection reset')
-    })
-    let isFailing = false
-    await using t = await running({ store }, { attempts: 1 })
-    isFailing = true
-    const sent = codeOf(t.task.commit(push(1)))
-    await t.clock.advance(10)
-    const unsent = codeOf(t.task.commit(push(3)))
-    expect(await t.run(Promise.all([sent, unsent]))).toEqual(['OUTCOME_UNKNOWN', 'CALL_ENDED'])
-    expect(t.task.signal.aborted).toBe(true)
-    await t.clock.advance('2s')
-    expect(started[1]).toMatchObject({ attempt: 2, state })
-    expect(await t.run(codeOf(t.task.commit(push(2))))).toBe('CALL_ENDED')
-    expect(await t.a.get()).toEqual(state)
-  })
+  ])(
+    'rejects with OUTCOME_UNKNOWN and ends the attempt when the store connection fails (the write was %s)',
+    async (fate, state) => {
+      const { store, inner } = watchedStore(async (write) => {
+        if (!isFailing) return
+        isFailing = false
+        await sleep(50)
+        if (fate === 'stored') await inner.write(write)
+        throw new Error('connection reset')
+      })
+      let isFailing = false
+      await using t = await running({ store }, { attempts: 1 })
+      isFailing = true
+      const sent = codeOf(t.task.commit(push(1)))
+      await t.clock.advance(10)
+      const unsent = codeOf(t.task.commit(push(3)))
+      expect(await t.run(Promise.all([sent, unsent]))).toEqual(['OUTCOME_UNKNOWN', 'CALL_ENDED'])
+      expect(t.task.signal.aborted).toBe(true)
+      await t.clock.advance('2s')
+      expect(started[1]).toMatchObject({ attempt: 2, state })
+      expect(await t.run(codeOf(t.task.commit(push(2))))).toBe('CALL_ENDED')
+      expect(await t.a.get()).toEqual(state)
+    },
+  )
 
   it(
-    'of an owner that has been fenced is refused, and so is its lease',
+    'is rejected on a fenced owner, whose task is also aborted at the next task lease renewal',
     { tags: 'long' },
     async () => {
       for (const act of [(task: Task<number[]>) => task.commit(push(1)), () => sleep(13_000)]) {
@@ -352,7 +366,7 @@ describe('a commit', () => {
     },
   )
 
-  it('that the store refuses counts as a failure', async () => {
+  it('counts as a failed attempt when the store refuses the write', async () => {
     const { store, inner } = watchedStore()
     store.write = async (write) =>
       Buffer.from(write.state?.bytes ?? []).includes('[666]')
@@ -365,7 +379,7 @@ describe('a commit', () => {
     expect([started.length, await t.client.job('a').get()]).toEqual([2, [0]])
   })
 
-  it('need not be awaited: they apply in order, and share a write with the end', async () => {
+  it('applies unawaited commits in order, and shares a write with the end of the task', async () => {
     const { store, counts } = watchedStore()
     const job = jobOf((task) => range(task.id.length).forEach((n) => void task.commit(push(n))))
     await using t = await start(job, { store })
@@ -381,19 +395,22 @@ describe('a commit', () => {
   it.each([
     ['more than 1,000 wait', 1_001, push(1), '1000 commits waiting'],
     ['one throws after run has returned', 1, () => Promise.reject(new UserError('NO')), 'NO'],
-  ])('fails the attempt if %s', async (_, count, change, lastError) => {
-    const job = jobOf((task) => range(count).forEach(() => void task.commit<unknown>(change)))
-    await using t = await start(job)
-    await t.client.job('a').start()
-    await t.clock.advance(100)
-    expect(await t.inspect('job', 'a')).toMatchObject({
-      state: [],
-      tasks: [{ failures: 1, lastError: expect.stringContaining(lastError) }],
-    })
-  })
+  ])(
+    'fails the attempt and changes nothing when commits are not awaited and %s',
+    async (_, count, change, lastError) => {
+      const job = jobOf((task) => range(count).forEach(() => void task.commit<unknown>(change)))
+      await using t = await start(job)
+      await t.client.job('a').start()
+      await t.clock.advance(100)
+      expect(await t.inspect('job', 'a')).toMatchObject({
+        state: [],
+        tasks: [{ failures: 1, lastError: expect.stringContaining(lastError) }],
+      })
+    },
+  )
 })
 
-it('task.call is a new call on each attempt, unless it has a key, and stops with the attempt', async () => {
+it('task.call runs again on each attempt unless it has an idempotency key, and fails with CALL_ENDED when the attempt ends', async () => {
   const job: ReturnType<typeof jobOf> = jobOf(async (task) => {
     await task.call(job, task.id).push(task.attempt)
     await task.call(job, task.id, { idempotencyKey: task.taskId }).push(0)
@@ -409,8 +426,8 @@ it('task.call is a new call on each attempt, unless it has a key, and stops with
   expect(await t.client.job('a').get()).toEqual([1, 0, 2])
 })
 
-describe('concurrency', () => {
-  it('bounds one task, and holds up no other work', async () => {
+describe('the concurrency option of a task', () => {
+  it('limits the running instances of that task, without delaying other tasks or calls', async () => {
     await using t = await start(jobOf(forEver, { concurrency: 2 }))
     await t.client.job('a').start(100)
     await t.client.job('b').start()
@@ -426,7 +443,7 @@ describe('concurrency', () => {
   })
 
   it(
-    'leaves a backlog in the store after an outage, and works it off',
+    'keeps part of a backlog unloaded in the store after a restart, and completes all of it within the limit',
     { tags: 'long' },
     async () => {
       let [isDown, active, mostActive, mostLoaded] = [true, 0, 0, 0]
@@ -457,7 +474,7 @@ describe('concurrency', () => {
 })
 
 it(
-  'writes and reads the same for 10,000 runs as for 100, and refuses more',
+  'canceling a task costs about as many store bytes with 10,000 pending tasks as with 100, and 10,000 is the limit',
   { tags: 'long' },
   async () => {
     const costs = []
@@ -481,37 +498,44 @@ it(
   },
 )
 
-describe('an operator', () => {
-  it('finds a run without attempts after hours, and retries it', { tags: 'long' }, async () => {
-    const { logger, phrases } = complaints()
-    const job = jobOf((task) => task.attempt <= 3 && Promise.reject(new UserError('DOWN')), {
-      attempts: 2,
-    })
-    await using t = await start(job, { logger })
-    const { list, change, metrics } = toolsOf(t)
-    await t.client.job('a').start()
-    await t.clock.advance('7h')
-    expect(await list(true)).toMatchObject([{ status: 'failed', attempts: 2, lastError: 'DOWN' }])
-    expect(await metrics()).toMatchObject({ stored_work_failing: 1, task_failures_total: 2 })
-    expect(phrases.at(-1)).toContain('retry or drop it')
-    await change('Retry')
-    await t.clock.advance('6s')
-    expect([started.length, await list()]).toEqual([4, []])
-    expect(await metrics()).toMatchObject({ stored_work_failing: 0, tasks_total: 1 })
-  })
+describe('repair actions for tasks', () => {
+  it(
+    'list a task as failed hours after its last attempt, and run it again on Retry',
+    { tags: 'long' },
+    async () => {
+      const { logger, phrases } = complaints()
+      const job = jobOf((task) => task.attempt <= 3 && Promise.reject(new UserError('DOWN')), {
+        attempts: 2,
+      })
+      await using t = await start(job, { logger })
+      const { list, change, metrics } = toolsOf(t)
+      await t.client.job('a').start()
+      await t.clock.advance('7h')
+      expect(await list(true)).toMatchObject([{ status: 'failed', attempts: 2, lastError: 'DOWN' }])
+      expect(await metrics()).toMatchObject({ stored_work_failing: 1, task_failures_total: 2 })
+      expect(phrases.at(-1)).toContain('retry or drop it')
+      await change('Retry')
+      await t.clock.advance('6s')
+      expect([started.length, await list()]).toEqual([4, []])
+      expect(await metrics()).toMatchObject({ stored_work_failing: 0, tasks_total: 1 })
+    },
+  )
 
-  it.each(['drops', 'purges'])('%s a running task, which commits no more', async (action) => {
-    const watched = watchedStore()
-    await using t = await running({ store: watched.store })
-    const { change, purge } = toolsOf(t)
-    await (action === 'drops' ? change('Drop') : purge())
-    expect(await t.run(codeOf(t.task.commit(push(1))))).toBe('CALL_ENDED')
-    await t.clock.advance('20s')
-    expect([started.length, await t.a.get()]).toEqual([1, []])
-    expect((await watched.contentOf('job|a')).text).not.toContain('main')
-  })
+  it.each(['drops', 'purges'])(
+    'end a running task, whose later commits are rejected, when an operator %s it',
+    async (action) => {
+      const watched = watchedStore()
+      await using t = await running({ store: watched.store })
+      const { change, purge } = toolsOf(t)
+      await (action === 'drops' ? change('Drop') : purge())
+      expect(await t.run(codeOf(t.task.commit(push(1))))).toBe('CALL_ENDED')
+      await t.clock.advance('20s')
+      expect([started.length, await t.a.get()]).toEqual([1, []])
+      expect((await watched.contentOf('job|a')).text).not.toContain('main')
+    },
+  )
 
-  it('sees a run whose task is not declared, which a later release runs', async () => {
+  it('list a task as failing while the release does not declare it; the task runs again once a release declares it', async () => {
     const store = withMethods(memoryStore(), { close: async () => {} })
     await (await running({ store })).stop()
     const bare = entity('job', { state: [], methods: {} })
@@ -527,7 +551,7 @@ describe('an operator', () => {
   })
 })
 
-describe('bad input', () => {
+describe('task validation', () => {
   const run = () => {}
   it.each([
     [{}, 'tasks.t.run must be a function'],
@@ -537,7 +561,7 @@ describe('bad input', () => {
     [{ run, concurrency: 1.5 }, 'tasks.t.concurrency must be'],
     [{ run, timeout: 'soon' }, 'tasks.t.timeout of e must be a duration'],
     [{ run, attempt: 1 }, 'did you mean attempts?'],
-  ])('in the definition %j is refused', (t, message) => {
+  ])('rejects an invalid task definition: %j', (t, message) => {
     expect(() => entity('e', { state: 0, methods: {}, tasks: { t: t as never } })).toThrow(
       expect.objectContaining({
         code: expect.stringMatching(/^INVALID_(DEFINITION|SETTING)$/),
@@ -546,7 +570,7 @@ describe('bad input', () => {
     )
   })
 
-  it('in start and cancelTask is refused with a code', async () => {
+  it('rejects an unknown task name or an invalid key in start and cancelTask with an error code', async () => {
     await using t = await running()
     const changes: ((self: Self<number[]>) => void)[] = [
       (self) => self.start('constructor'),
@@ -565,7 +589,7 @@ describe('bad input', () => {
 })
 
 it.each(['run', 'failed'])(
-  'applies a call of %s once, also after days',
+  'a nested call from a task is applied once across three days of downtime, and its receipt is then erased (handler: %s)',
   { tags: 'long' },
   async (place) => {
     let isUp = false
@@ -598,24 +622,27 @@ it.each(['run', 'failed'])(
   },
 )
 
-it.each(['commit', 'call'])('slows down a loop that retries a refused %s', async (kind) => {
-  let refusals = 0
-  const job: ReturnType<typeof jobOf> = jobOf(async (task) => {
-    await new Promise((resolve) => task.signal.addEventListener('abort', resolve))
-    while (refusals < 10_000) {
-      const attempt = kind === 'call' ? task.call(job, 'b').get() : task.commit(push(1))
-      refusals += Number((await codeOf(attempt)) === 'CALL_ENDED')
-    }
-  })
-  await using t = await start(job)
-  await t.client.job('a').start()
-  await until(t, () => started.length === 1)
-  await t.client.job('a').cancel()
-  await t.clock.advance('10.5s')
-  expect(refusals).toBe(110)
-})
+it.each(['commit', 'call'])(
+  'a canceled task that retries a rejected %s in a tight loop is throttled',
+  async (kind) => {
+    let refusals = 0
+    const job: ReturnType<typeof jobOf> = jobOf(async (task) => {
+      await new Promise((resolve) => task.signal.addEventListener('abort', resolve))
+      while (refusals < 10_000) {
+        const attempt = kind === 'call' ? task.call(job, 'b').get() : task.commit(push(1))
+        refusals += Number((await codeOf(attempt)) === 'CALL_ENDED')
+      }
+    })
+    await using t = await start(job)
+    await t.client.job('a').start()
+    await until(t, () => started.length === 1)
+    await t.client.job('a').cancel()
+    await t.clock.advance('10.5s')
+    expect(refusals).toBe(110)
+  },
+)
 
-it('is refused by name on a store without rows, and the failed start leaves real time', async () => {
+it('an app with tasks fails to start on a store without row support, and testApp then restores the real timers', async () => {
   const store = { ...watchedStore().store, rows: undefined } as never
   const { setTimeout: real } = globalThis
   await expect(start(jobOf(forEver), { store, nodes: 3 })).rejects.toThrow(

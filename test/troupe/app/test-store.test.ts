@@ -20,8 +20,8 @@ function creation(id: string): Write {
   return { id, epoch: 1, after: 0, events: [], state, forgetUpTo: 0, tags: [] }
 }
 
-describe('the failing store of a test app', () => {
-  it('fails durable keys too, and stores some of their failed writes', async () => {
+describe('TestStore with injected failures', () => {
+  it('fails reads and writes of durable keys, and still stores some of the failed writes', async () => {
     const { store } = failingStore()
     const keys = store.keysOf(new MemoryStore(), travel)
 
@@ -37,7 +37,7 @@ describe('the failing store of a test app', () => {
     expect(size).toBeLessThan(IDS.length)
   })
 
-  it('lets calls hang, and writes land after their failure was reported', async () => {
+  it('stalls some calls, and applies some writes after reporting them as failed', async () => {
     const { store, view, ids } = failingStore()
     let resume!: () => void
     const stalled = new Promise<void>((resolve) => (resume = resolve))

@@ -77,7 +77,7 @@ afterEach(() => {
   printed.length = 0
 })
 
-describe('the timeline of a test app', () => {
+describe('the call timeline of testApp', () => {
   it(
     'links each call, task, commit, reminder and send to its cause, across a restart',
     { tags: 'long' },
@@ -131,7 +131,7 @@ describe('the timeline of a test app', () => {
     expect(t.timeline()).toMatchObject([failed, failed])
   })
 
-  it('shows the attempt that a crash interrupted, and the retry on another node', async () => {
+  it('shows an attempt that a crash interrupted, and the retry on another node', async () => {
     await using t = await testApp(app)
     const { node } = await t.inspect('order', '1')
     const reply = t.client.order('1').slowly()
@@ -145,21 +145,25 @@ describe('the timeline of a test app', () => {
     expect(second?.node).not.toBe(node)
   })
 
-  it('calls a change done only if the store has confirmed it', { tags: 'long' }, async () => {
-    await using t = await testApp(app)
-    await t.client.order('1').note(0)
-    t.store.fail(0.5)
-    for (const n of range(20)) await t.client.order('1', { timeout: '10m' }).note(n)
-    t.store.heal()
-    const statuses = t.timeline('order').map(({ status }) => status)
-    const confirmed = statuses.filter((each) => each === 'done' || each === 'repeated')
-    expect(statuses).toContain('unconfirmed')
-    expect(statuses).toContain('repeated')
-    expect(statuses.filter((each) => each === 'done').length).toBeLessThan(21)
-    expect(confirmed.length).toBeGreaterThanOrEqual(21)
-  })
+  it(
+    'marks a call as done only if the store confirmed its write, and as unconfirmed or repeated otherwise',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app)
+      await t.client.order('1').note(0)
+      t.store.fail(0.5)
+      for (const n of range(20)) await t.client.order('1', { timeout: '10m' }).note(n)
+      t.store.heal()
+      const statuses = t.timeline('order').map(({ status }) => status)
+      const confirmed = statuses.filter((each) => each === 'done' || each === 'repeated')
+      expect(statuses).toContain('unconfirmed')
+      expect(statuses).toContain('repeated')
+      expect(statuses.filter((each) => each === 'done').length).toBeLessThan(21)
+      expect(confirmed.length).toBeGreaterThanOrEqual(21)
+    },
+  )
 
-  it('shows that an idempotency key kept a method from running', async () => {
+  it('marks a call that was deduplicated by its idempotency key as repeated', async () => {
     await using t = await testApp(app)
     for (const _ of range(2)) await t.client.stock('tea', { idempotencyKey: 'k' }).reserve(1)
     expect(t.timeline()).toMatchObject([
@@ -168,7 +172,7 @@ describe('the timeline of a test app', () => {
     ])
   })
 
-  it('cuts large values, and keeps the others whole', async () => {
+  it('truncates large values, and keeps small values intact', async () => {
     await using t = await testApp(app)
     await t.client.order('1').note(new Date(5))
     await t.client.order('1').note('x'.repeat(500_000))
@@ -178,14 +182,14 @@ describe('the timeline of a test app', () => {
     expect(large?.changes).toEqual([{ path: 'state.notes[0]', after: large?.args[0] }])
   })
 
-  it('works on real time', async () => {
+  it('records calls and node stops in real time', async () => {
     await using t = await testApp(app, { real: true, nodes: 1 })
     await t.client.stock('tea').reserve(1)
     t.nodes[0].crash()
     await expect.poll(() => t.timeline().map(({ name }) => name)).toEqual(['reserve', 'stopped'])
   })
 
-  it('comes before the trace in the report of a failing simulation', async () => {
+  it('appears before the trace in the report of a failing simulation', async () => {
     const failure = simulateApp(app, { seeds: 1 }, async (t) => {
       await t.client.order('\u202e').place(2)
       expect(await t.client.stock('tea').left()).toBe(4)
@@ -198,9 +202,9 @@ describe('the timeline of a test app', () => {
   })
 })
 
-describe('the errors of a test app', () => {
+describe('the error list of testApp (t.errors)', () => {
   it(
-    'lists and prints each unexpected error of a reminder, send or task once',
+    'lists and prints each unexpected error of a reminder, send or task once, despite retries',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app)
@@ -228,7 +232,7 @@ describe('the errors of a test app', () => {
     },
   )
 
-  it('leaves out a UserError, and an error that a caller received', async () => {
+  it('omits a UserError, and an error that was returned to a caller', async () => {
     const t = await testApp(app, { strict: true })
     await t.client.order('1').arm('refuse')
     await expect(t.client.mailer('m').broken()).rejects.toThrow('undefined')
@@ -237,7 +241,7 @@ describe('the errors of a test app', () => {
     expect([t.errors, printed]).toEqual([[], []])
   })
 
-  it('reports a migration that keeps a reminder from running', async () => {
+  it('lists STATE_UNREADABLE when a failing migration keeps a reminder from running', async () => {
     const store = memoryStore()
     const before = await testApp(app, { store })
     await before.client.order('1').arm('refuse')
@@ -253,7 +257,7 @@ describe('the errors of a test app', () => {
     expect(t.errors).toMatchObject([{ code: 'STATE_UNREADABLE' }])
   })
 
-  it('lists a thrown value that has no text, and a task that times out without a fault', async () => {
+  it('lists a thrown value that cannot be converted to a string, and a task timeout unless a fault was injected', async () => {
     const odd = entity('odd', {
       state: 0,
       methods: { arm: (self) => self.remind('bare', '1s'), begin: (self) => self.start('hang') },
@@ -273,7 +277,7 @@ describe('the errors of a test app', () => {
     expect(t.errors).toMatchObject([{ message: '[Object: null prototype] {}' }])
   })
 
-  it('prints nothing when the test has a logger', async () => {
+  it('lists an error without printing it when the test has a logger', async () => {
     const { logger } = complaints()
     await using t = await testApp(app, { logger })
     await t.client.order('1').arm('typo')
@@ -282,7 +286,7 @@ describe('the errors of a test app', () => {
   })
 
   it(
-    'fails a strict test at stop, unless the test has removed them',
+    'makes stop() reject under strict: true, unless the test has removed the errors',
     { tags: 'long' },
     async () => {
       const failing = await testApp(app, { strict: true })
@@ -302,7 +306,7 @@ describe('the errors of a test app', () => {
   )
 
   it(
-    'fails a strict simulation for a fault of the app, and not for injected faults',
+    'fails a strict simulation for a bug in the app, but not for injected faults',
     { tags: 'long' },
     async () => {
       const options = { seeds: 3, strict: true, shrinkRunsMax: 0 }

@@ -28,7 +28,7 @@ const customer = entity('customer', {
   },
 })
 
-it('infers the methods of entities that call each other', () => {
+it('the client infers the method types of entities that call each other', () => {
   const app = defineApp({
     name: 'shop',
     entities: { order, customer },
@@ -46,7 +46,7 @@ it('infers the methods of entities that call each other', () => {
   defineApp({ name: 'shop', entities: { order }, deps: { mail: () => 5 } })
 })
 
-it('accepts a replacement that has only the declared type of a dependency', async () => {
+it('testApp accepts a replacement dependency that matches only the type that the entities declare', async () => {
   const mail = () => Object.assign((_to: string) => {}, { connections: 5 })
   const app = defineApp({ name: 'shop', entities: { order, customer }, deps: { mail } })
   const sent: string[] = []
@@ -57,7 +57,7 @@ it('accepts a replacement that has only the declared type of a dependency', asyn
   void (() => testApp(app, { deps: { mail: 5 } }))
 })
 
-it('refuses a wrong definition and names the mistake', () => {
+it('entity() and defineApp reject invalid definitions with errors that name the mistake', () => {
   expect(() => entity('a|b', { state: 0, methods: {} })).toThrow('"a|b"')
   expect(() => entity('a', { state: 0, methods: {}, version: 2 })).toThrow('needs migrate')
   expect(() => entity('a', { state: { f() {} }, methods: {} })).toThrow('state.f is a function')
@@ -129,7 +129,7 @@ const supplier = entity('supplier', {
   tasks: { offer: { run: (task) => task.call(shop, 's').sell('a') } },
 })
 
-it('infers collections, streams, indexes and tasks, also between entities that call each other', () => {
+it('the types of collections, streams, indexes and tasks are inferred, even between entities that call each other', () => {
   const read = async (client: Client<{ shop: typeof shop; customer: typeof customer }>) => {
     // @ts-expect-error no such stream
     client.shop.stream('s', 'items')
@@ -152,7 +152,7 @@ it('infers collections, streams, indexes and tasks, also between entities that c
   expect(shop.name).toBe('shop')
 })
 
-it('finds a node of an earlier type among the nodes of a test', async () => {
+it('t.nodes.indexOf and includes accept nodes with the older HarnessNode and TestNode types', async () => {
   await using t = await testApp(defineApp({ name: 'shop', entities: {} }), { nodes: 1 })
   const earlier: TestHarness<object> = t
   const [node, oldest]: [HarnessNode<object>, TestNode<object>] = [t.nodes[0], t.nodes[0]]

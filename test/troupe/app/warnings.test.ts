@@ -78,32 +78,38 @@ beforeEach(() => {
   return () => spy.mockRestore()
 })
 
-describe('a replicated value that is changed in place', () => {
+describe('a replicated value that is mutated in place', () => {
   const report = /changed in place.*put, set or add.*\s+key: cart-1\s+entry: tea/
 
-  it.each([1, 3])('fails a test of %i nodes at its end, also after a deploy', async (nodes) => {
-    const t = await testApp(app, { nodes, strict, arbiter: true })
-    await t.deploy(app)
-    await changeTea(t)
-    await expect(t.stop()).rejects.toThrow(report)
-  })
+  it.each([1, 3])(
+    'fails a strict test when it stops, even after a deploy (%i nodes)',
+    async (nodes) => {
+      const t = await testApp(app, { nodes, strict, arbiter: true })
+      await t.deploy(app)
+      await changeTea(t)
+      await expect(t.stop()).rejects.toThrow(report)
+    },
+  )
 
-  it.each(['busy', 'deployed', 'gone'])('fails a test whose node is then %s', async (state) => {
-    const Sleeper = actor('sleeper', () =>
-      Behaviors.receive<'Sleep'>(async (message, { self }) => {
-        await new Promise((resolve) => setTimeout(resolve, 1_000))
-        self.tell(message)
-        return Behaviors.same
-      }),
-    )
-    const t = await testApp({ ...app, actors: [Sleeper] }, { strict, nodes: 2, arbiter: true })
-    await changeTea(t)
-    if (state === 'busy') refOf(t.nodes[0], Sleeper).tell('Sleep')
-    else await (state === 'gone' ? t.nodes[0].leave() : t.deploy(app))
-    await expect(t.stop()).rejects.toThrow(report)
-  })
+  it.each(['busy', 'deployed', 'gone'])(
+    'fails a strict test even if the node is %s afterward',
+    async (state) => {
+      const Sleeper = actor('sleeper', () =>
+        Behaviors.receive<'Sleep'>(async (message, { self }) => {
+          await new Promise((resolve) => setTimeout(resolve, 1_000))
+          self.tell(message)
+          return Behaviors.same
+        }),
+      )
+      const t = await testApp({ ...app, actors: [Sleeper] }, { strict, nodes: 2, arbiter: true })
+      await changeTea(t)
+      if (state === 'busy') refOf(t.nodes[0], Sleeper).tell('Sleep')
+      else await (state === 'gone' ? t.nodes[0].leave() : t.deploy(app))
+      await expect(t.stop()).rejects.toThrow(report)
+    },
+  )
 
-  it('is not reported if a timer puts it back after the end of the test', async () => {
+  it('is not reported if a pending timer writes it back with update after the test ends', async () => {
     const t = await testApp(
       {
         ...app,
@@ -120,14 +126,14 @@ describe('a replicated value that is changed in place', () => {
     expect([line.count, printed]).toEqual([2, []])
   })
 
-  it('fails a simulation and an exploration', async () => {
+  it("fails simulateApp and exploreApp under strict: 'warnings'", async () => {
     await expect(
       simulateApp(app, { strict, seeds: 1, shrinkRunsMax: 0 }, changeTea),
     ).rejects.toThrow(report)
     await expect(exploreApp(app, { strict }, changeTea)).rejects.toThrow(report)
   })
 
-  it("is only printed under strict: 'all'", async () => {
+  it("is printed but does not fail the test under strict: 'all'", async () => {
     const t = await testApp(app, { strict: 'all' })
     await changeTea(t)
     await t.stop()
@@ -148,7 +154,7 @@ describe('a replicated value that is changed in place', () => {
     expect(printed).toEqual([])
   })
 
-  it('is reached step by step in a large map', async () => {
+  it('is found by an incremental scan within three minutes in a map of 12,000 entries', async () => {
     await using t = await testApp(app, { strict, nodes: 1 })
     await t.nodes[0].data.update(Cart, (cart) => {
       for (let count = 0; count < 12_000; count++) cart.put(`item-${count}`, { count })
@@ -171,7 +177,7 @@ describe('a replicated value that is changed in place', () => {
     expect(printed).toEqual([])
   })
 
-  it('is not reported while an actor keeps putting it back after an await', async () => {
+  it('is not reported while an actor repeatedly writes it back with update after an await', async () => {
     const t = await testApp(app, { strict, nodes: 1 })
     await putTea(t)
     for (let i = 0; i < 100; i++) refOf(t.nodes[0], Adder).tell('Add')
@@ -181,7 +187,7 @@ describe('a replicated value that is changed in place', () => {
     expect(printed).toEqual([])
   })
 
-  it("is not reported if the test ends during an entity's method", async () => {
+  it('is not reported if the test ends before a running method has written it back', async () => {
     const t = await testApp(app, { strict, nodes: 1 })
     const line = await putTea(t)
     t.client
@@ -194,8 +200,8 @@ describe('a replicated value that is changed in place', () => {
   })
 })
 
-describe('a callback of replicated data that throws', () => {
-  it('is printed and listed once for each error, beyond the rate limit of the log', async () => {
+describe('an error thrown by a replicated data callback', () => {
+  it("is printed and listed once per distinct error, even after the log's rate limit is reached", async () => {
     await using t = await testApp(app, { strict, nodes: 1 })
     for (let i = 0; i < 20; i++) await failUpdate(t, new Error('no price'))
     expect(taken(t)).toEqual([expect.stringMatching(/callback failed\s+Error: no price/)])
@@ -208,14 +214,14 @@ describe('a callback of replicated data that throws', () => {
     expect(printed).toHaveLength(2)
   })
 
-  it('is listed after a deploy, although its error has a code', async () => {
+  it('is listed after a deploy, even if it has an error code', async () => {
     await using t = await testApp(app, { strict, nodes: 1 })
     await t.deploy(app)
     await failUpdate(t, Object.assign(new Error('no price'), { code: 'INVALID_VALUE' }))
     expect(taken(t)).toEqual([expect.stringContaining('no price')])
   })
 
-  it('is not listed after a fault, and a timeout is then not printed', async () => {
+  it('is not listed after an injected fault, and is then printed only if it is not a timeout', async () => {
     await using t = await testApp(app, { strict })
     t.network.partition(['a'])
     await failUpdate(t, Object.assign(new Error('late'), { code: 'ASK_TIMED_OUT' }))
@@ -225,37 +231,37 @@ describe('a callback of replicated data that throws', () => {
   })
 })
 
-describe.each([1, 3])('a class in a message, on %i nodes', (nodes) => {
+describe.each([1, 3])('a class instance in a message (%i nodes)', (nodes) => {
   async function warningsOf(message: { type: 'Pay' | 'Quote'; amount?: unknown }) {
     await using t = await testApp(app, { strict, nodes })
     for (const node of t.nodes) await request(refOf(node, till, '1'), message)
     return taken(t)
   }
 
-  it('is not reported for an error of Node.js', async () => {
+  it('is not reported if it is a Node.js AssertionError', async () => {
     const amount = new AssertionError({ message: 'no price' })
     expect(await warningsOf({ type: 'Pay', amount })).toEqual([])
   })
 
-  it('is reported once if it inherits a getter, also inside a harmless class', async () => {
+  it('is reported once if it would lose an inherited getter, even when nested in a class that has only fields', async () => {
     const amount = [new Line(), Object.assign(new Line(), { price: new Price() })]
     expect(await warningsOf({ type: 'Pay', amount })).toEqual([
       expect.stringContaining('value.amount[1].price loses its class Price'),
     ])
   })
 
-  it('is reported in a reply', async () => {
+  it('is reported when it is sent as a reply and would lose a getter', async () => {
     expect(await warningsOf({ type: 'Quote' })).toEqual([expect.stringContaining('class Money')])
   })
 
-  it('is not reported if it only has fields, or is built in', async () => {
+  it('is not reported if it has only fields, or is an Error, Map, Date or Buffer', async () => {
     class Declined extends Error {}
     const amount = [new Line(), new Declined(), new Map([[1, new Date(0)]]), Buffer.from('a')]
     expect(await warningsOf({ type: 'Pay', amount })).toEqual([])
   })
 })
 
-it('reports a periodic timer that never fires, once for all nodes', async () => {
+it("strict: 'warnings' reports a periodic timer that never fires before passivation, once for all nodes", async () => {
   await using t = await testApp(app, { strict })
   for (const id of 'abcdef') t.client.session(id).tell('LogIn')
   await t.clock.advance('10m')

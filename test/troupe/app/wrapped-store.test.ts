@@ -54,11 +54,14 @@ async function releasedAfterRestart(before: PersistenceStore, after = before): P
   return await second.client.show('a').released()
 }
 
-it.each([prefixed, copying])('keeps all reminders behind the wrapper %o', async (wrap) => {
-  expect(await releasedAfterRestart(wrap(memoryStore()))).toBe(100)
-})
+it.each([prefixed, copying])(
+  'reminders survive a restart on a store wrapper that was written without row support: %o',
+  async (wrap) => {
+    expect(await releasedAfterRestart(wrap(memoryStore()))).toBe(100)
+  },
+)
 
-it('reads the rows that were written under a prefix earlier', async () => {
+it('reminders stored as rows under an id prefix are still read through a wrapper that does not prefix row reads', async () => {
   const inner = memoryStore()
   const rows: RowStore = {
     get: (id, keys) => inner.rows!.get(`a:${id}`, keys),
@@ -69,7 +72,7 @@ it('reads the rows that were written under a prefix earlier', async () => {
   expect(await releasedAfterRestart(complete, prefixed(inner))).toBe(100)
 })
 
-it('shares no group fence with another app in the store', async () => {
+it('an app on a store wrapper that prefixes ids uses no group fence, which other apps in the store would share', async () => {
   const inner = memoryStore()
   const groups: unknown[] = []
   const store = withMethods(inner, {
@@ -81,29 +84,32 @@ it('shares no group fence with another app in the store', async () => {
   expect(groups).toEqual([undefined])
 })
 
-it('refuses to start with collections that the wrapper would lose', async () => {
+it('an app with collections refuses to start on a store wrapper that would lose their rows', async () => {
   await expect(testApp(lists, { nodes: 1, store: prefixed(memoryStore()) })).rejects.toThrow(
     /collections.items.*does not read back/,
   )
 })
 
-it.each(['passes on', 'rejects'])('keeps the rows of a wrapper that %s the probe', async (kind) => {
-  const inner = memoryStore()
-  const store = withMethods(inner, {
-    async write(write) {
-      if (kind === 'rejects' && !write.id.startsWith('list|')) throw new Error('unknown type')
-      return await inner.write(write)
-    },
-  })
-  await using t = await testApp(lists, { nodes: 1, store })
-  await t.client.list('a').set()
-  await t.restart()
-  expect(await t.client.list('a').get()).toBe(1)
-  expect(await inner.ids({ limit: 10 })).toEqual(['list|a'])
-})
+it.each(['passes on', 'rejects'])(
+  "collections persist through a store wrapper that %s the startup probe's write",
+  async (kind) => {
+    const inner = memoryStore()
+    const store = withMethods(inner, {
+      async write(write) {
+        if (kind === 'rejects' && !write.id.startsWith('list|')) throw new Error('unknown type')
+        return await inner.write(write)
+      },
+    })
+    await using t = await testApp(lists, { nodes: 1, store })
+    await t.client.list('a').set()
+    await t.restart()
+    expect(await t.client.list('a').get()).toBe(1)
+    expect(await inner.ids({ limit: 10 })).toEqual(['list|a'])
+  },
+)
 
 it.each([1, 3])(
-  'keeps all reminders if the probe of a lossy wrapper fails %d times',
+  'reminders survive a restart on a store wrapper that drops rows, even if the startup probe fails %d times',
   async (failures) => {
     const inner = copying(memoryStore())
     const store = withMethods(inner, {
@@ -113,7 +119,7 @@ it.each([1, 3])(
   },
 )
 
-it("takes the probe's id and its time limit from the platform", async () => {
+it("probeRows uses the platform's random source for its id and the platform's timers for its 3-second timeout", async () => {
   const timers = { start: vi.fn(), cancel: vi.fn(), running: () => [] }
   const platform = nodePlatform()
   const random = { ...platform.random, bytes: (count: number) => new Uint8Array(count).fill(0xab) }

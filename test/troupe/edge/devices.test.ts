@@ -18,26 +18,29 @@ describe('t.openEdge', () => {
   it.each([
     ['2s', 'syncing'],
     ['1m', 'offline'],
-  ] as const)('passes nothing during a cut of %s, and then catches up', async (cut, status) => {
-    await using t = await testApp(app, { nodes: 1 })
-    const [phone, tablet] = [await t.openEdge(), await t.openEdge()]
-    phone.subscribe(Views)
-    await phone.whenSynced()
+  ] as const)(
+    'returns a client that exchanges no updates while cut off, and catches up afterward (cut: %s)',
+    async (cut, status) => {
+      await using t = await testApp(app, { nodes: 1 })
+      const [phone, tablet] = [await t.openEdge(), await t.openEdge()]
+      phone.subscribe(Views)
+      await phone.whenSynced()
 
-    phone.cutOff()
-    await phone.update(Views, (views) => views.increment(1))
-    await tablet.update(Views, (views) => views.increment(10))
-    await t.clock.advance(cut)
-    const counts = () => [phone.read(Views)?.value, t.nodes[0].data.read(Views)?.value]
-    expect([phone.status, ...counts()]).toEqual([status, 1, 10])
+      phone.cutOff()
+      await phone.update(Views, (views) => views.increment(1))
+      await tablet.update(Views, (views) => views.increment(10))
+      await t.clock.advance(cut)
+      const counts = () => [phone.read(Views)?.value, t.nodes[0].data.read(Views)?.value]
+      expect([phone.status, ...counts()]).toEqual([status, 1, 10])
 
-    phone.heal()
-    await phone.whenSynced()
-    await phone.whenReached(Views, ({ value }) => value > 1)
-    expect(counts()).toEqual([11, 11])
-  })
+      phone.heal()
+      await phone.whenSynced()
+      await phone.whenReached(Views, ({ value }) => value > 1)
+      expect(counts()).toEqual([11, 11])
+    },
+  )
 
-  it('keeps its updates over its own restart, and reconnects after that of its node', async () => {
+  it('returns a client that keeps its updates across its own restart, and reconnects after its node restarts', async () => {
     await using t = await testApp(app, { nodes: 1 })
     const storage = memoryStorage()
     const before = await t.openEdge({ storage, offline: true })
@@ -55,16 +58,19 @@ describe('t.openEdge', () => {
     expect(t.nodes[0].data.read(Views)?.value).toBe(3)
   })
 
-  it.each([false, true])('passes its headers to authorize (real: %s)', async (real) => {
-    await using t = await testApp(app, { nodes: 1, real })
-    await using welcome = await t.openEdge()
-    await using banned = await t.openEdge({ headers: { Cookie: 'banned' }, onError() {} })
+  it.each([false, true])(
+    "passes its headers option to the app's authorize function (real: %s)",
+    async (real) => {
+      await using t = await testApp(app, { nodes: 1, real })
+      await using welcome = await t.openEdge()
+      await using banned = await t.openEdge({ headers: { Cookie: 'banned' }, onError() {} })
 
-    await expect(banned.whenSynced()).rejects.toMatchObject({ code: 'UNAUTHORIZED' })
-    await expect(welcome.whenSynced()).resolves.toBeUndefined()
-  })
+      await expect(banned.whenSynced()).rejects.toMatchObject({ code: 'UNAUTHORIZED' })
+      await expect(welcome.whenSynced()).resolves.toBeUndefined()
+    },
+  )
 
-  it('refuses bad options, and an app without the edge option', async () => {
+  it('rejects invalid options, and an app without the edge option', async () => {
     await using t = await testApp(defineApp({ name: 'closed', entities: {} }), { nodes: 1 })
 
     await expect(t.openEdge({ node: 'a' } as never)).rejects.toThrow('nodes')

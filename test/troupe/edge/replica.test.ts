@@ -49,21 +49,25 @@ describe('updates of an edge replica', () => {
     await expectCounted(field, 5)
   })
 
-  it('are not synced while only a minority has them', { tags: 'long' }, async () => {
-    await using field = await startField(app)
-    const edge = await field.client({ nodes: ['a'] })
-    field.cluster.network.partition(['a'])
-    await view(edge)
-    await expect(field.run(edge.whenSynced({ timeoutMs: 2_000 }))).rejects.toMatchObject({
-      code: 'EDGE_TIMED_OUT',
-    })
-    expect([edge.status, field.cluster.nodes[0].data.read(Views)?.value]).toEqual(['syncing', 1])
-    field.cluster.network.heal()
-    await expectCounted(field, 1, edge)
-  })
+  it(
+    'are not reported as synced while only a minority of nodes has them',
+    { tags: 'long' },
+    async () => {
+      await using field = await startField(app)
+      const edge = await field.client({ nodes: ['a'] })
+      field.cluster.network.partition(['a'])
+      await view(edge)
+      await expect(field.run(edge.whenSynced({ timeoutMs: 2_000 }))).rejects.toMatchObject({
+        code: 'EDGE_TIMED_OUT',
+      })
+      expect([edge.status, field.cluster.nodes[0].data.read(Views)?.value]).toEqual(['syncing', 1])
+      field.cluster.network.heal()
+      await expectCounted(field, 1, edge)
+    },
+  )
 
   it(
-    'of two tabs count once when the storage is cleared under them',
+    'are counted once when two tabs share a storage that is cleared while they run',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -79,43 +83,51 @@ describe('updates of an edge replica', () => {
     },
   )
 
-  it('count once when a retired client returns', { tags: 'long' }, async () => {
-    await using field = await startField(app)
-    const edge = await field.client()
-    edge.subscribe(Views)
-    await view(edge, 10)
-    await expectCounted(field, 10, edge)
-    edge.disconnect()
-    const id = edge.replicaId
-    field.cluster.nodes[0].data.retire(id)
-    for (let step = 0; step < 10; step++) await field.cluster.clock.advance('6h')
-    await expectCounted(field, 10, edge)
-    expect(edge.read(Views)?.value).toBe(10)
-    await view(edge)
-    await expectCounted(field, 11, edge)
-    expect(edge.read(Views)?.value).toBe(11)
-    expect(edge.replicaId).not.toBe(id)
-  })
-
-  it('of a deleted key are kept until they are discarded', { tags: 'long' }, async () => {
-    await using field = await startField(app)
-    const edge = await field.client()
-    const deleted: string[] = []
-    edge.subscribe(Views, undefined, { onDeleted: (name) => deleted.push(name) })
-    await view(edge, 10)
-    await expectCounted(field, 10, edge)
-    void field.cluster.nodes[0].data.delete(Views)
-    await field.advance(500)
-    expect(deleted).toEqual([Views.name])
-    await view(edge)
-    await expect(field.run(edge.whenSynced())).rejects.toMatchObject({ code: 'KEY_DELETED' })
-    expect(edge.read(Views)?.value).toBe(1)
-    await edge.discard(Views)
-    expect(edge.status).toBe('synced')
-  })
+  it(
+    'are counted once when a retired client reconnects, and later updates use a new replica id',
+    { tags: 'long' },
+    async () => {
+      await using field = await startField(app)
+      const edge = await field.client()
+      edge.subscribe(Views)
+      await view(edge, 10)
+      await expectCounted(field, 10, edge)
+      edge.disconnect()
+      const id = edge.replicaId
+      field.cluster.nodes[0].data.retire(id)
+      for (let step = 0; step < 10; step++) await field.cluster.clock.advance('6h')
+      await expectCounted(field, 10, edge)
+      expect(edge.read(Views)?.value).toBe(10)
+      await view(edge)
+      await expectCounted(field, 11, edge)
+      expect(edge.read(Views)?.value).toBe(11)
+      expect(edge.replicaId).not.toBe(id)
+    },
+  )
 
   it(
-    'report a storage that was rolled back, and continue under a new id',
+    'are kept locally until they are discarded if their key was deleted',
+    { tags: 'long' },
+    async () => {
+      await using field = await startField(app)
+      const edge = await field.client()
+      const deleted: string[] = []
+      edge.subscribe(Views, undefined, { onDeleted: (name) => deleted.push(name) })
+      await view(edge, 10)
+      await expectCounted(field, 10, edge)
+      void field.cluster.nodes[0].data.delete(Views)
+      await field.advance(500)
+      expect(deleted).toEqual([Views.name])
+      await view(edge)
+      await expect(field.run(edge.whenSynced())).rejects.toMatchObject({ code: 'KEY_DELETED' })
+      expect(edge.read(Views)?.value).toBe(1)
+      await edge.discard(Views)
+      expect(edge.status).toBe('synced')
+    },
+  )
+
+  it(
+    'are counted correctly after the storage is rolled back, and STORAGE_ROLLED_BACK is reported',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -133,7 +145,7 @@ describe('updates of an edge replica', () => {
     },
   )
 
-  it('that are invalid or cannot be stored reject and count nothing', async () => {
+  it('are rejected and not counted if they are invalid or cannot be stored', async () => {
     await using field = await startField(app)
     const storage = openStorage()
     const edge = await field.client({ storage })
@@ -162,7 +174,7 @@ describe('updates of an edge replica', () => {
     await expect(view(edge)).rejects.toMatchObject({ code: 'EDGE_CLOSED' })
   })
 
-  it('of 1,300 keys sync over one connection', { tags: 'long' }, async () => {
+  it('sync over one connection for 1,300 keys', { tags: 'long' }, async () => {
     await using field = await startField(app)
     const edge = await field.client({ nodes: ['a'] })
     const keys = Array.from({ length: 1_300 }, (_, i) => viewsOf(i))
@@ -172,29 +184,37 @@ describe('updates of an edge replica', () => {
     expect(field.net.dials).toHaveLength(1)
   })
 
-  it('of a quiet key sync while 300 others keep changing', { tags: 'long' }, async () => {
-    await using field = await startField(app)
-    const edge = await field.client()
-    for (let round = 0; round < 50; round++) {
-      for (let i = 0; i < 300; i++) void edge.update(viewsOf(i), (views) => views.increment())
-      if (round === 0) await view(edge)
-      await field.advance(50)
-    }
-    expect(field.cluster.nodes[0].data.read(Views)?.value).toBe(1)
-  })
+  it(
+    'sync for a rarely changed key while 300 other keys keep changing',
+    { tags: 'long' },
+    async () => {
+      await using field = await startField(app)
+      const edge = await field.client()
+      for (let round = 0; round < 50; round++) {
+        for (let i = 0; i < 300; i++) void edge.update(viewsOf(i), (views) => views.increment())
+        if (round === 0) await view(edge)
+        await field.advance(50)
+      }
+      expect(field.cluster.nodes[0].data.read(Views)?.value).toBe(1)
+    },
+  )
 
-  it('wait for the sync interval', { tags: 'long' }, async () => {
-    await using field = await startField(app)
-    const edge = await field.client({ syncIntervalMs: 8_000 })
-    await view(edge)
-    await field.advance(500)
-    await view(edge)
-    await expectCounted(field, 1)
-    await expectCounted(field, 2)
-  })
+  it(
+    'are sent only after syncIntervalMs has passed since the previous sync',
+    { tags: 'long' },
+    async () => {
+      await using field = await startField(app)
+      const edge = await field.client({ syncIntervalMs: 8_000 })
+      await view(edge)
+      await field.advance(500)
+      await view(edge)
+      await expectCounted(field, 1)
+      await expectCounted(field, 2)
+    },
+  )
 
   it.each([1, 2, 3, 4, 5, 6])(
-    'count exactly once under random faults, seed %i',
+    'are counted exactly once under random faults (seed %i)',
     { tags: 'long' },
     async (seed) => {
       await using field = await startField(app, seed)
@@ -258,7 +278,7 @@ describe('subscriptions of an edge replica', () => {
   })
 
   it(
-    'download only changes, also after a reconnection, and nothing of other keys',
+    'download only the changes to subscribed keys, even after reconnecting to another node',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -284,23 +304,27 @@ describe('subscriptions of an edge replica', () => {
     },
   )
 
-  it('drop an entry whose removal the cluster has forgotten', { tags: 'long' }, async () => {
-    await using field = await startField(app)
-    const { data } = field.cluster.nodes[0]
-    const edge = await field.client({ nodes: ['a'] })
-    void data.update(Prices, (prices) => ['x', 'y'].forEach((name) => prices.put(name, '1')))
-    edge.subscribe(Prices)
-    await field.run(edge.whenSynced())
-    edge.disconnect()
-    void data.update(Prices, (prices) => prices.remove('x'))
-    await field.cluster.clock.advance('3d')
-    expect(data.read(Prices)).toHaveProperty('tombstones', 0)
-    edge.connect()
-    await field.run(edge.whenSynced())
-    expect(edge.read(Prices)?.toJSON()).toEqual({ y: '1' })
-  })
+  it(
+    'drop an entry that was removed while offline, even after the cluster has pruned its tombstone',
+    { tags: 'long' },
+    async () => {
+      await using field = await startField(app)
+      const { data } = field.cluster.nodes[0]
+      const edge = await field.client({ nodes: ['a'] })
+      void data.update(Prices, (prices) => ['x', 'y'].forEach((name) => prices.put(name, '1')))
+      edge.subscribe(Prices)
+      await field.run(edge.whenSynced())
+      edge.disconnect()
+      void data.update(Prices, (prices) => prices.remove('x'))
+      await field.cluster.clock.advance('3d')
+      expect(data.read(Prices)).toHaveProperty('tombstones', 0)
+      edge.connect()
+      await field.run(edge.whenSynced())
+      expect(edge.read(Prices)?.toJSON()).toEqual({ y: '1' })
+    },
+  )
 
-  it('end a threshold read on timeout, abort and close', async () => {
+  it('reject a pending whenReached on timeout, abort and close', async () => {
     await using field = await startField(app)
     const edge = await field.client()
     const wait = (options = {}) =>
@@ -326,7 +350,7 @@ describe('subscriptions of an edge replica', () => {
 
 describe('the connection of an edge replica', () => {
   it(
-    'tells a status listener of each new error once, and of its end',
+    'notifies a status listener once of each new error, and again when the error clears',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -368,7 +392,7 @@ describe('the connection of an edge replica', () => {
   })
 
   it(
-    'tells every status listener of a second refusal after connect()',
+    'notifies every status listener when it is refused again after connect()',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -383,37 +407,45 @@ describe('the connection of an edge replica', () => {
     },
   )
 
-  it('keeps refused updates until a token allows them', { tags: 'long' }, async () => {
-    await using field = await startField(app)
-    let token = 'wrong'
-    const edge = await field.client({ token: async () => token })
-    await view(edge)
-    await expect(field.run(edge.whenSynced())).rejects.toMatchObject({ code: 'UNAUTHORIZED' })
-    token = 'reader'
-    await field.advance(1_000)
-    expect([edge.status, edge.error?.code]).toEqual(['syncing', 'FORBIDDEN'])
-    await expectCounted(field, undefined)
-    token = 'writer'
-    edge.disconnect()
-    await expectCounted(field, 1, edge)
-  })
+  it(
+    'keeps refused updates, and syncs them once a token allows them',
+    { tags: 'long' },
+    async () => {
+      await using field = await startField(app)
+      let token = 'wrong'
+      const edge = await field.client({ token: async () => token })
+      await view(edge)
+      await expect(field.run(edge.whenSynced())).rejects.toMatchObject({ code: 'UNAUTHORIZED' })
+      token = 'reader'
+      await field.advance(1_000)
+      expect([edge.status, edge.error?.code]).toEqual(['syncing', 'FORBIDDEN'])
+      await expectCounted(field, undefined)
+      token = 'writer'
+      edge.disconnect()
+      await expectCounted(field, 1, edge)
+    },
+  )
 
   it.each([
     [GCounterKey.create('private'), 'FORBIDDEN'],
     [PNCounterKey.create('views/new') as never, 'KEY_HAS_OTHER_TYPE'],
-  ])('refuses $name, and serves the other keys', { tags: 'long' }, async (key, code) => {
-    await using field = await startField(app)
-    const edge = await field.client()
-    await edge.update(key, (counter) => counter.increment())
-    await view(edge)
-    await expect(field.run(edge.whenReached(key, () => false))).rejects.toMatchObject({ code })
-    await expect(field.run(edge.whenSynced())).rejects.toMatchObject({ code })
-    await expectCounted(field, 1)
-    expect(field.cluster.nodes[0].data.read(key)).toBeUndefined()
-  })
+  ])(
+    'refuses a forbidden or wrongly typed key, and still syncs the other keys: $name',
+    { tags: 'long' },
+    async (key, code) => {
+      await using field = await startField(app)
+      const edge = await field.client()
+      await edge.update(key, (counter) => counter.increment())
+      await view(edge)
+      await expect(field.run(edge.whenReached(key, () => false))).rejects.toMatchObject({ code })
+      await expect(field.run(edge.whenSynced())).rejects.toMatchObject({ code })
+      await expectCounted(field, 1)
+      expect(field.cluster.nodes[0].data.read(key)).toBeUndefined()
+    },
+  )
 
   it(
-    'applies a revoked permission at once, and a restored one at the next heartbeat',
+    'applies a revoked permission immediately, and a restored permission at the next heartbeat',
     { tags: 'long' },
     async () => {
       let isAllowed = true
@@ -436,37 +468,51 @@ describe('the connection of an edge replica', () => {
     },
   )
 
-  it('notices a silent network', { tags: 'long' }, async () => {
-    await using field = await startField(app)
-    const edge = await field.client()
-    await field.run(edge.whenSynced())
-    field.net.isSilent = true
-    await view(edge)
-    await field.advance(30_000)
-    expect([edge.status, edge.error?.code]).toEqual(['offline', 'UNREACHABLE'])
-    field.net.isSilent = false
-    await expectCounted(field, 1, edge)
-  })
+  it(
+    'goes offline with UNREACHABLE when the network silently drops all traffic, and syncs after it recovers',
+    { tags: 'long' },
+    async () => {
+      await using field = await startField(app)
+      const edge = await field.client()
+      await field.run(edge.whenSynced())
+      field.net.isSilent = true
+      await view(edge)
+      await field.advance(30_000)
+      expect([edge.status, edge.error?.code]).toEqual(['offline', 'UNREACHABLE'])
+      field.net.isSilent = false
+      await expectCounted(field, 1, edge)
+    },
+  )
 
-  it('backs off while the hook fails, and does not see its error', { tags: 'long' }, async () => {
-    await using field = await startField(app)
-    const edge = await field.client({ token: 'throw' })
-    await field.advance(20_000)
-    expect(field.net.dials.length).toBeOneOf([7, 8])
-    expect(edge.error?.message).toMatch(/: internal error; see the node's log$/)
-  })
+  it(
+    "retries with backoff while the server's authorize function throws, and receives only a generic error",
+    { tags: 'long' },
+    async () => {
+      await using field = await startField(app)
+      const edge = await field.client({ token: 'throw' })
+      await field.advance(20_000)
+      expect(field.net.dials.length).toBeOneOf([7, 8])
+      expect(edge.error?.message).toMatch(/: internal error; see the node's log$/)
+    },
+  )
 })
 
-it('reads a value as it was written, also from its cache', { tags: 'long' }, async () => {
-  await using field = await startField(app)
-  const storage = openStorage()
-  const value = { z: Buffer.from('hi'), gone: undefined, a: 1 }
-  await field.run(field.cluster.nodes[0].data.update(Prices, (map) => map.put('k', value as never)))
-  for (const offline of [false, true]) {
-    const edge = await field.client({ storage, offline })
-    edge.subscribe(Prices)
-    await field.advance(5_000)
-    expect(Object.entries(edge.read(Prices)?.get('k') ?? {})).toStrictEqual(Object.entries(value))
-    await edge.close()
-  }
-})
+it(
+  'an edge replica reads a value with its Buffer, undefined field and key order intact, online and from its cache',
+  { tags: 'long' },
+  async () => {
+    await using field = await startField(app)
+    const storage = openStorage()
+    const value = { z: Buffer.from('hi'), gone: undefined, a: 1 }
+    await field.run(
+      field.cluster.nodes[0].data.update(Prices, (map) => map.put('k', value as never)),
+    )
+    for (const offline of [false, true]) {
+      const edge = await field.client({ storage, offline })
+      edge.subscribe(Prices)
+      await field.advance(5_000)
+      expect(Object.entries(edge.read(Prices)?.get('k') ?? {})).toStrictEqual(Object.entries(value))
+      await edge.close()
+    }
+  },
+)

@@ -65,7 +65,7 @@ async function rawSession(
 }
 
 describe('an edge session', () => {
-  it('speaks protocol version 1', () => {
+  it('uses the fixed frame encoding of protocol version 1', () => {
     expect(
       [hello, openWrite(), write(300), openRead].map((each) =>
         Buffer.from(encode(toNode, each)).toString('hex'),
@@ -93,14 +93,17 @@ describe('an edge session', () => {
     ['1002 invalid or unexpected Write', [openWrite(), write(1), write(2)]],
     ['1008 more than 1000 frames per second', Array(5_001).fill({ type: 'Ping' })],
     ['1008 more than 1200 open keys', Array.from({ length: 1_201 }, (_, i) => openWrite('own', i))],
-  ])('closes with %s', async (reason, frames) => {
-    await using field = await startField(app)
-    const { seen, send } = await rawSession(field)
-    await send(frames)
-    expect(seen.closes).toEqual([expect.stringContaining(reason)])
-  })
+  ])(
+    'closes the connection on a protocol violation or an exceeded limit: %s',
+    async (reason, frames) => {
+      await using field = await startField(app)
+      const { seen, send } = await rawSession(field)
+      await send(frames)
+      expect(seen.closes).toEqual([expect.stringContaining(reason)])
+    },
+  )
 
-  it('serves nothing before authorization, and closes silent connections', async () => {
+  it('serves nothing before authorization, and closes idle connections', async () => {
     await using field = await startField(app)
     const all = [
       await rawSession(field, [hello, openRead]),
@@ -116,7 +119,7 @@ describe('an edge session', () => {
   })
 
   it(
-    "survives fuzzed frames, and none changes another client's count",
+    "survives fuzzed frames, none of which changes another client's count",
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -159,7 +162,7 @@ describe('an edge session', () => {
   )
 
   it(
-    'buffers one window for a client that does not read, then sends the latest state',
+    'buffers less than 80 kB for a client that does not read, and then sends the latest state',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -191,7 +194,7 @@ describe('the edge option', () => {
     [{ origins: ['https://example.com/'] }, 'without a path'],
     [{ clientsMax: 0 }, 'edge.clientsMax'],
     [{ reads: [] }, 'reads'],
-  ])('refuses %j', (options, message) => {
+  ])('rejects an invalid value: %j', (options, message) => {
     const edge = { authorize: () => true, ...options } as never
     expect(() => defineApp({ name: 'x', entities: {}, edge })).toThrow(message)
   })

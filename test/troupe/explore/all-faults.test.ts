@@ -53,20 +53,20 @@ afterEach(() => {
   vi.unstubAllEnvs()
 })
 
-describe('overtake', () => {
+describe('the overtake fault of exploreApp', () => {
   const options = { ...one, faults: ['overtake'], messages: { type: 'A' } } as const
 
-  it("lets one to four messages pass, also of one batch, and keeps the sender's order", async () => {
+  it("lets one to four messages from another sender overtake a message, and preserves each sender's order", async () => {
     const results = await resultsOf(app, options, (t) => write(t, 'AB', '12345'))
     expect(results).toEqual(['AB12345', '1AB2345', '12AB345', '123AB45', '1234AB5'])
   })
 
-  it('delivers late if nothing else comes, and that run replaces the delay', async () => {
+  it('also tries a plain late delivery, which replaces the separate run of the delay fault', async () => {
     const both = { ...options, faults: ['delay', 'overtake'] } as const
     expect(await resultsOf(app, both, (t) => write(t, 'A', '1'))).toEqual(['A1', '1A', '1A'])
   })
 
-  it('names the race, and not the earlier delay or a crash that also cause it', async () => {
+  it('is reported as a race, even if a delay or a crash causes the same failure', async () => {
     const scenario = async (t: ClusterHarness) => {
       log = []
       refOf(t.nodes[0], Relay, 'r').tell('Go')
@@ -84,20 +84,20 @@ describe('overtake', () => {
     await expect(exploreApp(app, { ...all, only: error.id }, scenario)).rejects.toThrow(race)
   })
 
-  it('reports a late message as a delay', async () => {
+  it('is reported as a delay when no other message overtook the held message', async () => {
     const exploring = exploreApp(app, { ...options, delayMs: 5_000 }, async (t) => {
       expect(await write(t, 'A')).toBe('A')
     })
     await expect(exploring).rejects.toThrow(/^exploreApp: delayed A from pen\/0 to book\/x/)
   })
 
-  it('fails if its further runs exceed runsMax', async () => {
+  it('makes exploreApp reject if the additional runs exceed runsMax', async () => {
     const exploring = resultsOf(app, { ...options, runsMax: 2 }, (t) => write(t, 'A', '123'))
     await expect(exploring).rejects.toThrow('needs at least 3 runs, and runsMax is 2')
   })
 })
 
-describe('lag', { tags: 'long' }, () => {
+describe('the lag faults of exploreApp', { tags: 'long' }, () => {
   const Hits = GCounterKey.create('hits')
   async function hit(t: ClusterHarness): Promise<string> {
     const values = () => t.nodes.map(({ data }) => data.read(Hits)?.value ?? 0).join('')
@@ -114,7 +114,7 @@ describe('lag', { tags: 'long' }, () => {
     return `${type} ${notes} ${early} ${later} ${values()}`
   }
 
-  it("holds back the app's keys on all nodes for delayMs, or on one briefly", async () => {
+  it("hold back replication of the app's keys to all nodes for delayMs (lag), or briefly to one node (lag-one)", async () => {
     expect(await resultsOf(app, { faults: ['lag', 'lag-one'], delayMs: 3_000 }, hit)).toEqual([
       'UpdateSuccess A 111 111 111',
       'UpdateTimeout A 100 100 111',
@@ -123,7 +123,7 @@ describe('lag', { tags: 'long' }, () => {
     ])
   })
 
-  it('names the write', async () => {
+  it('name the replicated write that was held back in the failure report', async () => {
     const exploring = exploreApp(app, { faults: ['lag'] }, async (t) => {
       expect(await hit(t)).toContain('UpdateSuccess')
     })
@@ -133,7 +133,7 @@ describe('lag', { tags: 'long' }, () => {
   })
 })
 
-describe('crashes around a store write', () => {
+describe('the early-crash and late-crash faults of exploreApp', () => {
   const Safe = EntityType.create<'Put' | 'Look'>('safe', ({ id, epoch }) =>
     DurableState.behavior({
       id: `vault-${id}`,
@@ -166,7 +166,7 @@ describe('crashes around a store write', () => {
     return log.join(', ')
   }
 
-  it('ends the node before and after the write has landed', async () => {
+  it('crash the node before and after a store write takes effect, respectively', async () => {
     expect(await resultsOf(bank, { ...one, faults: ['early-crash', 'late-crash'] }, put)).toEqual([
       'ran, confirmed, stored 1',
       'ran, stored 0',
@@ -174,7 +174,7 @@ describe('crashes around a store write', () => {
     ])
   })
 
-  it('names the message of the write', async () => {
+  it('name the message that caused the write in the failure report', async () => {
     const exploring = exploreApp(bank, { ...one, faults: ['early-crash'] }, async (t) => {
       expect(await put(t)).toContain('stored 1')
     })
@@ -183,7 +183,7 @@ describe('crashes around a store write', () => {
     )
   })
 
-  it('names the reminder of a write, and not an earlier query', async () => {
+  it('name the reminder that caused the write in the failure report, not an earlier query', async () => {
     const alarm = entity('alarm', {
       state: { rings: 0 },
       methods: { set: (self) => self.remind('ring', '1s') },
@@ -202,7 +202,7 @@ describe('crashes around a store write', () => {
     await expect(exploring).rejects.toThrow('after alarm/a handled the reminder ring, before')
   })
 
-  it('ends a caller between two calls', { tags: 'long' }, async () => {
+  it("crash a calling actor's node between two entity calls", { tags: 'long' }, async () => {
     const exploring = exploreApp(bank, { faults: ['early-crash'] }, async (t) => {
       refOf(t.nodes[2], Teller).tell('Move')
       await t.clock.advance('20s')
@@ -215,7 +215,7 @@ describe('crashes around a store write', () => {
 })
 
 it(
-  "starts each type's first actor on another node only with faults: 'all'",
+  "exploreApp places the first actor of each type on a different node only with faults: 'all'",
   { tags: 'long' },
   async () => {
     const nodesOf = async (t: ClusterHarness) => {
@@ -230,17 +230,17 @@ it(
   },
 )
 
-describe('depth', () => {
+describe('the depth option of exploreApp', () => {
   const options = { ...one, faults: ['lose'], depth: 2 } as const
   const scenario = async (t: ClusterHarness) => void (await write(t, 'ABC'))
 
-  it('tries each pair after the single faults', async () => {
+  it('tries every pair of faults after the single faults', async () => {
     const results = await resultsOf(app, options, (t) => write(t, 'ABC'))
     expect(results.slice(0, 4)).toEqual(['ABC', 'BC', 'AC', 'AB'])
     expect(results.slice(4).sort()).toEqual(['A', 'B', 'C'])
   })
 
-  it('counts the pairs beyond runsMax, and only with depth', async () => {
+  it('reports the number of pairs beyond runsMax in `untried`, which is absent without the option', async () => {
     expect(await exploreApp(app, { ...options, runsMax: 4 }, scenario)).toEqual({
       runs: 4,
       untried: 2,
@@ -248,7 +248,7 @@ describe('depth', () => {
     expect(await exploreApp(app, { ...one, faults: ['lose'] }, scenario)).toStrictEqual({ runs: 3 })
   })
 
-  it('reports both faults of a pair, and repeats it', async () => {
+  it('reports both faults of a failing pair, and reproduces the failure by its id', async () => {
     const failing = async (t: ClusterHarness) => expect(await write(t, 'ABC')).not.toBe('B')
     const error = await exploreApp(app, options, failing).catch((thrown) => thrown)
     const both = 'lost A from pen/0 to book/x; then lost C from pen/0 to book/x'
@@ -264,7 +264,7 @@ describe('depth', () => {
     [{ only: 'lose-2+lose-2' }, 'no run "lose-2+lose-2"'],
     [{ only: 'lose-2+lose-3+lose-4' }, 'no run "lose-2+lose-3+lose-4"'],
     [{ faults: 'all', only: 'overtake-2.5' }, 'no run "overtake-2.5"'],
-  ])('refuses %j', async (wrong, message) => {
+  ])('rejects invalid options: %j', async (wrong, message) => {
     await expect(exploreApp(app, { ...options, ...wrong }, scenario)).rejects.toThrow(message)
   })
 })
@@ -272,20 +272,23 @@ describe('depth', () => {
 it.each([
   ['true', [['exploreApp(notes): run 2 of about 3']]],
   ['', []],
-])('shows its progress every ten seconds if FORCE_TTY is %j', async (isTerminal, lines) => {
-  let seconds = 0
-  vi.stubEnv('FORCE_TTY', isTerminal)
-  vi.spyOn(process, 'uptime').mockImplementation(() => seconds)
-  const printed = vi.spyOn(console, 'error').mockImplementation(() => {})
-  await exploreApp(app, { ...one, faults: ['lose'] }, async (t) => {
-    seconds += 4
-    await write(t, 'ABC')
-  })
-  expect(printed.mock.calls).toEqual(lines)
-})
+])(
+  'exploreApp prints its progress after ten seconds only on a terminal (FORCE_TTY: %j)',
+  async (isTerminal, lines) => {
+    let seconds = 0
+    vi.stubEnv('FORCE_TTY', isTerminal)
+    vi.spyOn(process, 'uptime').mockImplementation(() => seconds)
+    const printed = vi.spyOn(console, 'error').mockImplementation(() => {})
+    await exploreApp(app, { ...one, faults: ['lose'] }, async (t) => {
+      seconds += 4
+      await write(t, 'ABC')
+    })
+    expect(printed.mock.calls).toEqual(lines)
+  },
+)
 
 it.each(['delay', 'overtake'] as const)(
-  'says that a call has been passed by its own retry under %s',
+  "exploreApp explains that a delayed call's retry can arrive before the call (fault: %s)",
   async (fault) => {
     const ledger = entity('ledger', { state: 0, methods: { add: (self) => ++self.state } })
     const Clerk = actor<'Go'>('clerk', () =>

@@ -32,8 +32,8 @@ async function warningsOf(
   return warn.mock.calls.map(([message]) => message)
 }
 
-describe('the warnings of random runs', () => {
-  it('name each dependency once, also if its other calls were delayed', async () => {
+describe('warnings about dependency calls that random runs cannot delay', () => {
+  it('name each affected dependency once, even if its other calls were delayed', async () => {
     const warnings = await warningsOf(
       {
         db: () => ({ ping: async () => {}, count: () => Query.resolve(1) }),
@@ -54,7 +54,7 @@ describe('the warnings of random runs', () => {
   })
 
   it.each([false, true])(
-    'spare a logger, a configuration and a cache, with deepDeps: %s',
+    'are not emitted for a logger, a configuration object or a cache (deepDeps: %s)',
     async (deepDeps) => {
       const logger = { warn() {}, query() {}, async flush() {}, child: () => ({ ...logger }) }
       const price = new (class Price {
@@ -82,7 +82,7 @@ describe('the warnings of random runs', () => {
   )
 
   it.each([false, true])(
-    'name helpers that hand out a database, with deepDeps: %s',
+    'name helpers that return a database or pass it to a callback (deepDeps: %s)',
     async (deepDeps) => {
       const db = { query: async () => 1 }
       const work = (tx: typeof db) => tx.query()
@@ -116,23 +116,26 @@ describe('the warnings of random runs', () => {
     ['a client', createClient()],
     ['a bundle', { pool: createClient() }],
     ['a template tag', Object.assign(() => {}, { unsafe() {} })],
-  ])('name %s behind two layers, and spare the source of a configuration', async (_, driver) => {
-    const warnings = await warningsOf(
-      {
-        db: () => driver,
-        secrets: createClient,
-        config: async ({ deps }) => ({ key: await deps.secrets.query() }),
-        orders: ({ deps: { db } }) => ({ find: () => db }),
-        shop: ({ deps: { orders, config } }) => ({ buy: async () => void orders.find(config) }),
-      },
-      ({ shop }) => shop.buy(),
-    )
+  ])(
+    'name a database that is used through two other dependencies, but not one that only supplies configuration: %s',
+    async (_, driver) => {
+      const warnings = await warningsOf(
+        {
+          db: () => driver,
+          secrets: createClient,
+          config: async ({ deps }) => ({ key: await deps.secrets.query() }),
+          orders: ({ deps: { db } }) => ({ find: () => db }),
+          shop: ({ deps: { orders, config } }) => ({ buy: async () => void orders.find(config) }),
+        },
+        ({ shop }) => shop.buy(),
+      )
 
-    expect(warnings).toEqual([expect.stringContaining('`db` is used by another dependency')])
-  })
+      expect(warnings).toEqual([expect.stringContaining('`db` is used by another dependency')])
+    },
+  )
 
   it.each([false, true])(
-    'name a call whose delay blocks a database, with deepDeps: %s',
+    'name a call that stopped being delayed because its delay blocked a database (deepDeps: %s)',
     async (deepDeps) => {
       const server = createServer().listen(0, '127.0.0.1')
       await once(server, 'listening')
@@ -157,7 +160,7 @@ describe('the warnings of random runs', () => {
     },
   )
 
-  it('name a dependency that chance has spared in every run', () => {
+  it('name a dependency that by chance was never delayed, and suggest raising randomRuns', () => {
     using warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     const spots = new BlindSpots()
     spots.delayed('db.write')
@@ -171,9 +174,9 @@ describe('the warnings of random runs', () => {
   })
 })
 
-describe('deepDeps', () => {
+describe('the deepDeps option of exploreApp', () => {
   it.each(['factory', 'method'])(
-    'blames the proxy for the failure of a %s without a delay',
+    'reports that the dependency proxies caused the failure when a %s fails without any delay',
     async (place) => {
       const client = createClient()
       const orders = ({ deps: { db } }: Deps) => {
@@ -189,14 +192,14 @@ describe('deepDeps', () => {
     },
   )
 
-  it('awaits a native promise that has a property', async () => {
+  it('passes through the result of a native promise that has an extra property', async () => {
     const get = () => Object.assign(Promise.resolve(1), { cancel() {} })
     const use = async ({ api }: Deps) => expect(await api.get()).toBe(1)
 
     expect(await warningsOf({ api: () => ({ get }) }, use, { deepDeps: true })).toEqual([])
   })
 
-  it('delays a custom promise, and nothing inside a transaction', async () => {
+  it('delays the result of a Promise subclass, but no call inside a transaction', async () => {
     const delayed: unknown[] = []
     const original = {
       query: createClient().query,
@@ -223,7 +226,7 @@ describe('deepDeps', () => {
   it.each([
     [{ deepDeps: 'yes' }, "deepDeps must be true or false, got 'yes'"],
     [{ deepDeps: true, faults: 'all', randomRuns: undefined }, 'add randomRuns'],
-  ])('refuses %j', async (options, text) => {
+  ])('rejects invalid options: %j', async (options, text) => {
     await expect(warningsOf({}, () => {}, options)).rejects.toThrow(text)
   })
 })

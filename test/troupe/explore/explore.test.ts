@@ -37,38 +37,44 @@ describe('exploreApp', () => {
     ['lose', ['012 012', '02 02', '01 01', '012 012']],
     ['delay', ['012 012', '0 012', '01 012', '012 012']],
     ['duplicate', ['012 012', '0121 0121', '0122 0122', '012 012']],
-  ] as const)('applies %s to each message that could cross a link', async (fault, expected) => {
-    const results: string[] = []
-    const { runs } = await exploreApp(
-      app,
-      { nodes: 1, faults: [fault], delayMs: 3_000 },
-      async (t) => {
-        await write(t)
-        const early = noted.join('')
-        await t.clock.advance('3s')
-        results.push(`${early} ${noted.join('')}`)
-      },
-    )
-    expect({ runs, results }).toEqual({ runs: 3, results: expected })
-  })
+  ] as const)(
+    'injects the fault %s into each message that could cross nodes, one message per run',
+    async (fault, expected) => {
+      const results: string[] = []
+      const { runs } = await exploreApp(
+        app,
+        { nodes: 1, faults: [fault], delayMs: 3_000 },
+        async (t) => {
+          await write(t)
+          const early = noted.join('')
+          await t.clock.advance('3s')
+          results.push(`${early} ${noted.join('')}`)
+        },
+      )
+      expect({ runs, results }).toEqual({ runs: 3, results: expected })
+    },
+  )
 
   it.each([
     ['delay', true],
     ['lose', false],
-  ] as const)('says after a failed %s run whether retries were held', async (fault, isHeld) => {
-    const error = await exploreApp(
-      app,
-      { nodes: 1, faults: [fault], delayMs: 3_000 },
-      async (t) => {
-        await write(t)
-        expect(noted).toHaveLength(3)
-      },
-    ).catch((thrown) => thrown)
-    expect(error.id).toContain(fault)
-    expect(/lasts 3000 ms, and also holds .* retries/.test(error.message)).toBe(isHeld)
-  })
+  ] as const)(
+    'mentions held-back retries in the report of a failed delay run, but not of a lose run (fault: %s)',
+    async (fault, isHeld) => {
+      const error = await exploreApp(
+        app,
+        { nodes: 1, faults: [fault], delayMs: 3_000 },
+        async (t) => {
+          await write(t)
+          expect(noted).toHaveLength(3)
+        },
+      ).catch((thrown) => thrown)
+      expect(error.id).toContain(fault)
+      expect(/lasts 3000 ms, and also holds .* retries/.test(error.message)).toBe(isHeld)
+    },
+  )
 
-  it("keeps the test's probes and asks through the crash of any node", async () => {
+  it("keeps the test's probes and asks working when any node crashes", async () => {
     const restarted: string[] = []
     await exploreApp(app, { faults: ['crash'] }, async (t) => {
       const systems = t.nodes.map(({ system }) => system)
@@ -90,7 +96,7 @@ describe('exploreApp', () => {
     expect(restarted).toEqual(['a', 'b', 'c'])
   })
 
-  it('keeps an ask of the test whose node crashes while it waits', async () => {
+  it("completes a test's pending request even if the node that sent it crashes", async () => {
     const Slow = actor<{ replyTo: ActorRef<'Done'> }>(
       'slow',
       () =>
@@ -114,7 +120,7 @@ describe('exploreApp', () => {
     )
   })
 
-  it('reports the fault, the error and the messages, and repeats the run by its id', async () => {
+  it('reports the fault, the error and the surrounding messages, and reproduces the run by its id', async () => {
     const { app, scenario } = retry.create(false)
     const error = await exploreApp(app, { nodes: 1 }, scenario).catch((thrown) => thrown)
     expect(error.message).toMatch(
@@ -130,7 +136,7 @@ describe('exploreApp', () => {
     ['a child', (note, context) => context.spawn(noting).tell(note)],
     ['a local actor', (note, context) => refOf(context, Local).tell(note)],
     ['scheduleOnce', ({ replyTo, n }, context) => replyTo && context.scheduleOnce(5, replyTo, n)],
-  ])('loses a reply that is sent through %s', async (_, forward) => {
+  ])('also drops a reply that is sent indirectly through %s', async (_, forward) => {
     const book = EntityType.create<Note>('book', () =>
       Behaviors.receive((note, context) => (forward(note, context), Behaviors.same)),
     )
@@ -142,7 +148,7 @@ describe('exploreApp', () => {
     expect(await exploring).toEqual({ runs: 3 })
   })
 
-  it('loses the reply to a route on request', async () => {
+  it('drops the reply to an HTTP route when the messages filter selects it', async () => {
     const routed = defineApp({
       ...app,
       http: (node) => async (_, response) => {
@@ -172,7 +178,7 @@ describe('exploreApp', () => {
     await expect(failing).rejects.toThrow('fails without any fault.\nwrong total')
   })
 
-  it('reports a scenario that differs between runs', async () => {
+  it('reports a scenario that is not deterministic across runs', async () => {
     let run = 0
     const differing = exploreApp(app, { nodes: 1 }, async (t) => {
       t.client.book(`${++run}`).tell({ type: 'Note', n: 1 })
@@ -181,7 +187,7 @@ describe('exploreApp', () => {
     await expect(differing).rejects.toThrow(/did not reach its message.*book\/1.*book\/2/)
   })
 
-  it('ends a run that waits without a timeout', async () => {
+  it('fails a run as stuck when the scenario waits forever for a lost message', async () => {
     const stuck = exploreApp(app, { nodes: 1, faults: ['lose'] }, async (t) => {
       await write(t)
       while (noted.length < 3) await t.clock.advance('1m').catch(() => {})
@@ -205,7 +211,7 @@ describe('exploreApp', () => {
     [{ delayMs: '1s' }, /delayMs must be a number/],
     [{ real: true }, /leave out real/],
     [{ fault: ['lose'] }, /fault/],
-  ])('refuses %j', async (options, message) => {
+  ])('rejects invalid options with a specific error: %j', async (options, message) => {
     await expect(exploreApp(app, { nodes: 1, ...options }, write)).rejects.toThrow(message)
   })
 })

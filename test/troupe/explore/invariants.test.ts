@@ -26,7 +26,7 @@ function fillAndDrain(t: ClusterHarness): Promise<void> {
 afterEach(() => void vi.unstubAllEnvs())
 
 describe('t.always', () => {
-  it('names the step of a violation that the next message repairs', async () => {
+  it('names the message that caused a violation, even if the next message repairs it', async () => {
     await using t = await testApp(app, one)
     t.always('empty', () => level === 0)
     const error = await fillAndDrain(t).catch((thrown) => thrown)
@@ -36,7 +36,7 @@ describe('t.always', () => {
     expect(error.message).not.toContain('Drain')
   })
 
-  it('checks after a method of an entity, and fails the stop with what the check threw', async () => {
+  it('runs after each entity method, and makes stop() reject with the error that the check threw', async () => {
     const t = await testApp(app, one)
     level = 0
     t.always('empty', () => expect(level).toBe(0))
@@ -44,7 +44,7 @@ describe('t.always', () => {
     await expect(t.stop()).rejects.toThrow('pump/p ran the call fill on node a: expected 1 to be')
   })
 
-  it('checks after a change of a replica, and skips a check that reads a node that is down', async () => {
+  it('runs after each replica change, and skips a check that reads a crashed node', async () => {
     await using t = await testApp(app)
     const [a, b, c] = t.nodes
     t.always('c runs', () => c.data.read(Hits) === undefined)
@@ -56,7 +56,7 @@ describe('t.always', () => {
     )
   })
 
-  it('fails a search whose scenario catches the error', async () => {
+  it('fails exploreApp and simulateApp even if the scenario catches the error', async () => {
     const scenario = async (t: ClusterHarness) => {
       t.always('empty', () => level === 0)
       await fillAndDrain(t).catch(() => {})
@@ -67,7 +67,7 @@ describe('t.always', () => {
     )
   })
 
-  it('checks what the test has noted after the last step', async () => {
+  it('runs once more when the test stops, after the last step', async () => {
     const t = await testApp(app, one)
     const replies: number[] = []
     t.always('no reply', () => replies.length === 0)
@@ -82,14 +82,14 @@ describe('t.always', () => {
     await expect(fillAndDrain(t)).rejects.toThrow('must be synchronous')
   })
 
-  it('refuses real time', { tags: 'long' }, async () => {
+  it('throws when the test runs in real time', { tags: 'long' }, async () => {
     await using t = await testApp(app, { ...one, real: true })
     expect(() => t.always('true', () => true)).toThrow('needs virtual time')
   })
 })
 
 describe('t.sometimes', () => {
-  it('fails the stop for the conditions that never held', async () => {
+  it('makes stop() reject with the name of a condition that never held', async () => {
     const t = await testApp(app, one)
     t.sometimes('filled', () => level === 1)
     t.sometimes('overflows', () => level === 2)
@@ -97,7 +97,7 @@ describe('t.sometimes', () => {
     await expect(t.stop()).rejects.toThrow(/^t.sometimes\('overflows'\) never held in this test/)
   })
 
-  it('needs one run of exploreApp, except under only', async () => {
+  it('must hold in at least one run of exploreApp, unless `only` selects a single run', async () => {
     const scenario = (t: ClusterHarness) => {
       t.sometimes('negative', () => level < 0)
       return fillAndDrain(t)
@@ -109,7 +109,7 @@ describe('t.sometimes', () => {
     await exploreApp(app, { ...drains, only: 'lose-2' }, scenario)
   })
 
-  it('needs one seed of simulateApp, except in a replay', async () => {
+  it('must hold for at least one seed of simulateApp, unless TROUPE_SEED replays a single seed', async () => {
     const simulate = (seeds: number) =>
       simulateApp(app, { ...one, seeds }, (t) => {
         t.sometimes('second seed', () => t.seed === 2)

@@ -59,8 +59,8 @@ const failureOf = (search: Promise<unknown>) =>
     (error: Error & { id: string }) => error,
   )
 
-describe('random runs', () => {
-  it('find a check and a write on a dependency, name the race, and repeat it by its id', async () => {
+describe('the random runs of exploreApp', () => {
+  it('find a check-then-write race on a dependency, describe it, and reproduce it by its id', async () => {
     const sell = async (seats: Seats, buyer: string) => (await seats.isFree()) && seats.take(buyer)
 
     const { message, id } = await failureOf(exploreDesks(sell, { randomRuns: 20 }))
@@ -74,7 +74,7 @@ describe('random runs', () => {
     expect((await failureOf(exploreDesks(sell, { only: id }))).message).toBe(message)
   })
 
-  it('pass one atomic call, and do not count toward runsMax', async () => {
+  it('pass an app that uses one atomic call, and do not count toward runsMax', async () => {
     const search = exploreDesks((seats, buyer) => seats.takeIfFree(buyer), {
       randomRuns: 6,
       runsMax: 1,
@@ -83,7 +83,7 @@ describe('random runs', () => {
     expect(await search).toEqual({ runs: 6 })
   })
 
-  it('find a failure that needs another seed and no fault', async () => {
+  it('find a failure that depends only on the random seed, without any fault', async () => {
     let [isFirst, first] = [true, 0]
     const search = exploreDesks(
       async (seats, buyer) => {
@@ -100,7 +100,7 @@ describe('random runs', () => {
     )
   })
 
-  it('say so if only the proxy of a dependency fails the app', async () => {
+  it('report when the app fails only because its dependency is wrapped in a proxy', async () => {
     const sell = (seats: Seats, buyer: string) =>
       Seats.prototype.takeIfFree.call(seats, buyer).catch(() => {})
 
@@ -109,7 +109,7 @@ describe('random runs', () => {
     expect(message).toContain('It passes without the proxies')
   })
 
-  it('refuse the id of a run beyond randomRuns', async () => {
+  it('reject an `only` id beyond randomRuns', async () => {
     const search = exploreDesks((seats, buyer) => seats.takeIfFree(buyer), {
       randomRuns: 5,
       only: 'random-6',
@@ -118,14 +118,17 @@ describe('random runs', () => {
     await expect(search).rejects.toThrow('random-1 to random-5')
   })
 
-  it.each([1.5, -1, '10', Infinity])('refuse randomRuns: %j', async (randomRuns) => {
-    await expect(exploreDesks(async () => {}, { randomRuns } as never)).rejects.toThrow(
-      'randomRuns must be a whole number',
-    )
-  })
+  it.each([1.5, -1, '10', Infinity])(
+    'reject a randomRuns value that is not a whole number: %j',
+    async (randomRuns) => {
+      await expect(exploreDesks(async () => {}, { randomRuns } as never)).rejects.toThrow(
+        'randomRuns must be a whole number',
+      )
+    },
+  )
 })
 
-it('shows a delayed message with its fields, although the scenario goes on', async () => {
+it("exploreApp's report shows a delayed message with its fields, even if many messages follow it", async () => {
   const seen: number[] = []
   const Gauge = EntityType.create<{ type: 'Reading'; serial: number }>('gauge', () =>
     Behaviors.receive(() => (seen.push(Date.now()), Behaviors.same)),
@@ -155,7 +158,7 @@ it('shows a delayed message with its fields, although the scenario goes on', asy
   )
 })
 
-describe('the view of a dependency', () => {
+describe('the LateDeps proxy of a dependency', () => {
   const viewOf = <T>(dep: T) => {
     const paths: string[] = []
     const view = new LateDeps((path, _, result) => (paths.push(path), result)).viewOf(
@@ -165,7 +168,7 @@ describe('the view of a dependency', () => {
     return { view, paths }
   }
 
-  it('sees the promises of functions, nested and frozen objects, and instances', async () => {
+  it('intercepts promises returned by functions, methods of nested or frozen objects, and methods of class instances', async () => {
     const { view, paths } = viewOf({
       a: { b: Object.freeze({ get: async () => 1 }) },
       one: new Seats(),
@@ -192,7 +195,7 @@ describe('the view of a dependency', () => {
     ])
   })
 
-  it('reads no missing property of a validated configuration', () => {
+  it('reads no undefined property of a configuration object that throws on such reads', () => {
     const env = new Proxy(
       { port: 80 },
       { get: (all, name) => Reflect.get(all, name) ?? expect.unreachable(String(name)) },
@@ -201,7 +204,7 @@ describe('the view of a dependency', () => {
     expect([viewOf(env).view.port, viewOf(() => env).view().port]).toEqual([80, 80])
   })
 
-  it('leaves data, synchronous results and lazy queries as they are', () => {
+  it('returns plain data, synchronous results and lazy queries unchanged', () => {
     class Query extends Promise<number> {}
     const dep = {
       config: { limits: [1] },

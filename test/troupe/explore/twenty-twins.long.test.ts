@@ -10,20 +10,27 @@ import { storageTwins } from './storage-twins.ts'
 const forAllFaults = [...raceTwins, ...recoveryTwins, ...replicaTwins]
 const apps = [...forAllFaults, ...storageTwins, ...protocolTwins]
 
-describe.each([true, false])('all faults and pairs, arbiter: %s', (arbiter) => {
-  const options = { faults: 'all', depth: 2, runsMax: 500, arbiter } as const
+describe.each([true, false])(
+  'exploreApp with all faults and pairs of faults (arbiter: %s)',
+  (arbiter) => {
+    const options = { faults: 'all', depth: 2, runsMax: 500, arbiter } as const
 
-  it.each(apps)('finds $bug', async (twins) => {
-    const { app, scenario } = twins.create(false)
-    const error = await exploreApp(app, options, scenario).catch((thrown) => thrown)
-    expect(error.message).toMatch(/and the scenario failed \(run \d+ of/)
-    expect(error.cause.code).toMatch(/ERR_ASSERTION|EXPECTATION_FAILED/)
-    if (forAllFaults.includes(twins)) expect(error.message.split('\n')[0]).toMatch(twins.foundBy)
-  })
+    it.each(apps)('finds the seeded bug: $bug', async (twins) => {
+      const { app, scenario } = twins.create(false)
+      const error = await exploreApp(app, options, scenario).catch((thrown) => thrown)
+      expect(error.message).toMatch(/and the scenario failed \(run \d+ of/)
+      expect(error.cause.code).toMatch(/ERR_ASSERTION|EXPECTATION_FAILED/)
+      if (forAllFaults.includes(twins)) expect(error.message.split('\n')[0]).toMatch(twins.foundBy)
+    })
 
-  it.each(apps)('passes the twin of $bug', { timeout: 900_000 }, async (twins) => {
-    const { app, scenario } = twins.create(true)
-    const { runs } = await exploreApp(app, options, scenario)
-    expect(runs).toBeGreaterThan(1)
-  })
-})
+    it.each(apps)(
+      'passes the corrected version of the app with the seeded bug: $bug',
+      { timeout: 900_000 },
+      async (twins) => {
+        const { app, scenario } = twins.create(true)
+        const { runs } = await exploreApp(app, options, scenario)
+        expect(runs).toBeGreaterThan(1)
+      },
+    )
+  },
+)

@@ -3,14 +3,17 @@ import { describe, expect, it } from 'vitest'
 import { protocolTwins } from './protocol-twins.ts'
 import { storageTwins } from './storage-twins.ts'
 
-describe.each([...storageTwins, ...protocolTwins])('exploreApp on $bug', (twins) => {
-  it('finds the bug', async () => {
-    const { app, scenario } = twins.create(false)
-    await expect(exploreApp(app, {}, scenario)).rejects.toThrow(twins.foundBy)
-  })
+describe.each([...storageTwins, ...protocolTwins])(
+  'exploreApp on an app with a seeded bug ($bug)',
+  (twins) => {
+    it('finds the bug', async () => {
+      const { app, scenario } = twins.create(false)
+      await expect(exploreApp(app, {}, scenario)).rejects.toThrow(twins.foundBy)
+    })
 
-  it('passes the corrected app', async () => {
-    const { app, scenario } = twins.create(true)
-    expect((await exploreApp(app, {}, scenario)).runs).toBeGreaterThan(1)
-  })
-})
+    it('passes the corrected app', async () => {
+      const { app, scenario } = twins.create(true)
+      expect((await exploreApp(app, {}, scenario)).runs).toBeGreaterThan(1)
+    })
+  },
+)

@@ -8,7 +8,7 @@ const visit = fc.record({
   outcome: fc.constantFrom('ok', 'ok', 'ok', 'ok', 'fails', 'outage', 'interrupt'),
 })
 
-it('skips no entity when it resumes, and repeats none after an interrupt', async () => {
+it('BackfillRun skips no entity when it resumes, and repeats none after an interrupt', async () => {
   const property = fc.asyncProperty(
     fc.array(visit),
     fc.integer({ min: 1, max: 5 }),
@@ -65,13 +65,21 @@ it.each([
     (id: number) => id % 10 === 9,
     { after: '19', failed: 2, stop: undefined },
   ],
-])('%s', async (_, timesOut, expected) => {
-  async function* ids() {
-    for (let id = 0; id < 20; id++) yield await Promise.resolve(String(id))
-  }
-  const call = (id: string) =>
-    timesOut(Number(id)) ? Promise.reject(new TroupeError('CALL_TIMED_OUT', '')) : Promise.resolve()
-  const run = new BackfillRun({ ids: ids(), visit: call, failed() {}, progressed() {} }, undefined)
-  await run.run(3)
-  expect(run).toMatchObject(expected)
-})
+])(
+  'BackfillRun distinguishes a store outage from isolated timeouts: %s',
+  async (_, timesOut, expected) => {
+    async function* ids() {
+      for (let id = 0; id < 20; id++) yield await Promise.resolve(String(id))
+    }
+    const call = (id: string) =>
+      timesOut(Number(id))
+        ? Promise.reject(new TroupeError('CALL_TIMED_OUT', ''))
+        : Promise.resolve()
+    const run = new BackfillRun(
+      { ids: ids(), visit: call, failed() {}, progressed() {} },
+      undefined,
+    )
+    await run.run(3)
+    expect(run).toMatchObject(expected)
+  },
+)

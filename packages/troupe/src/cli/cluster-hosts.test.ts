@@ -20,11 +20,14 @@ it.each([
   [{ clusterHost: '10.1.0.7', advertisedHost: 'web-0' }, DUAL, '10.1.0.7', 'web-0'],
   [{ clusterHost: '::' }, DUAL, '::', '10.0.0.7'],
   [{ clusterHost: '0.0.0.0' }, IPV6, '0.0.0.0', '169.254.0.2'],
-])('chooses the hosts for %j, case %#', (flags, addresses, host, advertisedHost) => {
-  expect(clusterHosts(flags, true, addresses)).toEqual({ host, advertisedHost })
-})
+])(
+  'clusterHosts chooses the bind address and the advertised host for the flags %j (case %#)',
+  (flags, addresses, host, advertisedHost) => {
+    expect(clusterHosts(flags, true, addresses)).toEqual({ host, advertisedHost })
+  },
+)
 
-it('binds only loopback without a secret or TLS', () => {
+it('clusterHosts allows only loopback addresses when the cluster has neither a secret nor TLS', () => {
   expect(clusterHosts({}, false, DUAL).host).toBe('127.0.0.1')
   expect(clusterHosts({ clusterHost: '::1' }, false, DUAL).host).toBe('::1')
   for (const clusterHost of ['10.0.0.7', '0.0.0.0', '::'])

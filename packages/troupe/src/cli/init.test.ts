@@ -33,44 +33,50 @@ it.each<[Record<string, string>, string, string[]]>([
   [{ 'package.json': '{ "packageManager": "pnpm@9.1.0" }' }, 'pnpm add', []],
   [{ 'package.json': '{ "packageManager": "yarn@4.1.0" }' }, 'yarn add', ['.yarnrc.yml']],
   [{ 'yarn.lock': '# yarn lockfile v1' }, 'yarn add', []],
-])('with %j, advises %s and creates %j', (files, add, expected) => {
-  const { output, settings } = initAmong({ 'package.json': '{}', ...files })
-  expect(output).toContain(`  ${add} -D vitest`)
-  expect(output).toContain(`  ${add} -O "bufferutil@`)
-  expect(output).not.toContain('Set this')
-  expect(settings).toEqual(expected)
-})
+])(
+  'init detects the package manager from the files %j, suggests %s, and creates the settings files %j',
+  (files, add, expected) => {
+    const { output, settings } = initAmong({ 'package.json': '{}', ...files })
+    expect(output).toContain(`  ${add} -D vitest`)
+    expect(output).toContain(`  ${add} -O "bufferutil@`)
+    expect(output).not.toContain('Set this')
+    expect(settings).toEqual(expected)
+  },
+)
 
-it('gives a new project the package manager that runs the command', () => {
+it('init sets up a new project for pnpm when it is run through pnpm', () => {
   const { output, settings } = initAmong({}, { agent: 'pnpm/12.0.0 npm/?' })
   expect(output).toContain('  pnpm install')
   expect(settings).toEqual(['pnpm-workspace.yaml'])
 })
 
-it.each(['.', 'apps/shop'])('leaves the settings of a workspace alone, in %s', (project) => {
-  const text = 'packages: [apps/*]'
-  const { root, output, settings } = initAmong({ 'pnpm-workspace.yaml': text }, { project })
-  const path = join(root, 'pnpm-workspace.yaml')
-  expect(output).toContain(`Set this in ${path}`)
-  expect(output.includes('The Dockerfile needs')).toBe(project !== '.')
-  expect(settings).toHaveLength(project === '.' ? 1 : 0)
-  expect(readFileSync(path, 'utf8')).toBe(text)
-})
+it.each(['.', 'apps/shop'])(
+  'init prints the pnpm settings to add, and does not edit an existing pnpm-workspace.yaml (project folder: %s)',
+  (project) => {
+    const text = 'packages: [apps/*]'
+    const { root, output, settings } = initAmong({ 'pnpm-workspace.yaml': text }, { project })
+    const path = join(root, 'pnpm-workspace.yaml')
+    expect(output).toContain(`Set this in ${path}`)
+    expect(output.includes('The Dockerfile needs')).toBe(project !== '.')
+    expect(settings).toHaveLength(project === '.' ? 1 : 0)
+    expect(readFileSync(path, 'utf8')).toBe(text)
+  },
+)
 
-it('does not override the settings of pnpm in package.json', () => {
+it('init prints the pnpm settings instead of creating a settings file if package.json has a pnpm field', () => {
   expect(initAmong({ 'package.json': '{ "pnpm": {} }', 'pnpm-lock.yaml': '' })).toMatchObject({
     settings: [],
     output: expect.stringContaining('lmdb: false'),
   })
 })
 
-it('asks a pnpm workspace of an earlier release to list bufferutil', () => {
+it('init asks the user to add bufferutil to a pnpm-workspace.yaml from an earlier release', () => {
   const text = 'packages: [apps/*]\nallowBuilds:\n  esbuild: false\n  lmdb: false\n'
   const { output } = initAmong({ 'pnpm-workspace.yaml': text }, { project: 'apps/shop' })
   expect(output).toMatch(/Set this in [^]*bufferutil: false/)
 })
 
-it('gives a new project the version of bufferutil that the benchmarks use', () => {
+it('init gives a new project the same optional bufferutil dependency as the cluster package', () => {
   const optionalIn = (file: string | URL) =>
     JSON.parse(readFileSync(file, 'utf8')).optionalDependencies
   const { bufferutil } = optionalIn(new URL('../../../cluster/package.json', import.meta.url))
@@ -82,7 +88,7 @@ it.each([
   ['2048', 'app-2048'],
   ['null', 'null'],
   [`${'a'.repeat(62)}-b`, 'a'.repeat(62)],
-])('names the deployment of the folder %s %s', (project, name) => {
+])('init derives the deployment name from the folder name: %s becomes %s', (project, name) => {
   const { root } = initAmong({}, { project })
   const read = (file: string) => readFileSync(join(root, project, `deploy/${file}.yaml`), 'utf8')
   expect(read('compose')).toContain(`\nname: '${name}'\n`)
@@ -97,6 +103,6 @@ it.each([
 it.each([
   ['.gitignore', '*.key'],
   ['.dockerignore', '**/*.key'],
-])('lists the private keys of every folder in %s', (file, pattern) => {
+])('init adds a pattern for *.key files in any folder to %s', (file, pattern) => {
   expect(readFileSync(join(initAmong({}).root, file), 'utf8').split(/\r?\n/)).toContain(pattern)
 })

@@ -9,15 +9,18 @@ it.each([
   ['UTF-8', Buffer.from(`${JSON_TEXT}\r\n`)],
   ['UTF-8 with a byte order mark', Buffer.from(`\uFEFF${JSON_TEXT}`)],
   ['UTF-16 with a byte order mark', Buffer.from(`\uFEFF${JSON_TEXT}\r\n`, 'utf16le')],
-])('reads - from standard input in %s', async (_, bytes) => {
-  expect(await jsonArgument('-', 'the message', piped(bytes))).toEqual({
-    text: JSON_TEXT,
-    value: { city: 'Köln' },
-  })
-})
+])(
+  'jsonArgument reads JSON from standard input for the argument "-" (encoding: %s)',
+  async (_, bytes) => {
+    expect(await jsonArgument('-', 'the message', piped(bytes))).toEqual({
+      text: JSON_TEXT,
+      value: { city: 'Köln' },
+    })
+  },
+)
 
 it.each(['{type:Add}', "'{type:Add}'"])(
-  'shows that %s arrived, and advises a pipe',
+  'jsonArgument rejects invalid JSON with an error that shows the received text and suggests a pipe: %s',
   async (text) => {
     const { message } = await jsonArgument(text, 'the message').catch((error) => error)
     expect(message).toContain(`It arrived as: ${text}\n`)
@@ -25,13 +28,13 @@ it.each(['{type:Add}', "'{type:Add}'"])(
   },
 )
 
-it('refuses empty input and a second -', async () => {
+it('jsonArgument rejects empty standard input, and a second argument that reads standard input', async () => {
   const input = Readable.from([])
   await expect(jsonArgument('-', 'argument 1', input)).rejects.toThrow(/\(nothing\)\n.*quotes\.$/)
   await expect(jsonArgument('-', '--as', input)).rejects.toThrow('--as cannot be -')
 })
 
-it('names the limit of nesting', async () => {
+it('jsonArgument rejects JSON nested more than 300 levels deep, and names the limit', async () => {
   const text = `${'['.repeat(400)}"$type"${']'.repeat(400)}`
   await expect(jsonArgument(text, 'argument 1')).rejects.toThrow(
     'argument 1: the JSON is nested more than 300 levels deep',

@@ -17,7 +17,7 @@ function client() {
   }
 }
 
-it('acknowledges the calls of an entity up to its oldest open one', async () => {
+it("CallIds acknowledges an entity's calls only up to the oldest call that is still pending", async () => {
   const call = client()
   const [first, second] = [call('a'), call('a')]
   await second.end()
@@ -27,7 +27,7 @@ it('acknowledges the calls of an entity up to its oldest open one', async () => 
 })
 
 it.each([new Error('aborted'), new TroupeError('CALL_TIMED_OUT', 'late')])(
-  'starts a new session after a call without a reply: %s',
+  'CallIds starts a new session after a call ends without a reply: %s',
   async (error) => {
     const call = client()
     const first = call('a')
@@ -36,7 +36,7 @@ it.each([new Error('aborted'), new TroupeError('CALL_TIMED_OUT', 'late')])(
   },
 )
 
-it('makes ids that released nodes accept, and takes no other id for a numbered one', () => {
+it('formatCallId produces ids that earlier releases accept, and parseCallId parses only ids in that format', () => {
   const number = { session: 'f'.repeat(32), sequence: 1e15, floor: 1e15 }
   expect(formatCallId(number)).toMatch(/^[\w-]{16,64}$/)
   expect(parseCallId(formatCallId(number))).toEqual(number)

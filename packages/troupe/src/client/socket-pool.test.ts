@@ -27,7 +27,7 @@ function balanced(nodes: number) {
   return { world, call, nodesOf }
 }
 
-it('spreads the calls of a busy client over the nodes, including those that join later', async () => {
+it('SocketPool spreads the calls of a busy client over all nodes, including nodes that join later', async () => {
   const { world, nodesOf } = balanced(3)
   expect(await nodesOf(300)).toEqual(new Set([0, 1, 2]))
   world.nodes = 5
@@ -37,19 +37,19 @@ it('spreads the calls of a busy client over the nodes, including those that join
 it.each([
   ['one node', 1, 10],
   ['few calls', 3, 100],
-])('keeps one connection with %s', async (_, nodes, pauseMs) => {
+])('SocketPool opens no second connection when it needs none: %s', async (_, nodes, pauseMs) => {
   const { world, nodesOf } = balanced(nodes)
   await nodesOf(2_000, pauseMs)
   expect(world.connections).toBe(1)
 })
 
-it('uses the main socket while further connections are refused', async () => {
+it('SocketPool uses the main socket while additional connections are refused', async () => {
   const { world, nodesOf } = balanced(3)
   world.connectionsMax = 1
   expect(await nodesOf(2_000)).toEqual(new Set([0]))
 })
 
-it('sends overlapping calls to one entity over one socket', async () => {
+it('SocketPool sends overlapping calls to the same entity over one socket', async () => {
   const { call, nodesOf } = balanced(3)
   await nodesOf(300)
   void call('hang')

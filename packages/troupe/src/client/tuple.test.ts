@@ -26,7 +26,7 @@ function compare(a: readonly IndexPart[], b: readonly IndexPart[]): number {
   return orders.find((order) => order !== 0) ?? Math.sign(a.length - b.length)
 }
 
-it('sorts keys as their tuples, whatever id follows', () => {
+it('keyOf produces keys that sort in the order of their tuples, regardless of the appended entity id', () => {
   const property = fc.property(parts(0), parts(1), parts(0), (shared, one, other) => {
     const [a, b] = [
       [...shared, ...one],
@@ -41,7 +41,7 @@ it('sorts keys as their tuples, whatever id follows', () => {
   fc.assert(property, RUNS)
 })
 
-it('selects exactly the tuples with the prefix whose next part is in the range', () => {
+it('boundsOf selects exactly the tuples that have the prefix and whose next part is in the range', () => {
   const bound = fc.option(part, { nil: undefined, freq: 2 })
   const property = fc.property(parts(0), parts(0), parts(0), bound, bound, (...values) => {
     const [shared, rest, morePrefix, from, to] = values
@@ -62,7 +62,7 @@ it('selects exactly the tuples with the prefix whose next part is in the range',
   fc.assert(property, RUNS)
 })
 
-it('keeps its stored form', () => {
+it('keyOf encodes booleans, numbers, dates and strings in the fixed storage format', () => {
   expect(keyOf([false, true, -0, -1, new Date(1), 'é\0'], 'tuple')).toBe(
     [
       '10',
@@ -76,7 +76,7 @@ it('keeps its stored form', () => {
   )
 })
 
-it('names the invalid part without showing its text', () => {
+it('keyOf reports the position of a string with a lone surrogate without showing the string', () => {
   expect(() => keyOf(['a', 'secret\uD800'], 'the entry')).toThrow(
     /^part 2 of the entry is a string with a lone surrogate; use/,
   )

@@ -23,19 +23,24 @@ const shownLater = (): Promise<string | undefined> => turn().then(shown)
 
 afterEach(() => attribution.sweep(Infinity))
 
-describe('attribution', () => {
-  it.each([false, true])('returns and throws what the code does (retry: %s)', (isRetry) => {
-    expect(attribution.run(1, call('a', isRetry), shown)).toBe('a')
-    expect(() => attribution.run(1, call('a', isRetry), () => JSON.parse('{'))).toThrow(SyntaxError)
-    expect(shown()).toBeUndefined()
-  })
+describe('Attribution', () => {
+  it.each([false, true])(
+    'returns the result of the function that it runs, and rethrows its error (retry: %s)',
+    (isRetry) => {
+      expect(attribution.run(1, call('a', isRetry), shown)).toBe('a')
+      expect(() => attribution.run(1, call('a', isRetry), () => JSON.parse('{'))).toThrow(
+        SyntaxError,
+      )
+      expect(shown()).toBeUndefined()
+    },
+  )
 
-  it('shows the outer execution again after a nested one', () => {
+  it('reports the outer execution as current again after a nested execution ends', () => {
     const nested = () => [attribution.run(1, call('b'), shown), shown()]
     expect(attribution.run(1, call('a'), nested)).toEqual(['b', 'a'])
   })
 
-  it('follows each retry into its own callbacks, and no other code', async () => {
+  it('attributes asynchronous callbacks to the retry that scheduled them, and does not track first attempts', async () => {
     const seen = await Promise.all([
       attribution.run(1, call('a', true), shownLater),
       attribution.run(1, call('first'), shownLater),
@@ -48,15 +53,18 @@ describe('attribution', () => {
   it.each([
     [999, 'a'],
     [1_000, undefined],
-  ])('%i ms after a retry has finished, attributes its callback to %s', async (ms, expected) => {
-    let late: Promise<string | undefined> | undefined
-    await attribution.run(1, call('a', true), async () => void (late = shownLater()))
-    attribution.run(1, call('other', true), () => new Promise(() => {})).catch(() => {})
-    attribution.sweep((now += ms))
-    expect(await late).toBe(expected)
-  })
+  ])(
+    'tracks callbacks for one second after a retry finishes: after %i ms, the attributed method is %s',
+    async (ms, expected) => {
+      let late: Promise<string | undefined> | undefined
+      await attribution.run(1, call('a', true), async () => void (late = shownLater()))
+      attribution.run(1, call('other', true), () => new Promise(() => {})).catch(() => {})
+      attribution.sweep((now += ms))
+      expect(await late).toBe(expected)
+    },
+  )
 
-  it('follows a retry that never finishes for five minutes', async () => {
+  it('stops tracking an unfinished retry after five minutes', async () => {
     const seen = attribution.run(1, call('a', true), async () => {
       await turn()
       const before = await shownLater()
@@ -69,14 +77,14 @@ describe('attribution', () => {
     expect(await seen).toEqual(['a', undefined])
   })
 
-  it('does not run a lazy thenable', () => {
+  it('does not call then() on a thenable that a retry returns', () => {
     let runs = 0
     // oxlint-disable-next-line unicorn/no-thenable
     attribution.run(1, call('a', true), () => ({ then: () => runs++ }))
     expect(runs).toBe(0)
   })
 
-  it('tells long ids apart', () => {
+  it('gives different labels to long attempt ids that differ only in the last character', () => {
     const long = (end: string) => ({ ...call('a'), attemptId: 'x'.repeat(5_000) + end })
     expect(labelOf(long('1'))).not.toBe(labelOf(long('2')))
     const read = () => attribution.label.toString('utf16le', 0, attribution.cells[CELL.length])

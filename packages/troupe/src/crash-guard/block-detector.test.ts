@@ -39,24 +39,24 @@ function verdicts(...phases: readonly Phase[]): string[] {
   return seen
 }
 
-describe('the block detector', () => {
+describe('blockDetector', () => {
   it.each(['Runnable', 'Waiting', 'Unknown'] as const)(
-    'gives each verdict once for a thread that is %s',
+    'reports Slow, Blocked and Stuck once each during a long block (thread state: %s)',
     (state) => {
       expect(verdicts({ ms: 60_000, state })).toEqual(['Slow 1000', 'Blocked 2000', 'Stuck 15000'])
     },
   )
 
-  it('blames an execution that gets little CPU time before its node is evicted', () => {
+  it('reports Blocked within four seconds for an execution that gets only an eighth of a CPU', () => {
     expect(verdicts({ ms: 3_000, cpu: 0.25 })).toContain('Blocked 2000')
     expect(verdicts({ ms: 4_000, cpu: 0.125 })).toContain('Blocked 3200')
   })
 
-  it('adds up the callbacks of one execution while the event loop does not turn', () => {
+  it("adds up the time of one execution's callbacks while the event loop does not advance", () => {
     expect(verdicts({ ms: 4_000, token: [7, 7, 7, 0] })).toEqual(['Slow 1200', 'Blocked 2600'])
   })
 
-  it('reports an execution again when it blocks again', () => {
+  it('reports Blocked a second time when the same execution blocks again', () => {
     const all = verdicts({ ms: 2_200 }, { ms: 200, isTurning: true }, { ms: 2_200 })
     expect(all.filter((each) => each.startsWith('Blocked'))).toHaveLength(2)
   })
@@ -75,7 +75,7 @@ describe('the block detector', () => {
     ['the whole process is starved', { ms: 20_000, intervalMs: 1_000, state: 'Unknown' }],
     ['the inspector is open', { ms: 20_000, state: 'Waiting', isDebugged: true }],
     ['a native debugger has stopped the thread', { ms: 800 }, { ms: 20_000, state: 'Stopped' }],
-  ])('suspects nothing when %s', (_, ...phases) => {
+  ])('gives no verdict when %s', (_, ...phases) => {
     expect(verdicts(...phases)).toEqual([])
   })
 })

@@ -12,8 +12,8 @@ import {
 const DAY_MS = 86_400_000
 const culprit = (key: string, at = 1_000): Culprit => ({ key, node: 'a', at, reason: 'threw' })
 
-describe('the list of culprits', () => {
-  it('is stored in format 1', () => {
+describe("the crash guard's list of culprits", () => {
+  it('is encoded as JSON with format version 1, and decodes to the same entries', () => {
     const stored = '{"format":1,"culprits":[{"key":"k","node":"a","at":1000,"reason":"threw"}]}'
     expect(encodeCulprits(withCulprit([], culprit('k')))).toBe(stored)
     expect(decodeCulprits(stored)).toEqual([culprit('k')])
@@ -25,17 +25,17 @@ describe('the list of culprits', () => {
     '{"format":1}',
     '{"format":1,"culprits":[null,{"key":"k"}]}',
     JSON.stringify({ format: 2, culprits: [culprit('k')] }),
-  ])('reads %s as empty', (value) => {
+  ])('decodes a missing, malformed or newer-format value as an empty list: %s', (value) => {
     expect(decodeCulprits(value)).toEqual([])
   })
 
-  it('keeps the latest incident of an execution, also when an earlier one is withdrawn', () => {
+  it('keeps the latest incident of an execution, even when its earlier incident is withdrawn', () => {
     const list = withCulprit([culprit('k', 1), culprit('other', 2)], culprit('k', 2))
     expect(withoutCulprit(list, culprit('k', 1))).toEqual([culprit('other', 2), culprit('k', 2)])
     expect(withoutCulprit(list, culprit('k', 2))).toEqual([culprit('other', 2)])
   })
 
-  it('keeps the newest 256 incidents, with short reasons', () => {
+  it('keeps the newest 256 incidents, and truncates each reason to 200 characters', () => {
     let list: readonly Culprit[] = []
     for (let i = 0; i < 300; i++)
       list = withCulprit(list, { ...culprit(`${i}`), reason: 'x'.repeat(10_000) })
@@ -50,11 +50,11 @@ describe('the list of culprits', () => {
     expect(withCulprit(list, culprit('new', DAY_MS))).toEqual([culprit('new', DAY_MS)])
   })
 
-  it('holds nothing against a retry on the node that survived the incident', () => {
+  it('blames no execution on the node that recorded the incident and survived it', () => {
     expect(blamesFor([culprit('k')], 'a', 1_000).size).toBe(0)
   })
 
-  it('loses no incident when nodes write at the same time', async () => {
+  it('loses no update when incidents are added and withdrawn concurrently', async () => {
     let record = { version: 0, value: '', ageMs: 0 }
     const list = new CulpritList({
       read: async () => (record.version === 0 ? undefined : record),
@@ -70,8 +70,8 @@ describe('the list of culprits', () => {
   })
 })
 
-describe('shared reads', () => {
-  it('serve many callers, but none from a read that began before its call', async () => {
+describe('sharedReads', () => {
+  it('shares one read among concurrent callers, but starts a new read for callers that arrive after it began', async () => {
     const pending: ((value: string | Promise<string>) => void)[] = []
     const read = sharedReads(() => new Promise<string>((resolve) => pending.push(resolve)))
     const early = Promise.allSettled([read(), read()])

@@ -5,8 +5,8 @@ const MEMBER = { isFenced: false, isStopping: false }
 const blocked = { label: 'a', cause: 'Blocked' } as const
 const threw = { label: 'a', cause: 'Threw' } as const
 
-describe('the open incidents of a node', () => {
-  it('withdraws a block once the node is known to be a member', () => {
+describe('OpenIncidents', () => {
+  it('allows a Blocked incident to be withdrawn after one second, unless the node is fenced', () => {
     const open = new OpenIncidents()
     open.written(blocked, 5, 0)
     expect(open.survived(999, MEMBER)).toBeUndefined()
@@ -17,7 +17,7 @@ describe('the open incidents of a node', () => {
     expect(open.isEmpty).toBe(true)
   })
 
-  it('withdraws an exception only if the application keeps the node running', () => {
+  it('allows an exception to be withdrawn ten seconds after it was recorded, unless the node is stopping', () => {
     const open = new OpenIncidents()
     open.admit(threw)
     expect(open.survived(60_000, MEMBER)).toBeUndefined()
@@ -27,7 +27,7 @@ describe('the open incidents of a node', () => {
     expect(open.survived(10_000, MEMBER)).toMatchObject({ at: 5 })
   })
 
-  it('keeps an incident that followed the one being withdrawn', () => {
+  it('keeps a newer incident of the same execution when the older incident is withdrawn', () => {
     const open = new OpenIncidents()
     open.written(blocked, 5, 0)
     const first = open.survived(1_000, MEMBER)!
@@ -36,13 +36,13 @@ describe('the open incidents of a node', () => {
     expect(open.survived(5_000, MEMBER)).toMatchObject({ at: 6 })
   })
 
-  it('counts an exception, its repetitions and the exit after it as one incident', () => {
+  it('counts an exception, its repeats and the subsequent process exit as one incident', () => {
     const open = new OpenIncidents()
     const all = [threw, threw, { ...threw, cause: 'Exited' } as const]
     expect(all.map((each) => open.admit(each))).toEqual([true, false, false])
   })
 
-  it('bounds the exceptions, and still admits an exit', () => {
+  it('admits at most 32 exceptions, and still admits a process exit beyond that limit', () => {
     const open = new OpenIncidents()
     const admitted = Array.from({ length: 100 }, (_, i) => open.admit({ ...threw, label: `${i}` }))
     expect(admitted.filter(Boolean)).toHaveLength(32)

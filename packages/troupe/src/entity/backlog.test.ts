@@ -17,7 +17,7 @@ function standingStarts(arrivals: number[], runMs: number) {
 const every = (ms: number, count: number, from = 0) =>
   Array.from({ length: count }, (_, i) => from + i * ms)
 
-it('stands two seconds after calls have begun to wait, until two seconds after the last has arrived', () => {
+it('Backlog reports a standing queue from two seconds after calls begin to wait until two seconds after the last arrival', () => {
   const starts = standingStarts([...every(30, 100), 60_000], 100)
 
   expect([starts[0], starts.at(-1)]).toEqual([2_100, 4_900])
@@ -27,11 +27,11 @@ it.each([
   ['calls that it keeps up with', every(100, 100), 100],
   ['one burst, however long it takes', every(0, 100), 100],
   ['pairs of calls with pauses between them', every(1_000, 9).flatMap((at) => [at, at]), 100],
-])('does not stand for %s', (_, arrivals, runMs) => {
+])('Backlog reports no standing queue without sustained overload: %s', (_, arrivals, runMs) => {
   expect(standingStarts(arrivals, runMs)).toEqual([])
 })
 
-it('does not stand for single calls that each wait for a slow load', () => {
+it('Backlog reports no standing queue for isolated calls that each wait for a slow entity load', () => {
   const backlog = new Backlog()
   for (const at of every(1_000, 9)) {
     backlog.arrived(at)
@@ -40,7 +40,7 @@ it('does not stand for single calls that each wait for a slow load', () => {
   }
 })
 
-it('estimates the wait from the calls that ran, and stands for as long as it refuses', () => {
+it('Backlog refuses a call whose estimated wait is too long, and reports a standing queue for two seconds afterward', () => {
   const backlog = new Backlog()
   for (const at of every(100, 30, 1_000)) {
     backlog.arrived(at)

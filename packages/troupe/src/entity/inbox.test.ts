@@ -3,7 +3,7 @@ import { type Arrival, Inbox } from './inbox.ts'
 import { callOf, forSeeds, START } from '../record/machines.test-support.ts'
 import type { Call } from '../record/protocol.ts'
 
-it('counts each waiting call once, also when callers use the same sequence numbers', () => {
+it('Inbox counts each waiting call once, even when different callers use the same sequence numbers', () => {
   forSeeds(4, (dice) => {
     const inbox = new Inbox({ calls: 0, firsts: 0, bytes: 0 })
     const model = new Map<string, { arrival: Arrival; call: Call; size: number }>()
@@ -35,7 +35,7 @@ it('counts each waiting call once, also when callers use the same sequence numbe
   })
 })
 
-it('gives a call the reply address and deadline of its repeat, and keeps its sends', () => {
+it('Inbox.merge takes the reply address and deadline from a retry, and keeps the batched sends of the original call', () => {
   const inbox = new Inbox({ calls: 0, firsts: 0, bytes: 0 })
   const more = [{ callId: 's', method: 'm', args: '[]' }]
   const arrival = inbox.add(callOf({ more }), START, 0)
@@ -46,7 +46,7 @@ it('gives a call the reply address and deadline of its repeat, and keeps its sen
   expect(arrival.call.replyTo).toBe(repeat.replyTo)
 })
 
-it('keeps the reply address and deadline of a retry when the first attempt arrives after it', () => {
+it('Inbox.merge keeps the reply address and deadline of a retry when the first attempt arrives after the retry', () => {
   const inbox = new Inbox({ calls: 0, firsts: 0, bytes: 0 })
   const retry = callOf({ isRetry: true, deadline: START + 9 })
   const arrival = inbox.add(retry, START, 0)

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { ReadQueue } from './read-queue.ts'
 
-it('runs a limited number of reads, and gives users turns', () => {
+it('ReadQueue limits concurrent reads, and starts waiting reads round-robin by user', () => {
   const queue = new ReadQueue(2)
   const started: string[] = []
   const add = (name: string) => queue.add(name[0]!, () => started.push(name))

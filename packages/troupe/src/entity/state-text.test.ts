@@ -18,18 +18,18 @@ it.each<[string, unknown]>([
   ['[ hidden ]', [{ secret: 1, [inspect.custom]: () => 'hidden' }]],
   ['[ (cannot be shown)', [{ [inspect.custom]: fail }]],
   ['{(cannot be shown)', new Proxy({}, { ownKeys: fail })],
-])('shows %s', (text, state) => {
+])('stateText formats a state for display without throwing: %s', (text, state) => {
   expect(stateText(state, 100)).toBe(text)
 })
 
-it('stops reading a huge state at the limit', () => {
+it('stateText truncates a huge state at the character limit', () => {
   let tree: unknown = 0
   for (let i = 0; i < 50; i++) tree = Array(100).fill(tree)
   for (const state of [tree, Array(2 ** 31), 'x'.repeat(1e6)])
     expect(stateText(state, 100)).toMatch(/^.{100}…$/)
 })
 
-it('lists the keys of a large object again only after its first keys have changed', () => {
+it('stateText caches the keys of a large object, and lists them again after the first key is deleted', () => {
   const rows = Object.fromEntries(Array.from({ length: 6_000 }, (_, i) => [`k${i}`, i]))
   let listings = 0
   const state = new Proxy(rows, { ownKeys: () => (listings++, Object.keys(rows)) })

@@ -3,7 +3,7 @@ import { UnconfirmedWrites } from './unconfirmed-writes.ts'
 
 const idOf = (i: number) => String(i).padStart(1_024, '0')
 
-it('hands out each id once, and frees its room', () => {
+it("UnconfirmedWrites.take returns true once for each added id, and frees the id's space", () => {
   const writes = new UnconfirmedWrites()
   for (let i = 0; i < 2_000; i++) {
     writes.add(idOf(i), 0)
@@ -12,7 +12,7 @@ it('hands out each id once, and frees its room', () => {
   }
 })
 
-it('suspects every entity for an hour after the ids have exceeded its bound', () => {
+it('UnconfirmedWrites treats every entity as unconfirmed for an hour after its size limit is exceeded', () => {
   const writes = new UnconfirmedWrites()
   for (let i = 0; i < 1_024; i++) writes.add(idOf(i), 0)
   expect(writes.take('other', 0)).toBe(false)

@@ -39,7 +39,7 @@ function delayedLink(delayMs: number, overrides: Partial<LinkHandlers> = {}) {
   return { link, peer, wire, heard }
 }
 
-it('passes everything at once without a delay', () => {
+it('DelayedLink passes frames and a close through immediately when the delay is 0', () => {
   const { link, peer, wire, heard } = delayedLink(0)
   link.send(Uint8Array.of(1))
   peer.onFrame(Uint8Array.of(2))
@@ -48,7 +48,7 @@ it('passes everything at once without a delay', () => {
   expect(vi.getTimerCount()).toBe(0)
 })
 
-it('delays each frame by the delay, in both directions', () => {
+it('DelayedLink holds each frame for the configured delay, in both directions', () => {
   const { link, peer, wire, heard } = delayedLink(50)
   link.send(Uint8Array.of(1))
   vi.advanceTimersByTime(20)
@@ -62,7 +62,7 @@ it('delays each frame by the delay, in both directions', () => {
   expect({ wire, heard }).toEqual({ wire: [1, 2], heard: [3] })
 })
 
-it('copies a received frame before it holds it', () => {
+it('DelayedLink copies a received frame, so later changes to the buffer do not affect it', () => {
   const { peer, heard } = delayedLink(50)
   const frame = Uint8Array.of(1)
   peer.onFrame(frame)
@@ -71,7 +71,7 @@ it('copies a received frame before it holds it', () => {
   expect(heard).toEqual([1])
 })
 
-it('lets no close overtake a frame', () => {
+it('DelayedLink delivers delayed frames before a subsequent close, in both directions', () => {
   const [closing, closed] = [delayedLink(50), delayedLink(50)]
   closing.link.send(Uint8Array.of(1))
   closing.link.close(1000, 'done')
@@ -82,7 +82,7 @@ it('lets no close overtake a frame', () => {
   expect(closed.heard).toEqual([2, 'gone'])
 })
 
-it('counts held frames as buffered, and signals a drain when they leave', () => {
+it('DelayedLink counts delayed frames in bufferedBytes, and calls onDrain as each is sent', () => {
   const buffered: number[] = []
   const { link } = delayedLink(50, { onDrain: () => void buffered.push(link.bufferedBytes) })
   link.send(new Uint8Array(100))
@@ -92,7 +92,7 @@ it('counts held frames as buffered, and signals a drain when they leave', () => 
   expect(buffered).toEqual([17, 7])
 })
 
-it('sends held frames ahead of new ones when the delay ends', () => {
+it('DelayedLink sends delayed frames before new frames when the delay is set to 0', () => {
   const waiting = [Uint8Array.of(3)]
   const onDrain = (): void => waiting.splice(0).forEach((frame) => link.send(frame))
   const { link, wire } = delayedLink(50, { onDrain })
@@ -104,14 +104,14 @@ it('sends held frames ahead of new ones when the delay ends', () => {
   expect(vi.getTimerCount()).toBe(0)
 })
 
-it('closes at once on abort, and sends no held frame', () => {
+it('DelayedLink closes immediately on abort, without sending its delayed frames', () => {
   const { link, wire, heard } = delayedLink(50)
   link.send(Uint8Array.of(1))
   link.abort(1001, 'partition')
   expect({ wire, heard }).toEqual({ wire: ['partition'], heard: ['partition'] })
 })
 
-it('closes the link when a handler throws on a held frame', () => {
+it('DelayedLink closes the link when onFrame throws on a delayed frame', () => {
   const { peer, heard } = delayedLink(50, {
     onFrame() {
       throw new Error('bad frame')

@@ -28,7 +28,7 @@ it.each([
   ['import "boot"', true],
   ['import "kit"', true],
   ['await import(process.env.SETTINGS)', true],
-])('tells whether %j could load an env file', async (code, expected) => {
+])('mayLoadEnvFile detects whether an app could load an env file: %j', async (code, expected) => {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-env-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   for (const [name, text] of Object.entries({ ...FILES, 'app.ts': code })) {

@@ -29,29 +29,32 @@ it.each([
   ],
   ['a reader of files that do not override it', OTHER_FILES, {}, 'live live'],
   ['a variable of the real environment', LOAD, { MAIL: 'live' }, 'live'],
-])('sets MAIL correctly in a node with %s', (_, loader, given, expected) => {
-  const cwd = realpathSync(mkdtempSync(join(tmpdir(), 'troupe-env-')))
-  onTestFinished(() => rmSync(cwd, { recursive: true }))
-  writeFileSync(join(cwd, '.env'), 'MAIL=live')
-  writeFileSync(join(cwd, '.env.local'), 'MAIL=sandbox')
-  mkdirSync(join(cwd, 'db'))
-  for (const file of ['.env.dev', 'db/.env']) writeFileSync(join(cwd, file), 'OTHER=1')
-  writeFileSync(join(cwd, '.env.example'), 'MAIL=')
-  const env = {
-    ...readEnvFile(
-      join(cwd, '.env'),
-      () => false,
-      () => {},
-      given,
-    ),
-    ...given,
-  }
-  const script = `${code}
+])(
+  "yieldToEnvLoaders lets an app's own env loader override values from .env, but not the real environment: %s",
+  (_, loader, given, expected) => {
+    const cwd = realpathSync(mkdtempSync(join(tmpdir(), 'troupe-env-')))
+    onTestFinished(() => rmSync(cwd, { recursive: true }))
+    writeFileSync(join(cwd, '.env'), 'MAIL=live')
+    writeFileSync(join(cwd, '.env.local'), 'MAIL=sandbox')
+    mkdirSync(join(cwd, 'db'))
+    for (const file of ['.env.dev', 'db/.env']) writeFileSync(join(cwd, file), 'OTHER=1')
+    writeFileSync(join(cwd, '.env.example'), 'MAIL=')
+    const env = {
+      ...readEnvFile(
+        join(cwd, '.env'),
+        () => false,
+        () => {},
+        given,
+      ),
+      ...given,
+    }
+    const script = `${code}
     import { readFileSync } from 'node:fs'
     import { parseEnv } from 'node:util'
     yieldToEnvLoaders(); ${loader}
     setImmediate(() => process.stdout.write(process.env.MAIL))`
 
-  const args = ['--input-type=module', '-e', script]
-  expect(execFileSync(process.execPath, args, { cwd, env, encoding: 'utf8' })).toBe(expected)
-})
+    const args = ['--input-type=module', '-e', script]
+    expect(execFileSync(process.execPath, args, { cwd, env, encoding: 'utf8' })).toBe(expected)
+  },
+)

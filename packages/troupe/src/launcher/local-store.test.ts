@@ -8,9 +8,12 @@ it.for([
   ['postgres:///shop?host=/run/pg', 'postgres:///shop?host=%2Frun%2Fpg&port=5432'],
   ['postgres://ann@/shop?host=db&port=1', 'postgres://ann@localhost/shop?host=db&port=1'],
   ['data', resolve('data')],
-] as const)('takes the store %s', ([store, complete]) => {
-  expect(storeOf({ store })).toBe(complete)
-})
+] as const)(
+  'storeOf returns a complete PostgreSQL URL or an absolute folder path for the store option %s',
+  ([store, complete]) => {
+    expect(storeOf({ store })).toBe(complete)
+  },
+)
 
 it.for([
   'postgres://',
@@ -19,6 +22,6 @@ it.for([
   'postgres://ann:hunter2@db',
   'postgres://ann:hunter2#1@db/shop',
   'mysql://ann:hunter2@db/shop',
-])('refuses the store %s without repeating it', (store) => {
+])('storeOf rejects an invalid store URL without showing its password: %s', (store) => {
   expect(() => storeOf({ store })).toThrow(/^store must(?!.*hunter2)/)
 })

@@ -3,16 +3,19 @@ import { hasParent } from './parent.ts'
 
 afterEach(() => vi.restoreAllMocks())
 
-it('finds the running parent, and no other process', () => {
+it("hasParent returns true for the id of the running parent process, and false for the process's own id", () => {
   expect([hasParent(process.ppid), hasParent(process.pid)]).toEqual([true, false])
 })
 
 it.each([
   ['has ended while process.ppid stays, as on Windows', 'ESRCH', false],
   ['belongs to another user', 'EPERM', true],
-])('recognizes a parent that %s', (_, code, isRunning) => {
-  vi.spyOn(process, 'kill').mockImplementation(() => {
-    throw Object.assign(new Error(code), { code })
-  })
-  expect(hasParent(process.ppid)).toBe(isRunning)
-})
+])(
+  'hasParent uses the error code of process.kill to decide whether the parent is running: the parent %s',
+  (_, code, isRunning) => {
+    vi.spyOn(process, 'kill').mockImplementation(() => {
+      throw Object.assign(new Error(code), { code })
+    })
+    expect(hasParent(process.ppid)).toBe(isRunning)
+  },
+)

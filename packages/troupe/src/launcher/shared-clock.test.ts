@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { firstGrant, nextGrant, SLICE_MS, timeOf } from './shared-clock.ts'
 
-it('stops for a silent node, and lets the wall clock catch up once no call is open', () => {
+it('the shared clock stops while a node does not report, and catches up with wall time once no call is pending', () => {
   const running = nextGrant(firstGrant(0), 0, [{ at: 0, isIdle: true }])
   expect(timeOf(running, 30)).toBe(30)
 

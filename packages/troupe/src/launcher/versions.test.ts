@@ -25,14 +25,14 @@ function compiler(onChange: (() => void) | undefined): () => Promise<string> {
 describe.each([
   ['with watching', (): void => {}],
   ['without watching', undefined],
-])('after the temporary folder is removed, %s', (_, onChange) => {
-  it('the next version is deployed', async () => {
+])('Versions after its temporary folder was deleted (%s)', (_, onChange) => {
+  it('compiles and deploys the next version', async () => {
     const next = compiler(onChange)
     rmSync(dirname(await next()), { recursive: true })
     expect(readFileSync(await next(), 'utf8')).toContain('shop')
   })
 
-  it('the running version is restored with what its nodes have added', async () => {
+  it('restores the file of the running version, including the lines that nodes appended to it', async () => {
     const file = await compiler(onChange)()
     appendFileSync(file, '{"snapshot":{},"stamps":{"größe.json":""}}\n')
     const before = readFileSync(file, 'utf8')

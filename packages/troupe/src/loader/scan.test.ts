@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { scan } from './scan.ts'
 
-it('finds a CommonJS import when the working directory differs in case', async () => {
+it("scan finds a CommonJS import when process.cwd() and the app's path differ in letter case", async () => {
   const folder = realpathSync.native(mkdtempSync(join(tmpdir(), 'Troupe-scan-')))
   const [app, rates] = [join(folder, 'app.ts'), join(folder, 'rates.cjs')]
   writeFileSync(app, `export { vat } from './rates.cjs'`)

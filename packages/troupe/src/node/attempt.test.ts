@@ -8,7 +8,7 @@ const request: Request = { type: 'account', id: 'a', method: 'pay', args: '[]', 
 const first = { callId: 'call', isRetry: false }
 const EXPIRED = expect.objectContaining({ code: 'CALL_EXPIRED' })
 
-it('accepts a deadline up to the allowed skew in both directions', () => {
+it('checkDeadline tolerates clock skew up to SKEW_MS in both directions, and throws CALL_EXPIRED beyond that', () => {
   const checking = (deadline: number) => () => checkDeadline(deadline, 3_000, NOW)
 
   expect(checking(NOW - SKEW_MS)).not.toThrow()
@@ -17,7 +17,7 @@ it('accepts a deadline up to the allowed skew in both directions', () => {
   expect(checking(NOW + 3_000 + SKEW_MS + 1)).toThrow(EXPIRED)
 })
 
-it('ends every attempt long before the key of any other attempt expires', () => {
+it('withAttempt ends each attempt of a call at least 2 * SKEW_MS before the deduplication key of any attempt expires', () => {
   const arrival = fc.integer({ min: NOW - 3_000 - SKEW_MS, max: NOW + SKEW_MS - 1 })
   const attemptAt = (now: number) => withAttempt(request, { ...first, deadline: NOW }, now)
   fc.assert(
@@ -31,7 +31,7 @@ it('ends every attempt long before the key of any other attempt expires', () => 
   expect(() => attemptAt(NOW + SKEW_MS)).toThrow(EXPIRED)
 })
 
-it('remembers a retry for a day, and a first attempt only briefly', () => {
+it("withAttempt keeps a retry's deduplication key for a day, and a first attempt's key only for its timeout plus clock skew", () => {
   expect(withAttempt(request, first, NOW).key?.until).toBe(NOW + 3_000 + 2 * SKEW_MS)
   expect(withAttempt(request, { ...first, isRetry: true }, NOW)).toMatchObject({
     isRetry: true,
@@ -39,7 +39,7 @@ it('remembers a retry for a day, and a first attempt only briefly', () => {
   })
 })
 
-it("keeps an idempotency key, and passes the client's key beside it", () => {
+it("withAttempt keeps a request's idempotency key, and adds the client's call id as attemptKey", () => {
   const key = { id: 'key:"17"', until: NOW + KEY_RETENTION_MS, fingerprint: 'abc' }
 
   expect(withAttempt({ ...request, key }, { ...first, deadline: NOW + 3_000 }, NOW)).toMatchObject({

@@ -14,17 +14,20 @@ it.each([
     ['1', '2 api', '2', '1'],
     [2],
   ],
-])('chooses the nodes that will stay in %s', (_, oldestFirst, expected) => {
-  const members = oldestFirst.map((label, i) => ({
-    node: { address: `${i}`, uid: `${i}` },
-    status: 'Up',
-    upNumber: i + 1,
-    appVersion: label.split(' ')[0]!,
-    roles: label.endsWith('api') ? ['api'] : ['worker'],
-    isHost: !label.includes(' '),
-    shards: [],
-  }))
-  const hosts = members.filter(({ isHost }) => isHost)
-  const staying = stayingHosts(hosts, members.toReversed() as never)
-  expect(staying.map(({ node }) => Number(node.uid))).toEqual(expected)
-})
+])(
+  'stayingHosts selects the hosts that will remain in the cluster after a deploy: %s',
+  (_, oldestFirst, expected) => {
+    const members = oldestFirst.map((label, i) => ({
+      node: { address: `${i}`, uid: `${i}` },
+      status: 'Up',
+      upNumber: i + 1,
+      appVersion: label.split(' ')[0]!,
+      roles: label.endsWith('api') ? ['api'] : ['worker'],
+      isHost: !label.includes(' '),
+      shards: [],
+    }))
+    const hosts = members.filter(({ isHost }) => isHost)
+    const staying = stayingHosts(hosts, members.toReversed() as never)
+    expect(staying.map(({ node }) => Number(node.uid))).toEqual(expected)
+  },
+)

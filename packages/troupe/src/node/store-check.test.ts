@@ -15,7 +15,7 @@ function check(items: readonly (Partial<Entity> & { id: string })[], limit?: num
   )
 }
 
-it('notes the records of behaviors, with or without a state, unless they hold nothing', () => {
+it('StoreCheck reports the records of behaviors as BEHAVIOR_UNCHECKED, except deleted and never-written records', () => {
   expect(
     check([
       { id: 'jar|ann', bytes: JAR },
@@ -32,19 +32,19 @@ it('notes the records of behaviors, with or without a state, unless they hold no
   ])
 })
 
-it('counts all records in a bounded number of notes', () => {
+it('StoreCheck reports 50 unknown types separately, and counts the remaining records in one finding', () => {
   const notes = check(Array.from({ length: 1_000 }, (_, i) => ({ id: `${i}|cart` })))
   expect(notes).toHaveLength(51)
   expect(notes.at(-1)).toMatch(/other ids 950 50\|cart/)
 })
 
-it('notes the records of durable keys', () => {
+it('StoreCheck reports the records of durable keys as KEYS_UNCHECKED', () => {
   const checker = new StoreCheck(app)
   checker.add({ kind: 'key', slot: 'a', number: 1, bytes: Buffer.alloc(1) })
   expect(checker.findings).toMatchObject([{ code: 'KEYS_UNCHECKED', count: 1 }])
 })
 
-it('notes the entities beyond the limit', () => {
+it('StoreCheck reports the entities beyond its limit as LIMIT_REACHED', () => {
   const jars = ['a', 'b', 'c'].map((id) => ({ id: `jar|${id}`, bytes: JAR }))
   expect(check(jars, 1)).toEqual(['LIMIT_REACHED jar 2 b c'])
 })

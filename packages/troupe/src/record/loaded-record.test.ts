@@ -65,7 +65,7 @@ const SEND = { type: 'box', id: 'b', method: 'paint', args: '[]' }
 /** A caller that can retry until 30 s after this deadline. */
 const session = (deadline: number) => [['caller', 1, deadline, [[1, 'null']]]] as const
 
-describe.each(Object.keys(STORES) as Store[])('the next write, with %s', (store) => {
+describe.each(Object.keys(STORES) as Store[])('LoadedRecord.nextWrite with %s', (store) => {
   const { hasDueIndex, mayUseRows, fence } = STORES[store]
   const TAGS = ['box', 'box|red']
 
@@ -113,26 +113,29 @@ describe.each(Object.keys(STORES) as Store[])('the next write, with %s', (store)
       START + 24 * HOUR + 5_000,
     ],
     ['no state, and hidden rows', { data: { erasing: 'd/' } }, undefined, NOW],
-  ])('lists an entity that has %s', (what, stored, dueAt, expiresAt) => {
-    const write = load(stored, store).write()
-    const own = stored.state === undefined ? [] : TAGS
-    const tags = /has failed|has ended a node/.test(what) ? [...own, FAILING_TAG] : own
+  ])(
+    'sets the tags, due time and expiry time of an entity that has %s',
+    (what, stored, dueAt, expiresAt) => {
+      const write = load(stored, store).write()
+      const own = stored.state === undefined ? [] : TAGS
+      const tags = /has failed|has ended a node/.test(what) ? [...own, FAILING_TAG] : own
 
-    expect(write).toMatchObject({
-      id: 'box|a',
-      epoch: 2,
-      after: 7,
-      fence,
-      state: { version: stored.state === undefined ? 1 : 3 },
-      tags: dueAt !== undefined && !hasDueIndex ? [...tags, DUE_TAG] : tags,
-      dueAt: hasDueIndex ? dueAt : undefined,
-      expiresAt: fence && expiresAt,
-    })
-    expect(write.removes).toBeUndefined()
-    expect(recordOf(write).state).toBe(stored.state)
-  })
+      expect(write).toMatchObject({
+        id: 'box|a',
+        epoch: 2,
+        after: 7,
+        fence,
+        state: { version: stored.state === undefined ? 1 : 3 },
+        tags: dueAt !== undefined && !hasDueIndex ? [...tags, DUE_TAG] : tags,
+        dueAt: hasDueIndex ? dueAt : undefined,
+        expiresAt: fence && expiresAt,
+      })
+      expect(write.removes).toBeUndefined()
+      expect(recordOf(write).state).toBe(stored.state)
+    },
+  )
 
-  it('empties a deleted entity once no retry can come, and removes it if all members can', () => {
+  it("clears a deleted entity's record once no retry can arrive, and removes the record if the store and all members support rows", () => {
     const { record, write } = load({ sessions: session(START) }, store)
     const later = START + 30_001
     expect(write(later - 1).state).not.toBeNull()
@@ -154,8 +157,8 @@ describe.each(Object.keys(STORES) as Store[])('the next write, with %s', (store)
   })
 })
 
-describe('a write', () => {
-  it('advances the revision by its events, or by one', () => {
+describe('a LoadedRecord write', () => {
+  it('advances the revision by its number of events, or by one if it has none', () => {
     const { record, write } = load({ state: RED }, 'a store without rows')
     for (let sequence = 1; sequence <= 100; sequence++) {
       const call = callOf({ sequence, key: { id: `key:${sequence}`, until: START + HOUR } })
@@ -169,7 +172,7 @@ describe('a write', () => {
     expect(write().after).toBe(8 + length)
   })
 
-  it('commits what it held, and not the changes that were applied while it was in flight', () => {
+  it('commits only the changes applied before it began, not those applied while it was in flight', () => {
     const { record, apply, write } = load({ state: RED })
     apply({ state: '{"color":"green"}', rows: ROW, sends: [SEND] })
     write()
@@ -183,7 +186,7 @@ describe('a write', () => {
     expect(recordOf(write()).state).toBe('{"color":"blue"}')
   })
 
-  it('keeps the stored version of a migrated state until a change is applied', () => {
+  it('stores a migrated state in its old form and version until a change is applied', () => {
     const { record, apply, write } = load({
       state: RED,
       unmigrated: { state: '"old"', version: 2 },
@@ -199,8 +202,8 @@ describe('a write', () => {
   })
 })
 
-describe('a change', () => {
-  it('replaces the tags and index entries with the state', () => {
+describe('LoadedRecord.apply', () => {
+  it('recomputes the tags and index entries when the state changes', () => {
     const { record, apply, write } = load({ state: RED })
     const { indexes } = write()
     apply({ state: '{"color":"green"}' })
@@ -210,7 +213,7 @@ describe('a change', () => {
     expect(write().indexes).not.toEqual(indexes)
   })
 
-  it('that deletes removes rows, reminders and tasks, and keeps the sends', () => {
+  it('removes rows, reminders and tasks when the entity is deleted, but keeps its pending sends', () => {
     const { record, apply, write } = load({ state: RED, sessions: session(START) })
     const tasks = new Map([['t', scheduled('t', START)]])
     apply({ rows: ROW, reminders: scheduled('r', START), tasks, sends: [SEND] })
@@ -225,7 +228,7 @@ describe('a change', () => {
     expect(recordOf(write()).outbox).toMatchObject([SEND])
   })
 
-  it('that deletes has the earlier results erased, even if the entity gets a state again', () => {
+  it('schedules the erasure of earlier call results on a delete, even if the same change sets a new state', () => {
     const { apply, write } = load({ state: RED, sessions: session(START) })
     expect(write().expiresAt).toBeUndefined()
     apply({ state: RED, isDeleted: true })
@@ -244,7 +247,7 @@ describe('a change', () => {
       'VALUE_TOO_LARGE',
     ],
     ['too many sends', { sends: Array.from({ length: 10_001 }, () => SEND) }, 'OUTBOX_FULL'],
-  ])('with %s changes nothing', (_, fault, code) => {
+  ])('throws and applies no part of a change that has %s', (_, fault, code) => {
     const stored = { state: RED, reminders: [work('r', START + HOUR)] }
     const { apply, write } = load(stored)
     const valid = { state: '{"color":"green"}', rows: ROW, sends: [SEND] }
@@ -256,8 +259,8 @@ describe('a change', () => {
   })
 })
 
-describe('a listing in the store', () => {
-  it('may be stale until the first write, unless the entity is absent or has due work', () => {
+describe('LoadedRecord.hasStaleListing', () => {
+  it('is true between the load and the first write, unless the entity does not exist or has due work', () => {
     const { record, write } = load({ state: RED, reminders: [work('r', START + HOUR)] })
     expect(record.hasStaleListing(NOW)).toBe(true)
     expect(record.hasStaleListing(START + HOUR)).toBe(false)
@@ -266,7 +269,7 @@ describe('a listing in the store', () => {
     expect(load({}, 'a store with rows', 0).record.hasStaleListing(NOW)).toBe(false)
   })
 
-  it('is stale when the time that was written has come without work', () => {
+  it('becomes true at the stored expiry time when the entity has no due work', () => {
     const { record, write } = load({ sessions: session(START) })
     const { expiresAt } = write()
     expect(record.hasStaleListing(expiresAt! - 1)).toBe(false)

@@ -14,7 +14,7 @@ function holdersOf(memory: Memory) {
   return { released, busy, holdings, use }
 }
 
-it('releases entities without a state first, and then the least recently used one that is idle', () => {
+it('Memory evicts entities without a state first, and then the least recently used idle entity', () => {
   const memory = new Memory(100)
   const { released, busy, use } = holdersOf(memory)
   for (const name of ['a', 'b', 'c', 'd', 'a']) use(name, 'Stored', 20)
@@ -27,7 +27,7 @@ it('releases entities without a state first, and then the least recently used on
   expect([memory.bytes, memory.evictions]).toEqual([100, 2])
 })
 
-it('keeps caches within a quarter, and drops them when no entity can go', () => {
+it('Memory limits caches to a quarter of its budget, and evicts them when no entity can be evicted', () => {
   const { released, busy, use } = holdersOf(new Memory(100))
   for (const name of ['rows', 'view', 'split']) use(name, 'Cache', 10)
   expect(released).toEqual(['rows'])
@@ -37,7 +37,7 @@ it('keeps caches within a quarter, and drops them when no entity can go', () => 
   expect(released).toEqual(['rows', 'view'])
 })
 
-it('counts exactly the holders that it has neither released nor been told to free', () => {
+it('Memory.bytes equals the total size of the holdings that were neither evicted nor freed, and stays within the limit', () => {
   forSeeds(10, (dice) => {
     const memory = new Memory(1_000)
     const { released, holdings, use } = holdersOf(memory)
@@ -59,6 +59,6 @@ it('counts exactly the holders that it has neither released nor been told to fre
   })
 })
 
-it('counts two bytes for each character of a text that is not Latin-1', () => {
+it('heapBytesOf counts one byte per character for Latin-1 text, and two for other text', () => {
   expect(['café', 'caf€'].map(heapBytesOf)).toEqual([4, 8])
 })

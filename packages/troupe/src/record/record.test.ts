@@ -1,21 +1,24 @@
 import { expect, it } from 'vitest'
 import { dataIn, encodeRecord } from './record.ts'
 
-it('writes `data` first, where the SQL views look for it, whatever the order of the fields', () => {
+it('encodeRecord writes `data` before the other fields, where the SQL views expect it, regardless of the input order', () => {
   const { bytes } = encodeRecord({ state: '1', forgotten: 2, data: { era: 'e' } }, 1)
   expect(Buffer.from(bytes).toString()).toBe(
     '{"troupe":2,"data":{"era":"e"},"forgotten":2,"state":1}',
   )
 })
 
-it.each(['a', 'é', '€', '😀'])('writes a large state of %s in UTF-8', (letter) => {
-  const state = JSON.stringify(letter.repeat(5_000))
-  const { bytes } = encodeRecord({ state, running: 'ü' }, 1)
-  expect(Buffer.from(bytes).toString()).toBe(`{"troupe":1,"running":"ü","state":${state}}`)
-})
+it.each(['a', 'é', '€', '😀'])(
+  'encodeRecord encodes a large state as UTF-8 (character: %s)',
+  (letter) => {
+    const state = JSON.stringify(letter.repeat(5_000))
+    const { bytes } = encodeRecord({ state, running: 'ü' }, 1)
+    expect(Buffer.from(bytes).toString()).toBe(`{"troupe":1,"running":"ü","state":${state}}`)
+  },
+)
 
 it.each([undefined, { era: 'e', streams: [['a"}é', 0, 1, 2]], erasing: 'd/}\\' }] as const)(
-  'reads the summary %j from the start of a record, or says that the start is too short',
+  'dataIn returns the correct data summary from any prefix of a record, or undefined if the prefix is too short: %j',
   (data) => {
     const { bytes } = encodeRecord({ state: '{"data":{}}', sessions: [], data }, 1)
     const read = Array.from(bytes, (_, i) =>

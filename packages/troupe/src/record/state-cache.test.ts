@@ -69,7 +69,7 @@ function edit(container: Container, kind: number, place: number, key: string, va
 afterEach(() => vi.restoreAllMocks())
 
 it(
-  'gives the same states and texts as decode and encode, whatever the calls change',
+  'StateCache produces the same states and JSON as plain decode and encode, under random mutations',
   { tags: 'long' },
   () => {
     const key = fc.constantFrom('a', '7', '$type', '__proto__', 'toJSON', 'é"\ud800')
@@ -100,7 +100,7 @@ it(
   },
 )
 
-it('is not changed by a method that keeps the state, or that stores one object twice', () => {
+it('StateCache is unaffected when a method mutates the state after it returns, or stores the same object twice', () => {
   const entity = entityWith({ items: itemsOf(500) })
   for (let i = 0; i < 6; i++) {
     const kept = entity.call((state) => (state.items[i + 1] = state.items[i]!))
@@ -123,7 +123,7 @@ it.each<[string, (state: State) => unknown]>([
     `an array that is cut to ${size} items`,
     ({ items }) => (items.length = size),
   ]),
-])('sees %s as the only change', (_, change) => {
+])('StateCache detects a single change in a large state: %s', (_, change) => {
   const entity = entityWith({ items: itemsOf(200) })
   for (let i = 0; i < 4; i++) entity.call(({ items }) => items[0]!.tags.push(i))
   const before = entity.text
@@ -132,7 +132,7 @@ it.each<[string, (state: State) => unknown]>([
   expect(entity.text).not.toBe(before)
 })
 
-it('checks the unchanged parts of a large state too', () => {
+it('StateCache rejects a symbol key deep in a large cached state, and a state over the size limit', () => {
   const entity = entityWith({ items: itemsOf(500) })
   for (let i = 0; i < 4; i++) entity.call((state) => state.items[0]!.tags.push(i))
 
@@ -144,7 +144,7 @@ it('checks the unchanged parts of a large state too', () => {
   )
 })
 
-it('parses and serializes only the part of a large state that changes', () => {
+it('StateCache parses and serializes only the changed part of a large state', () => {
   const cache = new StateCache(new Memory(Infinity))
   let text = encode({ shop: { items: itemsOf(2_000) } }, 'state')
   const change = (i: number) => {
@@ -179,7 +179,7 @@ it.each<[string, unknown, (state: State, i: number) => unknown]>([
     (state, i) => (state['count'] = i),
   ],
 ])(
-  'keeps no split of %s for most calls, and tries again later',
+  'StateCache stops caching a state that does not benefit from being split into parts, and tries again later: %s',
   { tags: 'long' },
   (_, initial, change) => {
     const memory = new Memory(Infinity)
@@ -194,7 +194,7 @@ it.each<[string, unknown, (state: State, i: number) => unknown]>([
   },
 )
 
-it('keeps the split of a list that changes in place and grows', () => {
+it('StateCache keeps caching a large list that is modified in place and grows', () => {
   const memory = new Memory(Infinity)
   const entity = entityWith({ name: 'shop', shop: { open: true, items: itemsOf(200) } }, memory)
   for (let i = 0; i < 40; i++) {
@@ -207,21 +207,25 @@ it('keeps the split of a list that changes in place and grows', () => {
   }
 })
 
-it('does not keep a part for each small item that a large one has passed', { tags: 'long' }, () => {
-  const items: unknown[] = Array.from({ length: 400 }, () => 0)
-  let split = new SplitJson(JSON.stringify(items))
-  for (let i = 0; i < 1_200; i++) {
-    items.fill(0)[i % items.length] = 'x'.repeat(20_000 + i)
-    split = split.next(items).next(items.with(i % items.length, 'y'.repeat(20_000)))
-  }
-  split = split.next(items.fill(1))
-  const parse = vi.spyOn(JSON, 'parse')
+it(
+  'SplitJson does not fragment an array into many small parts when a large item moves through it',
+  { tags: 'long' },
+  () => {
+    const items: unknown[] = Array.from({ length: 400 }, () => 0)
+    let split = new SplitJson(JSON.stringify(items))
+    for (let i = 0; i < 1_200; i++) {
+      items.fill(0)[i % items.length] = 'x'.repeat(20_000 + i)
+      split = split.next(items).next(items.with(i % items.length, 'y'.repeat(20_000)))
+    }
+    split = split.next(items.fill(1))
+    const parse = vi.spyOn(JSON, 'parse')
 
-  expect(split.copy()).toEqual(items)
-  expect(parse.mock.calls.length).toBeLessThan(10)
-})
+    expect(split.copy()).toEqual(items)
+    expect(parse.mock.calls.length).toBeLessThan(10)
+  },
+)
 
-it('writes valid JSON if a getter returns undefined after it has been checked', () => {
+it('StateCache.encode writes valid JSON if a getter returns undefined after its value was validated', () => {
   const cache = new StateCache(new Memory(Infinity))
   const items = itemsOf(200)
   const values = [2]
@@ -237,7 +241,7 @@ it('writes valid JSON if a getter returns undefined after it has been checked', 
   expect(decode(cache.encode(state, base))).toEqual({ items })
 })
 
-it('keeps the most recently used states within its share of the memory', () => {
+it('StateCache evicts the least recently used state when the cached states exceed their share of memory', () => {
   const memory = new Memory(4 * 8 * 50_000)
   const entities = [1, 2, 3].map(() => entityWith({ text: 'x'.repeat(20_000) }, memory))
   for (const i of [0, 1, 0, 2]) entities[i]!.call(() => {})

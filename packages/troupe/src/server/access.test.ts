@@ -10,6 +10,9 @@ it.each([
   ['Bearer secreé', false],
   ['Bearer ', false],
   [undefined, false],
-])('accepts the header %j: %j', (header, isAccepted) => {
-  expect(hasToken(header, 'secret')).toBe(isAccepted)
-})
+])(
+  'hasToken accepts only a Bearer header with the exact token: %j gives %j',
+  (header, isAccepted) => {
+    expect(hasToken(header, 'secret')).toBe(isAccepted)
+  },
+)

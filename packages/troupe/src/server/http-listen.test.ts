@@ -2,7 +2,7 @@ import { createServer } from 'node:http'
 import { expect, it, vi } from 'vitest'
 import { listen } from './http-listen.ts'
 
-it('listens on IPv4 in place of :: on a machine without IPv6', async () => {
+it('listen falls back from :: to 0.0.0.0 on a machine without IPv6, but fails for ::1', async () => {
   const server = createServer()
   const hosts: unknown[] = []
   vi.spyOn(server, 'address').mockReturnValue({ address: '', family: '', port: 7070 })

@@ -3,7 +3,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import { corkBriefly } from './cork.ts'
 
-it('writes the frames of one turn together and in order, and a later frame by itself', async () => {
+it('corkBriefly batches the writes of one event loop turn in order, and writes a later frame separately', async () => {
   const writes: string[][] = []
   const stream = new Writable({
     writev(chunks, done) {

@@ -10,12 +10,12 @@ it.each([
   ['api.get', [{ headers: { authorization: 'Basic hunter2' } }]],
   ['redis.call', ['AUTH', 'hunter2']],
   ['users.checkPassword', ['ann', 'hunter2']],
-])('hides the password of %s with %j', (path, args) => {
+])('callText masks the password in a call to %s with the arguments %j', (path, args) => {
   expect(callText(path, args)).toContain('***')
   expect(callText(path, args)).not.toContain('hunter2')
 })
 
-it('hides the result of a call that names a secret, and shows other calls whole', () => {
+it('valueText masks the result of a call that names a secret, and callText leaves an ordinary call unmasked', () => {
   expect(valueText('hunter2', callText('vault.get', ['db-password']))).toBe('***')
   expect(callText('db.take', ['author', { id: 1 }])).toBe("db.take('author', { id: 1 })")
 })

@@ -9,28 +9,31 @@ it.each([
   ['the same NTFS id is the original', 0x1_0000_0000_0007n, 0x1_0000_0000_0007n, false],
   ['a reused NTFS record is a copy', 0x1_0000_0000_0007n, 0x2_0000_0000_0007n, true],
   ['an id without a sequence number is a copy', 7n, 7n, true],
-])('on Windows, a file with another creation time and %s', async (_, written, read, isCopy) => {
-  const folder = await mkdtemp(join(tmpdir(), 'troupe-edge-'))
-  const storage = await folderStorage(folder)
-  onTestFinished(async () => {
-    vi.restoreAllMocks()
-    await storage.close?.()
-    await rm(folder, { recursive: true })
-  })
-  const handle = await open(import.meta.filename)
-  await handle.close()
-  vi.spyOn(process, 'platform', 'get').mockReturnValue('win32')
-  vi.spyOn(Object.getPrototypeOf(handle) as FileHandle, 'stat')
-    .mockResolvedValueOnce({ ino: written, birthtimeNs: 2n } as BigIntStats)
-    .mockResolvedValueOnce({ ino: read, birthtimeNs: 1n } as BigIntStats)
+])(
+  'folderStorage on Windows uses the file id to detect a copy if the creation time differs: %s',
+  async (_, written, read, isCopy) => {
+    const folder = await mkdtemp(join(tmpdir(), 'troupe-edge-'))
+    const storage = await folderStorage(folder)
+    onTestFinished(async () => {
+      vi.restoreAllMocks()
+      await storage.close?.()
+      await rm(folder, { recursive: true })
+    })
+    const handle = await open(import.meta.filename)
+    await handle.close()
+    vi.spyOn(process, 'platform', 'get').mockReturnValue('win32')
+    vi.spyOn(Object.getPrototypeOf(handle) as FileHandle, 'stat')
+      .mockResolvedValueOnce({ ino: written, birthtimeNs: 2n } as BigIntStats)
+      .mockResolvedValueOnce({ ino: read, birthtimeNs: 1n } as BigIntStats)
 
-  await storage.update('counts', () => Uint8Array.of(5))
-  const change = vi.fn<() => undefined>()
-  await storage.update('counts', change)
-  expect(change).toHaveBeenCalledWith(Buffer.of(5), isCopy)
-})
+    await storage.update('counts', () => Uint8Array.of(5))
+    const change = vi.fn<() => undefined>()
+    await storage.update('counts', change)
+    expect(change).toHaveBeenCalledWith(Buffer.of(5), isCopy)
+  },
+)
 
-it('on NTFS, a file of release 0.7.0 is the original, and keeps its format', async () => {
+it('folderStorage on NTFS does not treat a file from release 0.7.0 as a copy, and keeps its format', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'troupe-edge-'))
   const storage = await folderStorage(folder)
   onTestFinished(async () => {

@@ -3,7 +3,7 @@ import { Fill } from './fill.ts'
 
 const failing = (ids: readonly string[]) => new Map(ids.map((id) => [id, 'it threw\0']))
 
-it('completes only after the last page, and after every missing entity has confirmed', () => {
+it('an index Fill retries failed entities with backoff, and succeeds only after the last page is scanned and all are indexed', () => {
   const fill = new Fill('round')
   expect(fill.next(0)).toEqual({ type: 'Scan', after: '' })
   fill.scanned({ ids: ['t|a', 't|b'], next: 't|c' })
@@ -25,7 +25,7 @@ it('completes only after the last page, and after every missing entity has confi
   expect(fill.next(3_000)).toEqual({ type: 'Finish', problem: undefined })
 })
 
-it('pauses the scan while 1,000 entities fail, and continues where it was', () => {
+it('an index Fill pauses its scan while 1,000 entities are failing, and then resumes from the same position', () => {
   const fill = new Fill('round')
   const ids = Array.from({ length: 1_000 }, (_, i) => `t|${i}`)
   fill.scanned({ ids, next: 't|999' })
@@ -37,7 +37,7 @@ it('pauses the scan while 1,000 entities fail, and continues where it was', () =
   expect(fill.next(1_000)).toEqual({ type: 'Scan', after: 't|999' })
 })
 
-it('states a reason once for all entities that share it', () => {
+it('an index Fill groups the failed entities by reason in its problem report', () => {
   const fill = new Fill('round')
   fill.scanned({ ids: ['t|a', 't|b', 't|c'], next: undefined })
   fill.visited(new Map(Object.entries({ 't|a': 'NaN', 't|b': 'damaged', 't|c': 'NaN' })))

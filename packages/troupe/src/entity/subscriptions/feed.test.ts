@@ -212,14 +212,14 @@ function play(dice: Dice, pair: Pair, isLarge: boolean): void {
 }
 
 it(
-  'brings every subscriber up to date over a channel that loses and reorders messages',
+  'Feed brings every subscriber up to date over a channel that loses and reorders messages',
   { tags: 'long' },
   () => {
     forSeeds(300, (dice) => play(dice, new Pair(), false))
   },
 )
 
-it('notices a lost update at the next renewal, although nothing else changes', () => {
+it('Feed recovers from a lost update at the next renewal, even if the entity does not change again', () => {
   const pair = new Pair()
   pair.subscribe('Watch', '0')
   pair.exchange()
@@ -233,20 +233,23 @@ it('notices a lost update at the next renewal, although nothing else changes', (
   pair.expectCurrent()
 })
 
-it('fits the largest results, entries and errors into cluster messages', () => {
+it('Feed keeps its messages within the cluster size limit with the largest results, stream entries and errors', () => {
   forSeeds(4, (dice) => play(dice, new Pair(), true))
 })
 
-it.each([100_000, LARGEST])('sends a result of %i characters once for all its watchers', (size) => {
-  const pair = new Pair()
-  for (let i = 0; i < 90; i++) pair.subscribe('Watch', `${[size, size - 1, 0][i % 3]}`)
-  pair.exchange()
-  pair.expectCurrent()
-  expect(pair.sentBytes).toBeLessThan(3 * (3 * size))
-})
+it.each([100_000, LARGEST])(
+  'Feed sends a result of %i characters once for all watchers that share it',
+  (size) => {
+    const pair = new Pair()
+    for (let i = 0; i < 90; i++) pair.subscribe('Watch', `${[size, size - 1, 0][i % 3]}`)
+    pair.exchange()
+    pair.expectCurrent()
+    expect(pair.sentBytes).toBeLessThan(3 * (3 * size))
+  },
+)
 
 it(
-  'fits many subscribers with the largest result or arguments into cluster messages',
+  'Feed keeps its messages within the cluster size limit for many subscribers with large results or arguments',
   { tags: 'long' },
   () => {
     const pair = new Pair()

@@ -48,7 +48,7 @@ function changesOf(value: unknown): (() => unknown)[] {
   return [...Object.values(value).flatMap(changesOf), ...own]
 }
 
-it('shows each reader the encoded value, whatever earlier readers have tried to change', () => {
+it('Frozen gives each reader the original value, even after an earlier reader tried to mutate it', () => {
   forSeeds(300, (dice) => {
     const text = encode({ value: valueOf(dice, 3) }, 'state')
     const frozen = new Frozen(text)

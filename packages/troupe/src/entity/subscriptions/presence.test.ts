@@ -3,7 +3,7 @@ import { it } from 'vitest'
 import { forSeeds } from '../../record/machines.test-support.ts'
 import { Presence } from './presence.ts'
 
-it('lists each user once, as the caller of its oldest subscription, and has a new version with each change', () => {
+it("Presence lists each user once, with the details from the user's oldest subscription, and changes version when the list changes", () => {
   forSeeds(50, (dice) => {
     const presence = new Presence()
     const open: { readonly id: string; readonly step: number }[] = []

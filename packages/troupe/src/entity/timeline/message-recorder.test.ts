@@ -29,7 +29,7 @@ function nodeOf(node: string, timeline = new Timeline()) {
   return { recorder, timeline, begin, collect }
 }
 
-it('completes an entry that was collected while it ran', () => {
+it('MessageRecorder updates a timeline entry that was collected while it was still running', () => {
   const { recorder, begin, collect } = nodeOf('a')
   const [finish, write] = [begin('Add'), recorder.wrote('ads', 'WriteMajority', undefined)]
   expect(collect().entries).toMatchObject([{ status: 'running' }, { status: 'running' }])
@@ -43,7 +43,7 @@ it('completes an entry that was collected while it ran', () => {
   ])
 })
 
-it('shows the failure of a stashed message that was collected as done', () => {
+it('MessageRecorder marks a stashed message as failed if it fails after it was collected as done', () => {
   const { recorder, begin, collect } = nodeOf('a')
   begin('Add')()
   collect()
@@ -61,7 +61,7 @@ it('shows the failure of a stashed message that was collected as done', () => {
   expect(recorder.reports).toMatchObject([{ calls: 1, errors: 1 }])
 })
 
-it('keeps a rare message and a failure among many ticks, and counts them all', () => {
+it('MessageRecorder keeps a rare message and a failure among thousands of frequent messages, and counts them all', () => {
   const { recorder, timeline, begin, collect } = nodeOf('a')
   begin('Pause')()
   begin('Tick', { outcome: 'Failed', problem: new Error('no rate') })()
@@ -79,7 +79,7 @@ it('keeps a rare message and a failure among many ticks, and counts them all', (
   ])
 })
 
-it('bounds large messages and names that are made of data', () => {
+it('MessageRecorder limits the number of large messages that it keeps, and of distinct message names that it reports', () => {
   const { recorder, begin, collect } = nodeOf('a')
   const message = { text: 'x'.repeat(1_000_000) }
   for (let i = 0; i < 1_000; i++) begin(`Order${i}`, { message })()
@@ -88,7 +88,7 @@ it('bounds large messages and names that are made of data', () => {
   expect(entries[0]?.args).toHaveLength(501)
 })
 
-it('lists a cause first although its node is collected last', () => {
+it("the call timeline lists a message before the write that it caused, even if the message's node is collected last", () => {
   const a = nodeOf('a')
   const b = nodeOf('b', a.timeline)
   a.begin('Pause')()
@@ -97,7 +97,7 @@ it('lists a cause first although its node is collected last', () => {
   expect(a.collect().entries).toMatchObject([{ name: 'Pause', writes: 1 }, { name: 'WriteLocal' }])
 })
 
-it('names the replies and messages that have no type, and shows their values', () => {
+it('MessageRecorder gives generic names to replies and messages without a type, and shows their values', () => {
   const { recorder, begin, collect } = nodeOf('a')
   for (const [type, message] of [
     ['number', 3],

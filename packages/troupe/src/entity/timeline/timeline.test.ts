@@ -30,7 +30,7 @@ function changes(before: unknown, after: unknown) {
     .flatMap((each) => [...each.changes, ...each.effects])
 }
 
-describe('the changes of a state', () => {
+describe('state changes in the call timeline', () => {
   it.each([
     [1, 2, ['state: 1 → 2']],
     [{ a: null }, { a: { b: 1 } }, ['state.a: null → { b: 1 }']],
@@ -51,9 +51,11 @@ describe('the changes of a state', () => {
       { $type: 'Map', value: 2 },
       ["state: { '$type': 'Map', value: 1 } → { '$type': 'Map', value: 2 }"],
     ],
-  ])('from %o to %o', (before, after, expected) => expect(changes(before, after)).toEqual(expected))
+  ])('are listed by path when the state goes from %o to %o', (before, after, expected) =>
+    expect(changes(before, after)).toEqual(expected),
+  )
 
-  it('are listed up to 20', () => {
+  it('are cut off after 20 lines, with a note that more values changed', () => {
     const lines = changes(
       [],
       Array.from({ length: 5_000 }, (_, i) => i),
@@ -63,11 +65,11 @@ describe('the changes of a state', () => {
   })
 })
 
-describe('a timeline', () => {
+describe('Timeline', () => {
   const names = (timeline: Timeline, selection: object) =>
     timeline.select(selection).entries.map(({ name }) => name)
 
-  it('selects a whole flow from any entry, even if an effect arrived before its link', () => {
+  it('selects a whole causal chain from any of its entries, even if an effect was recorded before the link to its cause', () => {
     const timeline = new Timeline()
     timeline.note(0, 'a', 'earlier')
     begin(timeline, 'root', '1')
@@ -83,7 +85,7 @@ describe('a timeline', () => {
     expect(names(timeline, { rootOf: 99, withEffects: true })).toEqual([])
   })
 
-  it('keeps a running task and quiet entities beside a busy one', () => {
+  it('keeps a running task and the entries of an idle entity when it drops the old entries of a busy entity', () => {
     const timeline = new Timeline()
     begin(timeline, 'quiet', '1')
     begin(timeline, 'task', '2')
@@ -97,7 +99,7 @@ describe('a timeline', () => {
     expect(kept.length + timeline.dropped).toBe(5_002)
   })
 
-  it('stays within 32 MiB, and counts what it drops', () => {
+  it('stays within 32 MiB, and counts the entries that it drops', () => {
     const timeline = new Timeline()
     const args = JSON.stringify(['x'.repeat(2_000)])
     for (let i = 0; i < 20_000; i++) begin(timeline, `r${i}`, `${i}`, { args })

@@ -10,7 +10,7 @@ const batch = (type: string, id: string): Batch => ({
   isSetup: false,
 })
 
-it('gives a stalled type half of the limit and growing pauses, and lets other types start', () => {
+it('DeliveryLimit caps a stalled entity type at half of the limit, backs it off, and still admits other types', () => {
   const limit = new DeliveryLimit(1e7)
   for (let id = 0; limit.acquire(batch('sink', `${id}`), 0) === 0;) id++
 
@@ -21,7 +21,7 @@ it('gives a stalled type half of the limit and growing pauses, and lets other ty
   expect(['a', 'b'].map((id) => limit.acquire(batch('mail', id), 0))).toEqual([0, 0])
 })
 
-it('pauses a fan-out only briefly beside one busy entity of its type', () => {
+it('DeliveryLimit pauses a fan-out for only one second although one entity of the target type has long been busy', () => {
   const limit = new DeliveryLimit(1e7)
   limit.acquire(batch('inbox', 'busy'), 0)
   for (let id = 0; limit.acquire(batch('inbox', `${id}`), 120_000) === 0;) id++

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { forSeeds } from '../../record/machines.test-support.ts'
 import { WorkLimit } from './work-limit.ts'
 
-it('keeps to the limit, wastes no permit, and serves the oldest waiter of the type that has the fewest', () => {
+it('WorkLimit enforces its limit, wastes no permit, and first serves the oldest waiter of the type with the fewest permits', () => {
   forSeeds(10, (dice) => {
     const max = 1 + dice.below(6)
     const limit = new WorkLimit(max)

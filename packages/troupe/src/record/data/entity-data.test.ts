@@ -19,7 +19,7 @@ const STEPS = [
   'crash',
 ] as const
 
-it('keeps the visible rows and erases all others, in any order of changes, writes and crashes', () => {
+it('EntityData keeps the visible rows and erases all others, for random sequences of changes, writes and crashes', () => {
   const steps = fc.array(fc.tuple(fc.constantFrom(...STEPS), fc.nat(150)), { size: 'large' })
   fc.assert(
     fc.property(steps, (script) => {
@@ -86,7 +86,7 @@ it('keeps the visible rows and erases all others, in any order of changes, write
   )
 })
 
-it('spares an era that begins within the range that is being read', () => {
+it('EntityData.erase keeps new rows that were created in the key range while the range was being read for erasure', () => {
   const data = new EntityData({ erasing: 'd/' }, memory)
   const garbage = data.garbage!
   data.apply({ rows: new Map(), bytes: 0, streams: new Map() }, () => 'new')
@@ -96,7 +96,7 @@ it('spares an era that begins within the range that is being read', () => {
   expect(changes).toEqual([{ type: 'Delete', key: 'd/old/c/c/k' }])
 })
 
-it('ends the range of a prefix at a well-formed string', () => {
+it('startingWith returns a valid Unicode string as the upper bound of a prefix range', () => {
   expect(['a/', 'a\ud7ff', 'a\u{10ffff}'].map((prefix) => startingWith(prefix).to)).toEqual([
     'a0',
     'a\ue000',

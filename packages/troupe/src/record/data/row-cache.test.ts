@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { Memory } from '../memory.ts'
 import { RowCache } from './row-cache.ts'
 
-it('returns the latest value of a key or nothing', () => {
+it('RowCache.get returns the latest value of a key or undefined, never a stale value', () => {
   const step = fc.tuple(fc.nat(12), fc.option(fc.option(fc.string()), { nil: undefined, freq: 2 }))
   fc.assert(
     fc.property(fc.array(step, { size: 'medium' }), (steps) => {
@@ -20,7 +20,7 @@ it('returns the latest value of a key or nothing', () => {
   )
 })
 
-it('keeps the values of an entity that is in use, and drops those of others beyond its share', () => {
+it('RowCache keeps the rows of a recently used entity, and evicts those of other entities when over its memory share', () => {
   const memory = new Memory(40_000)
   const used = new RowCache(memory)
   used.set('key', null)

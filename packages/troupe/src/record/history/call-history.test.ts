@@ -177,7 +177,7 @@ function attempt(kind: Kind, isRetry = false, now = START, fields: Partial<Call>
   return callOf({ isRetry, deadline: now + MINUTE, ...keys('x', now, isRetry), ...fields })
 }
 
-describe('what is remembered of a run', () => {
+describe('CallHistory', () => {
   const RUNS: readonly Run[] = [
     CHANGE,
     { reply: result('2'), hasChanged: false },
@@ -202,25 +202,30 @@ describe('what is remembered of a run', () => {
     ['heldNested', 'Kvvvv', 'KSS-S'],
     ['send', 'KK-KK', 'KK-KK'],
     ['numberedSend', 'KK-KK', 'KK-KK'],
-  ])('%s: %s for a first attempt, %s for a retry', (kind, first, retry) => {
-    const letter = (run: Run, isRetry: boolean): string => {
-      const entity = new Entity()
-      const { reply, needsWrite } = entity.call(attempt(kind, isRetry), () => run)
-      expect(reply).toMatchObject(run.reply)
-      entity.failOver()
-      const repeat = entity.history.decide(attempt(kind, !isRetry), START)
-      expect(repeat !== undefined).toBe(needsWrite)
-      if (repeat === undefined) return 'isVolatile' in reply ? 'v' : '-'
-      expect(repeat.reply).toEqual(kind === 'numberedSend' ? NOTHING : run.reply)
-      expect(reply).not.toHaveProperty('isVolatile')
-      return entity.runs(attempt(kind, false, START, { caller: 'b' })) ? 'S' : 'K'
-    }
+  ])(
+    'deduplicates a %s call after failover according to its outcome (expected: %s for a first attempt, %s for a retry)',
+    (kind, first, retry) => {
+      const letter = (run: Run, isRetry: boolean): string => {
+        const entity = new Entity()
+        const { reply, needsWrite } = entity.call(attempt(kind, isRetry), () => run)
+        expect(reply).toMatchObject(run.reply)
+        entity.failOver()
+        const repeat = entity.history.decide(attempt(kind, !isRetry), START)
+        expect(repeat !== undefined).toBe(needsWrite)
+        if (repeat === undefined) return 'isVolatile' in reply ? 'v' : '-'
+        expect(repeat.reply).toEqual(kind === 'numberedSend' ? NOTHING : run.reply)
+        expect(reply).not.toHaveProperty('isVolatile')
+        return entity.runs(attempt(kind, false, START, { caller: 'b' })) ? 'S' : 'K'
+      }
 
-    const letters = [false, true].map((isRetry) => RUNS.map((run) => letter(run, isRetry)).join(''))
-    expect(letters).toEqual([first, retry])
-  })
+      const letters = [false, true].map((isRetry) =>
+        RUNS.map((run) => letter(run, isRetry)).join(''),
+      )
+      expect(letters).toEqual([first, retry])
+    },
+  )
 
-  it('gives a retry the volatile reply of its first attempt, and then stores it', () => {
+  it("replies to a retry with the first attempt's in-memory reply, and then requires a write to store it", () => {
     const entity = new Entity()
     entity.call(attempt('plain'), () => RUNS[2] as Run)
 
@@ -230,7 +235,7 @@ describe('what is remembered of a run', () => {
     })
   })
 
-  it('runs an idempotency key again after a refusal, and refuses it with other arguments after a change', () => {
+  it('runs a call again if its idempotency key only failed before, and rejects reuse with other arguments after a success', () => {
     const entity = new Entity()
     entity.call(attempt('idempotentClient', true), () => RUNS[2] as Run)
     const key = { ...ownKey('x', START), fingerprint: 'other' }
@@ -244,32 +249,38 @@ describe('what is remembered of a run', () => {
   it.each<[Kind, boolean]>([
     ['client', false],
     ['idempotent', true],
-  ])('a retry prolongs a client id but not an idempotency key: %s', (kind, runsAgain) => {
-    const entity = new Entity()
-    entity.runs(attempt(kind))
-    entity.runs(attempt(kind, true, (entity.now += MINUTE), { caller: 'b' }))
-    entity.failOver()
+  ])(
+    'extends the receipt of a client call id on a retry, but not the receipt of an idempotency key: %s',
+    (kind, runsAgain) => {
+      const entity = new Entity()
+      entity.runs(attempt(kind))
+      entity.runs(attempt(kind, true, (entity.now += MINUTE), { caller: 'b' }))
+      entity.failOver()
 
-    expect(entity.runs(attempt(kind, false, (entity.now += DAY - 1), { caller: 'c' }))).toBe(
-      runsAgain,
-    )
-  })
+      expect(entity.runs(attempt(kind, false, (entity.now += DAY - 1), { caller: 'c' }))).toBe(
+        runsAgain,
+      )
+    },
+  )
 
   it.each<[Kind, string, number]>([
     ['send', 'x', 2 * MINUTE],
     ['heldNested', 'x/pay/1', 2 * MINUTE],
     ['idempotent', 'key:x', DAY],
-  ])('keeps a released id for attempts that are under way: %s', (kind, id, keptMs) => {
-    const entity = new Entity()
-    const call = attempt(kind)
-    entity.runs({ ...call, key: { ...(call.key as CallKey), ...held(START) } })
-    entity.release(id)
+  ])(
+    'keeps a receipt for attempts still in flight after the caller releases it: %s',
+    (kind, id, keptMs) => {
+      const entity = new Entity()
+      const call = attempt(kind)
+      entity.runs({ ...call, key: { ...(call.key as CallKey), ...held(START) } })
+      entity.release(id)
 
-    entity.sweep()
-    expect(entity.history.earliest).toBe(START + keptMs)
-  })
+      entity.sweep()
+      expect(entity.history.earliest).toBe(START + keptMs)
+    },
+  )
 
-  it('does not ask the holder before the deadline of the latest attempt', () => {
+  it('asks whether a held receipt is still needed only after the checkAt time of the latest attempt', () => {
     const entity = new Entity()
     const call = attempt('heldNested')
     const checkedAt = (checkAt: number): Call => ({
@@ -285,7 +296,7 @@ describe('what is remembered of a run', () => {
     expect(entity.sweep()).toEqual(['x/pay/1'])
   })
 
-  it('moves results that overflow the sessions into rows, and erases them with their session', () => {
+  it('moves results too large for the session into rows, and erases the rows when the session expires', () => {
     const entity = new Entity()
     const calls = [1, 2, 3].map((sequence) => callOf({ sequence }))
     const replies = calls.map(({ sequence }) => result(String(sequence).repeat(100_000)))
@@ -303,7 +314,7 @@ describe('what is remembered of a run', () => {
     expect(entity.store.rows.size).toBe(0)
   })
 
-  it('makes no final refusal when it is full, because another attempt may find room', () => {
+  it('rejects calls only temporarily while its result storage is full, and accepts calls again after old results expire', () => {
     const entity = new Entity()
     Object.assign(entity.capacity, { mayUseRows: false, resultBytesMax: 1 })
     entity.runs(callOf())
@@ -321,13 +332,13 @@ describe('what is remembered of a run', () => {
 const numberedId = (sequence: number, floor: number, session = 0) =>
   formatCallId({ session: String(session).padStart(32, '0'), sequence, floor })
 
-describe('the calls of a client that numbers them', () => {
+describe('CallHistory with sequence-numbered client calls', () => {
   let requests = 0
   /** Each request comes through another node. */
   const request = (id: string, isRetry = false) =>
     callOf({ caller: `node${++requests}`, isRetry, key: clientKey(id, START, isRetry) })
 
-  it('stores only the unacknowledged result, and runs no copy of an earlier request', () => {
+  it('stores only the unacknowledged result, and rejects a duplicate of an acknowledged call with CALL_EXPIRED', () => {
     const entity = new Entity()
     for (let i = 1; i <= 50; i++) expect(entity.runs(request(numberedId(i, i)))).toBe(true)
     entity.failOver()
@@ -344,7 +355,7 @@ describe('the calls of a client that numbers them', () => {
     expect(entity.runs(request(numberedId(51, 51), true))).toBe(true)
   })
 
-  it('keeps an open result until the last call of its session has expired', () => {
+  it('keeps an unacknowledged result until the last call of its session has expired', () => {
     const entity = new Entity()
     const later = (id: string) => ({
       ...request(id),
@@ -362,7 +373,7 @@ describe('the calls of a client that numbers them', () => {
     )
   })
 
-  it('gives a call with a long timeout an ordinary receipt', () => {
+  it('stores an ordinary receipt instead of a client session for a call with a long timeout', () => {
     const entity = new Entity()
     entity.runs(callOf({ key: clientKey(numberedId(1, 1), START + HOUR, false) }))
     entity.flush()
@@ -373,7 +384,7 @@ describe('the calls of a client that numbers them', () => {
     })
   })
 
-  it('runs a call that a later one has overtaken', () => {
+  it('runs a call that arrives after a call with a higher sequence number', () => {
     const entity = new Entity()
     expect([2, 1].map((i) => entity.runs(request(numberedId(i, 1))))).toEqual([true, true])
   })
@@ -381,30 +392,36 @@ describe('the calls of a client that numbers them', () => {
   it.each([
     ['many clients', (i: number) => numberedId(1, 1, i)],
     ['a client that acknowledges nothing', (i: number) => numberedId(i, 1)],
-  ])('keeps the record small with %s, and remembers every call', (_, idOf) => {
-    const entity = new Entity()
-    const ids = Array.from({ length: 1_000 }, (_each, i) => idOf(i + 1))
-    for (const id of ids) entity.runs(request(id))
-    entity.failOver()
+  ])(
+    'stays under 8 KiB of session data in the record and still deduplicates 1,000 calls: %s',
+    (_, idOf) => {
+      const entity = new Entity()
+      const ids = Array.from({ length: 1_000 }, (_each, i) => idOf(i + 1))
+      for (const id of ids) entity.runs(request(id))
+      entity.failOver()
 
-    expect(JSON.stringify(entity.store.record.clients).length).toBeLessThan(8_192)
-    expect(ids.filter((id) => entity.runs(request(id, true)))).toEqual([])
-  })
+      expect(JSON.stringify(entity.store.record.clients).length).toBeLessThan(8_192)
+      expect(ids.filter((id) => entity.runs(request(id, true)))).toEqual([])
+    },
+  )
 
   it.each([
     ['refuses a retry if it takes over without notice', false, { code: 'CALL_EXPIRED' }],
     ['replies to a retry if it was a member at the last write', true, CHANGE.reply],
-  ])('a released owner %s', (_, isMember, reply) => {
-    const entity = new Entity()
-    entity.runs(request(numberedId(1, 1)))
-    entity.capacity.mayUseClientSessions = !isMember
-    entity.flush()
-    entity.reload(false, true)
+  ])(
+    'does not rerun a call after failover to a node of an older release: the node %s',
+    (_, isMember, reply) => {
+      const entity = new Entity()
+      entity.runs(request(numberedId(1, 1)))
+      entity.capacity.mayUseClientSessions = !isMember
+      entity.flush()
+      entity.reload(false, true)
 
-    expect(
-      entity.call(request(numberedId(1, 1), true), () => expect.unreachable()).reply,
-    ).toMatchObject(reply)
-  })
+      expect(
+        entity.call(request(numberedId(1, 1), true), () => expect.unreachable()).reply,
+      ).toMatchObject(reply)
+    },
+  )
 })
 
 /** One change that its source wants applied once, through any number of requests. */
@@ -626,7 +643,7 @@ function textOf(reply: Reply | undefined): string {
 }
 
 it(
-  'applies each change once, keeps each final reply and leaves nothing behind, under random faults',
+  'CallHistory applies each change once, keeps each final reply stable, and eventually erases all receipts, under random faults',
   { tags: 'long' },
   () => {
     const seen = new Set<string>()

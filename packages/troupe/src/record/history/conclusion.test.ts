@@ -73,18 +73,21 @@ it.each([
   ["user's nested", 'writes with its id', 'CoveredByReceipt', 'outer/pay/1 1440'],
   ["user's keyed", 'writes', 'CoveredByReceipt', 'key:k 1440, client:1 2'],
   ["user's keyed, in-process", 'writes', 'StoredReply', 'key:k 1440'],
-] as const)('a %s call that %s is %s', (call, run, entry, receipts) => {
-  const [reply, hasChanged, reach] = RUNS[run]
-  const { session, receipt, attemptReceipt } = conclusionOf(
-    callOf(CALLS[call]),
-    reply,
-    hasChanged,
-    reach,
-    START,
-  )
-  const kept = [receipt, attemptReceipt].flatMap((key) =>
-    key ? `${key.id} ${(key.until - START) / MINUTE}` : [],
-  )
+] as const)(
+  'conclusionOf decides how to store the reply and which receipts to keep: a %s call that %s is %s',
+  (call, run, entry, receipts) => {
+    const [reply, hasChanged, reach] = RUNS[run]
+    const { session, receipt, attemptReceipt } = conclusionOf(
+      callOf(CALLS[call]),
+      reply,
+      hasChanged,
+      reach,
+      START,
+    )
+    const kept = [receipt, attemptReceipt].flatMap((key) =>
+      key ? `${key.id} ${(key.until - START) / MINUTE}` : [],
+    )
 
-  expect([session, kept.join(', ')]).toEqual([entry, receipts])
-})
+    expect([session, kept.join(', ')]).toEqual([entry, receipts])
+  },
+)

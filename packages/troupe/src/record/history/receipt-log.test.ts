@@ -7,7 +7,7 @@ import type { Receipt } from './receipt.ts'
 const receiptsOf = (events: readonly { bytes: Uint8Array }[]): Receipt[] =>
   events.flatMap(({ bytes }) => parseBytes(bytes) as Receipt[])
 
-it('finds the latest live receipt of each id, also after reloads and sweeps', () => {
+it('ReceiptLog finds the latest unexpired receipt of each id, including after reloads and sweeps', () => {
   forSeeds(6, (dice) => {
     const [store, model] = [new FakeStore(), new Map<string, Receipt>()]
     let [log, now] = [new ReceiptLog([], START), START]
@@ -40,7 +40,7 @@ it('finds the latest live receipt of each id, also after reloads and sweeps', ()
   })
 })
 
-it('stays short behind a long-lived receipt, and copies only a few receipts in each write', () => {
+it('ReceiptLog stays short despite one long-lived receipt, and copies only a few receipts in each write', () => {
   const [store, log] = [new FakeStore(), new ReceiptLog([], START)]
   log.add({ id: 'lasting', until: START + 1e9, value: '1' })
   let [longest, largestWrite] = [0, 0]
@@ -57,7 +57,7 @@ it('stays short behind a long-lived receipt, and copies only a few receipts in e
   expect(new ReceiptLog(store.events, START + 2_000).find('lasting', START + 2_000)).toBeDefined()
 })
 
-it('keeps a held receipt past its time, and hands it over when its holder is to be asked', () => {
+it('ReceiptLog keeps a held receipt after its expiry time, and passes it to the sweep callback after its checkAt time', () => {
   const log = new ReceiptLog([], START)
   const receipt = { id: 'r', until: START, value: '1', holder: 'h', checkAt: START + 10 }
   log.add(receipt)

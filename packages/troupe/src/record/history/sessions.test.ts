@@ -9,7 +9,7 @@ const known = (value: string, isStored = true): Known => ({
 })
 const END = START + MINUTE + SKEW_MS
 
-it('keeps the replies of open calls only, and refuses a call below the floor of its caller', () => {
+it('Sessions keeps only unacknowledged replies, and reports a call that its caller has acknowledged as expired', () => {
   const sessions = new Sessions({})
   for (let sequence = 1; sequence <= 100; sequence++)
     sessions.add(callOf({ sequence, floor: sequence - 1 }), known('abc'), START)
@@ -25,7 +25,7 @@ it('keeps the replies of open calls only, and refuses a call below the floor of 
   expect(sessions.bytes).toBe(6)
 })
 
-it('stores no volatile reply, and a reference to a row only while there are rows', () => {
+it('Sessions.stored omits in-memory replies, and includes references to rows only if the entity has receipt rows', () => {
   const sessions = new Sessions({})
   sessions.add(callOf(), known('1'), START)
   sessions.add(callOf({ sequence: 2 }), known('2', false), START)
@@ -47,7 +47,7 @@ it('stores no volatile reply, and a reference to a row only while there are rows
   expect(sessions.stored(START, false)).toEqual([['a', 1, START + MINUTE, [[1, '1']]]])
 })
 
-it('keeps a session until its latest deadline and the allowed skew have passed', () => {
+it('Sessions keeps a session until its latest deadline plus the allowed clock skew has passed', () => {
   const sessions = new Sessions({})
   sessions.add(callOf(), known('1'), START)
   sessions.add(callOf({ sequence: 2, deadline: START }), known('2'), START)
@@ -58,7 +58,7 @@ it('keeps a session until its latest deadline and the allowed skew have passed',
   expect(sessions.find(callOf(), END + 1)).toBe('Expired')
 })
 
-it('refuses a retry whose session was dropped by a node with a fast clock', () => {
+it('Sessions reports a retry as expired if a node with a fast clock has dropped its session', () => {
   const fast = new Sessions({})
   fast.add(callOf(), known('1'), START)
   const next = new Sessions({ sessions: fast.stored(END + 1, false), forgotten: fast.forgotten })
@@ -67,12 +67,15 @@ it('refuses a retry whose session was dropped by a node with a fast clock', () =
   expect(next.find(callOf({ isRetry: true, deadline: END }), START)).toBeUndefined()
 })
 
-it.each([false, true])('counts a replaced reply once (retry: %s)', (isRetry) => {
-  const sessions = new Sessions({})
-  sessions.add(callOf(), known('abc', false), START)
-  sessions.add(callOf({ isRetry }), known('abc', isRetry), START)
+it.each([false, true])(
+  'Sessions counts the bytes of a replaced reply only once (retry: %s)',
+  (isRetry) => {
+    const sessions = new Sessions({})
+    sessions.add(callOf(), known('abc', false), START)
+    sessions.add(callOf({ isRetry }), known('abc', isRetry), START)
 
-  expect(sessions.bytes).toBe(3)
-  sessions.expire(END + 1)
-  expect(sessions.bytes).toBe(0)
-})
+    expect(sessions.bytes).toBe(3)
+    sessions.expire(END + 1)
+    expect(sessions.bytes).toBe(0)
+  },
+)

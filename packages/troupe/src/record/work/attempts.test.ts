@@ -12,7 +12,7 @@ const fresh = (): Attempts => new Attempts({}, false, START)
 const pauseOf = (attempts: Attempts): number =>
   (attempts.postponed('w', START)?.notBefore ?? START) - START
 
-it('backs off from 1 second to 5 minutes, less up to a quarter', () => {
+it('retry backoff doubles from 1 second to at most 5 minutes, and jitter shortens it by up to a quarter', () => {
   expect([1, 2, 9, 10, 5_000].map((failures) => backoffMs(failures, 0))).toEqual([
     1_000, 2_000, 256_000, 300_000, 300_000,
   ])
@@ -23,7 +23,7 @@ it('backs off from 1 second to 5 minutes, less up to a quarter', () => {
   })
 })
 
-it('postpones work for longer with each crash after the first, and clears it once an attempt succeeds', () => {
+it('Attempts postpones work longer with each crash after the first, and resets after a successful attempt', () => {
   let attempts = fresh()
   const pauses = Array.from(
     { length: 8 },
@@ -37,16 +37,16 @@ it('postpones work for longer with each crash after the first, and clears it onc
   expect([attempts.write(START), attempts.lastExpiry(START)]).toEqual([{}, -Infinity])
 })
 
-it('runs work alone from its second crash', () => {
+it('Attempts.mustRunAlone becomes true for work after its second crash', () => {
   const once = crashIn(fresh(), 'w')
   expect([once.mustRunAlone('w'), crashIn(once, 'w').mustRunAlone('w')]).toEqual([false, true])
 })
 
-it('counts no crash when the same actor reloads', () => {
+it('Attempts does not count an unfinished attempt as a crash when the same actor reloads its record', () => {
   expect(crashIn(fresh(), 'w', true).mustStore('w', false, false)).toBe(false)
 })
 
-it('stores the first overdue attempt, and after a crash every overdue or suspect one', () => {
+it('Attempts.mustStore is true for the first overdue attempt, and after a crash for all overdue work and the crashed work', () => {
   const stores = (attempts: Attempts, callId: string): boolean[] => [
     attempts.mustStore(callId, false, true),
     attempts.mustStore(callId, true, true),
@@ -58,7 +58,7 @@ it('stores the first overdue attempt, and after a crash every overdue or suspect
   expect(stores(crashIn(fresh(), 'w'), 'w')).toEqual([true, true, true])
 })
 
-it('counts each report of the crash guard once', () => {
+it('Attempts counts a repeated crash guard report only once, even after a failover', () => {
   const attempts = fresh()
   attempts.blamed('w', 7, START)
   attempts.blamed('w', 7, START + HOUR)
@@ -68,7 +68,7 @@ it('counts each report of the crash guard once', () => {
   expect([pauseOf(attempts), pauseOf(next)]).toEqual([250_000, 1_250_000])
 })
 
-it('keeps the latest 64 suspects, for a day after their pause', () => {
+it('Attempts remembers the latest 64 work items that ran during a crash, and forgets them after a day', () => {
   let attempts = fresh()
   for (let i = 0; i < 70; i++) attempts = crashIn(attempts, `w${i}`)
   const end = attempts.lastExpiry(START)

@@ -58,7 +58,7 @@ class Sender {
 
 const FAILED = { reason: 'no', jitter: 0 }
 
-it('delivers each stored send once and in order, and releases only ids that it cannot send again', () => {
+it('Outbox delivers each stored send once and in order under random faults, and releases only ids that it will not resend', () => {
   forSeeds(8, (dice) => {
     const sender = new Sender()
     const targets = new Map(['a', 'b', 'c'].map((id) => [id, [] as number[]]))
@@ -143,7 +143,7 @@ it('delivers each stored send once and in order, and releases only ids that it c
   })
 })
 
-it('stores a few sends, and any number without rows, in the format of 0.2.0', () => {
+it('Outbox stores sends inline in the format of 0.2.0 when there are few of them or rows are unavailable', () => {
   const sender = new Sender()
   sender.add('a', 2)
   sender.commit()
@@ -176,7 +176,7 @@ it('stores a few sends, and any number without rows, in the format of 0.2.0', ()
   ])
 })
 
-it('retries a failed send alone after its backoff, also after a reload, while other targets go on', () => {
+it('Outbox retries a failed send alone after its backoff, even after a reload, without delaying other targets', () => {
   const sender = new Sender()
   sender.add('a', 3)
   sender.commit()
@@ -190,7 +190,7 @@ it('retries a failed send alone after its backoff, also after a reload, while ot
   expect(sender.start()).toMatchObject([{ id: 'a', sends: [{ args: '2' }] }])
 })
 
-it('numbers the sends of a backlog, and releases their series once, after the write that removes the last', () => {
+it('Outbox numbers a backlog of sends as one series, and releases the series only after their removal is stored', () => {
   const sender = new Sender()
   sender.add('a', INLINE_SENDS_MAX + 1)
   sender.commit()
@@ -205,7 +205,7 @@ it('numbers the sends of a backlog, and releases their series once, after the wr
   expect(sender.commit()).toEqual([{ type: 't', id: 'a', keys: ['series:id1'] }])
 })
 
-it('holds the id of a delivered send while its removal waits for a later write', () => {
+it('Outbox keeps the id of a delivered send until a later write has stored its removal', () => {
   const sender = new Sender()
   sender.add('a', 1)
   sender.add('slow', 10)
@@ -218,7 +218,7 @@ it('holds the id of a delivered send while its removal waits for a later write',
   expect(sender.outbox.ids()).not.toContain('id1')
 })
 
-it('writes one row for a new send, and bounds batches and the backlog, without reading that backlog', () => {
+it('Outbox appends to a large backlog without reading it, throws OUTBOX_FULL at 10,000 sends, and limits the batch size', () => {
   const sender = new Sender()
   sender.add('a', 9_999)
   sender.commit()
@@ -237,7 +237,7 @@ it('writes one row for a new send, and bounds batches and the backlog, without r
   expect(sender.write().rows).toHaveLength(1)
 })
 
-it('bounds the batches in flight, and serves a waiting target before a busy one', () => {
+it('Outbox has at most 128 batches in flight, and serves a waiting target before a target that was just served', () => {
   const sender = new Sender()
   for (let i = 0; i <= 128; i++) sender.add(`t${i}`, 2)
   sender.commit()

@@ -57,7 +57,7 @@ function runAll(reminders: Reminders, store: FakeStore): string[] {
 }
 
 it(
-  'runs reminders by due time, kind and order of scheduling, wherever they were stored',
+  'Reminders runs reminders ordered by due time, kind and scheduling order, whether stored inline or in rows',
   { tags: 'long' },
   () => {
     const kinds = [{}, {}, {}, { isRepeat: true }, { failures: 1 }] as const
@@ -121,7 +121,7 @@ it(
   },
 )
 
-it('changes a reminder without reading the others, until the limit is near', () => {
+it('Reminders adds a reminder without reading the stored reminders, unless the count could exceed REMINDERS_MAX', () => {
   const [store, before] = [new FakeStore(), new Reminders({})]
   for (let i = 0; i < 100; i++) set(before, `k${i}`, 5)
   commit(before, store)
@@ -137,7 +137,7 @@ it('changes a reminder without reading the others, until the limit is near', () 
   expect(runAll(reminders, store).at(-1)).toBe('new')
 })
 
-it('reads one page to find a first attempt, however many retries and later reminders there are', () => {
+it('Reminders reads one page to find the next first attempt among 1,000 retries and 1,000 new reminders', () => {
   const [store, before] = [new FakeStore(), new Reminders({})]
   for (let i = 0; i < 1_000; i++) set(before, `retry${i}`, 1, { failures: 1 })
   for (let i = 0; i < 1_000; i++) set(before, `k${i}`, 5 + i)
@@ -150,7 +150,7 @@ it('reads one page to find a first attempt, however many retries and later remin
   expect(reminders.before(5, true)?.key).toBe('k0')
 })
 
-it('puts first attempts before a call, later occurrences on request, and retries never', () => {
+it('Reminders.before selects a due first attempt to run before a call, a recurring reminder only on request, and never a retry', () => {
   const reminders = new Reminders({})
   const retry = set(reminders, 'retry', 1, { failures: 1 })
   const repeat = set(reminders, 'repeat', 2, { isRepeat: true })
@@ -166,7 +166,7 @@ it('puts first attempts before a call, later occurrences on request, and retries
   expect([reminders.before(3, true), reminders.before(3, false)]).toEqual([repeat, first])
 })
 
-it('takes a reminder for durable only after the write that contains it', () => {
+it('Reminders.isDurable is true only after the write that contains the reminder has completed', () => {
   const reminders = new Reminders({})
   const early = set(reminders, 'early', 1)
   reminders.write(true, [])

@@ -20,19 +20,22 @@ it.each([
   ['after 30 s', 30_000, [0, 0, 10, 10, 15, 50, 95, 150]],
   ['after ten minutes', 10 * MINUTE, [0, 0, 0, 0, 0, 0, 0, 0]],
   ['after an hour', HOUR, [0, 0, 0, 0, 0, 0, 0, 0]],
-])('postpones a run whose node keeps ending %s, and uses no attempt', (_, livedMs, seconds) => {
-  let [task, now] = [TASK, START]
-  const pauses = seconds.map(() => {
-    const running = begun(task, 1, 'node', now)
-    now += livedMs
-    task = crashed(running, now, { now, jitter: 0 })
-    const pauseMs = Math.max(task.dueAt - now, 0)
-    now += pauseMs
-    return pauseMs / 1e3
-  })
-  expect(pauses).toEqual(seconds)
-  expect([task.attempt, isExhausted(task, 1)]).toEqual([8, false])
-})
+])(
+  'a task whose node crashes repeatedly is postponed according to its run time, without using up attempts (crash: %s)',
+  (_, livedMs, seconds) => {
+    let [task, now] = [TASK, START]
+    const pauses = seconds.map(() => {
+      const running = begun(task, 1, 'node', now)
+      now += livedMs
+      task = crashed(running, now, { now, jitter: 0 })
+      const pauseMs = Math.max(task.dueAt - now, 0)
+      now += pauseMs
+      return pauseMs / 1e3
+    })
+    expect(pauses).toEqual(seconds)
+    expect([task.attempt, isExhausted(task, 1)]).toEqual([8, false])
+  },
+)
 
 function afterCrashes(...lives: number[]): StoredTask {
   return lives.reduce(
@@ -49,35 +52,41 @@ it.each([
   ['endless crashes', times(500, MINUTE), true, 21_540],
   ['one early crash among later ones', [...times(7, MINUTE), 0], true, 180],
   ['an hour without a crash', [...times(20, MINUTE), HOUR, MINUTE], false, 10],
-])('rates and postpones a run after %s', (_, lives, isFailing, seconds) => {
-  const task = afterCrashes(...lives)
-  expect([keepsCrashing(task), (task.dueAt - START) / 1e3]).toEqual([isFailing, seconds])
-})
+])(
+  "a task's crash history determines keepsCrashing and the retry delay: %s",
+  (_, lives, isFailing, seconds) => {
+    const task = afterCrashes(...lives)
+    expect([keepsCrashing(task), (task.dueAt - START) / 1e3]).toEqual([isFailing, seconds])
+  },
+)
 
 it.each([
   ['only at its start', 1_000, 30, 3_890],
   ['as it goes', 20_000, 16, 10],
   ['as it goes, but never ends', 20_000, 40, 290],
-])('postpones a crashing run that commits %s', (_, afterMs, crashes, seconds) => {
-  const startedAt = START - 30_000
-  let task = TASK
-  for (let i = 0; i < crashes; i++)
-    task = crashed(
-      begun(task, 1, 'node', startedAt),
-      START,
-      { now: START, jitter: 0 },
-      startedAt + afterMs,
-    )
-  expect([keepsCrashing(task), (task.dueAt - START) / 1e3]).toEqual([true, seconds])
-})
+])(
+  'the retry delay of a crashing task depends on the progress that it commits: it commits %s',
+  (_, afterMs, crashes, seconds) => {
+    const startedAt = START - 30_000
+    let task = TASK
+    for (let i = 0; i < crashes; i++)
+      task = crashed(
+        begun(task, 1, 'node', startedAt),
+        START,
+        { now: START, jitter: 0 },
+        startedAt + afterMs,
+      )
+    expect([keepsCrashing(task), (task.dueAt - START) / 1e3]).toEqual([true, seconds])
+  },
+)
 
-it('forgets the crashes when a long attempt ends in a deploy', () => {
+it("a task's crash count is reset when a deploy interrupts an attempt that has run for ten minutes", () => {
   const running = begun(afterCrashes(...times(5, MINUTE)), 1, 'node', START)
   expect(keepsCrashing(interrupted(running, START + MINUTE))).toBe(true)
   expect(keepsCrashing(interrupted(running, START + 10 * MINUTE))).toBe(false)
 })
 
-it('counts a report of the crash guard as a failure, with a long pause unless it was the last', () => {
+it('a crash guard report uses up one task attempt, and postpones the task unless it was the last attempt', () => {
   const blame = { reason: 'ended node a', at: START }
   const moment = { now: START, jitter: 0 }
   const first = blamed(TASK, 2, blame, moment)
@@ -85,7 +94,7 @@ it('counts a report of the crash guard as a failure, with a long pause unless it
   expect(blamed(first, 2, blame, moment)).toMatchObject({ spent: 2, dueAt: START })
 })
 
-it('keeps the code of a large error, and the error of run when failed throws', () => {
+it('a failed task stores a large error compactly with its code, and keeps that error when its failed() handler throws', () => {
   const moment = { now: START, jitter: 0 }
   const large = toFailure(new UserError('BIG', 'too big', 'x'.repeat(500_000)))
   const task = failed(failed(TASK, 1, large, moment), 1, toFailure(new Error('bug')), moment)

@@ -27,7 +27,7 @@ const taskOf = (name: string, key: string, callId: string, at: number): StoredTa
   dueAt: at,
 })
 
-it('agrees with a map through starts, cancels, attempts, deletions and new owners', () => {
+it('Tasks matches a reference model through random starts, cancellations, attempts, deletions and failovers', () => {
   forSeeds(15, (dice) => {
     const store = new FakeStore()
     let tasks = new Tasks(undefined)
@@ -119,7 +119,7 @@ it('agrees with a map through starts, cancels, attempts, deletions and new owner
   })
 })
 
-it('moves its lease only now and then, and keeps the last sign of life of a previous owner', () => {
+it("Tasks does not renew the task lease on every write, and keeps the previous owner's aliveAt after a failover", () => {
   const [store, tasks] = [new FakeStore(), new Tasks(undefined)]
   tasks.put(begun(taskOf('a', '', 'id', START), 1, 'node', START))
   const wakeAts = [0, 5_000, 12_000].map((ms) => {

@@ -4,11 +4,11 @@ import { checkCost, countValues } from './argument-cost.ts'
 
 const numbers = (length: number) => Array.from({ length }, (_, i) => i)
 
-it('counts values, but not the content of strings', () => {
+it('countValues counts JSON values, and ignores brackets and commas inside strings', () => {
   expect(countValues(JSON.stringify([1, { a: '[,{"\\', b: [2] }, '\\",,,']))).toBe(6)
 })
 
-it('accepts arguments at each limit', () => {
+it('checkCost accepts arguments that are exactly at each of its limits', () => {
   for (const args of [numbers(50_000), [10n ** 999n], [new Set(numbers(1_000))], [','.repeat(1e6)]])
     expect(() => checkCost(encode(args, 'arguments'))).not.toThrow()
 })
@@ -20,6 +20,6 @@ it.each([
   ['a long bigint in an array', `[{"$type":"bigint","value":["0x${'f'.repeat(2_000)}"]}]`],
   ['an escaped tag', `["$type",{"\\u0024type":"bigint","value":"${'9'.repeat(2_000)}"}]`],
   ['many keys', encode([new Set(numbers(600)), new Map(numbers(600).entries())], 'arguments')],
-])('refuses what is slow to decode: %s', (_, text) => {
+])('checkCost throws VALUE_TOO_LARGE for arguments that would be slow to decode: %s', (_, text) => {
   expect(() => checkCost(text)).toThrow(expect.objectContaining({ code: 'VALUE_TOO_LARGE' }))
 })

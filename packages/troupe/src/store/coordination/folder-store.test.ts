@@ -11,7 +11,7 @@ async function emptyRecords(): Promise<FolderRecords> {
   return records
 }
 
-it('lets exactly one of several concurrent swaps win', async () => {
+it('FolderRecords lets exactly one of several concurrent swaps succeed', async () => {
   const records = await emptyRecords()
   const values = ['a', 'b', 'c', 'd']
   for (let version = 0; version < 20; version++) {
@@ -20,11 +20,14 @@ it('lets exactly one of several concurrent swaps win', async () => {
   }
 })
 
-it.runIf(process.platform === 'win32')('on Windows, swaps only with the lock', async () => {
-  const records = await emptyRecords()
-  await records.swap('roster', 0, 'a')
-  const lock = openSync(join(records.place, 'coordination/roster/lock'), 'w')
-  const blocked = records.swap('roster', 1, 'b').finally(() => closeSync(lock))
-  await expect(blocked).rejects.toMatchObject({ code: 'EBUSY' })
-  expect(await records.swap('roster', 1, 'c')).toBe(true)
-})
+it.runIf(process.platform === 'win32')(
+  'FolderRecords.swap on Windows fails with EBUSY while the lock file is open, and succeeds after it is closed',
+  async () => {
+    const records = await emptyRecords()
+    await records.swap('roster', 0, 'a')
+    const lock = openSync(join(records.place, 'coordination/roster/lock'), 'w')
+    const blocked = records.swap('roster', 1, 'b').finally(() => closeSync(lock))
+    await expect(blocked).rejects.toMatchObject({ code: 'EBUSY' })
+    expect(await records.swap('roster', 1, 'c')).toBe(true)
+  },
+)

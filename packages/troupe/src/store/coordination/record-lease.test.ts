@@ -18,8 +18,8 @@ function twoOwners() {
   return { time, a: new RecordLease('x', 'a', host), b: new RecordLease('x', 'b', host) }
 }
 
-describe('a lease in a record', () => {
-  it('has one holder for as long as that renews it', async () => {
+describe('RecordLease', () => {
+  it('is granted to one of two competing owners, and stays with that owner while it is renewed', async () => {
     const { time, a, b } = twoOwners()
     expect(await Promise.all([a.acquire(), b.acquire()])).toEqual([true, false])
     for (; time.now < 60_000; time.now += 3_000) await a.renew()
@@ -27,7 +27,7 @@ describe('a lease in a record', () => {
     expect([a.check(), await b.acquire()]).toEqual([true, false])
   })
 
-  it('is lost before another owner can take it', async () => {
+  it('expires for its holder before another owner can acquire it', async () => {
     const { time, a, b } = twoOwners()
     await a.acquire()
     time.now = 10_000
@@ -37,7 +37,7 @@ describe('a lease in a record', () => {
     expect([await b.acquire(), await a.acquire()]).toEqual([true, false])
   })
 
-  it('is not held after a reply that took longer than the lease', async () => {
+  it('is not acquired if the write takes as long as the lease duration', async () => {
     const { time, a } = twoOwners()
     time.ofWrite = 10_000
     expect(await a.acquire()).toBe(false)

@@ -11,7 +11,7 @@ function isJson(text: string): boolean {
   }
 }
 
-it('accepts the output of JSON.stringify', () => {
+it('isEmbeddable accepts the output of JSON.stringify', () => {
   const json = fc.json({
     maxDepth: 5,
     stringUnit: fc.constantFrom('a', '"', '\\', '\n', '\0', 'é', '😀'),
@@ -22,17 +22,21 @@ it('accepts the output of JSON.stringify', () => {
   )
 })
 
-it('agrees with JSON.parse on all short sequences of tokens', { tags: 'long' }, () => {
-  const tokens = [...'{}[],:"\\-+.e01 '.split(''), '"a"', 'null', 'tru', '\\u00e9']
-  const differing: string[] = []
-  const visit = (text: string, left: number): void => {
-    if (isEmbeddable(Buffer.from(text)) !== isJson(text)) differing.push(text)
-    if (left > 0) for (const token of tokens) visit(text + token, left - 1)
-  }
-  visit('', 3)
-  for (const start of ['{"a":', '[1', '"', '-1']) visit(start, 3)
-  expect(differing).toEqual([])
-})
+it(
+  'isEmbeddable accepts the same texts as JSON.parse among all short sequences of JSON tokens',
+  { tags: 'long' },
+  () => {
+    const tokens = [...'{}[],:"\\-+.e01 '.split(''), '"a"', 'null', 'tru', '\\u00e9']
+    const differing: string[] = []
+    const visit = (text: string, left: number): void => {
+      if (isEmbeddable(Buffer.from(text)) !== isJson(text)) differing.push(text)
+      if (left > 0) for (const token of tokens) visit(text + token, left - 1)
+    }
+    visit('', 3)
+    for (const start of ['{"a":', '[1', '"', '-1']) visit(start, 3)
+    expect(differing).toEqual([])
+  },
+)
 
 it.each([
   ['a line break', Buffer.from('[1,\n2]')],
@@ -41,4 +45,6 @@ it.each([
   ['a lone surrogate', Buffer.from(JSON.stringify('\uD800'))],
   ['deep nesting', Buffer.from('['.repeat(50_000) + ']'.repeat(50_000))],
   ['further fields', Buffer.from('1,"id":"other"')],
-])('refuses %s', (_, bytes) => expect(isEmbeddable(bytes)).toBe(false))
+])('isEmbeddable rejects a value that is unsafe to embed in an export line: %s', (_, bytes) =>
+  expect(isEmbeddable(bytes)).toBe(false),
+)

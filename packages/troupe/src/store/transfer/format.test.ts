@@ -41,14 +41,15 @@ const LINES = TEXT.trimEnd().split('\n')
 const lineAt = (offset: number): number => FILE.toString('latin1', 0, offset).split('\n').length
 
 describe('the export format', () => {
-  it.each([1, 7, 65_536])('returns the exact bytes from chunks of %i', (chunkBytes) =>
-    expect(decoded(FILE, chunkBytes)).toEqual(ITEMS),
+  it.each([1, 7, 65_536])(
+    'decodes to the original items when the file is read in chunks of %i bytes',
+    (chunkBytes) => expect(decoded(FILE, chunkBytes)).toEqual(ITEMS),
   )
 
-  it('is JSON on every line, with JSON values in place', () =>
+  it('is valid JSON on every line, and embeds JSON values directly', () =>
     expect(LINES.map((line) => JSON.parse(line))[3]).toMatchObject({ json: { n: 1, crc: 'é' } }))
 
-  it('splits a large value into short lines', () => {
+  it('splits a large value across several lines, and reassembles it on decoding', () => {
     const bytes = Buffer.alloc(2_000_000, '\0é!')
     const file = encoded([row(bytes), row('1')])
     expect(file.toString().match(/"kind":"part"/g)).toHaveLength(3)
@@ -62,9 +63,11 @@ describe('the export format', () => {
     ['a BOM', `\uFEFF${TEXT}`],
     ['no final newline', TEXT.trimEnd()],
     ['blank lines and blanks', `\n${TEXT.replaceAll('\n', ' \n\n\t')}`],
-  ])('accepts %s', (_, text) => expect(decoded(text, 2)).toEqual(ITEMS))
+  ])('decodes a file despite a harmless text change: %s', (_, text) =>
+    expect(decoded(text, 2)).toEqual(ITEMS),
+  )
 
-  it('names the line of any flipped bit', { tags: 'long' }, () => {
+  it('reports the line number of a flipped bit at any byte of the file', { tags: 'long' }, () => {
     for (let at = 0; at < FILE.length; at++) {
       for (const bit of [1, 32, 128]) {
         const damaged = Buffer.from(FILE)
@@ -74,7 +77,7 @@ describe('the export format', () => {
     }
   })
 
-  it('names the line at which the file is cut', () => {
+  it('reports the line number at which a truncated file ends', () => {
     for (let at = 1; at < FILE.length - 1; at++)
       expect(() => decoded(FILE.subarray(0, at)), `byte ${at}`).toThrow(`line ${lineAt(at)}: `)
     expect(() => decoded(FILE.subarray(0, -30))).toThrow('the file is truncated')
@@ -85,7 +88,7 @@ describe('the export format', () => {
     ['a repeated line', LINES.toSpliced(2, 0, LINES[2]!), 4],
     ['swapped lines', LINES.toSpliced(4, 2, LINES[5]!, LINES[4]!), 5],
     ['a second export', [...LINES, ...LINES], 8],
-  ])('finds %s', (_, lines, line) =>
+  ])('reports the first damaged line of a file that has %s', (_, lines, line) =>
     expect(() => decoded(lines.join('\n'))).toThrow(`line ${line}: the line is damaged`),
   )
 
@@ -98,8 +101,9 @@ describe('the export format', () => {
     [Buffer.of(0x1f, 0x8b, 8), 'gunzip'],
     ['{"id":1}\n', 'not the first line of a file from troupe export'],
     ['', 'the file is empty'],
-  ])('says what is wrong with another kind of file (%#)', (file, problem) =>
-    expect(() => decoded(file)).toThrow(new RegExp(`^line 1: .*${problem}`)),
+  ])(
+    'explains why it cannot read a file with another format or encoding, or an empty file (case %#)',
+    (file, problem) => expect(() => decoded(file)).toThrow(new RegExp(`^line 1: .*${problem}`)),
   )
 
   it.each([
@@ -108,7 +112,7 @@ describe('the export format', () => {
     ['{"kind":"setting","name":"../x","value":""', 'its name is missing or invalid'],
     ['{"kind":"row","id":"a","key":"b"', 'its value is missing or invalid'],
     ['{"kind":"end","counts":{}', 'its counts differ'],
-  ])('refuses %s} although its checksum is right', (body, problem) => {
+  ])('rejects a line with invalid content even if its checksum is correct: %s', (body, problem) => {
     let crc = 0
     const lines = [`${MAGIC}1`, body].map(
       (line) => `${line},"crc":"${(crc = crc32(line, crc)).toString(16).padStart(8, '0')}"}\n`,
