@@ -183,7 +183,7 @@ export function laws<T extends Crdt>(subject: Subject<T>): ReadonlyMap<string, L
       }),
     ],
     [
-      'merging is idempotent, and says so',
+      'merging is idempotent, and a repeated merge reports no change',
       law(nothing, (w) => {
         const [a, b] = statesOf(w)
         const both = w.merged(a, b)
@@ -197,20 +197,20 @@ export function laws<T extends Crdt>(subject: Subject<T>): ReadonlyMap<string, L
       }),
     ],
     [
-      'what is written reads back as the same',
+      'decoding an encoded state restores an equal value',
       law(nothing, (w) => {
         for (const replica of w.replicas) same(w.merged(encodeState(replica)), replica)
       }),
     ],
     [
-      'deltas in any order, some of them twice, give what states give',
+      'merging shuffled and duplicated deltas gives the same value as merging the full states',
       law(fc.integer(), (w, seed) => {
         const shuffled = shuffle([...w.deltas, ...w.deltas.filter((_, i) => i % 3 === 0)], seed)
         same(w.merged(...shuffled), w.merged(...w.states()))
       }),
     ],
     [
-      'a delta that was lost may come later',
+      'merging some deltas late gives the same value as merging the full states',
       law(fc.integer(), (w, seed) => {
         const late = w.deltas.filter((_, index) => ((seed >>> (index % 31)) & 1) === 1)
         const first = w.deltas.filter((delta) => !late.includes(delta))
@@ -218,14 +218,14 @@ export function laws<T extends Crdt>(subject: Subject<T>): ReadonlyMap<string, L
       }),
     ],
     [
-      'a state sent in small slices is the state, and slices come to an end',
+      'a state can be split into small deltas that restore it in any order',
       law(fc.tuple(fc.nat({ max: 60 }), fc.integer()), (w, [bytesMax, seed]) => {
         const replica = w.at(0)
         same(w.merged(...shuffle(slicesOf(replica, 0, bytesMax), seed)), replica)
       }),
     ],
     [
-      'what changed since a number completes what was known at that number',
+      'an earlier state merged with the changes since then equals the current state',
       law(stepsOf(subject), (w, late) => {
         const before = encodeState(w.at(0))
         const { changes } = w.at(0)
@@ -234,7 +234,7 @@ export function laws<T extends Crdt>(subject: Subject<T>): ReadonlyMap<string, L
       }),
     ],
     [
-      'a merge only adds knowledge',
+      'a merge includes both of its inputs, and includes() agrees with merge()',
       law(nothing, (w) => {
         const [a, b] = statesOf(w)
         const both = w.merged(a, b)
@@ -248,7 +248,7 @@ export function laws<T extends Crdt>(subject: Subject<T>): ReadonlyMap<string, L
       }),
     ],
     [
-      'digests are equal exactly when contents are',
+      'equal states have equal digests, and different contents have different digests',
       law(fc.tuple(stepsOf(subject), fc.nat({ max: 5 })), (w, [steps, period]) => {
         for (const [index, step] of steps.entries()) {
           w.step(step)
@@ -268,7 +268,7 @@ export function laws<T extends Crdt>(subject: Subject<T>): ReadonlyMap<string, L
       }),
     ],
     [
-      'replicas agree once both have sent the entries whose digests differ, and removals when none do',
+      'two replicas converge after exchanging the entries whose digests differ, if the type has entry digests',
       law(stepsOf(subject), (w, late) => {
         // Digests are asked for early, so that what follows has to keep them up to date.
         w.replicas.map((replica) => replica.entryDigests?.size)
@@ -287,7 +287,7 @@ export function laws<T extends Crdt>(subject: Subject<T>): ReadonlyMap<string, L
       }),
     ],
     [
-      'bytes of anybody throw a WireError or are taken, and change nothing when they throw',
+      'merging arbitrary bytes either succeeds, or throws a WireError and changes nothing',
       law(
         fc.tuple(fc.uint8Array({ maxLength: 40 }), fc.nat(), anyByte),
         (w, [noise, place, byte]) => {

@@ -19,22 +19,31 @@ type Bug =
   | 'ChangesBeforeItThrows'
 
 const NOTICED_BY: readonly (readonly [Bug, string])[] = [
-  ['AddsWhenMerged', 'merging is idempotent, and says so'],
+  ['AddsWhenMerged', 'merging is idempotent, and a repeated merge reports no change'],
   ['LastOneWins', 'merging is commutative'],
-  ['AlwaysSaysChanged', 'merging is idempotent, and says so'],
-  ['DeltaForgetsTheNewest', 'what changed since a number completes what was known at that number'],
-  ['SlicesForgetTheRest', 'a state sent in small slices is the state, and slices come to an end'],
+  ['AlwaysSaysChanged', 'merging is idempotent, and a repeated merge reports no change'],
+  [
+    'DeltaForgetsTheNewest',
+    'an earlier state merged with the changes since then equals the current state',
+  ],
+  ['SlicesForgetTheRest', 'a state can be split into small deltas that restore it in any order'],
   ['BytesInOrderOfArrival', 'merging is commutative'],
-  ['DigestOnlyOfTheSum', 'digests are equal exactly when contents are'],
-  ['DigestIsNotUpdated', 'what is written reads back as the same'],
-  ['IncludesComparesSums', 'a merge only adds knowledge'],
+  [
+    'DigestOnlyOfTheSum',
+    'equal states have equal digests, and different contents have different digests',
+  ],
+  ['DigestIsNotUpdated', 'decoding an encoded state restores an equal value'],
+  [
+    'IncludesComparesSums',
+    'a merge includes both of its inputs, and includes() agrees with merge()',
+  ],
   [
     'ThrowsAnything',
-    'bytes of anybody throw a WireError or are taken, and change nothing when they throw',
+    'merging arbitrary bytes either succeeds, or throws a WireError and changes nothing',
   ],
   [
     'ChangesBeforeItThrows',
-    'bytes of anybody throw a WireError or are taken, and change nothing when they throw',
+    'merging arbitrary bytes either succeeds, or throws a WireError and changes nothing',
   ],
 ]
 
