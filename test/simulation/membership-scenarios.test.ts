@@ -173,8 +173,16 @@ scenario('a subscriber can hear of what was as events', 3, async (world: Simulat
 simulation(
   'MinMembersBeforeUpSpec: nobody is Up before there are enough',
   { nodes: 3, seeds: 2, settings: { ...localClusterSettings(), minMembers: 3 } },
-  async ({ nodes }) => {
-    for (const { cluster } of nodes) expect(cluster.selfMember?.status).toBe('Up')
+  async ({ clock, nodes }) => {
+    // The simulation begins with a formed cluster, so it starts again with too few nodes.
+    const [a, b, c] = nodes
+    for (const node of nodes) node.crash()
+    await Promise.all([a.start(), b.start()])
+    await clock.advance('60s')
+    expect([a, b].map(statuses)).toEqual(['a:Joining b:Joining', 'a:Joining b:Joining'])
+
+    await c.start()
+    await clock.until(sees(nodes, 'a:Up b:Up c:Up'), '30s')
     expect(oldestFirst(nodes[2])).toMatch(/^a/)
   },
 )
