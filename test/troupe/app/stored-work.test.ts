@@ -134,6 +134,7 @@ describe('a reminder', () => {
     expect(reminder?.lastError).toContain('against the rules')
     expect(reminder?.failures).toBeLessThan(8)
     await t.client.job('a').cancel('close', [''])
+    expect(await t.inspect('job', 'a')).toMatchObject({ reminderCount: 0 })
   })
 
   it('is retried with backoff while its entity cannot be loaded, and runs once the entity can be loaded', async () => {
@@ -207,6 +208,8 @@ describe('a node', () => {
     await t.clock.advance('2s')
     expect(await t.inspect('job', 'idle')).toMatchObject({ state: { runs: 1 } })
     await calls
+    await t.clock.advance('1s')
+    expect(await t.inspect('job', 'busy')).toMatchObject({ state: { isClosed: true } })
   })
 
   it('rejects a workConcurrency below 1', () => {
