@@ -21,58 +21,70 @@ const hardOfHearing = (deaf: number, heard = 1): Behavior<Question> =>
     return hardOfHearing(deaf, heard + 1)
   })
 
-actorTest('who is silent is asked again, as often as was said', async ({ kit }) => {
-  const patient = askAgain(kit.spawn(hardOfHearing(2)), question, { timeoutMs: 1_000, attempts: 3 })
-  const hasty = askAgain(kit.spawn(hardOfHearing(2)), question, { timeoutMs: 1_000, attempts: 2 })
-  const [answer, failure] = [patient, hasty.catch((error: unknown) => error)]
+actorTest(
+  'askAgain retries after each timeout, up to the configured number of attempts',
+  async ({ kit }) => {
+    const patient = askAgain(kit.spawn(hardOfHearing(2)), question, {
+      timeoutMs: 1_000,
+      attempts: 3,
+    })
+    const hasty = askAgain(kit.spawn(hardOfHearing(2)), question, { timeoutMs: 1_000, attempts: 2 })
+    const [answer, failure] = [patient, hasty.catch((error: unknown) => error)]
 
-  await kit.clock.advance('3s')
+    await kit.clock.advance('3s')
 
-  expect(await answer).toBe(3)
-  expect(await failure).toMatchObject({
-    code: 'ASK_TIMED_OUT',
-    message: expect.stringMatching(/^asked 2 times: .* did not answer object within 1000 ms/),
-  })
-})
-
-actorTest('who is gone is not asked again, and never is never', async ({ kit }) => {
-  const ref = kit.spawn(hardOfHearing(0))
-  await kit.stop(ref)
-  let attempts = 0
-  const gone: Askable<Question> = {
-    ask: (create, options) => {
-      attempts++
-      return ref.ask(create, options)
-    },
-  }
-
-  const ask = (most: number) => askAgain(gone, question, { timeoutMs: 1_000, attempts: most })
-  await expect(ask(5)).rejects.toMatchObject({ code: 'TARGET_TERMINATED' })
-  await expect(ask(0)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
-
-  expect(attempts).toBe(1)
-})
-
-actorTest('a router that knows nobody yet is asked again, not all at once', async ({ kit }) => {
-  const key = ServiceKey.create<Question>('hearing')
-  const group = kit.spawn(Routers.group(key))
-  const ask = (attempts: number) =>
-    askAgain(group, question, { timeoutMs: 1_000, attempts }).catch((error: unknown) => error)
-  const [patient, hasty] = [ask(3), ask(2)]
-
-  await kit.clock.advance('1500ms')
-  Receptionist.get(kit.system).register(key, kit.spawn(hardOfHearing(0)))
-  await kit.clock.advance('500ms')
-
-  expect(await patient).toBe(1)
-  expect(await hasty).toMatchObject({
-    code: 'NO_ROUTEES',
-    message: expect.stringMatching(/^asked 2 times: .* has no routees/),
-  })
-})
+    expect(await answer).toBe(3)
+    expect(await failure).toMatchObject({
+      code: 'ASK_TIMED_OUT',
+      message: expect.stringMatching(/^asked 2 times: .* did not answer object within 1000 ms/),
+    })
+  },
+)
 
 actorTest(
-  'a question that ends early is asked again when its time would be up',
+  'askAgain does not retry a stopped target, and rejects attempts: 0 as invalid',
+  async ({ kit }) => {
+    const ref = kit.spawn(hardOfHearing(0))
+    await kit.stop(ref)
+    let attempts = 0
+    const gone: Askable<Question> = {
+      ask: (create, options) => {
+        attempts++
+        return ref.ask(create, options)
+      },
+    }
+
+    const ask = (most: number) => askAgain(gone, question, { timeoutMs: 1_000, attempts: most })
+    await expect(ask(5)).rejects.toMatchObject({ code: 'TARGET_TERMINATED' })
+    await expect(ask(0)).rejects.toMatchObject({ code: 'INVALID_SETTING' })
+
+    expect(attempts).toBe(1)
+  },
+)
+
+actorTest(
+  'askAgain retries a router that has no routees once per timeout, until a routee registers or the attempts run out',
+  async ({ kit }) => {
+    const key = ServiceKey.create<Question>('hearing')
+    const group = kit.spawn(Routers.group(key))
+    const ask = (attempts: number) =>
+      askAgain(group, question, { timeoutMs: 1_000, attempts }).catch((error: unknown) => error)
+    const [patient, hasty] = [ask(3), ask(2)]
+
+    await kit.clock.advance('1500ms')
+    Receptionist.get(kit.system).register(key, kit.spawn(hardOfHearing(0)))
+    await kit.clock.advance('500ms')
+
+    expect(await patient).toBe(1)
+    expect(await hasty).toMatchObject({
+      code: 'NO_ROUTEES',
+      message: expect.stringMatching(/^asked 2 times: .* has no routees/),
+    })
+  },
+)
+
+actorTest(
+  'askAgain waits for the rest of the timeout before it retries an attempt that failed early',
   async ({ kit }) => {
     const heard: Question[] = []
     const ref = kit.spawn(
@@ -94,19 +106,24 @@ actorTest(
   },
 )
 
-actorTest('the pause until then ends with the signal, and with the system', async ({ kit }) => {
-  const group = kit.spawn(Routers.group(ServiceKey.create<Question>('hearing')))
-  const ask = (signal?: AbortSignal) =>
-    askAgain(group, question, { timeoutMs: 60_000, attempts: 3, ...(signal && { signal }) }).catch(
-      (error: unknown) => error,
-    )
-  const controller = new AbortController()
-  const [aborted, open] = [ask(controller.signal), ask()]
-  await kit.clock.advance('1s')
+actorTest(
+  'askAgain stops waiting to retry when the signal is aborted or the system terminates',
+  async ({ kit }) => {
+    const group = kit.spawn(Routers.group(ServiceKey.create<Question>('hearing')))
+    const ask = (signal?: AbortSignal) =>
+      askAgain(group, question, {
+        timeoutMs: 60_000,
+        attempts: 3,
+        ...(signal && { signal }),
+      }).catch((error: unknown) => error)
+    const controller = new AbortController()
+    const [aborted, open] = [ask(controller.signal), ask()]
+    await kit.clock.advance('1s')
 
-  controller.abort('enough')
-  expect(await aborted).toBe('enough')
-  await kit.system.terminate()
+    controller.abort('enough')
+    expect(await aborted).toBe('enough')
+    await kit.system.terminate()
 
-  expect(await open).toMatchObject({ code: 'TARGET_TERMINATED' })
-})
+    expect(await open).toMatchObject({ code: 'TARGET_TERMINATED' })
+  },
+)

@@ -18,7 +18,7 @@ function service(kit: ActorTestKit, failures: number) {
 }
 
 actorTest(
-  'work is tried again after pauses that grow, on the clock of the system',
+  "retry repeats failed work with growing delays, measured on the system's clock",
   async ({ kit }) => {
     const { call, calledAt } = service(kit, 3)
 
@@ -31,7 +31,7 @@ actorTest(
 )
 
 actorTest(
-  'the last error is what the caller gets, or the first that is not worth it',
+  'retry rejects with the last error, or with the first error for which shouldRetry returns false',
   async ({ kit }) => {
     const messageOf = (error: Error) => error.message
     const often = retry(kit.system, service(kit, 9).call, options).catch(messageOf)
@@ -45,20 +45,23 @@ actorTest(
   },
 )
 
-actorTest('many callers do not return at once', async ({ kit }) => {
-  const { call, calledAt } = service(kit, 1)
-  const tries = Array.from({ length: 20 }, () =>
-    retry(kit.system, call, { ...options, randomFactor: 0.5 }),
-  )
-  await kit.clock.advance(150)
-  await Promise.all(tries)
+actorTest(
+  'retry adds jitter, so that concurrent callers do not all retry at the same time',
+  async ({ kit }) => {
+    const { call, calledAt } = service(kit, 1)
+    const tries = Array.from({ length: 20 }, () =>
+      retry(kit.system, call, { ...options, randomFactor: 0.5 }),
+    )
+    await kit.clock.advance(150)
+    await Promise.all(tries)
 
-  const later = calledAt.filter((at) => at > 0)
-  expect(new Set(later).size).toBeGreaterThan(15)
-  expect(later.every((at) => at >= 100 && at <= 150)).toBe(true)
-})
+    const later = calledAt.filter((at) => at > 0)
+    expect(new Set(later).size).toBeGreaterThan(15)
+    expect(later.every((at) => at >= 100 && at <= 150)).toBe(true)
+  },
+)
 
-actorTest('nothing is tried again once the system has terminated', async () => {
+actorTest('retry makes no further attempt once the system has terminated', async () => {
   const kit = ActorTestKit.create()
   const { call, calledAt } = service(kit, 9)
   const patient = { ...options, minMs: 60_000, maxMs: 60_000 }
@@ -73,39 +76,45 @@ actorTest('nothing is tried again once the system has terminated', async () => {
   expect(kit.clock.timers.size).toBe(0)
 })
 
-actorTest('an abort ends it at once, with its reason', async ({ kit }) => {
-  const { call, calledAt } = service(kit, 9)
-  const abort = new AbortController()
-  const { signal } = abort
-  const outcome = retry(kit.system, call, { ...options, signal }).catch((error) => error)
-  await kit.clock.advance(150)
-  expect(calledAt).toEqual([0, 100])
+actorTest(
+  'retry rejects at once with the abort reason when its signal is aborted',
+  async ({ kit }) => {
+    const { call, calledAt } = service(kit, 9)
+    const abort = new AbortController()
+    const { signal } = abort
+    const outcome = retry(kit.system, call, { ...options, signal }).catch((error) => error)
+    await kit.clock.advance(150)
+    expect(calledAt).toEqual([0, 100])
 
-  abort.abort('enough')
+    abort.abort('enough')
 
-  expect(await outcome).toBe('enough')
-  expect(kit.clock.timers.size).toBe(0)
-  expect(getEventListeners(signal, 'abort')).toEqual([])
-  await expect(retry(kit.system, call, { ...options, signal })).rejects.toBe('enough')
-  expect(calledAt).toHaveLength(2)
-})
+    expect(await outcome).toBe('enough')
+    expect(kit.clock.timers.size).toBe(0)
+    expect(getEventListeners(signal, 'abort')).toEqual([])
+    await expect(retry(kit.system, call, { ...options, signal })).rejects.toBe('enough')
+    expect(calledAt).toHaveLength(2)
+  },
+)
 
-actorTest('an attempt that ends after the abort is the last one', async ({ kit }) => {
-  const abort = new AbortController()
-  const work = async (attempt: number): Promise<never> => {
-    if (attempt === 2) abort.abort('enough')
-    throw new Error(`503 at attempt ${attempt}`)
-  }
-  const outcome = retry(kit.system, work, { ...options, signal: abort.signal }).catch(
-    (error) => error,
-  )
-  await kit.clock.advance('1s')
+actorTest(
+  'retry rejects with the abort reason if its signal is aborted during an attempt that then fails',
+  async ({ kit }) => {
+    const abort = new AbortController()
+    const work = async (attempt: number): Promise<never> => {
+      if (attempt === 2) abort.abort('enough')
+      throw new Error(`503 at attempt ${attempt}`)
+    }
+    const outcome = retry(kit.system, work, { ...options, signal: abort.signal }).catch(
+      (error) => error,
+    )
+    await kit.clock.advance('1s')
 
-  expect(await outcome).toBe('enough')
-  expect(kit.clock.timers.size).toBe(0)
-})
+    expect(await outcome).toBe('enough')
+    expect(kit.clock.timers.size).toBe(0)
+  },
+)
 
-actorTest('options that cannot work are refused', async ({ kit }) => {
+actorTest('retry rejects invalid options without running the work', async ({ kit }) => {
   const { call, calledAt } = service(kit, 0)
   const refused = (more: object) => retry(kit.system, call, { ...options, ...more })
 

@@ -27,7 +27,7 @@ export async function idsIn(indexes: IndexStore, index: string, more: Partial<In
 
 /** What a store with `stateIndexes` has to do. Skipped for a store without them. */
 export function aStoreWithIndexes(current: () => PersistenceStore): void {
-  describe('with indexes', () => {
+  describe('stateIndexes', () => {
     let store: PersistenceStore
     let indexes: IndexStore
     beforeEach(({ skip }) => {
@@ -39,7 +39,7 @@ export function aStoreWithIndexes(current: () => PersistenceStore): void {
       for (const each of writes) expect(await store.write(each)).toEqual({ type: 'Written' })
     }
 
-    it('reads a page by key and id, with the states, within its bounds', async () => {
+    it('find() returns entries with their states, ordered by key and id, within the range, count and byte limits', async () => {
       const state = { bytes: Buffer.from('four'), version: 7 }
       const keys = { '😀': '02', '\uFFFF': '02', a: '03', b: '0100', none: undefined }
       for (const [id, key] of Object.entries(keys))
@@ -71,7 +71,7 @@ export function aStoreWithIndexes(current: () => PersistenceStore): void {
       ])
     })
 
-    it('changes entries only with a write that is stored, and erases them with the state', async () => {
+    it('updates index entries only for successful writes, and removes them when the state is deleted', async () => {
       const fence = { group: 'w', generation: 0 }
       await completed(indexes, 'w|i')
       await write(...['a', 'b', 'c', 'd'].map((id) => indexed(`w|${id}`, 0, '02', { fence })))
@@ -93,14 +93,14 @@ export function aStoreWithIndexes(current: () => PersistenceStore): void {
       expect(await idsIn(indexes, 'w|i')).toEqual(['w|d'])
     })
 
-    it('drops the entries that a write does not list', async () => {
+    it("removes an entity's entry when a later write omits the index", async () => {
       await write(indexed('d|a', 0, '01'), indexed('d|a', 1, null))
       await completed(indexes, 'd|i')
       expect(await idsIn(indexes, 'd|i')).toEqual([])
       expect((await store.peek?.('d|a'))?.indexes).toBeUndefined()
     })
 
-    it('lists the missing entities of the type in steps', async () => {
+    it('missing() lists, page by page, the entities of the type that were written without the index', async () => {
       const other = [{ index: 'm|ii', key: '01' }]
       await write(indexed('m|a', 0, null), indexed('m|b', 0, '01'), indexed('m|c', 0, undefined))
       await write(indexed('m|d', 0, null, { indexes: other }), indexed('m|😀', 0, null))
@@ -118,18 +118,21 @@ export function aStoreWithIndexes(current: () => PersistenceStore): void {
       ['creates', (type: string) => indexed(`${type}|new`, 0, null)],
       ['changes', (type: string) => indexed(`${type}|listed`, 1, null)],
       ['recreates', (type: string) => indexed(`${type}|deleted`, 1, null)],
-    ])('ends the round when a write without the index %s an entity', async (type, without) => {
-      const index = `${type}|i`
-      await write(indexed(`${type}|listed`, 0), change(`${type}|deleted`, 0, { state: null }))
-      await completed(indexes, index)
-      await write(indexed(`${type}2|a`, 0, null), change(`${type}|untagged`, 0))
-      expect(await idsIn(indexes, index)).toEqual([])
+    ])(
+      'marks an index incomplete after a write that omits the index (the write %s an entity)',
+      async (type, without) => {
+        const index = `${type}|i`
+        await write(indexed(`${type}|listed`, 0), change(`${type}|deleted`, 0, { state: null }))
+        await completed(indexes, index)
+        await write(indexed(`${type}2|a`, 0, null), change(`${type}|untagged`, 0))
+        expect(await idsIn(indexes, index)).toEqual([])
 
-      await write(without(type))
-      expect(await idsIn(indexes, index)).toBeUndefined()
-    })
+        await write(without(type))
+        expect(await idsIn(indexes, index)).toBeUndefined()
+      },
+    )
 
-    it('finishes only the current round, which a write of a missing entity leaves open', async () => {
+    it('finish() completes only the current build round, which continues when an entity that is not yet indexed is updated', async () => {
       await write(indexed('r|missing', 0, null))
       const first = await begun(indexes, 'r|i')
       await write(indexed('r|missing', 1, null, { tags: ['r', 'more'] }))
@@ -151,7 +154,7 @@ export function aStoreWithIndexes(current: () => PersistenceStore): void {
       expect(await idsIn(indexes, 'r|i')).toEqual([])
     })
 
-    it('takes the longest name, id and key together, and refuses invalid entries', async () => {
+    it('accepts an index name, id and key that all have the maximum length, and refuses invalid entries', async () => {
       const noise = (bytes: number) =>
         createHash('shake256', { outputLength: bytes }).update(`${bytes}`)
       const text = (length: number) => noise(length).digest('base64url').slice(0, length)

@@ -2,4 +2,4 @@ import { memoryStore } from '@troupe/persistence'
 import { aPersistenceStore } from './store-conformance.ts'
 
 const store = memoryStore()
-aPersistenceStore('a store in memory', () => store)
+aPersistenceStore('memoryStore', () => store)

@@ -47,7 +47,7 @@ function noise(seed: string, length: number): string {
 
 /** What a store with `rows` has to do. Skipped for a store without them. */
 export function aStoreWithRows(current: () => PersistenceStore, modelSeeds: number[]): void {
-  describe('with rows', () => {
+  describe('the rows of a persistence store', () => {
     let store: PersistenceStore
     let rows: RowStore
     beforeEach(({ skip }) => {
@@ -57,7 +57,7 @@ export function aStoreWithRows(current: () => PersistenceStore, modelSeeds: numb
     })
     const keysOf = async (id: string) => (await rows.range(id, ALL)).map(({ key }) => key)
 
-    it('sorts keys by their UTF-8 bytes', async () => {
+    it('range() returns keys in the order of their UTF-8 bytes', async () => {
       const keys = ['', '\0', '\0\0', 'A', 'a', 'a\0', 'ab', 'é', '\uFEFF', '\uFFFF', '😀']
       await store.write(change('sorted', 0, { rows: keys.toReversed().map((key) => put(key)) }))
 
@@ -65,7 +65,7 @@ export function aStoreWithRows(current: () => PersistenceStore, modelSeeds: numb
       expect((await rows.get('sorted', keys)).map(textOf)).toEqual(keys)
     })
 
-    it('takes the longest key together with a long id', async () => {
+    it('a key of the maximum length can be stored under a very long entity id', async () => {
       const id = store.name === 'lmdb' ? '€'.repeat(650) : noise('id', 2_600)
       const key = noise('key', 1_024)
 
@@ -75,7 +75,7 @@ export function aStoreWithRows(current: () => PersistenceStore, modelSeeds: numb
       expect(await rows.expiring({ until: 7, limit: 9 })).toEqual([{ id, dueAt: 7 }])
     })
 
-    it('refuses an invalid write, and stores the others of its batch', async () => {
+    it('invalid writes are refused, while a valid write in the same batch is stored', async () => {
       const invalid: Partial<Write>[] = [
         { rows: [put('fine'), put('k'.repeat(1_025))] },
         { rows: [put('€'.repeat(342))] },
@@ -101,7 +101,7 @@ export function aStoreWithRows(current: () => PersistenceStore, modelSeeds: numb
       })
     })
 
-    it('stores 20,000 rows of 16 MiB in one write, and removes them in one', async () => {
+    it('one write can store 20,000 rows that total 16 MiB, and one write can delete thousands of them', async () => {
       const keys = Array.from({ length: 20_000 }, (_, i) => `k${100_000 + i}`)
       const fence = { group: 'large', generation: 0 }
       const puts = keys.map((key) => put(key, key.repeat(120)))
@@ -121,7 +121,7 @@ export function aStoreWithRows(current: () => PersistenceStore, modelSeeds: numb
       expect(await keysOf('large')).toEqual([])
     })
 
-    it('gives each of concurrent gets its own values', async () => {
+    it('concurrent get() calls each return the values of their own entity', async () => {
       const ids = Array.from({ length: 300 }, (_, i) => `getter-${i}`)
       await Promise.all(ids.map((id) => store.write(change(id, 0, { rows: [put('k', id)] }))))
       const values = await Promise.all(ids.map((id) => rows.get(id, ['none', 'k', 'k'])))
@@ -129,7 +129,7 @@ export function aStoreWithRows(current: () => PersistenceStore, modelSeeds: numb
       expect(values.map((each) => each.map(textOf))).toEqual(ids.map((id) => [undefined, id, id]))
     })
 
-    it('lists expiring entities page by page, apart from due ones', async () => {
+    it('expiring() lists entities by expiry time, page by page, and due() does not list them', async () => {
       const times = { 'expires-b': -20, 'expires-a': -20, 'expires-c': -30, 'expires-d': -10 }
       for (const [id, expiresAt] of Object.entries(times))
         await store.write(change(id, 0, { expiresAt }))
@@ -141,7 +141,7 @@ export function aStoreWithRows(current: () => PersistenceStore, modelSeeds: numb
       expect(await store.due?.({ until: -10, limit: 9 })).toEqual([])
     })
 
-    it('fences an absent id by its group, and creates a record only to claim the id', async () => {
+    it('a load fences older epochs for its whole group, and creates a record for the id only with claimsId', async () => {
       await store.load('only-read', 5, { group: 'readers', claimsId: false })
       await store.load('claimed', 5, { group: 'readers', claimsId: true })
       const fence = { group: 'readers', generation: 0 }
@@ -154,7 +154,7 @@ export function aStoreWithRows(current: () => PersistenceStore, modelSeeds: numb
       expect(await store.load('claimed', 0)).toEqual({ type: 'Fenced', epoch: 5 })
     })
 
-    it('does not let a delayed write of the owner revive a removed entity or change its successor', async () => {
+    it('a delayed write cannot revive a removed entity or change a new entity with the same id', async () => {
       const [first, second] = [0, 1].map((generation) => ({
         fence: { group: 'revived', generation },
       }))
@@ -170,49 +170,52 @@ export function aStoreWithRows(current: () => PersistenceStore, modelSeeds: numb
         expect(await store.write(delayed)).toStrictEqual({ type: 'Conflict', revision: 1 })
     })
 
-    it.each(modelSeeds)('behaves like the model with seed %i', async (seed) => {
-      const model = new StoreModel()
-      const calls = new Calls(seed, model)
-      const outcomes = new Set<string>()
-      const own = (page: readonly Due[] = []) => page.filter(({ id }) => calls.ids.includes(id))
-      const allTimes = { until: Infinity, after: { dueAt: 999, id: '' }, limit: 999 }
-      for (let step = 0; step < 300; step++) {
-        const at = `step ${step}`
-        if (calls.below(4) === 0) {
-          const load = calls.load()
-          expect(plain(await store.load(...load)), at).toEqual(plain(model.load(...load)))
-          continue
+    it.each(modelSeeds)(
+      'random loads and writes give the same results as a reference model, seed %i',
+      async (seed) => {
+        const model = new StoreModel()
+        const calls = new Calls(seed, model)
+        const outcomes = new Set<string>()
+        const own = (page: readonly Due[] = []) => page.filter(({ id }) => calls.ids.includes(id))
+        const allTimes = { until: Infinity, after: { dueAt: 999, id: '' }, limit: 999 }
+        for (let step = 0; step < 300; step++) {
+          const at = `step ${step}`
+          if (calls.below(4) === 0) {
+            const load = calls.load()
+            expect(plain(await store.load(...load)), at).toEqual(plain(model.load(...load)))
+            continue
+          }
+          const write = calls.write()
+          const { id } = write
+          const outcome = await store.write(write)
+          expect(outcome, at).toStrictEqual(model.write(write))
+          const isRemoved = outcome.type === 'Written' && write.removes === true
+          outcomes.add(isRemoved ? 'Removed' : 'generation' in outcome ? 'Stale' : outcome.type)
+
+          const range = calls.range()
+          const stored = new Map(model.rows(id).map(({ key, bytes }) => [key, textOf(bytes)]))
+          const [values, page, events, tagged, due, expiring] = await Promise.all([
+            rows.get(id, KEYS),
+            rows.range(id, range),
+            store.events(id, 0, 999),
+            store.ids({ tag: calls.tag, limit: 99 }),
+            store.due?.(allTimes),
+            rows.expiring(allTimes),
+          ])
+          expect(values.map(textOf), at).toEqual(KEYS.map((key) => stored.get(key)))
+          expect(entriesOf(page), at).toEqual(entriesOf(model.range(id, range)))
+          expect(
+            events.map(({ revision }) => revision),
+            at,
+          ).toEqual(model.eventRevisions(id))
+          expect(tagged, at).toEqual(model.tagged(calls.tag))
+          expect(own(due), at).toEqual(model.times('dueAt'))
+          expect(own(expiring), at).toEqual(model.times('expiresAt'))
         }
-        const write = calls.write()
-        const { id } = write
-        const outcome = await store.write(write)
-        expect(outcome, at).toStrictEqual(model.write(write))
-        const isRemoved = outcome.type === 'Written' && write.removes === true
-        outcomes.add(isRemoved ? 'Removed' : 'generation' in outcome ? 'Stale' : outcome.type)
 
-        const range = calls.range()
-        const stored = new Map(model.rows(id).map(({ key, bytes }) => [key, textOf(bytes)]))
-        const [values, page, events, tagged, due, expiring] = await Promise.all([
-          rows.get(id, KEYS),
-          rows.range(id, range),
-          store.events(id, 0, 999),
-          store.ids({ tag: calls.tag, limit: 99 }),
-          store.due?.(allTimes),
-          rows.expiring(allTimes),
-        ])
-        expect(values.map(textOf), at).toEqual(KEYS.map((key) => stored.get(key)))
-        expect(entriesOf(page), at).toEqual(entriesOf(model.range(id, range)))
-        expect(
-          events.map(({ revision }) => revision),
-          at,
-        ).toEqual(model.eventRevisions(id))
-        expect(tagged, at).toEqual(model.tagged(calls.tag))
-        expect(own(due), at).toEqual(model.times('dueAt'))
-        expect(own(expiring), at).toEqual(model.times('expiresAt'))
-      }
-
-      expect(outcomes).toEqual(new Set(['Written', 'Removed', 'Conflict', 'Stale', 'Fenced']))
-    })
+        expect(outcomes).toEqual(new Set(['Written', 'Removed', 'Conflict', 'Stale', 'Fenced']))
+      },
+    )
   })
 }
 

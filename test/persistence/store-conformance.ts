@@ -46,12 +46,12 @@ export function aPersistenceStore(
     const eventsOf = async (id: string, after = 0, limit = 100) =>
       (await store.events(id, after, limit)).map((event) => [event.revision, textOf(event)])
 
-    it('knows nothing of an entity that never wrote', async () => {
+    it('returns revision 0 and no state or events for an entity that was never written', async () => {
       expect(await stateOf('nobody')).toEqual([0, undefined])
       expect(await eventsOf('nobody')).toEqual([])
     })
 
-    it('has the newest state, with its revision and version, also when it is opened again', async () => {
+    it('returns the latest state with its revision and version after the store is opened again', async () => {
       await store.write(write('newest', 0, 'one'))
       await store.write(write('newest', 1, 'two', { state: encoded('two', 3) }))
       const again = open()
@@ -62,7 +62,7 @@ export function aPersistenceStore(
     })
 
     it.each([`${'ü|/:*%\\\'"'.repeat(40)}`, 'heads', 'states', '__proto__'])(
-      'takes the id %s, and any bytes',
+      'stores arbitrary bytes under an unusual id: %s',
       async (id) => {
         const bytes = Uint8Array.from({ length: 10_000 }, (_, i) => i % 256)
         await store.write(write(id, 0, '', { state: { bytes, version: 1 } }))
@@ -74,7 +74,7 @@ export function aPersistenceStore(
       },
     )
 
-    it('refuses a write that builds on another revision, and says which one is right', async () => {
+    it('rejects a write based on a wrong revision with a Conflict that has the current revision', async () => {
       await store.write(write('contested', 0, 'first'))
 
       expect(await store.write(write('contested', 0, 'second'))).toEqual({
@@ -85,7 +85,7 @@ export function aPersistenceStore(
       expect(await stateOf('contested')).toEqual([1, 'first v1'])
     })
 
-    it('stores one of several writes at the same time', async () => {
+    it('stores exactly one of several concurrent writes to the same revision', async () => {
       const outcomes = await Promise.all(
         ['a', 'b', 'c', 'd'].map((state) => store.write(write('raced', 0, state))),
       )
@@ -103,19 +103,22 @@ export function aPersistenceStore(
     it.each([
       ['that was written', 'fenced', 1],
       ['of which there is nothing yet', 'fenced-early', 0],
-    ])('fences an older owner of an entity %s once a newer one has loaded it', async (_, id, n) => {
-      if (n > 0) await store.write(write(id, 0, 'old', { epoch: 3 }))
-      expect(await store.load(id, 4)).toMatchObject({ type: 'Loaded', revision: n })
+    ])(
+      'fences an older epoch once a newer epoch has loaded the entity (an entity %s)',
+      async (_, id, n) => {
+        if (n > 0) await store.write(write(id, 0, 'old', { epoch: 3 }))
+        expect(await store.load(id, 4)).toMatchObject({ type: 'Loaded', revision: n })
 
-      const late = await store.write(write(id, n, 'late', { epoch: 3 }))
-      expect(late).toEqual({ type: 'Fenced', epoch: 4 })
-      expect(await store.load(id, 3)).toEqual({ type: 'Fenced', epoch: 4 })
-      const newer = await store.write(write(id, n, 'new', { epoch: 4 }))
-      expect(newer).toEqual({ type: 'Written' })
-      expect(await store.load(id, 4)).toMatchObject({ revision: n + 1 })
-    })
+        const late = await store.write(write(id, n, 'late', { epoch: 3 }))
+        expect(late).toEqual({ type: 'Fenced', epoch: 4 })
+        expect(await store.load(id, 3)).toEqual({ type: 'Fenced', epoch: 4 })
+        const newer = await store.write(write(id, n, 'new', { epoch: 4 }))
+        expect(newer).toEqual({ type: 'Written' })
+        expect(await store.load(id, 4)).toMatchObject({ revision: n + 1 })
+      },
+    )
 
-    it('peeks at an entity of any epoch, and leaves its fence where it is', async () => {
+    it('peek() reads an entity regardless of its epoch, and does not change its fence', async () => {
       await store.write(write('peeked', 0, 'one', { epoch: 5, state: encoded('one', 2) }))
       await store.write(
         write('peeked', 1, '', { epoch: 5, state: undefined, tags: ['a, "b"', 'NULL'] }),
@@ -137,7 +140,7 @@ export function aPersistenceStore(
       expect(await store.write(write('unpeeked', 0, 'first'))).toEqual({ type: 'Written' })
     })
 
-    it('tells an entity from the one that was removed before it', async () => {
+    it('peek() returns a higher generation for an entity that was removed and created again', async () => {
       const fence = (generation: number) => ({ group: 'peeked group', generation })
       await store.write(write('reborn', 0, 'first', { fence: fence(0) }))
       const first = await store.peek?.('reborn')
@@ -148,7 +151,7 @@ export function aPersistenceStore(
       expect(await store.peek?.('reborn')).toMatchObject({ revision: 1, generation: 1 })
     })
 
-    it('takes a write of a newer epoch without a load, and fences the older one by it', async () => {
+    it('accepts a write of a newer epoch without a prior load, and then fences the older epoch', async () => {
       await store.write(write('unloaded', 0, 'one', { epoch: 1 }))
       await store.write(write('unloaded', 1, 'two', { epoch: 2 }))
 
@@ -157,7 +160,7 @@ export function aPersistenceStore(
       })
     })
 
-    it('keeps events in order, and the state of before beside them', async () => {
+    it('returns events in order, and keeps the last snapshot when later writes add only events', async () => {
       const events = (...texts: string[]) => ({
         state: undefined,
         events: texts.map((text) => encoded(text)),
@@ -181,7 +184,7 @@ export function aPersistenceStore(
       })
     })
 
-    it('forgets events that are not needed any more', async () => {
+    it('deletes events up to the revision given by forgetUpTo', async () => {
       const events = ['one', 'two', 'three'].map((text) => encoded(text))
       await store.write(write('forgetful', 0, '', { events, state: undefined }))
       await store.write(write('forgetful', 3, 'all', { events: [encoded('four')], forgetUpTo: 2 }))
@@ -192,7 +195,7 @@ export function aPersistenceStore(
       ])
     })
 
-    it('deletes a state and its events, but not the revision, by which an old writer is known', async () => {
+    it('deletes a state and its events but keeps the revision, so that a stale write still conflicts', async () => {
       await store.write(write('deleted', 0, 'one', { events: [encoded('event')], tags: ['gone'] }))
       await store.write(write('deleted', 1, '', { state: null, forgetUpTo: 1 }))
 
@@ -204,7 +207,7 @@ export function aPersistenceStore(
       expect(await stateOf('deleted')).toEqual([3, 'again v1'])
     })
 
-    it('finds entities by their newest tags, page by page', async () => {
+    it('ids() finds entities by the tags of their latest write, page by page', async () => {
       for (const id of ['tagged-1', 'tagged-2', 'tagged-3', 'tagged-4']) {
         await store.write(write(id, 0, 'one', { tags: ['red', 'round'] }))
       }
@@ -223,7 +226,7 @@ export function aPersistenceStore(
       ])
     })
 
-    it('lists due entities by time and id, page by page, as of their latest write', async () => {
+    it('due() lists entities by the dueAt of their latest write and then by id, page by page', async () => {
       const late = 1_798_000_000_001
       const times = { b: 20, a: 20, c: 0, d: late, e: -5, moved: 1, cleared: 2 }
       await Promise.all(
@@ -242,7 +245,7 @@ export function aPersistenceStore(
       expect(await due(Infinity, 9, { dueAt: 50, id: '' })).toEqual(['moved 100', `d ${late}`])
     })
 
-    it('forgets events of the same write, and stores an empty state', async () => {
+    it('applies forgetUpTo to events of the same write, and stores a state of zero bytes', async () => {
       const events = ['one', 'two', 'three'].map((text) => encoded(text))
       await store.write(write('brief', 0, '', { events, forgetUpTo: 2 }))
 
@@ -250,7 +253,7 @@ export function aPersistenceStore(
       expect(await stateOf('brief')).toEqual([3, ' v1'])
     })
 
-    it('gives each of concurrent writes its own outcome', async () => {
+    it('returns a separate outcome for each of several concurrent writes', async () => {
       await store.load('mixed-fenced', 2)
       const outcomes = await Promise.all([
         store.write(write('mixed-z', 0, 'z')),
@@ -274,14 +277,14 @@ export function aPersistenceStore(
       ])
     })
 
-    it('finds nothing for search words that it cannot hold', async () => {
+    it('ids() returns nothing for a tag or cursor that is empty, malformed or too long', async () => {
       for (const odd of ['', 'a\0', '\uD800', '€'.repeat(5_000)]) {
         expect(await store.ids({ tag: odd, limit: 9 })).toEqual([])
         expect(await store.ids({ tag: 'none', after: odd, limit: 9 })).toEqual([])
       }
     })
 
-    it('is never torn: a thousand writes at once are all there', async () => {
+    it('stores all of 1,000 concurrent writes to different entities', async () => {
       const ids = Array.from({ length: 1_000 }, (_, i) => `many-${i}`)
       const outcomes = await Promise.all(ids.map((id) => store.write(write(id, 0, id))))
 
@@ -290,7 +293,7 @@ export function aPersistenceStore(
       expect(states).toEqual(ids.map((id) => [1, `${id} v1`]))
     })
 
-    it('replaces some of 40,000 tags, and keeps the others', async () => {
+    it("replaces 1,000 of an entity's 40,000 tags, and keeps the rest", async () => {
       const tags = Array.from({ length: 41_000 }, (_, i) => `label-${i}`)
       await store.write(write('labelled', 0, '', { tags: tags.slice(0, 40_000) }))
       await store.write(write('labelled', 1, '', { tags: tags.slice(0, 40_000) }))

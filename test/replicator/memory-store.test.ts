@@ -2,7 +2,7 @@ import { MemoryDisk, MemoryStore } from '@troupe/testkit'
 import { expect, it } from 'vitest'
 import { aDurableStore } from './store-conformance.ts'
 
-aDurableStore('the store of the test kit', () => {
+aDurableStore('MemoryStore', () => {
   const disk = new MemoryDisk()
   return () => new MemoryStore(disk)
 })

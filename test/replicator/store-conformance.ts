@@ -13,13 +13,13 @@ export function aDurableStore(name: string, reset: () => () => DurableStore): vo
   const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 
   describe(name, () => {
-    it('is empty at first', async () => {
+    it('loads no records when it is new', async () => {
       const store = reset()()
       expect(await recordsOf(store)).toEqual([])
       await store.close()
     })
 
-    it('has all that was written when it is opened again', async () => {
+    it('returns the latest version of each written record after it is reopened', async () => {
       const open = reset()
       const first = open()
       await first.load()
@@ -48,7 +48,7 @@ export function aDurableStore(name: string, reset: () => () => DurableStore): vo
       await second.close()
     })
 
-    it('forgets what was removed, also what was never there', async () => {
+    it('deletes records, and ignores the deletion of an id that was never written', async () => {
       const open = reset()
       const first = open()
       await first.load()
@@ -71,7 +71,7 @@ export function aDurableStore(name: string, reset: () => () => DurableStore): vo
       await second.close()
     })
 
-    it('takes large records, and many writes of the same ones', async () => {
+    it('keeps the last version of a 300 KB record that is overwritten many times', async () => {
       const open = reset()
       const first = open()
       await first.load()

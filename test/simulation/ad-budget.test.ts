@@ -13,19 +13,19 @@ const STABLE = { nodes: 3, settings: { stableAfterMs: 3_600_000 } }
 const DOWNING = { nodes: 3, settings: localClusterSettings() }
 
 simulation(
-  'a budget is never overspent, whatever breaks',
+  "a campaign's budget is never overspent under link failures and node crashes",
   { ...STABLE, arbiter, seeds: seeds(100) },
   (world) => budgetHolds(world),
 )
 
 simulation(
-  'a budget is never overspent while two owners believe in it',
+  "a campaign's budget is never overspent while an isolated node and its successor both run the campaign",
   { ...DOWNING, arbiter, seeds: seeds(30) },
   (world) => budgetHoldsThroughIsolation(world),
 )
 
 simulation(
-  'a budget is never overspent, whatever clocks say',
+  "a campaign's budget is never overspent while wall clocks jump or freeze",
   { ...STABLE, arbiter, seeds: seeds(30) },
   (world) => budgetHoldsWhateverClocksSay(world),
 )

@@ -67,7 +67,7 @@ async function started({ cluster, clock, random: randomFor }: Simulation) {
 }
 
 simulation(
-  'a side that loses its peers and the store confirms nothing that is lost',
+  'no confirmed majority write is lost when some nodes are cut off from both their peers and the store',
   { ...FIVE, seeds: seeds(16) },
   async (world) => {
     const { t, names, random, load, check, doubt } = await started(world)
@@ -104,7 +104,7 @@ simulation(
 )
 
 simulation(
-  'short cuts and dead connections end no node',
+  'short partitions and stalled connections cause no node to be evicted',
   { ...FIVE, seeds: seeds(16) },
   async (world) => {
     const { t, names, random, load, check } = await started(world)

@@ -7,7 +7,7 @@ import { seeds } from './seeds.ts'
 const WORLD = { nodes: 4, settings: localClusterSettings() }
 
 simulation(
-  'no ask says that nobody has handled its question when somebody has',
+  'under faults, an ask is never reported as not handled if its request was handled',
   { ...WORLD, seeds: seeds(20) },
   noFalseDenials(),
 )

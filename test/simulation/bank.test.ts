@@ -5,7 +5,7 @@ import { carefulAccount, carelessAccount, everyTransferCountsOnce } from './bank
 const BANK = { nodes: ['branch', 'headoffice'] }
 
 simulation(
-  'every transfer counts exactly once, whatever the network does',
+  'every bank transfer is counted exactly once under network faults',
   { ...BANK, seeds: 10 },
   everyTransferCountsOnce(carefulAccount),
 )

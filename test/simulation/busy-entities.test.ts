@@ -9,10 +9,14 @@ simulation('slow entities that ask each other lose no work when shards move', WO
   busyEntities(world, 1),
 )
 
-simulation('slow entities that ask through a third lose no work when shards move', WORLD, (world) =>
-  busyEntities(world, 2),
+simulation(
+  'slow entities that ask each other through a third entity lose no work when shards move',
+  WORLD,
+  (world) => busyEntities(world, 2),
 )
 
-simulation('backlogs that outlast a leave move with their shards', WORLD, (world) =>
-  busyEntities(world, 1, 25),
+simulation(
+  'messages still queued for slow entities when their node leaves move with their shards',
+  WORLD,
+  (world) => busyEntities(world, 1, 25),
 )

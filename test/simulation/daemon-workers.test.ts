@@ -4,7 +4,7 @@ import { dividedWork } from './daemon-workers.ts'
 import { seeds } from './seeds.ts'
 
 simulation(
-  'work is never divided in two ways at once, nor one part done twice, and in the end all of it is done',
+  'under faults and rescaling, no daemon worker runs twice or beside a worker of the previous scale, and all run in the end',
   { nodes: 5, settings: localClusterSettings(), seeds: seeds(30) },
   dividedWork,
 )

@@ -16,13 +16,13 @@ import { seeds } from './seeds.ts'
 const WORLD = { nodes: 2, settings: { stableAfterMs: 3_600_000 } }
 
 simulation(
-  'over links that break, every message is consumed once and confirmed once, in order',
+  'reliable delivery consumes and confirms every message once and in order while links break',
   { ...WORLD, seeds: seeds(100) },
   (world) => everyParcelArrives(world),
 )
 
 simulation(
-  'the same holds for large messages, which travel in parts',
+  'reliable delivery consumes and confirms large, chunked messages once and in order while links break',
   { ...WORLD, seeds: seeds(30) },
   (world) => everyParcelArrives(world, { inTwoParts: true }),
 )
@@ -35,7 +35,7 @@ it.each<[string, DeliveryOptions]>([
 })
 
 simulation(
-  'what is on the disk of a producer is consumed, however often both processes die',
+  "every message in a producer's durable queue is consumed, although producer and consumer crash repeatedly",
   { ...WORLD, seeds: seeds(100) },
   (world) => noReceiptIsBroken(world),
 )
@@ -55,7 +55,7 @@ it('the delivery simulation detects a durable queue that loses unconfirmed messa
 })
 
 simulation(
-  'all work is done, and each confirmed once, however often workers die',
+  'every job is done, and is confirmed to the producer exactly once, although workers crash repeatedly',
   { ...WORLD, nodes: 3, seeds: seeds(100) },
   (world) => allWorkIsDone(world),
 )

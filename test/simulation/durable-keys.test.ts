@@ -3,13 +3,13 @@ import { powerCuts } from './durable-power-cuts.ts'
 import { seeds } from './seeds.ts'
 
 simulation(
-  'what a durable key has acknowledged is there after a power cut',
+  'an acknowledged update of a durable key survives a power cut',
   { nodes: 1, seeds: seeds(10, 3) },
   powerCuts(10, { writeBehindMs: 0, safeAfterMs: 0 }),
 )
 
 simulation(
-  'with write-behind a power cut takes no more than its interval',
+  'with write-behind, a power cut loses only the updates of about the last write-behind interval',
   { nodes: 1, seeds: seeds(10, 3) },
   powerCuts(10, { writeBehindMs: 20, safeAfterMs: 30 }),
 )

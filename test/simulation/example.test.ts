@@ -10,20 +10,24 @@ const counter = (count = 0): Behavior<Count> =>
     return counter(count + 1)
   })
 
-simulation('a counter answers again after faults', { nodes: 3, seeds: 5 }, async (world) => {
-  const { nodes, cluster, clock, random, onStart } = world
-  const counters = new Map<string, ActorRef<Count>>()
-  await onStart(
-    (node) => void counters.set(node.name, node.system.systemActorOf(counter(), 'counter')),
-  )
+simulation(
+  'a counter actor replies to a remote ask after the cluster has recovered from faults',
+  { nodes: 3, seeds: 5 },
+  async (world) => {
+    const { nodes, cluster, clock, random, onStart } = world
+    const counters = new Map<string, ActorRef<Count>>()
+    await onStart(
+      (node) => void counters.set(node.name, node.system.systemActorOf(counter(), 'counter')),
+    )
 
-  await faults.play(world, faults.plan(random('faults'), { nodes, duration: '30s' }))
-  await clock.until(() => cluster.isFormed(), '120s')
+    await faults.play(world, faults.plan(random('faults'), { nodes, duration: '30s' }))
+    await clock.until(() => cluster.isFormed(), '120s')
 
-  const [a, b] = nodes
-  const ref = b.refFor(a, counters.get('b') as ActorRef<Count>)
-  const count = await ref.ask<number>((replyTo) => ({ type: 'Count', replyTo }), {
-    timeoutMs: 1_000,
-  })
-  expect(count).toBe(1)
-})
+    const [a, b] = nodes
+    const ref = b.refFor(a, counters.get('b') as ActorRef<Count>)
+    const count = await ref.ask<number>((replyTo) => ({ type: 'Count', replyTo }), {
+      timeoutMs: 1_000,
+    })
+    expect(count).toBe(1)
+  },
+)

@@ -3,13 +3,13 @@ import { eachEndOnce, inOrder, LINK_WORLD } from './link-stories.ts'
 import { seeds } from './seeds.ts'
 
 simulation(
-  'over links that break, stall and come back each receiver hears each sender in order, nothing twice',
+  "each receiver gets each sender's messages in order and without duplicates while links break, stall and reconnect",
   { ...LINK_WORLD, seeds: seeds(10, 3) },
   inOrder(600),
 )
 
 simulation(
-  'the end of a watched actor is heard once, and last, however often links break',
+  'a watcher gets Terminated exactly once, and no later message from the watched actor, while links break repeatedly',
   { ...LINK_WORLD, seeds: seeds(10, 3) },
   eachEndOnce(20),
 )

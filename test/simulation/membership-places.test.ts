@@ -9,7 +9,7 @@ import { heardOn, scenario, sees, statuses } from './membership-scenario.ts'
 const manual = { downing: { strategy: 'Manual' } } as const
 
 scenario(
-  'JoinSeedNodeSpec: seeds that start at the same time form one cluster, and others join it',
+  'JoinSeedNodeSpec: seed nodes that start at the same time form one cluster, and other nodes join it',
   5,
   async ({ clock, nodes }) => {
     const [a, b, c, d, e] = nodes
@@ -23,7 +23,7 @@ scenario(
 )
 
 scenario(
-  'NodeUpSpec: who is let in is Up when all have seen it, and asking once more changes nothing',
+  'NodeUpSpec: a joining node becomes Up, and a repeated Join message changes nothing',
   2,
   async ({ cluster, clock, nodes }) => {
     const [a, b] = nodes
@@ -42,7 +42,7 @@ scenario(
 )
 
 scenario(
-  'MembershipChangeListenerUpSpec: those who are there hear of each that becomes Up, and it of itself',
+  'MembershipChangeListenerUpSpec: the existing members and the new node each get one MemberUp event for the new node',
   3,
   async ({ cluster, clock, nodes }) => {
     const [a, b, c] = nodes
@@ -58,7 +58,7 @@ scenario(
 )
 
 scenario(
-  'MembershipChangeListenerExitingSpec, NodeLeavingAndExitingSpec: all hear that one leaves, and then that it exits',
+  'MembershipChangeListenerExitingSpec, NodeLeavingAndExitingSpec: all nodes get MemberLeft, then MemberExited for a leaving node',
   3,
   async ({ clock, nodes }) => {
     const [a, b, c] = nodes
@@ -74,7 +74,7 @@ scenario(
 )
 
 scenario(
-  'InitialHeartbeatSpec: one that never says a word after it was let in is noticed',
+  'InitialHeartbeatSpec: a node that is cut off right after it joins is marked unreachable',
   3,
   async ({ clock, network, nodes }) => {
     const [a, b, c] = nodes
@@ -89,7 +89,7 @@ scenario(
 )
 
 scenario(
-  'RestartNodeSpec: one that dies and starts again is let in as another one',
+  'RestartNodeSpec: a node that crashes and restarts is downed and removed, and joins with a new uid',
   3,
   async ({ cluster, clock, nodes }) => {
     const [a, b] = nodes
@@ -110,7 +110,7 @@ scenario(
 )
 
 scenario(
-  'RestartNode2Spec: the first of two seeds starts again and joins the second one',
+  'RestartNode2Spec: the first of two seed nodes restarts and joins the second',
   2,
   async ({ cluster, clock, nodes }) => {
     const [a] = nodes
@@ -123,7 +123,7 @@ scenario(
 )
 
 scenario(
-  'SplitBrainQuarantineSpec: halves that were downed by each other stay apart when the net is mended',
+  'SplitBrainQuarantineSpec: two halves that have downed each other stay separate after the partition heals',
   4,
   async ({ clock, network, nodes }) => {
     const [a, b, c, d] = nodes
@@ -146,7 +146,7 @@ scenario(
 )
 
 scenario(
-  'ClusterDeathWatchSpec: a watch ends with the removal of its node, one that comes later at once, and neither holds up a shutdown',
+  'ClusterDeathWatchSpec: a remote watch fires once the node is removed, at once if started later, and does not block shutdown',
   5,
   async ({ clock, nodes }) => {
     const [a, , , , e] = nodes
@@ -175,7 +175,7 @@ scenario(
 )
 
 scenario(
-  'AttemptSysMsgRedeliverySpec: what was to be watched in a long silence is watched after it',
+  'AttemptSysMsgRedeliverySpec: a watch requested during a long partition takes effect after the partition heals',
   3,
   async ({ clock, network, nodes }) => {
     const [a, , c] = nodes

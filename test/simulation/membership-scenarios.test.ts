@@ -4,14 +4,18 @@ import { expect } from 'vitest'
 import { oldestFirst } from '../cluster/ages.ts'
 import { heardOn, leaderOf, scenario, sees, statuses } from './membership-scenario.ts'
 
-scenario('SunnyWeatherSpec: nothing happens to a healthy cluster', 5, async (world) => {
-  const heard = heardOn(world.nodes[2])
-  await world.clock.advance('120s')
-  expect(heard).toEqual(['CurrentClusterState'])
-})
+scenario(
+  'SunnyWeatherSpec: a healthy cluster publishes no membership events for two minutes',
+  5,
+  async (world) => {
+    const heard = heardOn(world.nodes[2])
+    await world.clock.advance('120s')
+    expect(heard).toEqual(['CurrentClusterState'])
+  },
+)
 
 scenario(
-  'LeaderElectionSpec: leaders die one by one, the next address takes over',
+  'LeaderElectionSpec: each time the leader crashes, the node with the next address becomes leader',
   5,
   async (world) => {
     const { clock, nodes } = world
@@ -29,7 +33,7 @@ scenario(
 )
 
 scenario(
-  'LeaderLeavingSpec: the leader leaves in order, its successor takes over',
+  'LeaderLeavingSpec: the leader leaves gracefully, and the next node becomes leader',
   3,
   async (world) => {
     const [a, b, c] = world.nodes
@@ -45,21 +49,25 @@ scenario(
   },
 )
 
-scenario('ConvergenceSpec: nobody becomes Up while somebody is unreachable', 4, async (world) => {
-  const [a, b, c, d] = world.nodes
-  d.crash()
-  await world.clock.until(sees([a, b, c], 'a:Up b:Up c:Up'), '30s')
-  world.network.isolate(c, world.nodes)
-  await world.clock.until(() => a.cluster.state.unreachable.length === 1, '10s')
-  await d.start()
-  await world.clock.advance('1s')
-  expect(statuses(a)).not.toContain('d:Up')
-  world.network.heal()
-  await world.clock.until(() => world.cluster.isFormed(), '60s')
-})
+scenario(
+  'ConvergenceSpec: a joining node does not become Up while a member is unreachable',
+  4,
+  async (world) => {
+    const [a, b, c, d] = world.nodes
+    d.crash()
+    await world.clock.until(sees([a, b, c], 'a:Up b:Up c:Up'), '30s')
+    world.network.isolate(c, world.nodes)
+    await world.clock.until(() => a.cluster.state.unreachable.length === 1, '10s')
+    await d.start()
+    await world.clock.advance('1s')
+    expect(statuses(a)).not.toContain('d:Up')
+    world.network.heal()
+    await world.clock.until(() => world.cluster.isFormed(), '60s')
+  },
+)
 
 simulation(
-  'MemberWeaklyUpSpec: who joins while somebody is unreachable is WeaklyUp, and Up when that is over',
+  'MemberWeaklyUpSpec: a node that joins while a member is unreachable is WeaklyUp, and becomes Up after the partition heals',
   { nodes: 4, seeds: 2, settings: { ...localClusterSettings(), stableAfterMs: 60_000 } },
   async ({ cluster, clock, network, nodes }) => {
     const [a, b, c, d] = nodes
@@ -76,7 +84,7 @@ simulation(
 )
 
 scenario(
-  'NodeLeavingAndExitingAndBeingRemovedSpec: who leaves is gone everywhere',
+  'NodeLeavingAndExitingAndBeingRemovedSpec: a leaving node is removed on all other nodes, and stops',
   3,
   async (world) => {
     const [a, b, c] = world.nodes
@@ -87,7 +95,7 @@ scenario(
 )
 
 scenario(
-  'ClientDowningNodeThatIsUpSpec: a healthy node is downed by hand and ends',
+  'ClientDowningNodeThatIsUpSpec: a healthy node that is downed manually stops and is removed',
   4,
   async (world) => {
     const [a, b, c, d] = world.nodes
@@ -97,16 +105,20 @@ scenario(
   },
 )
 
-scenario('QuickRestartSpec: a node starts again and again at its address', 3, async (world) => {
-  const [, , c] = world.nodes
-  for (let i = 0; i < 3; i++) {
-    await c.restart()
-    await world.clock.until(() => world.cluster.isFormed(), '30s')
-  }
-})
+scenario(
+  'QuickRestartSpec: a node rejoins after each of three quick restarts at the same address',
+  3,
+  async (world) => {
+    const [, , c] = world.nodes
+    for (let i = 0; i < 3; i++) {
+      await c.restart()
+      await world.clock.until(() => world.cluster.isFormed(), '30s')
+    }
+  },
+)
 
 scenario(
-  'RestartFirstSeedNodeSpec: the first seed joins those it once let in',
+  'RestartFirstSeedNodeSpec: the restarted first seed node joins the existing cluster as its youngest member',
   3,
   async (world) => {
     const [a, b, c] = world.nodes
@@ -118,19 +130,23 @@ scenario(
   },
 )
 
-scenario('NodeChurnSpec: nodes come and go, and the view does not grow', 3, async (world) => {
-  const [a, , c] = world.nodes
-  for (let i = 0; i < 3; i++) {
-    await c.stop()
-    await world.clock.until(() => a.cluster.state.members.length === 2, '15s')
-    await c.start()
-    await world.clock.until(() => world.cluster.isFormed(), '30s')
-  }
-  expect(a.cluster.state.members).toHaveLength(3)
-})
+scenario(
+  'NodeChurnSpec: the member list does not grow when a node repeatedly leaves and rejoins',
+  3,
+  async (world) => {
+    const [a, , c] = world.nodes
+    for (let i = 0; i < 3; i++) {
+      await c.stop()
+      await world.clock.until(() => a.cluster.state.members.length === 2, '15s')
+      await c.start()
+      await world.clock.until(() => world.cluster.isFormed(), '30s')
+    }
+    expect(a.cluster.state.members).toHaveLength(3)
+  },
+)
 
 scenario(
-  'DeterministicOldestWhenJoiningSpec: all agree on who is the oldest',
+  'DeterministicOldestWhenJoiningSpec: all nodes agree on the age order, with the first seed node as the oldest',
   3,
   async ({ nodes }) => {
     for (const node of nodes) expect(oldestFirst(node)).toBe(oldestFirst(nodes[0]))
@@ -138,16 +154,20 @@ scenario(
   },
 )
 
-scenario('SingletonClusterSpec: the last one stays Up', 2, async (world) => {
-  const [a, b] = world.nodes
-  await b.stop()
-  await world.clock.until(sees([a], 'a:Up'), '15s')
-  await world.clock.advance('10s')
-  expect(a.isRunning).toBe(true)
-})
+scenario(
+  'SingletonClusterSpec: the last remaining node stays Up after the other node leaves',
+  2,
+  async (world) => {
+    const [a, b] = world.nodes
+    await b.stop()
+    await world.clock.until(sees([a], 'a:Up'), '15s')
+    await world.clock.advance('10s')
+    expect(a.isRunning).toBe(true)
+  },
+)
 
 scenario(
-  'ClusterShutdownSpec: all prepare, nobody is let in, leaving is possible',
+  'ClusterShutdownSpec: after prepareForFullShutdown, all members are ReadyForShutdown, no node can join, and members can leave',
   4,
   async (world) => {
     const [a, b, c, d] = world.nodes
@@ -164,14 +184,18 @@ scenario(
   },
 )
 
-scenario('a subscriber can hear of what was as events', 3, async (world: Simulation) => {
-  const heard = heardOn(world.nodes[1], 'events')
-  await world.clock.advance('100ms')
-  expect(heard).toEqual(['MemberUp a', 'MemberUp b', 'MemberUp c', 'LeaderChanged'])
-})
+scenario(
+  'a cluster subscriber can receive the initial state as events instead of as a snapshot',
+  3,
+  async (world: Simulation) => {
+    const heard = heardOn(world.nodes[1], 'events')
+    await world.clock.advance('100ms')
+    expect(heard).toEqual(['MemberUp a', 'MemberUp b', 'MemberUp c', 'LeaderChanged'])
+  },
+)
 
 simulation(
-  'MinMembersBeforeUpSpec: nobody is Up before there are enough',
+  'MinMembersBeforeUpSpec: no node becomes Up until minMembers nodes have joined',
   { nodes: 3, seeds: 2, settings: { ...localClusterSettings(), minMembers: 3 } },
   async ({ clock, nodes }) => {
     // The simulation begins with a formed cluster, so it starts again with too few nodes.
@@ -188,7 +212,7 @@ simulation(
 )
 
 simulation(
-  'AppVersionSpec: a version that is known late is the one that all see',
+  'AppVersionSpec: an appVersion given as a promise appears in the member list',
   {
     nodes: 2,
     seeds: 2,

@@ -7,7 +7,7 @@ import { heardOn, scenario, sees, statuses } from './membership-scenario.ts'
 const manual = { downing: { strategy: 'Manual' } } as const
 
 scenario(
-  'ClusterAccrualFailureDetectorSpec: a cut makes unreachable, its end reachable, a crash unreachable',
+  'ClusterAccrualFailureDetectorSpec: a node is unreachable in a partition, reachable after it, and unreachable after a crash',
   3,
   async ({ clock, network, nodes }) => {
     const [a, b, c] = nodes
@@ -29,7 +29,7 @@ scenario(
 )
 
 scenario(
-  'ClientDowningNodeThatIsUnreachableSpec: a dead node stays a member until somebody downs it',
+  'ClientDowningNodeThatIsUnreachableSpec: with manual downing, a crashed node stays a member until it is downed',
   4,
   async ({ clock, nodes }) => {
     const [a, b, c, d] = nodes
@@ -44,7 +44,7 @@ scenario(
 )
 
 scenario(
-  'LeaderDowningNodeThatIsUnreachableSpec: the last one dies and is removed, then one in the middle',
+  'LeaderDowningNodeThatIsUnreachableSpec: two nodes that crash one after the other are each removed automatically',
   4,
   async ({ clock, nodes }) => {
     const [a, b, c, d] = nodes
@@ -56,7 +56,7 @@ scenario(
 )
 
 scenario(
-  'LeaderDowningAllOtherNodesSpec: all others die at once, and the leader is told so',
+  'LeaderDowningAllOtherNodesSpec: the leader remains as the only member after all other nodes crash and are downed manually',
   6,
   async ({ clock, nodes }) => {
     const [a, ...others] = nodes
@@ -70,7 +70,7 @@ scenario(
 )
 
 scenario(
-  'RestartNode3Spec: a node that starts again before it was Up is let in, once',
+  'RestartNode3Spec: a node that restarts while it is still Joining becomes a member',
   3,
   async ({ cluster, clock, nodes }) => {
     const [a, b, c] = nodes
@@ -84,7 +84,7 @@ scenario(
 )
 
 scenario(
-  'UnreachableNodeJoinsAgainSpec: one that was cut off and downed joins as a new process',
+  'UnreachableNodeJoinsAgainSpec: a node that was isolated and downed rejoins with a new uid after a restart',
   4,
   async ({ cluster, clock, network, nodes }) => {
     const [a, b, c, d] = nodes
@@ -104,7 +104,7 @@ scenario(
 )
 
 scenario(
-  'TransitionSpec: who joins is Joining, then Up; who goes Leaving, Exiting, then removed',
+  'TransitionSpec: a node that leaves and rejoins causes MemberLeft, MemberExited, MemberRemoved, MemberJoined and MemberUp',
   2,
   async ({ cluster, clock, nodes }) => {
     const [a, b] = nodes
@@ -125,7 +125,7 @@ scenario(
 )
 
 scenario(
-  'NodeMembershipSpec: who comes later is younger in the eyes of all, whatever its address',
+  'NodeMembershipSpec: all nodes order members by when they joined, regardless of their addresses',
   3,
   async ({ clock, nodes }) => {
     const [a, b, c] = nodes
@@ -143,7 +143,7 @@ scenario(
 )
 
 scenario(
-  'JoinInProgressSpec: who has to wait for others before it is Up is heard meanwhile, and missed when it dies',
+  'JoinInProgressSpec: a node waiting for minMembers stays Joining and reachable, and is marked unreachable when it crashes',
   3,
   async ({ clock, nodes }) => {
     const [a, b, c] = nodes
@@ -163,7 +163,7 @@ scenario(
 )
 
 scenario(
-  'NodeDowningAndBeingRemovedSpec: two that are downed at once end, and are removed',
+  'NodeDowningAndBeingRemovedSpec: two nodes that are downed at the same time stop and are removed',
   3,
   async ({ clock, nodes }) => {
     const [a, b, c] = nodes
@@ -175,7 +175,7 @@ scenario(
 )
 
 scenario(
-  'clocks that are hours apart and go wrong cost nobody his place (orleans #7505, #7519)',
+  'no member is removed when wall clocks differ by hours, drift or freeze (orleans #7505, #7519)',
   3,
   async ({ cluster, clock, network, nodes }) => {
     const [a, b, c] = nodes

@@ -20,63 +20,63 @@ simulation(
 )
 
 simulation(
-  'the same holds for faults of every kind there is, whichever actor has the next turn',
+  'all nodes agree on one membership again after faults of every kind, with actors scheduled in random order',
   { nodes: 5, seeds: seeds(100), drawsTurns: true },
   (world) => reunion(world, faults.kinds),
 )
 
 simulation(
-  'when only a majority is healed, it goes on without those that stay dead',
+  'when only a majority recovers from faults, it continues as one cluster without the remaining nodes',
   { nodes: 5, seeds: seeds(50), drawsTurns: true },
   healedCore,
 )
 
 simulation(
-  'of two parts of a split cluster exactly one stays, and the other ends by itself',
+  'after a partition into two sides, only the larger side survives, and the other side shuts itself down',
   { nodes: 5, seeds: seeds(100) },
   cleanSplit,
 )
 
 simulation(
-  'of two halves of a split cluster the one with the lowest address stays',
+  'after a partition into equal halves, the half with the lowest address survives',
   { nodes: 4, seeds: seeds(50) },
   cleanSplit,
 )
 
-simulation('nobody is removed for a short split', { nodes: 5, seeds: seeds(100) }, shortSplit)
+simulation('a short partition removes no member', { nodes: 5, seeds: seeds(100) }, shortSplit)
 
 simulation(
-  'nobody is let in while the net is split',
+  'a node that restarts during a partition is not admitted until the partition heals',
   { nodes: 5, seeds: seeds(100) },
   joiningInSplit,
 )
 
 simulation(
-  'of two incarnations that were let in at one address only the living one becomes a member',
+  'when a node restarts while joining and both incarnations are admitted, only the live incarnation becomes Up',
   { nodes: 4, seeds: seeds(50) },
   restartWhileJoining,
 )
 
 simulation(
-  'nodes that leave are let go in order, and never taken for dead',
+  'nodes that leave gracefully are never downed, even while the network is slow and links break',
   { nodes: 5, seeds: seeds(100) },
   leaving,
 )
 
 simulation(
-  'a node that stands still for less than the tolerated pause is not called unreachable',
+  'a node whose process pauses for less than the acceptable pause is not marked unreachable',
   { nodes: 5, seeds: seeds(100) },
   shortStandstill,
 )
 
 simulation(
-  'a node that stood still does not take its own silence for that of others',
+  'a node does not mark other nodes unreachable because of its own process pause',
   { nodes: 5, seeds: seeds(25) },
   ownStandstill,
 )
 
 simulation(
-  'a node that stood still until it was removed ends when it goes on',
+  'a node that was removed during a long process pause shuts down when it resumes',
   { nodes: 5, seeds: seeds(100) },
   longStandstill,
 )

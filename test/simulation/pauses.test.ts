@@ -5,13 +5,13 @@ import { pausedSingleton } from './paused-singleton.ts'
 import { seeds } from './seeds.ts'
 
 simulation(
-  'entities of a node that stood still do nothing before it is known to be a member still',
+  'after a process pause, entities handle no message until their node has confirmed that it is still a member',
   { nodes: 3, seeds: seeds(3, 2), settings: localClusterSettings() },
   pausedEntities,
 )
 
 simulation(
-  'a singleton whose node stood still does nothing before that one is known to be a member still',
+  'after a process pause, a singleton does no work until its node has confirmed that it is still a member',
   { nodes: 3, seeds: seeds(10, 3), settings: localClusterSettings() },
   pausedSingleton,
 )

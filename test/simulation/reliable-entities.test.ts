@@ -8,13 +8,13 @@ import { seeds } from './seeds.ts'
 const WORLD = { nodes: 4, settings: localClusterSettings() }
 
 simulation(
-  'what is on the disk of a sender reaches its entity, in order, whatever goes wrong',
+  "every message in a sender's durable queue reaches its entity in order, despite partitions, crashes and shard moves",
   { ...WORLD, seeds: seeds(50) },
   (world) => everyOrderIsDone(world),
 )
 
 simulation(
-  'while links hold, every message for an entity is delivered once, in order, however entities move',
+  'without link failures or crashes, every message reaches its entity once and in order while shards move',
   { ...WORLD, seeds: seeds(50) },
   (world) => everyOrderIsDoneOnce(world),
 )

@@ -9,19 +9,19 @@ import { IS_SHORT_RUN, seeds } from './seeds.ts'
 const WORLD = { nodes: 5, settings: { stableAfterMs: 3_600_000 } }
 
 simulation(
-  'after a partition of five nodes with writes on all sides, replicas are byte for byte equal',
+  'replicas are byte-for-byte equal after a partition of five nodes with writes on all sides has healed',
   { ...WORLD, seeds: seeds(100) },
   (world) => replicasConverge(world),
 )
 
 simulation(
-  'after crashes, restarts and downings all who are left have equal replicas',
+  'the remaining nodes have equal replicas after crashes, restarts and downings',
   { nodes: 5, seeds: seeds(30), settings: localClusterSettings() },
   replicasAgree,
 )
 
 simulation(
-  'the same on a ring, where each node tells only two others',
+  'replicas converge after a partition on a ring topology, where each node sends to only two neighbors',
   { ...WORLD, seeds: seeds(6, 2) },
   (world) => {
     const places = world.nodes.map(({ address }) => address)

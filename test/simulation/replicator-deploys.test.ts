@@ -3,7 +3,7 @@ import { DEPLOYS, replaceProcesses } from './replicator-deploys.ts'
 import { seeds } from './seeds.ts'
 
 simulation(
-  'replicated data outlives every process',
+  'replicated data survives deploys that replace every process',
   { ...DEPLOYS, seeds: seeds(8) },
   replaceProcesses,
 )

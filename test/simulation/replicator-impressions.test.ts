@@ -9,7 +9,7 @@ import { seeds } from './seeds.ts'
 const WORLD = { nodes: 5, settings: { stableAfterMs: 3_600_000 } }
 
 simulation(
-  'no impression that a majority acknowledged is lost through crashes with restart, none is counted twice',
+  'impressions acknowledged by a majority are neither lost nor counted twice when nodes crash and restart',
   { ...WORLD, seeds: seeds(100) },
   (world) => impressionsLast(world),
 )

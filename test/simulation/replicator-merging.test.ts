@@ -9,7 +9,7 @@ const Prices = LWWMapKey.create<string, number>('prices')
 const Views = GCounterKey.create('views')
 
 simulation(
-  'sustained local writes share deltas, delay no other write, and all arrive',
+  'sustained local writes are merged into few deltas and all arrive, and a later single write is sent without delay',
   { nodes: 3, settings: localClusterSettings(), seeds: seeds(6, 2) },
   async ({ nodes, clock, cluster, network, onStart, random }) => {
     await onStart(({ system }) => DistributedData.start(system))

@@ -13,25 +13,25 @@ import { IS_SHORT_RUN, seeds } from './seeds.ts'
 const WORLD = { nodes: 5, settings: { stableAfterMs: 3_600_000 } }
 
 simulation(
-  'a removal that a majority acknowledged is never undone by older puts',
+  'the removal of a map entry, once acknowledged by a majority, is never undone by older puts',
   { ...WORLD, seeds: seeds(100) },
   (world) => removalsLast(world),
 )
 
 simulation(
-  'nor when clocks are seconds off, after a look at what a majority has',
+  'a removal acknowledged by a majority is never undone with clocks seconds apart, if a majority read precedes it',
   { ...WORLD, seeds: seeds(50) },
   (world) => removalsLast(world, { areClocksOff: true }),
 )
 
 simulation(
-  'while nodes restart, no majority read misses a removal that a majority acknowledged',
+  'a majority read never misses the removal of a map entry that a majority acknowledged, even while nodes restart',
   { ...WORLD, seeds: seeds(50), startWithin: '1s' },
   (world) => removalsLast(world),
 )
 
 simulation(
-  'it outlives all who acknowledged it, when they go for good one after the other',
+  'the removal of a map entry survives when all nodes that acknowledged it crash permanently, one after the other',
   { ...WORLD, seeds: seeds(10, 3) },
   removalOutlivesItsMajority,
 )

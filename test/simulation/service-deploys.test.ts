@@ -66,7 +66,7 @@ function startServices({ system }: SimulatedNode): Services {
 }
 
 simulation(
-  'singletons, topics, the receptionist and remembered entities outlive every process',
+  'singletons, topics, the receptionist and remembered entities keep working after deploys replace every process',
   { nodes: 6, seeds: seeds(3) },
   async ({ cluster, clock, nodes, onStart, random }) => {
     const draws = random('deploys')

@@ -16,7 +16,7 @@ import { IS_SHORT_RUN, mutants, seeds } from './seeds.ts'
 const WORLD = { nodes: 5, settings: localClusterSettings() }
 
 simulation(
-  'an entity never has two live instances, whatever goes wrong, and answers when all is well again',
+  'an entity never has two live instances under faults, and replies again after the faults end',
   { ...WORLD, seeds: seeds(100) },
   async (world) => {
     await oneInstanceEach(world)
@@ -27,7 +27,7 @@ simulation(
 const TROUBLE = faults.kinds.filter((kind) => kind !== 'Pause')
 
 simulation(
-  'nor when clocks jump and stand, disks fail, links stall, and nodes are slow',
+  'an entity never has two live instances when clocks jump or freeze, disks fail, links stall and nodes are slow',
   { ...WORLD, seeds: seeds(60), drawsTurns: true },
   async (world) => {
     await oneInstanceEach(world, { kinds: TROUBLE })
@@ -51,7 +51,7 @@ const strategies: readonly (readonly [string, AllocationStrategy])[] = [
 ]
 for (const [where, allocation] of strategies) {
   simulation(
-    `the same holds for shards that ${where}`,
+    `an entity never has two live instances under faults with a custom allocation strategy (shards ${where})`,
     { ...WORLD, seeds: seeds(20) },
     async (world) => {
       await oneInstanceEach(world, { allocation })
@@ -60,7 +60,7 @@ for (const [where, allocation] of strategies) {
 }
 
 simulation(
-  'entities of a minority end in time, also when the node that decides for it dies before it does',
+  "entities on a minority side stop before the majority restarts them, even if the minority's deciding node crashes first",
   { ...WORLD, seeds: seeds(20) },
   async (world) => {
     await oneInstanceEach(world, { plan: minorityWithoutDecider(world) })
@@ -91,7 +91,7 @@ it.each(
 )
 
 simulation(
-  'leases keep it at one instance where nodes do not agree on who is gone',
+  'leases keep each entity at one live instance, even if nodes wrongly assume that a removed node has stopped',
   { ...WORLD, seeds: seeds(20), drawsTurns: true },
   async (world) => {
     await oneInstanceEach(world, { plant: trustsRemoval, kinds: SPLITS, needsLeases: true })
@@ -101,13 +101,13 @@ simulation(
 const CALM_WORLD = { nodes: 4, settings: localClusterSettings() }
 
 simulation(
-  'while links hold, every message is handled or counted as dropped, once, and in order, however shards move',
+  'without link failures, every message is handled once and in order, or counted as dropped, while shards move',
   { ...CALM_WORLD, seeds: seeds(100) },
   (world) => nothingIsLost(world),
 )
 
 simulation(
-  'the same holds for entities that are remembered, though messages wait until their ids are stored',
+  'with rememberEntities, every message is handled once and in order, or counted as dropped, while shards move',
   { ...CALM_WORLD, seeds: seeds(50) },
   (world) => nothingIsLost(world, { rememberEntities: true }),
 )

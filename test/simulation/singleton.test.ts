@@ -9,13 +9,13 @@ import { seeds } from './seeds.ts'
 const WORLD = { nodes: 4, settings: localClusterSettings(), startWithin: 1_000 }
 
 simulation(
-  'a singleton never has two live instances, its epoch grows, and it answers when all is well again',
+  'a singleton never has two live instances under faults, its epoch increases, and it replies after the faults end',
   { ...WORLD, seeds: seeds(8, 3) },
   (world) => oneSingleton(world),
 )
 
 simulation(
-  'the epoch of a singleton grows whatever the clocks of its nodes show',
+  'the epoch of a singleton increases even when wall clocks jump or freeze',
   { ...WORLD, seeds: seeds(8, 3) },
   (world) =>
     oneSingleton(world, {
@@ -24,7 +24,7 @@ simulation(
 )
 
 simulation(
-  'a singleton of a minority ends in time, also when the node beside it dies before they are sure that they go',
+  'a singleton on a minority side stops before its successor starts, even if the other minority node crashes before downing',
   { ...WORLD, nodes: 5, startWithin: 0, seeds: seeds(20) },
   (world) => oneSingleton(world, { plan: minorityWithoutDecider(world, world.nodes[0]) }),
 )

@@ -28,13 +28,13 @@ const withOldest: Expectation = (part, rest) => {
 }
 
 simulation(
-  'SplitBrainSpec: of two parts the larger one stays (KeepMajority)',
+  'SplitBrainSpec: KeepMajority keeps the larger side of a partition',
   { nodes: 5, seeds: seeds(3, 2) },
   cleanSplit(larger),
 )
 
 simulation(
-  'SplitBrainSpec: the part with the quorum stays (StaticQuorum)',
+  'SplitBrainSpec: StaticQuorum keeps the side of a partition that has the quorum',
   {
     nodes: 5,
     seeds: seeds(3, 2),
@@ -44,7 +44,7 @@ simulation(
 )
 
 simulation(
-  'SplitBrainSpec: the part without a quorum of four goes, so both may (StaticQuorum)',
+  'SplitBrainSpec: StaticQuorum downs every side with fewer than quorumSize nodes, even if that is both sides',
   {
     nodes: 5,
     seeds: seeds(3, 2),
@@ -54,73 +54,73 @@ simulation(
 )
 
 simulation(
-  'SplitBrainSpec: the part of the oldest stays, unless it is alone (KeepOldest)',
+  'SplitBrainSpec: KeepOldest keeps the side with the oldest node, unless that node is alone',
   { nodes: 5, seeds: seeds(3, 2), settings: { downing: { strategy: 'KeepOldest' } } },
   cleanSplit(withOldest),
 )
 
 simulation(
-  'SplitBrainSpec: nobody stays (DownAll)',
+  'SplitBrainSpec: DownAll downs both sides of a partition',
   { nodes: 5, seeds: 2, settings: { downing: { strategy: 'DownAll' } } },
   cleanSplit(() => undefined),
 )
 
 simulation(
-  'SplitBrainSpec: a split of which only one direction is cut ends like any other',
+  'SplitBrainSpec: the larger side survives a one-way partition',
   { nodes: 5, seeds: seeds(3, 2) },
   oneWaySplit(larger),
 )
 
 simulation(
-  'of two parts one stays, also when a link between them was often silent before',
+  'the larger side survives a partition, even if a link between the sides often stalled before',
   { nodes: 3, seeds: seeds(10, 4), settings: localClusterSettings() },
   splitAfterSilences(2_000, larger),
 )
 
 simulation(
-  'when the cut moves just before the decision, the part that is the larger one then stays, with all its members',
+  'when a partition changes just before the downing decision, the new larger side survives with all its members',
   { nodes: 5, seeds: seeds(10, 4) },
   movingCut,
 )
 
 simulation(
-  'when the cut moves in the moment of the decision there are never two clusters',
+  'a partition that changes at the moment of the downing decision never results in two clusters',
   { nodes: 6, seeds: seeds(20) },
   cutMovingAtDecision,
 )
 
 simulation(
-  'IndirectlyConnected3NodeSpec: the ends of a broken link go, the third one stays',
+  'IndirectlyConnected3NodeSpec: both nodes of a broken link are downed, and the third node survives',
   { nodes: 3, seeds: 2 },
   brokenLinks(['bc'], 'a'),
 )
 
 simulation(
-  'IndirectlyConnected5NodeSpec: with a split besides, only who is neither cut off nor an end stays',
+  'IndirectlyConnected5NodeSpec: with a broken link and a partition, only the majority node with no broken link survives',
   { nodes: 5, seeds: 2 },
   brokenLinks(['bc', 'da', 'db', 'dc', 'ea', 'eb', 'ec'], 'a'),
 )
 
 simulation(
-  'DownAllIndirectlyConnected5NodeSpec: when every node is an end of a broken link, all go',
+  'DownAllIndirectlyConnected5NodeSpec: all nodes are downed when every node has a broken link',
   { nodes: 5, seeds: 2 },
   brokenLinks(['ab', 'cd', 'ea'], ''),
 )
 
 simulation(
-  'two parts that both reach a bridge go, and the bridge stays',
+  'when two sides cannot reach each other but both reach a third side, only the third side survives',
   { nodes: 5, seeds: seeds(3, 2) },
   bridge,
 )
 
 simulation(
-  'of three parts the one with a majority stays, or none',
+  'after a three-way partition, only a side with a majority survives, if there is one',
   { nodes: 5, seeds: seeds(3, 2) },
   threeParts,
 )
 
 simulation(
-  'DownAllUnstable5NodeSpec: all go when reachability does not become stable',
+  'DownAllUnstable5NodeSpec: all nodes are downed when reachability does not become stable',
   { nodes: 5, seeds: 2 },
   unstable,
 )
@@ -133,31 +133,31 @@ const leaseMajority = {
 } as const satisfies Parameters<typeof simulation>[1]
 
 simulation(
-  'LeaseMajority5NodeSpec: the larger part gets the lease and stays',
+  'LeaseMajority5NodeSpec: the larger side of a partition acquires the lease and survives',
   { ...leaseMajority, seeds: seeds(3, 2) },
   leaseSplit('Nobody'),
 )
 
 simulation(
-  'LeaseMajority5NodeSpec: the smaller part stays when the larger one cannot have the lease',
+  'LeaseMajority5NodeSpec: the smaller side of a partition survives when the larger side cannot acquire the lease',
   { ...leaseMajority, seeds: 2 },
   leaseSplit('Larger'),
 )
 
 simulation(
-  'LeaseMajority5NodeSpec: nobody stays when nobody answers about the lease',
+  'LeaseMajority5NodeSpec: all nodes are downed when the lease service does not respond',
   { ...leaseMajority, seeds: 2 },
   leaseSplit('All', 'IsSilent'),
 )
 
 simulation(
-  'SurviveNetworkInstabilitySpec: splits that are over before a decision remove nobody',
+  'SurviveNetworkInstabilitySpec: partitions that heal before a downing decision remove no member',
   { nodes: 5, seeds: seeds(3, 2) },
   shortSplits,
 )
 
 simulation(
-  'whatever is cut, there are never two clusters for longer than it may take to decide',
+  'random partitions never leave two clusters running for longer than a downing decision may take',
   { nodes: 5, seeds: seeds(6, 2) },
   anySplit,
 )

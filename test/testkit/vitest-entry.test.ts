@@ -18,7 +18,7 @@ const textOf = async (work: () => unknown): Promise<string> => {
 describe('actorTest', () => {
   let last: ActorTestKit | undefined
 
-  actorTest('has a kit and probes of its own', async ({ kit, probe }) => {
+  actorTest('provides a kit and typed probes as fixtures', async ({ kit, probe }) => {
     const answers = probe<Answer>()
     kit
       .spawn(
@@ -36,55 +36,64 @@ describe('actorTest', () => {
     last = kit
   })
 
-  actorTest('is not the one before, which is shut down', async ({ kit, probe }) => {
-    expect(kit).not.toBe(last)
-    expect(probe('named').ref.path).toBe('/system/named-1')
-    await expect(last?.system.whenTerminated).resolves.toBeUndefined()
-  })
+  actorTest(
+    'creates a new kit for each test, and shuts down the kit of the previous test',
+    async ({ kit, probe }) => {
+      expect(kit).not.toBe(last)
+      expect(probe('named').ref.path).toBe('/system/named-1')
+      await expect(last?.system.whenTerminated).resolves.toBeUndefined()
+    },
+  )
 
   const seeded = actorTest.extend({ kitOptions: { name: 'seeded', seed: 7 } })
 
-  seeded('has the options it was given', ({ kit }) => {
+  seeded('passes kitOptions to the kit', ({ kit }) => {
     expect(kit.system.name).toBe('seeded')
   })
 })
 
 describe('the Vitest matchers of the test kit', () => {
-  actorTest('takes out the next message of a probe', async ({ probe }) => {
-    const answers = probe<Answer>()
-    answers.ref.tell(answer(1))
-    answers.ref.tell(answer(2))
+  actorTest(
+    'toReceive consumes and compares the next message of a probe, and cannot be negated',
+    async ({ probe }) => {
+      const answers = probe<Answer>()
+      answers.ref.tell(answer(1))
+      answers.ref.tell(answer(2))
 
-    await expect(answers).toReceive(answer(1))
-    expect(await textOf(() => expect(answers).toReceive(answer(3)))).toBe(
-      [
-        "/system/probe-1 expected { type: 'Answer', value: 3 }, but got { type: 'Answer', value: 2 }",
-        'different:',
-        '  value: expected 3, got 2',
-        'earlier messages, oldest first:',
-        "  { type: 'Answer', value: 1 }",
-      ].join('\n'),
-    )
-    expect(await textOf(() => expect(answers).not.toReceive(answer(3)))).toBe(
-      'expect(probe).not.toReceive does not say what should come instead: use toReceiveNothing, or take the message out with receiveMessage',
-    )
-  })
+      await expect(answers).toReceive(answer(1))
+      expect(await textOf(() => expect(answers).toReceive(answer(3)))).toBe(
+        [
+          "/system/probe-1 expected { type: 'Answer', value: 3 }, but got { type: 'Answer', value: 2 }",
+          'different:',
+          '  value: expected 3, got 2',
+          'earlier messages, oldest first:',
+          "  { type: 'Answer', value: 1 }",
+        ].join('\n'),
+      )
+      expect(await textOf(() => expect(answers).not.toReceive(answer(3)))).toBe(
+        'expect(probe).not.toReceive does not say what should come instead: use toReceiveNothing, or take the message out with receiveMessage',
+      )
+    },
+  )
 
-  actorTest('lets as much manual time pass as it was told', async ({ kit, probe }) => {
-    const answers = probe<Answer>()
-    kit.spawn(
-      Behaviors.setup<never>((context) => {
-        context.scheduleOnce(60_000, answers.ref, answer(1))
-        return Behaviors.empty
-      }),
-    )
+  actorTest(
+    'toReceive and toReceiveNothing advance the manual clock by up to the given duration',
+    async ({ kit, probe }) => {
+      const answers = probe<Answer>()
+      kit.spawn(
+        Behaviors.setup<never>((context) => {
+          context.scheduleOnce(60_000, answers.ref, answer(1))
+          return Behaviors.empty
+        }),
+      )
 
-    await expect(answers).toReceiveNothing('59s')
-    await expect(answers).toReceive(answer(1), '1s')
-    expect(kit.clock.monotonicMs()).toBe(60_000)
-  })
+      await expect(answers).toReceiveNothing('59s')
+      await expect(answers).toReceive(answer(1), '1s')
+      expect(kit.clock.monotonicMs()).toBe(60_000)
+    },
+  )
 
-  actorTest('knows silence', async ({ probe }) => {
+  actorTest('toReceiveNothing passes only if the probe has no message', async ({ probe }) => {
     const answers = probe<Answer>()
 
     await expect(answers).toReceiveNothing()
@@ -99,7 +108,7 @@ describe('the Vitest matchers of the test kit', () => {
 
   const impatient = actorTest.extend({ kitOptions: { waitMs: 5 } })
 
-  impatient('sees the end of an actor', async ({ kit, probe }) => {
+  impatient('toTerminate passes only if the actor has stopped', async ({ kit, probe }) => {
     const ref = kit.spawn(
       Behaviors.receive<'stop'>(() => Behaviors.stopped),
       'mortal',
@@ -116,35 +125,38 @@ describe('the Vitest matchers of the test kit', () => {
     )
   })
 
-  actorTest('looks at all that a probe has got, without taking it out', async ({ kit, probe }) => {
-    const answers = probe<Answer>()
-    expect(answers).toHaveReceivedExactly([])
-    expect(await textOf(() => expect(answers).toHaveReceived(answer(3)))).toBe(
-      "/system/probe-1 expected to have received { type: 'Answer', value: 3 }, but received nothing",
-    )
-    answers.ref.tell(answer(1))
-    answers.ref.tell(answer(2))
-    await kit.settle()
+  actorTest(
+    'toHaveReceived and toHaveReceivedExactly check all received messages without consuming them',
+    async ({ kit, probe }) => {
+      const answers = probe<Answer>()
+      expect(answers).toHaveReceivedExactly([])
+      expect(await textOf(() => expect(answers).toHaveReceived(answer(3)))).toBe(
+        "/system/probe-1 expected to have received { type: 'Answer', value: 3 }, but received nothing",
+      )
+      answers.ref.tell(answer(1))
+      answers.ref.tell(answer(2))
+      await kit.settle()
 
-    expect(answers).toHaveReceived(answer(2))
-    expect(answers).not.toHaveReceived(answer(3))
-    expect(answers).toHaveReceived({ type: 'Answer', value: expect.any(Number) as number })
-    expect(answers).toHaveReceivedExactly([answer(1), answer(2)])
-    expect(answers).not.toHaveReceivedExactly([answer(2), answer(1)])
-    expect(await textOf(() => expect(answers).toHaveReceivedExactly([answer(1)]))).toBe(
-      [
-        "/system/probe-1 expected to have received exactly [ { type: 'Answer', value: 1 } ], but received so far, oldest first:",
-        "  { type: 'Answer', value: 1 }",
-        "  { type: 'Answer', value: 2 }",
-      ].join('\n'),
-    )
-    expect(await textOf(() => expect(answers).not.toHaveReceived(answer(1)))).toContain(
-      "expected not to have received { type: 'Answer', value: 1 }, but received so far",
-    )
-    await answers.expectMessage(answer(1))
-  })
+      expect(answers).toHaveReceived(answer(2))
+      expect(answers).not.toHaveReceived(answer(3))
+      expect(answers).toHaveReceived({ type: 'Answer', value: expect.any(Number) as number })
+      expect(answers).toHaveReceivedExactly([answer(1), answer(2)])
+      expect(answers).not.toHaveReceivedExactly([answer(2), answer(1)])
+      expect(await textOf(() => expect(answers).toHaveReceivedExactly([answer(1)]))).toBe(
+        [
+          "/system/probe-1 expected to have received exactly [ { type: 'Answer', value: 1 } ], but received so far, oldest first:",
+          "  { type: 'Answer', value: 1 }",
+          "  { type: 'Answer', value: 2 }",
+        ].join('\n'),
+      )
+      expect(await textOf(() => expect(answers).not.toHaveReceived(answer(1)))).toContain(
+        "expected not to have received { type: 'Answer', value: 1 }, but received so far",
+      )
+      await answers.expectMessage(answer(1))
+    },
+  )
 
-  actorTest('knows whether every message reached somebody who understood it', async ({ kit }) => {
+  actorTest('toHaveNoDeadLetters fails with a list of the dead letters', async ({ kit }) => {
     const ref = kit.spawn<string>(Behaviors.empty, 'deaf')
     expect(kit).toHaveNoDeadLetters()
     expect(kit).toHaveNoUnhandled()

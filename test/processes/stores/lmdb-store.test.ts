@@ -9,7 +9,7 @@ const folder = mkdtempSync(join(tmpdir(), 'troupe-lmdb-'))
 let files = 0
 afterAll(() => rmSync(folder, { recursive: true }))
 
-aDurableStore('a store in an LMDB file', () => {
+aDurableStore('the LMDB store of durable keys', () => {
   const path = join(folder, `${++files}.mdb`)
   return () => lmdbStore({ path })
 })

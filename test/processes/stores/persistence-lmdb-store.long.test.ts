@@ -15,7 +15,7 @@ import { root } from '../../repo/repository.ts'
 const folder = mkdtempSync(join(tmpdir(), 'troupe-states-'))
 afterAll(() => rmSync(folder, { recursive: true }))
 
-aPersistenceStore('a store of states in an LMDB file', () =>
+aPersistenceStore('the LMDB persistence store', () =>
   lmdbStore({ path: join(folder, 'states.mdb') }),
 )
 

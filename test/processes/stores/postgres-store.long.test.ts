@@ -75,7 +75,7 @@ it("postgresStore's open rejects without crashing the process if the database di
 })
 
 describe.skipIf(server === undefined)('postgresStore', () => {
-  aPersistenceStore('as a store', () => postgresStore({ url }), [1, 2, 3, 4])
+  aPersistenceStore('store conformance', () => postgresStore({ url }), [1, 2, 3, 4])
 
   it('opens from five instances at once when its tables do not exist yet', async () => {
     const stores = Array.from({ length: 5 }, () => postgresStore({ url, schema: 'crowded' }))

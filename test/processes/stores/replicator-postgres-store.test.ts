@@ -12,7 +12,7 @@ afterAll(() => server?.stop())
 let nodes = 0
 
 describe.skipIf(server === undefined)('the PostgreSQL store of durable keys', () => {
-  aDurableStore('as a store', () => {
+  aDurableStore('store conformance', () => {
     const node = `node-${++nodes}`
     return () => postgresStore({ url, node })
   })

@@ -27,7 +27,7 @@ describe('docs/recipes.md', async () => {
   const keys = new Set<string>()
   const charge = async (_cents: number, key: string) => `charge-${keys.add(key).size}`
   survives(
-    'of a payment charges with one key',
+    'the payment recipe charges with a single idempotency key',
     payment.app,
     { deps: { charge } },
     async (t: Untyped, faults) => {
@@ -42,7 +42,7 @@ describe('docs/recipes.md', async () => {
 
   const transfer = await manualApp('recipes', 'transfer(self, to: string')
   survives(
-    'of a transfer credits or refunds once',
+    'the transfer recipe either credits or refunds each transfer once',
     transfer.app,
     {},
     async (t: Untyped, faults) => {
@@ -60,7 +60,7 @@ describe('docs/recipes.md', async () => {
 
   const purchase = await manualApp('recipes', 'async buy(self, item: string)')
   survives(
-    'of a purchase charges only the buyer who got the item',
+    'the purchase recipe charges only the buyer that got the item',
     purchase.app,
     {},
     async (t: Untyped, faults) => {
@@ -83,7 +83,7 @@ describe('docs/recipes.md', async () => {
 
   const limiter = await manualApp('recipes', "entity('bucket'")
   survives(
-    'of a rate limiter keeps its limit, and forgets an idle key',
+    'the rate limiter recipe enforces its limit and deletes an idle key',
     limiter.app,
     {},
     async (t: Untyped, faults) => {
@@ -104,7 +104,7 @@ describe('docs/recipes.md', async () => {
 
   const leaderboard = await manualApp('recipes', "entity('player'")
   survives(
-    'of a leaderboard shows the last total',
+    "the leaderboard recipe shows a player's latest total",
     leaderboard.app,
     {},
     async (t: Untyped, faults) => {
@@ -118,47 +118,65 @@ describe('docs/recipes.md', async () => {
   )
 
   const cron = await manualApp('recipes', 'new Cron(')
-  survives('of cron runs once in a night', cron.app, {}, async (t: Untyped, faults) => {
-    const { dueAt } = (await t.inspect('job', 'report')).state
-    await t.clock.advance(dueAt - t.clock.now() - 10_000)
-    await faults.pause()
-    await t.clock.advance('20s')
-    await faults.end()
-    expect((await t.inspect('job', 'report')).state).toEqual({ runs: 1, dueAt: dueAt + 86_400_000 })
-  })
+  survives(
+    'the cron recipe runs its nightly job once',
+    cron.app,
+    {},
+    async (t: Untyped, faults) => {
+      const { dueAt } = (await t.inspect('job', 'report')).state
+      await t.clock.advance(dueAt - t.clock.now() - 10_000)
+      await faults.pause()
+      await t.clock.advance('20s')
+      await faults.end()
+      expect((await t.inspect('job', 'report')).state).toEqual({
+        runs: 1,
+        dueAt: dueAt + 86_400_000,
+      })
+    },
+  )
 
   const sink = await manualApp('recipes', "entity('searchSink'")
-  survives('of a sink delivers the last edit', sink.app, {}, async (t: Untyped, faults) => {
-    sink.scope.indexed.clear()
-    for (const text of ['draft', 'final']) {
-      sink.set('isServiceDown', text === 'draft')
-      await faults.pause()
-      await t.client.board('b', PATIENT).edit('card', text)
-    }
-    await faults.end()
-    expect([...sink.scope.indexed.values()]).toMatchObject([{ text: 'final', version: 2 }])
-  })
+  survives(
+    'the search sink recipe delivers the latest edit',
+    sink.app,
+    {},
+    async (t: Untyped, faults) => {
+      sink.scope.indexed.clear()
+      for (const text of ['draft', 'final']) {
+        sink.set('isServiceDown', text === 'draft')
+        await faults.pause()
+        await t.client.board('b', PATIENT).edit('card', text)
+      }
+      await faults.end()
+      expect([...sink.scope.indexed.values()]).toMatchObject([{ text: 'final', version: 2 }])
+    },
+  )
 
   const list = await manualApp('recipes', 'queries: { version:')
-  survives('of a live list misses no change', list.app, {}, async (t: Untyped, faults) => {
-    const board = t.client.board('ann', ann)
-    const watching = (async () => {
-      for await (const version of t.client.board.watch('ann', { as: ann.as }).version()) {
-        const cards = await board.page()
-        if (version === 2) return cards
+  survives(
+    'the live list recipe shows a watcher the latest change',
+    list.app,
+    {},
+    async (t: Untyped, faults) => {
+      const board = t.client.board('ann', ann)
+      const watching = (async () => {
+        for await (const version of t.client.board.watch('ann', { as: ann.as }).version()) {
+          const cards = await board.page()
+          if (version === 2) return cards
+        }
+      })()
+      for (const text of ['plan', 'build']) {
+        await faults.pause()
+        await board.put('1', text)
       }
-    })()
-    for (const text of ['plan', 'build']) {
-      await faults.pause()
-      await board.put('1', text)
-    }
-    await faults.end()
-    expect(await t.run(watching)).toEqual([{ id: '1', text: 'build' }])
-  })
+      await faults.end()
+      expect(await t.run(watching)).toEqual([{ id: '1', text: 'build' }])
+    },
+  )
 
   const fanOut = await manualApp('recipes', 'addFollowers(self')
   survives(
-    'of a fan-out reaches each follower once',
+    'the fan-out recipe reaches each follower once',
     fanOut.app,
     {},
     async (t: Untyped, faults) => {
@@ -176,7 +194,7 @@ describe('docs/recipes.md', async () => {
 
   const permits = await manualApp('recipes', "entity('permits'")
   survives(
-    'of permits neither loses nor duplicates one',
+    'the permits recipe neither loses nor duplicates a permit',
     permits.app,
     { skip: /report\/b/ },
     async (t: Untyped, faults) => {
@@ -193,23 +211,28 @@ describe('docs/recipes.md', async () => {
   )
 
   const deletion = await manualApp('recipes', 'addNote(self')
-  survives('of a deleted account leaves no note', deletion.app, {}, async (t: Untyped, faults) => {
-    const account = t.client.account('ann', PATIENT)
-    await account.open('ann@example.com')
-    await faults.pause()
-    const noteId = await account.addNote('private')
-    await faults.pause()
-    await account.close()
-    await t.clock.advance('5s')
-    await faults.end()
-    await t.clock.advance('5s')
-    expect((await t.inspect('account', 'ann')).isStored).toBe(false)
-    expect((await t.inspect('note', noteId)).isStored).toBe(false)
-  })
+  survives(
+    'the account deletion recipe removes the account and its note',
+    deletion.app,
+    {},
+    async (t: Untyped, faults) => {
+      const account = t.client.account('ann', PATIENT)
+      await account.open('ann@example.com')
+      await faults.pause()
+      const noteId = await account.addNote('private')
+      await faults.pause()
+      await account.close()
+      await t.clock.advance('5s')
+      await faults.end()
+      await t.clock.advance('5s')
+      expect((await t.inspect('account', 'ann')).isStored).toBe(false)
+      expect((await t.inspect('note', noteId)).isStored).toBe(false)
+    },
+  )
 
   const route = await manualApp('recipes', "fastify.post('/messages'")
   survives(
-    'of a route posts a repeated request once',
+    'the HTTP route recipe posts a message once when the request is repeated',
     route.app,
     {},
     async (t: Untyped, faults) => {
@@ -232,7 +255,7 @@ describe('docs/recipes.md', async () => {
 
   const push = await manualApp('recipes', 'export const Ticker')
   survives(
-    'of server-sent events shows the last headline',
+    'the server-sent events recipe shows the latest headline',
     push.app,
     { isExplored: true },
     async (t: Untyped, faults) => {
@@ -256,16 +279,21 @@ describe('docs/recipes.md', async () => {
 
   const workers = await manualApp('recipes', "role: 'worker'")
   const roles = { api: ['a', 'b'], worker: ['c'] }
-  survives('of roles renders on the worker', workers.app, { roles }, async (t: Untyped, faults) => {
-    await faults.pause()
-    await t.client.cart('ann', PATIENT).order()
-    await faults.end()
-    expect(await t.inspect('report', 'ann')).toMatchObject({ node: 'c', state: { text: 'done' } })
-  })
+  survives(
+    'the roles recipe renders the report on the worker node',
+    workers.app,
+    { roles },
+    async (t: Untyped, faults) => {
+      await faults.pause()
+      await t.client.cart('ann', PATIENT).order()
+      await faults.end()
+      expect(await t.inspect('report', 'ann')).toMatchObject({ node: 'c', state: { text: 'done' } })
+    },
+  )
 
   const deadline = await manualApp('recipes', "entity('deadline'")
   survives(
-    'of a deadline expires the cart',
+    'the deadline recipe expires the cart',
     deadline.app,
     { needsAllFaults: true },
     async (t: Untyped, faults) => {
@@ -297,20 +325,25 @@ describe('docs/recipes.md', async () => {
 
 describe('the code in the guides', async () => {
   const tutorial = await manualApp('tutorial', 'carrier.book(')
-  survives('tutorial.md ships a paid order', tutorial.app, {}, async (t: Untyped, faults) => {
-    const order = t.client.order('1', PATIENT)
-    await faults.pause()
-    await order.place(500)
-    await order.add('tea', 350)
-    await faults.pause()
-    await order.pay()
-    await faults.end()
-    expect(await order.get()).toEqual({ status: 'paid', cents: 850, parcel: 'parcel-1' })
-  })
+  survives(
+    'the order in tutorial.md is shipped once it is paid',
+    tutorial.app,
+    {},
+    async (t: Untyped, faults) => {
+      const order = t.client.order('1', PATIENT)
+      await faults.pause()
+      await order.place(500)
+      await order.add('tea', 350)
+      await faults.pause()
+      await order.pay()
+      await faults.end()
+      expect(await order.get()).toEqual({ status: 'paid', cents: 850, parcel: 'parcel-1' })
+    },
+  )
 
   const entities = await manualApp('entities', "idempotencyKey: 'payment-17'")
   survives(
-    'entities.md applies a repeated deposit once',
+    'the account in entities.md applies a repeated deposit once',
     entities.app,
     {},
     async (t: Untyped, faults) => {
@@ -326,44 +359,59 @@ describe('the code in the guides', async () => {
   )
 
   const tasks = await manualApp('tasks', 'page < 60')
-  survives('tasks.md renders each page once', tasks.app, {}, async (t: Untyped, faults) => {
-    const report = t.client.report('q1', PATIENT)
-    await faults.pause()
-    await report.print()
-    await t.clock.advance('2.5s')
-    faults.enough()
-    await faults.end()
-    expect(await report.get()).toEqual({ pages: 60, status: 'new' })
-  })
+  survives(
+    'the task in tasks.md renders each page once',
+    tasks.app,
+    {},
+    async (t: Untyped, faults) => {
+      const report = t.client.report('q1', PATIENT)
+      await faults.pause()
+      await report.print()
+      await t.clock.advance('2.5s')
+      faults.enough()
+      await faults.end()
+      expect(await report.get()).toEqual({ pages: 60, status: 'new' })
+    },
+  )
 
   const mail = await manualApp('failing-work', "entity('invoice'")
-  survives('failing-work.md mails with one key', mail.app, {}, async (t: Untyped, faults) => {
-    mail.scope.keys.length = 0
-    await faults.pause()
-    await t.client.invoice('17', PATIENT).issue()
-    await faults.end()
-    expect(await t.client.invoice('17').isMailed()).toBe(true)
-    expect(new Set(mail.scope.keys).size).toBe(1)
-    expect(t.errors.splice(0)).toMatchObject([{ message: 'the mail service is down' }])
-  })
+  survives(
+    'the invoice in failing-work.md is mailed with a single idempotency key',
+    mail.app,
+    {},
+    async (t: Untyped, faults) => {
+      mail.scope.keys.length = 0
+      await faults.pause()
+      await t.client.invoice('17', PATIENT).issue()
+      await faults.end()
+      expect(await t.client.invoice('17').isMailed()).toBe(true)
+      expect(new Set(mail.scope.keys).size).toBe(1)
+      expect(t.errors.splice(0)).toMatchObject([{ message: 'the mail service is down' }])
+    },
+  )
 
   const meter = await manualApp('actor-apps', 'context.pipeToSelf(')
-  survives('actor-apps.md charges a trip once', meter.app, {}, async (t: Untyped, faults) => {
-    await faults.pause()
-    await repeated(t, async () => {
-      const message: Untyped = { type: 'Charge', trip: 'trip' }
-      const outcome = await request(refOf(runningNode(t), meter.scope.Meter), message, {
-        timeoutMs: 65_000,
+  survives(
+    'the meter in actor-apps.md charges a trip once',
+    meter.app,
+    {},
+    async (t: Untyped, faults) => {
+      await faults.pause()
+      await repeated(t, async () => {
+        const message: Untyped = { type: 'Charge', trip: 'trip' }
+        const outcome = await request(refOf(runningNode(t), meter.scope.Meter), message, {
+          timeoutMs: 65_000,
+        })
+        expect(outcome).toBe('700 left')
       })
-      expect(outcome).toBe('700 left')
-    })
-    await faults.end()
-    expect((await t.inspect('account', 'fleet')).state).toEqual({ cents: 700 })
-  })
+      await faults.end()
+      expect((await t.inspect('account', 'fleet')).state).toEqual({ cents: 700 })
+    },
+  )
 
   const publisher = await manualApp('actor-apps', "entity('publisher'")
   survives(
-    'actor-apps.md publishes a committed price',
+    'the publisher in actor-apps.md publishes a committed price to every node',
     publisher.app,
     { needsAllFaults: true },
     async (t: Untyped, faults) => {
@@ -381,53 +429,63 @@ describe('the code in the guides', async () => {
   )
 
   const stock = await manualApp('stock', 'async function sell(')
-  survives('stock.md sells no item twice', stock.app, {}, async (t: Untyped, faults) => {
-    const { Stock, consistency, sell } = stock.scope
-    await t.run(
-      t.nodes[0].data.update(Stock, (items: Untyped) => items.increment(10), { consistency }),
-    )
-    let sold = 0
-    const sellOnEachNode = async () => {
-      for (const node of t.nodes.toReversed()) {
-        await faults.pause()
-        // A sale is not awaited, because it never settles if its node crashes.
-        if (node.isRunning)
-          sell(node.data, 4).then(
-            (outcome: string) => (sold += outcome === 'sold' ? 4 : 0),
-            () => {},
-          )
-        await t.clock.advance('3s')
-        faults.enough()
+  survives(
+    'the counter in stock.md sells no more items than are in stock',
+    stock.app,
+    {},
+    async (t: Untyped, faults) => {
+      const { Stock, consistency, sell } = stock.scope
+      await t.run(
+        t.nodes[0].data.update(Stock, (items: Untyped) => items.increment(10), { consistency }),
+      )
+      let sold = 0
+      const sellOnEachNode = async () => {
+        for (const node of t.nodes.toReversed()) {
+          await faults.pause()
+          // A sale is not awaited, because it never settles if its node crashes.
+          if (node.isRunning)
+            sell(node.data, 4).then(
+              (outcome: string) => (sold += outcome === 'sold' ? 4 : 0),
+              () => {},
+            )
+          await t.clock.advance('3s')
+          faults.enough()
+        }
       }
-    }
-    await sellOnEachNode()
-    await faults.end()
-    if (faults.isRandom) {
-      await t.clock.advance('6m') // the rights of a crashed node pass on
       await sellOnEachNode()
-    }
-    t.sometimes('all that can be sold is sold', () => sold === 8)
-    expect(sold).toBeLessThanOrEqual(10)
-  })
+      await faults.end()
+      if (faults.isRandom) {
+        await t.clock.advance('6m') // the rights of a crashed node pass on
+        await sellOnEachNode()
+      }
+      t.sometimes('all that can be sold is sold', () => sold === 8)
+      expect(sold).toBeLessThanOrEqual(10)
+    },
+  )
 
   const choosing = await manualApp('choosing', "EntityType.create<Add>('durable'")
-  survives('choosing.md keeps the stored counts', choosing.app, {}, async (t: Untyped, faults) => {
-    let durable = 0
-    for (const count of [1, 2]) {
-      await faults.pause()
-      expect(await t.client.stored('x', PATIENT).add()).toBe(count)
-      const next = await repeated(t, () =>
-        request(t.client.durable('x'), { type: 'Add' } as Untyped),
-      )
-      expect(next).toBeGreaterThan(durable)
-      durable = next as number
-    }
-    await faults.end()
-  })
+  survives(
+    'the stored and durable counters in choosing.md keep their counts',
+    choosing.app,
+    {},
+    async (t: Untyped, faults) => {
+      let durable = 0
+      for (const count of [1, 2]) {
+        await faults.pause()
+        expect(await t.client.stored('x', PATIENT).add()).toBe(count)
+        const next = await repeated(t, () =>
+          request(t.client.durable('x'), { type: 'Add' } as Untyped),
+        )
+        expect(next).toBeGreaterThan(durable)
+        durable = next as number
+      }
+      await faults.end()
+    },
+  )
 })
 
 describe('the template and example projects', () => {
-  survives('template cancels only the unpaid order', template, {}, async (t, faults) => {
+  survives('the template cancels only the unpaid order', template, {}, async (t, faults) => {
     const order = (id: string) => t.client.order(id, PATIENT)
     await order('unpaid').place(500)
     await t.clock.advance(30 * 60_000 - 10_000)
@@ -447,18 +505,23 @@ describe('the template and example projects', () => {
       yield word
     }
   }
-  survives('agent gives the whole answer once', agent, { deps: { model } }, async (t, faults) => {
-    await faults.pause()
-    await t.client.conversation('c', ann).ask('Why?')
-    await faults.end()
-    expect(await transcript(t.client.conversation.stream('c', 'events'))).toEqual([
-      { role: 'user', content: 'Why?' },
-      { role: 'assistant', content: 'Just because.' },
-    ])
-  })
+  survives(
+    'the agent example stores the whole response once',
+    agent,
+    { deps: { model } },
+    async (t, faults) => {
+      await faults.pause()
+      await t.client.conversation('c', ann).ask('Why?')
+      await faults.end()
+      expect(await transcript(t.client.conversation.stream('c', 'events'))).toEqual([
+        { role: 'user', content: 'Why?' },
+        { role: 'assistant', content: 'Just because.' },
+      ])
+    },
+  )
 
   survives(
-    'auction charges at most once, and removes a paused ad',
+    'the auction example charges at most once and removes a paused ad',
     auction,
     { isExplored: true },
     async (t, faults) => {
@@ -483,38 +546,48 @@ describe('the template and example projects', () => {
     },
   )
 
-  survives('back-office books an order and its payment once', backOffice, {}, async (t, faults) => {
-    const order = t.client.order('1', PATIENT)
-    await faults.pause()
-    await order.setLine('mug', 2, 900)
-    await order.place('ada')
-    await faults.pause()
-    await order.pay()
-    await faults.end()
-    const ledger = await all(t.client.account.stream('ada', 'ledger'))
-    expect(ledger.map(({ entry }) => entry.owedCents)).toEqual([1_800, 0])
-  })
-
-  survives('chat shows each message once to a follower', chat, {}, async (t, faults) => {
-    const room = t.client.room('general', ann)
-    await room.join()
-    const texts = ['one', 'two']
-    const shown: string[] = []
-    const following = (async () => {
-      for await (const { entry } of t.client.room.stream('general', 'messages', {
-        as: ann.as,
-        follow: true,
-      }))
-        if (shown.push(entry.text) === texts.length) break
-    })()
-    for (const text of texts) {
+  survives(
+    'the back-office example records an order and its payment once',
+    backOffice,
+    {},
+    async (t, faults) => {
+      const order = t.client.order('1', PATIENT)
       await faults.pause()
-      await room.post(text)
-    }
-    await faults.end()
-    await t.run(following)
-    expect(shown).toEqual(texts)
-  })
+      await order.setLine('mug', 2, 900)
+      await order.place('ada')
+      await faults.pause()
+      await order.pay()
+      await faults.end()
+      const ledger = await all(t.client.account.stream('ada', 'ledger'))
+      expect(ledger.map(({ entry }) => entry.owedCents)).toEqual([1_800, 0])
+    },
+  )
+
+  survives(
+    'the chat example shows each message once to a follower',
+    chat,
+    {},
+    async (t, faults) => {
+      const room = t.client.room('general', ann)
+      await room.join()
+      const texts = ['one', 'two']
+      const shown: string[] = []
+      const following = (async () => {
+        for await (const { entry } of t.client.room.stream('general', 'messages', {
+          as: ann.as,
+          follow: true,
+        }))
+          if (shown.push(entry.text) === texts.length) break
+      })()
+      for (const text of texts) {
+        await faults.pause()
+        await room.post(text)
+      }
+      await faults.end()
+      await t.run(following)
+      expect(shown).toEqual(texts)
+    },
+  )
 
   const [charges, refunds] = [new Set<string>(), new Set<string>()]
   const payments: Payments = {
@@ -523,7 +596,7 @@ describe('the template and example projects', () => {
     refund: async (_id, { idempotencyKey }) => void refunds.add(idempotencyKey),
   }
   survives(
-    'checkout returns the stock, and refunds a late payment once',
+    'the checkout example returns the stock and refunds a late payment once',
     checkout,
     { deps: { payments } },
     async (t, faults) => {

@@ -69,44 +69,48 @@ const app = defineApp({ name: 'shelves', entities: { shelf } })
 const byBytes = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b))
 
 export function collections(backend: Backend, slow: TestOptions) {
-  it('agree with a sorted map, also within a transaction and before a write', slow, async () => {
-    await using t = await testApp(app, await backend())
-    const letters = ['a', 'b', '/', '0', '\0', '\ud7ff', '\ue000', '\uffff', '😀', '\u{10ffff}']
-    const key = fc.string({ unit: fc.constantFrom(...letters), maxLength: 2 })
-    const options = fc.record(
-      { prefix: key, after: key, reverse: fc.boolean(), limit: fc.nat(8) },
-      { requiredKeys: [] },
-    )
-    const changes = fc.array(fc.oneof(fc.tuple(key, fc.nat()), fc.tuple(key)), { maxLength: 6 })
-    const calls = fc.array(fc.tuple(changes, options, fc.nat(5)), { minLength: 1, maxLength: 5 })
-    let model = new Map<string, unknown>()
-    for (const burst of fc.sample(calls, { seed: 1, numRuns: 80 })) {
-      const checks = burst.map(async ([changed, query, luck]) => {
-        const next = new Map(model)
-        for (const [name, ...value] of changed) {
-          if (value.length === 0) next.delete(name)
-          else next.set(name, value[0])
-        }
-        if (luck > 0) model = next
-        const { prefix = '', after, reverse, limit } = query
-        const sign = reverse ? -1 : 1
-        const expected = [...next]
-          .filter(([name]) => name.startsWith(prefix))
-          .filter(([name]) => after === undefined || sign * byBytes(name, after) > 0)
-          .sort(([a], [b]) => sign * byBytes(a, b))
-        const reply = t.nodes[0].client.shelf('s').change(changed, query, luck === 0)
-        expect(await reply.catch((error) => error.code)).toEqual(
-          luck === 0 ? 'FAILED' : expected.slice(0, limit),
-        )
-      })
-      await Promise.all(checks)
-    }
-    await t.restart()
-    expect(await t.client.shelf('s').keys()).toEqual([...model.keys()].sort(byBytes))
-    expect(model.size).toBeGreaterThan(20)
-  })
+  it(
+    'a collection matches a sorted map under random changes and range reads, including uncommitted changes in the same call',
+    slow,
+    async () => {
+      await using t = await testApp(app, await backend())
+      const letters = ['a', 'b', '/', '0', '\0', '\ud7ff', '\ue000', '\uffff', '😀', '\u{10ffff}']
+      const key = fc.string({ unit: fc.constantFrom(...letters), maxLength: 2 })
+      const options = fc.record(
+        { prefix: key, after: key, reverse: fc.boolean(), limit: fc.nat(8) },
+        { requiredKeys: [] },
+      )
+      const changes = fc.array(fc.oneof(fc.tuple(key, fc.nat()), fc.tuple(key)), { maxLength: 6 })
+      const calls = fc.array(fc.tuple(changes, options, fc.nat(5)), { minLength: 1, maxLength: 5 })
+      let model = new Map<string, unknown>()
+      for (const burst of fc.sample(calls, { seed: 1, numRuns: 80 })) {
+        const checks = burst.map(async ([changed, query, luck]) => {
+          const next = new Map(model)
+          for (const [name, ...value] of changed) {
+            if (value.length === 0) next.delete(name)
+            else next.set(name, value[0])
+          }
+          if (luck > 0) model = next
+          const { prefix = '', after, reverse, limit } = query
+          const sign = reverse ? -1 : 1
+          const expected = [...next]
+            .filter(([name]) => name.startsWith(prefix))
+            .filter(([name]) => after === undefined || sign * byBytes(name, after) > 0)
+            .sort(([a], [b]) => sign * byBytes(a, b))
+          const reply = t.nodes[0].client.shelf('s').change(changed, query, luck === 0)
+          expect(await reply.catch((error) => error.code)).toEqual(
+            luck === 0 ? 'FAILED' : expected.slice(0, limit),
+          )
+        })
+        await Promise.all(checks)
+      }
+      await t.restart()
+      expect(await t.client.shelf('s').keys()).toEqual([...model.keys()].sort(byBytes))
+      expect(model.size).toBeGreaterThan(20)
+    },
+  )
 
-  it('copy values, keep their types, and lose no concurrent change', async () => {
+  it('a collection stores copies of values, preserves their types, and loses no concurrent update', async () => {
     await using t = await testApp(app, await backend())
     const value = { at: new Date(5), tags: new Set(['\0', '\ud800']), cents: 5n, none: undefined }
     await t.client.shelf('s').change([
@@ -120,17 +124,21 @@ export function collections(backend: Backend, slow: TestOptions) {
     expect(counts.sort(([a], [b]) => a! - b!)).toEqual(range(100).map((i) => [i + 1, i + 1]))
   })
 
-  it('are read in pages, and a loop does not see its own changes', slow, async () => {
-    await using t = await testApp(app, await backend())
-    const keys = range(2_300).map((i) => String(i).padStart(5, '0'))
-    await t.client.shelf('s').fill(2_300, 1)
-    await t.client.shelf('s').fill(12, 300_000)
-    expect(await t.client.shelf('s').keys({ reverse: true })).toEqual(keys.toReversed())
-    await t.client.shelf('s').renameAll()
-    expect(await t.client.shelf('s').keys()).toEqual(keys.map((key) => `z${key}`))
-  })
+  it(
+    'a loop over a collection reads thousands of entries, and does not see the changes that it makes',
+    slow,
+    async () => {
+      await using t = await testApp(app, await backend())
+      const keys = range(2_300).map((i) => String(i).padStart(5, '0'))
+      await t.client.shelf('s').fill(2_300, 1)
+      await t.client.shelf('s').fill(12, 300_000)
+      expect(await t.client.shelf('s').keys({ reverse: true })).toEqual(keys.toReversed())
+      await t.client.shelf('s').renameAll()
+      expect(await t.client.shelf('s').keys()).toEqual(keys.map((key) => `z${key}`))
+    },
+  )
 
-  it('are separate for each entity and name, and end with the entity', async () => {
+  it('collections are isolated by entity and by name, and are deleted with their entity', async () => {
     await using t = await testApp(app, await backend())
     await t.client.shelf('s').change([
       ['s/k', 1],
@@ -148,34 +156,38 @@ export function collections(backend: Backend, slow: TestOptions) {
     expect(await all(t.client.shelf.list())).toEqual(['s/k'])
   })
 
-  it('refuse bad input with a code, and change nothing', slow, async () => {
-    await using t = await testApp(app, await backend())
-    const handle = t.client.shelf('s'.repeat(200))
-    const longest = '€'.repeat(300)
-    await handle.change([[longest, 1]])
-    const refusals: [string, () => Promise<unknown>][] = [
-      [
-        'INVALID_KEY',
-        () =>
-          handle.change([
-            ['a', 1],
-            [`${longest}x`, 1],
-          ]),
-      ],
-      ['INVALID_KEY', () => handle.change([['\ud800', 1]])],
-      ['INVALID_KEY', () => handle.get(5 as never)],
-      ['INVALID_KEY', () => handle.keys({ prefix: '\ud83d' })],
-      ['INVALID_SETTING', () => handle.keys({ limit: -1 })],
-      ['INVALID_SETTING', () => handle.keys({ start: 'a' } as never)],
-      ['UNKNOWN_COLLECTION', () => handle.get('a', 'constructor' as never)],
-      ['VALUE_TOO_LARGE', () => handle.fill(1, 1024 * 1024)],
-      ['VALUE_TOO_LARGE', () => handle.fill(10_001, 1, true)],
-      ['VALUE_TOO_LARGE', () => handle.fill(9, 1_000_000, true)],
-    ]
-    for (const [code, call] of refusals) await expect(call()).rejects.toMatchObject({ code })
-    expect([await handle.keys(), await handle.changes()]).toEqual([[longest], 0])
-    await handle.fill(10_000, 1)
-    await handle.fill(8, 1_000_000)
-    expect(await handle.changes()).toBe(2)
-  })
+  it(
+    'a collection rejects invalid keys, invalid options and oversized changes with an error code, and applies nothing',
+    slow,
+    async () => {
+      await using t = await testApp(app, await backend())
+      const handle = t.client.shelf('s'.repeat(200))
+      const longest = '€'.repeat(300)
+      await handle.change([[longest, 1]])
+      const refusals: [string, () => Promise<unknown>][] = [
+        [
+          'INVALID_KEY',
+          () =>
+            handle.change([
+              ['a', 1],
+              [`${longest}x`, 1],
+            ]),
+        ],
+        ['INVALID_KEY', () => handle.change([['\ud800', 1]])],
+        ['INVALID_KEY', () => handle.get(5 as never)],
+        ['INVALID_KEY', () => handle.keys({ prefix: '\ud83d' })],
+        ['INVALID_SETTING', () => handle.keys({ limit: -1 })],
+        ['INVALID_SETTING', () => handle.keys({ start: 'a' } as never)],
+        ['UNKNOWN_COLLECTION', () => handle.get('a', 'constructor' as never)],
+        ['VALUE_TOO_LARGE', () => handle.fill(1, 1024 * 1024)],
+        ['VALUE_TOO_LARGE', () => handle.fill(10_001, 1, true)],
+        ['VALUE_TOO_LARGE', () => handle.fill(9, 1_000_000, true)],
+      ]
+      for (const [code, call] of refusals) await expect(call()).rejects.toMatchObject({ code })
+      expect([await handle.keys(), await handle.changes()]).toEqual([[longest], 0])
+      await handle.fill(10_000, 1)
+      await handle.fill(8, 1_000_000)
+      expect(await handle.changes()).toBe(2)
+    },
+  )
 }

@@ -53,7 +53,7 @@ export async function ids(found: AsyncIterable<{ id: string }>) {
 }
 
 export function indexes(backend: Backend, slow: TestOptions) {
-  it('find entities by prefix and range, in both directions, from the first call', async () => {
+  it('find returns entities by index prefix and range, in ascending and descending order', async () => {
     await using t = await testApp(shop, await backend())
     const find = (prefix: [string?, string?], options?: FindOptions) =>
       ids(t.client.order.find('byCustomer', prefix, options))
@@ -85,7 +85,7 @@ export function indexes(backend: Backend, slow: TestOptions) {
     ])
   })
 
-  it('change with the state, and only if the call commits', async () => {
+  it("index entries are updated with the entity's state, and only if the call commits", async () => {
     await using t = await testApp(shop, await backend())
     const open = () => ids(t.client.order.find('open'))
     await t.client.order('a').set({ status: 'open', note: new Map([[1n, new Date(5)]]) })
@@ -107,7 +107,7 @@ export function indexes(backend: Backend, slow: TestOptions) {
     expect(await ids(t.client.order.find('byCustomer'))).toEqual(['a'])
   })
 
-  it('sort by type, then by value, then by the UTF-8 bytes of the id', async () => {
+  it('index entries are sorted by type, then by value, then by the UTF-8 bytes of the entity id', async () => {
     await using t = await testApp(shop, await backend())
     const parts = [false, true, -Infinity, -1.5, 0, 2, 10, new Date(-1), new Date(1)]
     const sorted = [...parts, '', '\0', '\0\0', 'a', 'a\0', 'ab', '\uFFFF', '😀']
@@ -123,7 +123,7 @@ export function indexes(backend: Backend, slow: TestOptions) {
     expect(await ids(t.client.tuple.find('byCustomer', ['a'], { to: 'z' }))).toEqual([])
   })
 
-  it('take the longest id with the longest tuple, and refuse a bad one without a change', async () => {
+  it('an index accepts the longest id with the longest tuple, and rejects an invalid tuple without changing the state', async () => {
     await using t = await testApp(shop, await backend())
     const noise = (length: number) =>
       String.fromCodePoint(...range(length).map((i) => 0x800 + ((i * i * 7_919) % 0xc000)))
@@ -140,7 +140,7 @@ export function indexes(backend: Backend, slow: TestOptions) {
   })
 
   it(
-    'page by count and by size, and continue after a cursor of the same query only',
+    'find returns results across pages, and accepts a cursor only for the query that produced it',
     slow,
     async () => {
       await using t = await testApp(shop, await backend())
@@ -174,7 +174,7 @@ export function indexes(backend: Backend, slow: TestOptions) {
     },
   )
 
-  it('are filled when they are new, and again after a release without them has written', async () => {
+  it('an index is backfilled when first declared, and again after a release without the index has changed entities', async () => {
     const options = await backend()
     const without = async (changes: Record<string, string | undefined>) => {
       await using t = await testApp(shopWithoutIndexes, options)

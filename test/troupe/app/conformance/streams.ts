@@ -33,7 +33,7 @@ async function seqs(entries: AsyncIterable<{ seq: number }>): Promise<number[]> 
 }
 
 export function streams(backend: Backend) {
-  it('give a reader a coded error while the store is away', async () => {
+  it('a stream read fails with STORE_UNAVAILABLE while the store is down, and works again after it recovers', async () => {
     await using t = await testApp(app, await backend())
     await t.client.room('r').fill(2)
     const read = () => seqs(t.client.room.stream('r', 'state'))
@@ -43,7 +43,7 @@ export function streams(backend: Backend) {
     expect(await read()).toEqual([1, 2])
   })
 
-  it('number their entries from 1 without gaps, across failures and restarts', async () => {
+  it('a stream numbers its entries from 1 without gaps, across failed calls and restarts', async () => {
     await using t = await testApp(app, await backend())
     expect(await all(t.client.room.stream('r', 'state'))).toEqual([])
     const before = Math.floor(t.clock.now())
@@ -64,7 +64,7 @@ export function streams(backend: Backend) {
     expect(await seqs(t.client.room.stream('r', 'other'))).toEqual([1])
   })
 
-  it('give a client and a method the same entries or the same error', async () => {
+  it('a stream returns the same entries or the same error to a client and to an entity method for the same options', async () => {
     await using t = await testApp(app, await backend())
     await t.client.room('r').fill(8)
     for (const upTo of [-5, 3, 2]) await t.client.room('r').trim(upTo)
@@ -102,7 +102,7 @@ export function streams(backend: Backend) {
     expect([await t.client.room('r').read(), await t.client.room('r').post('')]).toEqual([[], 9])
   })
 
-  it('end a reader with a code when a trim or a deletion overtakes it', async () => {
+  it('a stream read in progress fails with STREAM_TRIMMED after a trim, and with STREAM_RESET after the entity is deleted', async () => {
     await using t = await testApp(app, await backend())
     const handle = t.client.room('r')
     const overtaken = async (change: () => Promise<unknown>) => {

@@ -8,8 +8,8 @@ import { tasks } from './tasks.ts'
 
 /** The slowest tests get the options `slow`. */
 export function conformance(backend: Backend, slow: TestOptions = {}) {
-  describe('collections', () => collections(backend, slow))
-  describe('streams', () => streams(backend))
-  describe('indexes', () => indexes(backend, slow))
-  describe('tasks', () => tasks(backend))
+  describe('entity collections', () => collections(backend, slow))
+  describe('entity streams', () => streams(backend))
+  describe('entity indexes', () => indexes(backend, slow))
+  describe('entity tasks', () => tasks(backend))
 }

@@ -61,7 +61,7 @@ const app = defineApp({ name: 'jobs', entities: { job } })
 export function tasks(backend: Backend) {
   beforeEach(() => void (seen = []))
 
-  it('run once for each key, and only if their transaction commits', async () => {
+  it('a task runs once per key, and only if the call that starts it commits', async () => {
     await using t = await testApp(app, await backend())
     const a = t.client.job('a')
     await expect(a.start('hold', [''], true)).rejects.toMatchObject({ code: 'FAILED' })
@@ -74,20 +74,23 @@ export function tasks(backend: Backend) {
     expect(seen).toEqual([])
   })
 
-  it.each(['cancel', 'remove'] as const)('commit nothing after %s', async (method) => {
-    await using t = await testApp(app, await backend())
-    const a = t.client.job('a')
-    await a.start('hold')
-    await until(t, () => seen.length === 2)
-    await (method === 'cancel' ? a.cancel('hold') : a.remove())
-    await until(t, () => seen.length === 3)
-    await t.restart()
-    expect(await a.get()).toMatchObject({ count: method === 'cancel' ? 1 : 0 })
-    await t.clock.advance(100)
-    expect(seen).toEqual(['run 1 from 0', 'committed 1', 'CALL_ENDED'])
-  })
+  it.each(['cancel', 'remove'] as const)(
+    'task.commit fails with CALL_ENDED after the task is canceled or its entity is deleted: %s',
+    async (method) => {
+      await using t = await testApp(app, await backend())
+      const a = t.client.job('a')
+      await a.start('hold')
+      await until(t, () => seen.length === 2)
+      await (method === 'cancel' ? a.cancel('hold') : a.remove())
+      await until(t, () => seen.length === 3)
+      await t.restart()
+      expect(await a.get()).toMatchObject({ count: method === 'cancel' ? 1 : 0 })
+      await t.clock.advance(100)
+      expect(seen).toEqual(['run 1 from 0', 'committed 1', 'CALL_ENDED'])
+    },
+  )
 
-  it('are replaced by a new start, and continue from the state after a restart', async () => {
+  it('a running task is replaced when started again, and resumes from the committed state after a restart', async () => {
     await using t = await testApp(app, await backend())
     const a = t.client.job('a')
     await a.start('hold')
@@ -101,7 +104,7 @@ export function tasks(backend: Backend) {
     expect(seen).toContain('run 2 from 2')
   })
 
-  it('are retried under one id, and end in failed', async () => {
+  it('a task is retried with the same taskId, and failed() runs after the last attempt throws or times out', async () => {
     await using t = await testApp(app, await backend())
     await t.client.job('a').start('flaky')
     await t.client.job('b').start('slow')
