@@ -4,10 +4,10 @@ import { detached, timerTask } from '@troupe/actor/spi'
 /** Clocks and timers for code outside of actors. No timer outlives the system. */
 export class Timers {
   readonly #platform: Platform
-  /** Each with what to do if the system terminates first. */
+  /** The running timers, each with a callback for system termination. */
   readonly #running = new Map<TimerTask, (() => void) | undefined>()
   #isStopped = false
-  /** When stored work began in this turn of the event loop, and the end of that turn. */
+  /** The current time slice for background work: its start, and a promise for its end. */
   #slice: { readonly startedAt: number; readonly end: Promise<void> } | undefined
   #paced: Promise<void> = Promise.resolve()
 
@@ -26,17 +26,17 @@ export class Timers {
     return this.#isStopped
   }
 
-  /** The wall clock, in whole milliseconds. */
+  /** Returns the wall time in whole milliseconds. */
   now(): number {
     return Math.floor(this.#platform.clock.wallMs())
   }
 
-  /** The monotonic clock. */
+  /** Returns the monotonic time in milliseconds. */
   elapsed(): number {
     return this.#platform.clock.monotonicMs()
   }
 
-  /** Returns the function that cancels the timer. */
+  /** Starts a timer, and returns a function that cancels it. */
   after(
     delayMs: number,
     callback: () => void,
@@ -58,7 +58,7 @@ export class Timers {
     }
   }
 
-  /** Whether stored work has had its share of this turn of the event loop. If so, await `yield` and ask again. */
+  /** Returns whether background work has used up its time slice. If so, await `yield` and check again. */
   mustYield(): boolean {
     const startedAt = this.elapsed()
     if (this.#slice !== undefined) return startedAt - this.#slice.startedAt > SLICE_MS
@@ -67,7 +67,10 @@ export class Timers {
     return false
   }
 
-  /** After a full slice I/O gets further turns of the event loop, because Node.js accepts one connection in each. */
+  /**
+   * Ends the time slice. After a full one, I/O gets extra event loop turns, because Node.js accepts one connection per
+   * turn.
+   */
   async #endSlice(startedAt: number): Promise<void> {
     await this.sleep(0)
     const now = this.elapsed()
@@ -82,24 +85,24 @@ export class Timers {
   }
 
   /**
-   * Await it before work that may follow other such work without any I/O, such as reads of a folder in a loop. Callers
-   * go on one at a time, and only while this turn of the event loop has time left.
+   * Keeps work without I/O, such as repeated reads of a folder store, from starving the event loop. Callers resume one
+   * at a time, while the time slice lasts.
    */
   pace(): Promise<void> {
     const turn = this.#paced.then(async () => {
       while (this.mustYield() && !this.#isStopped) await this.yield()
     })
-    // The next caller's turn comes after this caller's continuation.
+    // The extra `then` lets this caller resume before the next one checks the time.
     this.#paced = turn.then(() => {})
     return turn
   }
 
-  /** The pause of a polling loop, which a test that skips idle time may lengthen. */
+  /** Sleeps between polls. A test that skips idle time may lengthen the sleep. */
   idle(delayMs: number): Promise<void> {
     return new Promise((resolve) => void this.after(delayMs, resolve, resolve, 'FireOnce'))
   }
 
-  /** Resolves early when the system terminates or `signal` aborts. */
+  /** Sleeps for `delayMs`, or until the system terminates or `signal` aborts. */
   sleep(delayMs: number, signal?: AbortSignal): Promise<void> {
     if (this.#isStopped || signal?.aborted) return Promise.resolve()
     return new Promise((resolve) => {

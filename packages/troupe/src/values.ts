@@ -1,20 +1,22 @@
 /**
- * The one encoding of arguments, results and state: in the cluster, in the store and over HTTP.
- * JSON stays as it is. Other values become `{ "$type": "Date", "value": … }`. Runs in browsers too.
+ * Encodes arguments, results and state for the cluster, the store and HTTP. JSON values are unchanged. Others become `{
+ * "$type": "Date", "value": … }`. Runs in browsers too.
  */
 import { TroupeError } from './errors.ts'
 
-/** Limit for the arguments of a call, and for its result. */
+/** The size limit for a call's arguments, and for its result. */
 export const VALUE_BYTES_MAX: number = 1024 * 1024
 export const STATE_BYTES_MAX: number = 4 * 1024 * 1024
 
 /**
- * Names a property that says what an object without fields really is, and what to send in its place. The encoders of
- * messages and of CRDTs look for the same symbol.
+ * Marks an object without fields as not encodable. The property's value explains what to send instead. The message and
+ * CRDT encoders check it too.
  */
 export const NOT_DATA: unique symbol = Symbol.for('troupe.notData')
 
-/** Throws INVALID_VALUE with the path from `name`, or VALUE_TOO_LARGE as soon as the limit is passed. */
+/**
+ * Encodes `value` as JSON. Throws INVALID_VALUE with a path starting at `name`, or VALUE_TOO_LARGE above `bytesMax`.
+ */
 export function encode(
   value: unknown,
   name: string,
@@ -31,25 +33,25 @@ export function encode(
   return text
 }
 
-/** Throws INVALID_VALUE as `encode` does. It has no size limit, and skips the slow conversion of bigints. */
+/** Throws INVALID_VALUE if `encode` would. Skips the size limit and the slow conversion of bigints. */
 export function checkEncodable(value: unknown, name: string): void {
   toJson(value, { path: [name], bytesMax: Infinity, bytes: 0, isCheck: true })
 }
 
-/** A fresh copy of the encoded value. Throws SyntaxError for bad JSON, INVALID_VALUE for a bad tag. */
+/** Decodes the output of `encode`. Throws SyntaxError for bad JSON, INVALID_VALUE for a bad tag. */
 export function decode(text: string): unknown {
   return text === '[]' ? [] : revived(JSON.parse(text), text)
 }
 
-/** Finishes `decode` in place. `json` is what parsing `text` gives. */
+/** Converts the tagged values in `json`, the parsed `text`, in place. */
 export function revived(json: unknown, text: string): unknown {
   return text.includes('$type') ? fromJson(json, 0) : json
 }
 
-/** Decodes what a client has sent. Refuses deep nesting, before the arguments are passed to another process. */
+/** Decodes a client's arguments, and rejects deep nesting before they reach another process. */
 export function decodeArguments(text: string): unknown {
   const args = decode(text)
-  // Each level takes two brackets.
+  // Shorter text cannot nest too deeply, since each level takes two brackets.
   if (text.length >= 2 * DEPTH_MAX) checkEncodable(args, 'arguments')
   return args
 }
@@ -57,9 +59,9 @@ export function decodeArguments(text: string): unknown {
 interface Walk {
   readonly path: (string | number)[]
   readonly bytesMax: number
-  /** A lower bound of the encoded size so far. It must be close, or it would not bound the memory used. */
+  /** A lower bound of the encoded size so far. It must be tight to limit memory use. */
   bytes: number
-  /** The result is not used. */
+  /** Whether the walk only validates. */
   readonly isCheck: boolean
 }
 
@@ -117,7 +119,7 @@ function checkSymbols(value: object, symbols: readonly symbol[], walk: Walk): vo
   if (key !== undefined) throw unsupported(walk, `has the key ${String(key)}`)
 }
 
-/** A lower bound for a scalar that JSON keeps as it is; 0 for any other value. */
+/** Returns a lower bound of a JSON scalar's encoded size, or 0 for other values. */
 function scalarBytes(value: unknown): number {
   if (typeof value === 'string') return value.length + 2
   if (typeof value === 'boolean' || value === null) return 4
@@ -125,7 +127,7 @@ function scalarBytes(value: unknown): number {
   return (value | 0) === value ? 1 : 3
 }
 
-/** The conversion takes seconds for millions of digits, so a bigint that cannot fit is refused by its bits. */
+/** Converts a bigint to digits. Checks its size in bits first, because converting millions of digits takes seconds. */
 function digitsOf(value: bigint, walk: Walk): string {
   const bitsMax = Math.ceil((walk.bytesMax - walk.bytes) * Math.log2(10)) + 1
   if (Number.isSafeInteger(bitsMax) && BigInt.asIntN(bitsMax, value) !== value) throw tooLarge(walk)
@@ -136,7 +138,7 @@ function itemsToJson(items: Iterable<unknown>, walk: Walk): unknown[] {
   const json: unknown[] = []
   count(walk, 1)
   for (const item of items) {
-    // A comma, or the closing bracket.
+    // Count the comma or closing bracket.
     count(walk, 1)
     walk.path.push(json.length)
     json.push(toJson(item, walk))
@@ -150,13 +152,13 @@ function objectToJson(object: Record<string, unknown>, walk: Walk): unknown {
   count(walk, 1)
   const bytesBefore = walk.bytes
   let isTagLike = false
-  // V8 reads the properties of this loop without a lookup.
+  // Use `for...in`, in which V8 reads properties without a lookup.
   for (const key in object) {
     if (!Object.prototype.hasOwnProperty.call(object, key)) continue
     if (key === '$type') isTagLike = true
     const value = object[key]
     const bytes = scalarBytes(value)
-    // With quotes, a colon, and a comma or the closing brace.
+    // The 4 covers the quotes, the colon, and a comma or closing brace.
     count(walk, key.length + 4 + bytes)
     if (bytes > 0) continue
     walk.path.push(key)
@@ -174,7 +176,7 @@ function objectToJson(object: Record<string, unknown>, walk: Walk): unknown {
 
 function fromJson(json: unknown, depth: number): unknown {
   if (typeof json !== 'object' || json === null) return json
-  // An escaped object takes three levels of JSON.
+  // An object escaped with `$type` takes three JSON levels, hence the factor.
   if (depth > 3 * DEPTH_MAX)
     throw new TroupeError(
       'INVALID_VALUE',
@@ -191,8 +193,8 @@ function fromJson(json: unknown, depth: number): unknown {
     for (const key of Object.keys(object)) object[key] = fromJson(object[key], depth + 1)
     return object
   }
-  // Only the items of a collection can be tagged. A tag around another would convert the same content
-  // again, so a few hundred of them around one large bigint would block the process for minutes.
+  // Decode nested tags only in collections. Otherwise hundreds of tags around one large bigint would each convert it
+  // again, blocking the process for minutes.
   if (COLLECTIONS.has($type) && Array.isArray(value)) fromJson(value, depth + 1)
   try {
     return revive(value as never)
@@ -208,7 +210,7 @@ const REVIVERS = new Map<unknown, (value: never) => unknown>([
   ['undefined', () => undefined],
   ['number', Number],
   ['bigint', BigInt],
-  // toISOString throws for a string that is no date.
+  // `toISOString` throws for an invalid date string.
   ['Date', (text: string | null) => new Date(text === null ? NaN : new Date(text).toISOString())],
   ['Map', (entries: [unknown, unknown][]) => new Map(entries.values())],
   ['Set', (items: unknown[]) => new Set(items.values())],
@@ -221,7 +223,10 @@ const REVIVERS = new Map<unknown, (value: never) => unknown>([
   ],
 ])
 
-/** Listing the properties of a byte array lists every byte. Node.js can compare it with a bare view instead. */
+/**
+ * Returns whether a byte array has extra properties. On Node.js, compares it with a plain view to avoid listing every
+ * byte.
+ */
 function hasExtraProperties(bytes: Uint8Array): boolean {
   const util = globalThis.process?.getBuiltinModule?.('node:util')
   if (util === undefined) return Object.values(bytes).length > bytes.length
@@ -243,7 +248,7 @@ function fromBase64(text: string): Uint8Array {
   return bytes
 }
 
-/** `value` has been counted. */
+/** Wraps `value`, whose size is already counted, in a `$type` tag. */
 function tagged(walk: Walk, $type: string, value: unknown): unknown {
   return counted(walk, { $type, value }, TAG_BYTES + $type.length)
 }

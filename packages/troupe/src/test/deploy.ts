@@ -5,12 +5,12 @@ import { adviceFor, type Backend, type Machine, machineNamed, waitFor } from './
 import { awaitReplicas } from './check-replicas.ts'
 import type { DeployOptions } from './types.ts'
 
-/** The rolling deploys of one test. */
+/** Performs the rolling deploys of one test. */
 export class Deploys {
   /** Every app that the test has run, the latest last. */
   readonly apps: App[]
   readonly #backend: Backend
-  /** The replaced dependencies of all releases so far. */
+  /** The dependency overrides of all deploys so far. */
   #deps: object
   #previous: Promise<unknown> = Promise.resolve()
 
@@ -31,7 +31,7 @@ export class Deploys {
     )
   }
 
-  /** Begins when the previous deploy has ended. */
+  /** Rolls out a release after the previous deploy has ended. */
   async deploy(app: unknown, options: DeployOptions): Promise<void> {
     checkApp(app)
     checkNames(options, { nodes: true, deps: true }, TroupeError)
@@ -71,12 +71,12 @@ export class Deploys {
       await machine.replace({ app, deps, followsRoles, mismatchLog: { warn } })
       await this.#whenReady(machine)
     }
-    // Otherwise a new node would run no stored entity yet, and the test would only exercise the old release.
+    // Wait for a rebalance. Otherwise the new nodes host no stored entity, and the test exercises only the old release.
     if (machines.some(({ release }) => release.app !== app))
       await waitFor(backend, () => isBalanced(machines), BALANCE_MS)
   }
 
-  /** A field that all releases have may be absent by design, as in a union or a dictionary. */
+  /** Returns whether some release lacks `field`. Other fields may be absent by design, as in a union. */
   #isNewField({
     entity = '',
     field,
@@ -90,7 +90,7 @@ export class Deploys {
     )
   }
 
-  /** Random faults may keep a node out for as long as they last. */
+  /** Waits until the node is ready and Up. The timeout repeats while random faults are active. */
   async #whenReady(machine: Machine): Promise<void> {
     const backend = this.#backend
     const isReady = (): boolean =>
@@ -106,7 +106,7 @@ export class Deploys {
   }
 }
 
-/** Whether the nodes that host a type have about the same number of its shards. */
+/** Returns whether each entity type's shards are spread evenly over its hosts. */
 function isBalanced(machines: readonly Machine[]): boolean {
   const counts = new Map<string, number[]>()
   for (const { node } of machines)

@@ -1,4 +1,4 @@
-/** `troupe/edge` clients on the test's clock. Replica and session are those of production; only the socket is simulated. */
+/** Opens a `troupe/edge` client on the test's clock. It runs production code over a simulated socket. */
 import { checkNames } from '@troupe/actor/spi'
 import { IncomingMessage } from 'node:http'
 import { checkOptions } from '../edge/client/arguments.ts'
@@ -47,7 +47,7 @@ export async function openDevice(backend: Backend, given: TestEdgeOptions = {}):
 class DevicePlatform implements SocketPlatform {
   readonly #backend: Backend
   readonly #headers: Record<string, string>
-  /** While the device is cut off: the events of its current socket, which TCP would retransmit. */
+  /** The socket events buffered while the device is cut off. `heal` delivers them, as TCP would. */
   #held: (() => void)[] | undefined
 
   constructor(backend: Backend, headers: Record<string, string>) {

@@ -4,10 +4,10 @@ import { TroupeError } from '../errors.ts'
 import { printable } from '../terminal.ts'
 import type { TestAppOptions } from './types.ts'
 
-/** What `exploreApp` does to one message. */
+/** A fault that `exploreApp` injects into one message. */
 export type ExploredFault = 'lose' | 'delay' | 'crash' | 'duplicate'
 
-/** Most of `ExploreOptions`, which allows more values, so that code that reads this type stays valid. */
+/** The base of `ExploreOptions`. Its `faults` type is narrower, for backward compatibility. */
 export interface ExploreAppOptions<Deps = unknown> extends Omit<
   TestAppOptions<Deps>,
   'real' | 'store'
@@ -22,11 +22,11 @@ export interface ExploreAppOptions<Deps = unknown> extends Omit<
     | MessageFilter
     // oxlint-disable-next-line typescript/no-explicit-any -- a test reads the fields of a message without naming its type
     | ((sent: SentMessage<any> & { readonly isDefault: boolean }) => boolean)
-  /** How long `delay` holds a message, and the longest that `overtake` and `lag` last. Default 15,000 ms. */
+  /** How long `delay` holds a message, and the maximum duration of `overtake` and `lag`. Default 15,000 ms. */
   readonly delayMs?: number
-  /** Repeats one run, by the `id` that its failure has printed, such as `lose-3`. */
+  /** Repeats only the run with this id, such as `lose-3`, which a failure prints. */
   readonly only?: string | undefined
-  /** With more runs to make, it fails before the first fault. Default 500. */
+  /** The maximum number of runs. A scenario that needs more is rejected. Default 500. */
   readonly runsMax?: number
 }
 
@@ -46,26 +46,28 @@ export interface ExploreOptions<Deps = unknown> extends Omit<ExploreAppOptions<D
    * `['lose', 'delay', 'crash']`.
    */
   readonly faults?: 'all' | readonly AnyExploredFault[]
-  /** With 2, pairs of faults follow the single ones. They are sampled by the seed, up to `runsMax` runs in all. Default 1. */
+  /**
+   * With 2, pairs of faults are tried after single faults, sampled by the seed, up to `runsMax` runs in all. Default 1.
+   */
   readonly depth?: 1 | 2
   /**
-   * Further runs, outside `runsMax`. Each has its own seed, and holds random messages and the promises of `deps` for up
-   * to 50 ms. Default 0.
+   * The number of extra runs, beyond `runsMax`, that delay random messages and `deps` promises by up to 50 ms. Each has
+   * its own seed. Default 0.
    */
   readonly randomRuns?: number
   /**
-   * The random runs also delay query builders, and one dependency's calls of another. It is for a database in the
-   * process, and delays no statement inside a transaction. Default false.
+   * Whether random runs also delay query builders and calls between dependencies. Meant for an in-process database.
+   * Statements inside a transaction are not delayed. Default false.
    */
   readonly deepDeps?: boolean
   /**
-   * The random runs also hold requests at their sockets for up to 50 ms. That reaches an imported database, and the
-   * statements of a transaction. It is on for an app with `defaults`.
+   * Whether random runs also delay socket requests by up to 50 ms. This covers an imported database client and
+   * statements inside transactions. Default: true if the app has `defaults`.
    */
   readonly delaySockets?: boolean
 }
 
-/** Throws INVALID_SETTING for a wrong option. Returns the faults to try. */
+/** Validates the options and returns the faults to try. Throws INVALID_SETTING. */
 export function checkedFaults(options: ExploreOptions): readonly AnyExploredFault[] {
   const {
     faults = ['lose', 'delay', 'crash'],
@@ -106,7 +108,7 @@ export function invalid(message: string): TroupeError {
   return new TroupeError('INVALID_SETTING', `exploreApp: ${printable(message)}`)
 }
 
-/** In the order of their runs at one point. */
+/** All faults, in the order tried for one message. */
 const FAULTS: readonly AnyExploredFault[] = [
   'overtake',
   'lag',

@@ -27,19 +27,19 @@ import { searchProgress } from './search-progress.ts'
 import { TestRecord } from './test-record.ts'
 import type { TestHarness } from './types.ts'
 
-/** The faults of one run, in the order in which it reaches them. */
+/** The faults of one run, in injection order. */
 type Run = readonly PlannedFault[]
 
 interface Outcome {
   readonly error: Error | undefined
-  /** Whether the last fault was an `overtake` that too few messages passed. */
+  /** Whether the last fault was an `overtake` whose message was released before enough others overtook it. */
   readonly isLate: boolean
-  /** The faults that the run allows before and after its last one. Empty unless they were asked for. */
+  /** The other faults that could be injected before and after the run's last fault. Empty without `findsFaults`. */
   readonly earlier: readonly PlannedFault[]
   readonly later: readonly PlannedFault[]
 }
 
-/** Runs the scenario without a fault, then once for each point and fault, then at random, and then for pairs. */
+/** Runs the scenario without faults, then with each single fault, with random delays, and with fault pairs. */
 export async function explore(
   app: App,
   options: ExploreOptions,
@@ -54,7 +54,7 @@ export async function explore(
 }
 
 class Search {
-  /** The runs with a planned fault so far. */
+  /** The number of runs with a planned fault so far. */
   runs = 0
   randomRuns = 0
   readonly #app: App
@@ -68,9 +68,9 @@ class Search {
   readonly #showProgress = searchProgress()
   /** The names of the messages in the run without a fault. */
   readonly #received: string[] = []
-  /** The virtual time of that run. */
+  /** The fault-free run's duration, in virtual time. */
   #tookMs = Infinity
-  /** The runs that are planned so far. */
+  /** The planned number of runs. */
   #total = 1
 
   constructor(app: App, options: ExploreOptions, scenario: (t: TestHarness) => unknown) {
@@ -97,7 +97,7 @@ class Search {
     return later.toSorted((a, b) => rank(a) - rank(b))
   }
 
-  /** Makes the run with this id. The second fault of a pair is known only from the run of the first. */
+  /** Repeats the run `id`. For a pair, the first fault runs alone to discover the second. */
   async repeat(id: string, singles: readonly PlannedFault[]): Promise<0> {
     const [, number] = RANDOM_ID.exec(id) ?? []
     const { randomRuns = Number.MAX_SAFE_INTEGER } = this.#options
@@ -123,7 +123,7 @@ class Search {
     return 0
   }
 
-  /** Returns the number of pairs that were not tried. */
+  /** Tries single faults, random runs and pairs. Returns the number of untried pairs. */
   async tryAll(singles: readonly PlannedFault[]): Promise<number> {
     const { depth, seed = 1, randomRuns = 0 } = this.#options
     const tooMany = (count: string): Error =>
@@ -170,12 +170,13 @@ class Search {
     throw failed(`${head}. Repeat it with { only: '${id}' }. ${found.advice}`, found.failure, id)
   }
 
-  /** Makes the runs, and the further ones of each `overtake`. Returns how many `runsMax` has left out. */
+  /** Executes `runs` and the follow-up runs of each `overtake`. Returns how many exceeded `runsMax`. */
   async #tryEach(runs: readonly Run[], sample?: PairSample): Promise<number> {
     const stack = runs.toReversed()
-    /** The ids of the `delay` runs that an `overtake` has made already. */
+    /** The ids of `delay` runs to skip, because an `overtake` run was equivalent. */
     const covered = new Set<string>()
-    // A late message often fails because of a race at another actor. The remaining `overtake` runs can name that race.
+    // A delayed message often fails through a race at another actor. Defer its error, since later `overtake` runs may
+    // name the race.
     let lateError: Error | undefined
     while (stack.length > 0 && this.runs + 1 <= this.#runsMax) {
       const run = stack.pop() as Run
@@ -201,7 +202,7 @@ class Search {
   async #run(run: Run, findsFaults: boolean): Promise<Outcome> {
     const options = this.#options
     const { delayMs = 15_000, nodes = 3 } = options
-    // A fault makes correct actors fail too, so only a failing run shows their errors.
+    // Faults make correct actors fail too, so only the fault-free run prints actor errors immediately.
     const record = new TestRecord(options, run.length === 0 ? new Set() : undefined)
     const reached: FaultPoint[] = []
     const earlier: FaultPoint[] = []
@@ -245,7 +246,7 @@ class Search {
 
   #isSelected({ stage, traced, isDefault }: FaultPoint): boolean {
     const { messages } = this.#options
-    // A predicate sees a write only if a listed fault applies to it.
+    // Pass store and replica writes to the `messages` filter only if a selected fault applies.
     const isMessage = stage === 'Arriving' || stage === 'Received'
     if (!isMessage && !this.#faults.some((fault) => STAGES[fault].includes(stage))) return false
     if (typeof messages === 'function')
@@ -307,7 +308,7 @@ function failed(head: string, failure: RunResult['failure'], id?: string): Error
   return Object.assign(new TestKitError('EXPECTATION_FAILED', text, failure), { id })
 }
 
-/** Order comes before loss and crashes, so that a race is reported as a race. Within a phase, the scenario sets the order. */
+/** Sort ranks of faults (default 0). Reordering precedes loss and crashes, so that a race is reported as a race. */
 const PHASES: Partial<Record<AnyExploredFault, number>> = {
   overtake: -2,
   lag: -1,

@@ -36,12 +36,12 @@ export interface RunPlan {
   readonly limitMs: number
   /** Whether each type's first actor starts on another node. */
   readonly isSpread: boolean
-  /** Sees every point, and returns the fault for it, if any. */
+  /** Returns the fault to inject at `point`, if any. */
   choose(point: FaultPoint): Injection | undefined
-  /** Sees each promise that a dependency returns to a node, and returns the one that the node gets. */
+  /** Intercepts each promise that a dependency returns to a node, and returns its replacement. */
   readonly onCall?: ((call: DepCall) => Promise<unknown>) | undefined
   readonly onMissed?: OnMissed
-  /** Sees each request on a client socket, and returns the milliseconds for which it is held. */
+  /** Returns how many milliseconds to delay a request on a client socket. */
   readonly onRequest?: ((request: SocketRequest) => number) | undefined
   readonly deepDeps?: boolean
   /** Whether `clock.advance` also skips idle time within a minute. */
@@ -50,11 +50,11 @@ export interface RunPlan {
 
 export interface DepCall {
   readonly node: RunningNode
-  /** Such as `database.isFree`. */
+  /** The called method, such as `database.isFree`. */
   readonly path: string
   readonly args: readonly unknown[]
   readonly result: Promise<unknown>
-  /** Calls back once, when a database next keeps virtual time waiting. */
+  /** Calls `listener` once, the next time a database request blocks virtual time. */
   readonly stalled: (listener: () => void) => void
   /** Adds a line to the report of a failure. */
   readonly note: (text: string, isFault: boolean) => void
@@ -64,7 +64,7 @@ export type SocketRequest = Parameters<DelayRequest>[0] & Pick<DepCall, 'note'>
 
 export interface RunResult {
   readonly tookMs: number
-  /** What the scenario threw, and its text with the failed actors and last messages. */
+  /** The scenario's error, and a report of the failed actors and last messages. */
   readonly failure?: { readonly cause: unknown; readonly text: string }
 }
 
@@ -85,7 +85,7 @@ export async function runScenario(
     const excerpt = new Excerpt(() => messages.now())
     const note: DepCall['note'] = (text, isFault) => excerpt.note(text, isFault)
     const stalled: DepCall['stalled'] = (listener) => void sockets.stallListeners.push(listener)
-    // While no one runs virtual time, the test itself is calling, and would wait for a late promise forever.
+    // While virtual time is stopped, the caller is the test itself, which would await a delayed promise forever.
     const isAppCalling = (): boolean => messages.faults !== undefined && world.isRunning
     const depViews = (node: RunningNode): LateDeps => {
       const call: OnCall = (path, args, result) =>
@@ -104,7 +104,7 @@ export async function runScenario(
       sockets.delay = (request) => (isAppCalling() ? onRequest({ ...request, note }) : 0)
       sockets.blockedMs = BLOCKED_MS
     }
-    // A scenario catches the errors of its waits, so a failed restart or the time limit ends it from outside.
+    // A scenario may catch its own errors, so a failed restart or the time limit aborts it externally.
     let abort!: (error: unknown) => void
     const aborted = new Promise<never>((_, reject) => (abort = reject))
     let restart: Promise<void> | undefined
@@ -131,7 +131,7 @@ export async function runScenario(
             .finally(() => (restart = undefined))
         },
       },
-      // One node is down at a time.
+      // Skip faults that could crash a second node during a restart.
       (point) => {
         const { stage, traced } = point
         const isAllowed = restart === undefined || stage === 'Arriving' || stage === 'Replicating'
@@ -174,13 +174,14 @@ export async function runScenario(
       return { tookMs: world.now - startedAt, failure: { cause, text } }
     } finally {
       messages.faults = undefined
-      // Let all holds end. Otherwise a request could reach the database in the next run, or a transaction stay open.
+      // Let delayed requests finish. Otherwise one could reach the database in the next run, or leave a transaction
+      // open.
       if (onRequest !== undefined) await backend.sleep(HOLD_MS_MAX).catch(() => {})
       // The errors that `stop` would throw have been reported, or would hide the scenario's own.
       await t.stop().catch(() => {})
     }
   } catch (cause) {
-    // A factory may have failed on a proxy.
+    // With `deepDeps`, a dependency factory may fail on a proxied dependency. Report that as the run's failure.
     if (!plan.deepDeps) throw cause
     return { tookMs: 0, failure: { cause, text: messages.reportOf(cause) } }
   } finally {
@@ -189,7 +190,10 @@ export async function runScenario(
   }
 }
 
-/** `leastShards`, but each further type prefers the next node. The first type avoids the node of the singletons. */
+/**
+ * Allocates like `leastShards`, but each new entity type prefers the next node. The first type avoids the singletons'
+ * node.
+ */
 function spreadTypes(): AllocationStrategy {
   const types: string[] = []
   return (context) => {
@@ -206,8 +210,8 @@ function spreadTypes(): AllocationStrategy {
 }
 
 /**
- * The node stops working at once, and its links last until what it has sent has arrived. After a reply, only its messages
- * to actor refs arrive: its replicated writes and its calls have not left yet.
+ * Crashes and restarts a node, letting its in-flight messages arrive. With `hasReplied`, only messages to actor refs
+ * arrive, because its replicated writes and calls have not left yet.
  */
 async function crashAndRestart(
   backend: Backend,
@@ -220,7 +224,7 @@ async function crashAndRestart(
   await backend.sleep(0)
   if (isSameProcess()) node.pause()
   await backend.sleep(IN_FLIGHT_MS)
-  // The scenario may have ended the node itself.
+  // The scenario may have stopped or restarted the node meanwhile.
   if (!isSameProcess()) return
   await node.restart().catch(unlessCrashed)
   const isUp = (seenBy: RunningNode): boolean =>
@@ -235,13 +239,13 @@ async function crashAndRestart(
   await waitFor(backend, isBack, REJOIN_MS)
 }
 
-/** Longer holds add up along a chain of actors, and fail apps that are correct. */
+/** The longest random delay. Longer delays add up along a chain of actors and fail correct apps. */
 export const HOLD_MS_MAX = 50
-/** Short, because the holds make many runs wait for a lock. */
+/** How long a blocked database request stalls virtual time. Short, because random delays cause many lock waits. */
 const BLOCKED_MS = 50
 const SKIPPED_MS_MIN = 1_000
 const IN_FLIGHT_MS = 20
-/** A node cannot join during a partition that the scenario has made. */
+/** Limits the wait for a restarted node, which cannot rejoin during a partition. */
 const REJOIN_MS = 60_000
 const STUCK =
   "the scenario is stuck: it has taken ten minutes of virtual time longer than without a fault. Give each wait a timeout. A promise of a node's `system` or `data`, or of a ref from a reply, never settles if that node crashes"

@@ -1,4 +1,4 @@
-/** Counts what the nodes and the store of a test hold. */
+/** Measures the resource use of a test's nodes and store. */
 import {
   type ActorCell,
   actorName,
@@ -15,19 +15,19 @@ import { TroupeError } from '../errors.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import { withMethods } from '../store/open-store.ts'
 
-/** Amounts by name, such as `replicated keys rate:*`. */
+/** Measured amounts by name, such as `replicated keys rate:*`. */
 export type Figures = ReadonlyMap<string, number>
 
 type Add = (name: string, amount?: number) => void
 
 export class Footprint {
-  /** The ids that have a record, or had one. A store lists no record without a state. */
+  /** The ids of all loaded or written records. The store cannot list records without a state. */
   readonly #ids = new Set<string>()
-  /** Those whose record a load has created, to fence earlier owners. */
+  /** The ids of records that a load has claimed to fence earlier owners. */
   readonly #claimed = new Set<string>()
   #store: PersistenceStore | undefined
 
-  /** Returns the store for the nodes. */
+  /** Wraps `store` to track the ids that the nodes use. */
   watch(store: PersistenceStore): PersistenceStore {
     this.#store = store
     return withMethods(store, {
@@ -44,7 +44,7 @@ export class Footprint {
     })
   }
 
-  /** Replicated data counts once, and the rest for all nodes together. */
+  /** Measures resource use. Replicated data is counted on one node, and the rest is summed. */
   async measure(nodes: readonly RunningNode[]): Promise<Figures> {
     const figures = new Map<string, number>()
     const add: Add = (name, amount = 1) => {
@@ -79,7 +79,7 @@ export class Footprint {
 function countReplicated({ data }: RunningNode, add: Add): void {
   const { table } = replicatorOf(data)
   for (const { name, value } of table.entries) {
-    // The keys of shards fill slowly, up to their number. Remembered entities count as running actors.
+    // Skip the runtime's keys: shard keys are bounded, and remembered entities count as running actors.
     if (isRuntimeKey(name)) continue
     const group = patternOf(name)
     add(`replicated keys ${group}`)
@@ -112,14 +112,14 @@ function countRunning({ system, hub, data }: RunningNode, add: Add): void {
   }
 }
 
-/** Undefined for the runtime's own actors. */
+/** Returns the name pattern under which an actor is counted, or undefined for runtime actors. */
 function groupOf(cell: ActorCell): string | undefined {
   const name = actorName(cell)
   if (name === undefined || name === 'user') return undefined
   return name.includes('/') ? `${familyOf(name)}/*` : patternOf(name)
 }
 
-/** `rate:*` for `rate:ann`, `v*` for `v12`, and `*` for a random id. */
+/** Generalizes a name: `rate:ann` to `rate:*`, `v12` to `v*`, a random id to `*`. */
 function patternOf(name: string): string {
   const [, prefix] =
     /^([^|]+\||[^-:/_.\d]+[-:/_.])./s.exec(name) ?? /^(\D+)\d+(?:\W|$)/.exec(name) ?? []

@@ -31,7 +31,7 @@ import { TestSubscriptions } from './subscription.ts'
 import { throwDescribed } from './suppressed.ts'
 import type { AppHarness, AppHarnessNode, Harness } from './types.ts'
 
-/** What a test sees of a backend. */
+/** Builds the test's API over a backend. */
 export function harness(
   app: App,
   backend: Backend,
@@ -87,7 +87,7 @@ export function harness(
     async restart() {
       machine.crash()
       await machine.start()
-      // It cannot join while it is partitioned or too few nodes run. That is for the test to decide.
+      // Ignore a timeout: the test may have partitioned the node, or stopped too many others.
       await waitFor(backend, () => machine.node?.isReady === true, 10_000)
     },
   })
@@ -206,7 +206,7 @@ async function startAll(backend: Backend): Promise<void> {
   await whenAllReady(backend)
 }
 
-/** The first start. If it fails, nothing keeps running. */
+/** Starts all nodes for the first time, and stops them all on failure. */
 export async function startOrStop(backend: Backend, prepare: () => unknown): Promise<void> {
   let starts: Promise<void>[] = []
   try {
@@ -237,7 +237,7 @@ export async function whenAllReady(backend: Backend): Promise<void> {
   )
 }
 
-/** Sends the calls of a test to one of some nodes. */
+/** Routes a test's calls to one of the given nodes. */
 class Router implements Transport {
   readonly #backend: Backend
   readonly #subscriptions: TestSubscriptions
@@ -245,7 +245,7 @@ class Router implements Transport {
   readonly #failsOver: boolean
   readonly #preferred: (() => App) | undefined
 
-  /** With `preferred`, it prefers the nodes that run that release, and moves to another node when one goes down. */
+  /** With `preferred`, the router prefers nodes that run that release, and fails over when a node stops. */
   constructor(
     backend: Backend,
     subscriptions: TestSubscriptions,
@@ -259,13 +259,12 @@ class Router implements Transport {
     this.#preferred = preferred
   }
 
-  /** The node that sees most of the cluster, as a load balancer would choose it. */
+  /** The node that reaches the most members, as a load balancer would choose. */
   get machine(): Machine {
     const { store, hasArbiter } = this.#backend
     const reach = ({ name, node }: Machine): number => {
       if (!node?.isReady) return node === undefined ? -1 : 0
-      // An evicted side still sees all members. So a node without a lease ranks below every node that has one, and a
-      // node without the store ranks lowest.
+      // An evicted node still sees all members, so rank fenced nodes low, and nodes without the store lower.
       if (store.isCutOff(name)) return 0.25
       if (hasArbiter && node.cluster.isFenced) return 0.5
       const { members, unreachable } = node.cluster.state
@@ -343,7 +342,7 @@ class Router implements Transport {
       const hint = this.#backend.timeoutHint()
       if (hint !== undefined && error instanceof TroupeError && error.code.endsWith('_TIMED_OUT'))
         error.message += `. ${hint}`
-      // Running the cluster has broken the chain of awaits that leads back to the test.
+      // Running the cluster broke the async stack trace, so recapture it to show the test.
       if (error instanceof Error && !error.name.startsWith('TestKit'))
         Error.captureStackTrace(error)
       throw error
@@ -371,9 +370,9 @@ function clientOf(app: App, router: Router): object {
   )
 }
 
-/** `refOf` for a test's node: awaiting a reply runs virtual time, and a ref still works after the node has restarted. */
+/** Implements `refOf` for a test node. Awaiting a reply advances virtual time, and refs survive node restarts. */
 function testDirectory(router: Router): Directory {
-  // As on a node, each `actor()` has one ref, so that a `Set` finds it again.
+  // Cache the proxies so that each actor has one ref, as on a real node.
   const known = new WeakMap<object, object>()
   return (definition, id, options) => {
     const refOn = ({ system }: RunningNode): EntityRef<never> =>
@@ -392,7 +391,7 @@ function testDirectory(router: Router): Directory {
       const { node } = router.machine
       return node === undefined ? ref : (ref = refOn(node))
     }
-    // A test may put the ref into a message, so it has to pass as the real one. `internal` unwraps `guardianRef`.
+    // A test may send the ref in a message, so the proxy must imitate it. `internal` unwraps `guardianRef`.
     const proxy =
       known.get(ref) ??
       new Proxy(ref, {
@@ -413,5 +412,5 @@ function running(machine: Machine): RunningNode {
   if (machine.node === undefined) throw nodeStopped(machine)
   return machine.node
 }
-/** A shorter delay explains no failed ask. */
+/** The shortest injected delay that excuses a failed ask. */
 const SLOW_MS = 100

@@ -1,4 +1,4 @@
-/** Charges the heap to the variables and fields of the app's own code. */
+/** The prefix of figures that attribute heap memory to the app's variables and fields. */
 import { basename } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Figures } from './footprint.ts'
@@ -10,9 +10,9 @@ export const HEAP_FIGURE = 'heap bytes'
 type Holder = readonly [label: string, node: number]
 
 /**
- * The bytes that each holder reaches, without passing through the runtime or a library's scopes. So the runtime's
- * caches and the calls that a mock function records do not count. A shared object counts for the holder that is
- * nearest to the root.
+ * Measures the heap bytes reachable from each app variable or field. Paths through the runtime or library scopes are
+ * skipped, which excludes runtime caches and recorded mock calls. A shared object counts for the holder nearest the
+ * root.
  */
 export async function heapFigures(): Promise<Figures> {
   const heap = await HeapSnapshot.take()
@@ -35,7 +35,10 @@ export async function heapFigures(): Promise<Figures> {
     if (!isApp(script) || heap.typeOf(node) !== 'object') return []
     return fieldsOf(heap, node, 'property', (each) => `${name}.${each} (${basename(script)})`)
   }
-  /** What is inside a collection belongs to its holder. Elsewhere, the app's objects and scopes name their own parts. */
+  /**
+   * Adds the bytes reachable from a holder to its figure. Outside collections, the app's objects and scopes are counted
+   * separately.
+   */
   const charge = ([label, start]: Holder): void => {
     let bytes = 0
     const stack: (readonly [node: number, isItem: boolean])[] = [[start, false]]
@@ -52,10 +55,10 @@ export async function heapFigures(): Promise<Figures> {
       heap.forEachEdge(node, (to, type, field) => {
         if (type === 'weak' || field === '__proto__' || (type === 'internal' && SHARED.test(field)))
           return
-        // Of a library's function, only the properties count, such as the cache of a memoized one.
+        // Count only the properties of a library function, such as a memoization cache.
         if (isFunction && (field === 'prototype' || (type !== 'property' && !isApp(script)))) return
         if (namesItsFields) {
-          // No field names the items of a class that extends a collection.
+          // The items of a collection subclass belong to no field, so count them here.
           if (type === 'internal' && ITEMS.test(field)) stack.push([to, true])
         } else if (
           !hasItems &&
@@ -77,7 +80,7 @@ export async function heapFigures(): Promise<Figures> {
   return figures
 }
 
-/** In the order of their distance from the root, and without what only the test kit's records keep. */
+/** Lists the reachable heap nodes breadth-first, except those that only test kit records retain. */
 function liveNodes(heap: HeapSnapshot): readonly number[] {
   const nodes = [0]
   const isSeen = new Uint8Array(heap.size)
@@ -85,7 +88,7 @@ function liveNodes(heap: HeapSnapshot): readonly number[] {
     if (KIT_RECORDS.has(heap.nameOf(node)) && isRuntime(heap.scriptOf(node))) continue
     heap.forEachEdge(node, (to, type, field) => {
       if (isSeen[to] === 1 || type === 'weak' || heap.typeOf(to) === 'code') return
-      // An entry of a WeakMap is also listed under its key.
+      // Skip WeakMap tables, because each value is also reachable from its key.
       if (field.includes('WeakMap') && heap.typeOf(node) === 'array') return
       isSeen[to] = 1
       nodes.push(to)
@@ -94,7 +97,7 @@ function liveNodes(heap: HeapSnapshot): readonly number[] {
   return nodes
 }
 
-/** The scopes that the app's functions close over, each with the name of its file. */
+/** Returns the scopes that the app's functions close over, with their file names. */
 function appScopes(heap: HeapSnapshot, nodes: readonly number[]): ReadonlyMap<number, string> {
   const scopes = new Map<number, string>()
   for (const node of nodes) {
@@ -121,8 +124,8 @@ function fieldsOf(
 }
 
 /**
- * V8 does not name the variables of a block, and Vitest runs each module in one. It numbers their values, but skips
- * small integers. So in a block that has some, a value gets all the names that it may have.
+ * Returns a block scope's variables (Vitest runs each module in a block). V8 numbers their values without names and
+ * skips small integers, so an ambiguous value gets every possible name.
  */
 function blockVariablesOf(heap: HeapSnapshot, scope: number): readonly Holder[] {
   const values: (readonly [index: number, node: number])[] = []
@@ -138,7 +141,7 @@ function blockVariablesOf(heap: HeapSnapshot, scope: number): readonly Holder[] 
   ])
 }
 
-/** A module keeps its exported variables outside its scope, in a table of names and cells. */
+/** Returns a module's exported variables, which V8 stores in a table outside the module's scope. */
 function exportsOf(heap: HeapSnapshot, scope: number): readonly Holder[] {
   const targets = (node: number): readonly number[] => {
     const all: number[] = []
@@ -157,13 +160,16 @@ function exportsOf(heap: HeapSnapshot, scope: number): readonly Holder[] {
     )
 }
 
-/** The spare capacity of a table changes in steps, so its references count instead. A table of numbers has none. */
+/**
+ * Estimates a node's bytes without spare capacity, which changes in steps: tables of references count 8 bytes per
+ * reference.
+ */
 function usedBytes(heap: HeapSnapshot, node: number): number {
   const references = heap.typeOf(node) === 'array' ? heap.edgeCountOf(node) : 0
   return references > 2 ? 8 * references : heap.bytesOf(node)
 }
 
-/** False for code, for built-in and mock functions, and for the objects from which the whole process can be reached. */
+/** Returns whether a node counts as data. Code, built-in and mock functions, and process-wide roots do not. */
 function isData(heap: HeapSnapshot, node: number): boolean {
   const type = heap.typeOf(node)
   if (type === 'closure') return !NOT_DATA.test(heap.scriptOf(node) ?? '')
@@ -179,7 +185,7 @@ export function isApp(script: string | undefined): script is string {
   return !!script && !isRuntime(script) && !/^node:|[/\\]node_modules[/\\]/.test(script)
 }
 
-/** Troupe and Node.js. An emitter holds the app's listeners, and a Buffer its bytes. */
+/** Returns whether `script` belongs to Troupe or Node.js, except emitters and Buffers, which hold app data. */
 export function isRuntime(script: string = ''): boolean {
   if (script.startsWith('node:')) return !/^node:(events|(internal\/)?buffer)$/.test(script)
   if (/[/\\]node_modules[/\\]/.test(script)) return /node_modules[/\\]@?troupe[/\\]/.test(script)
@@ -193,8 +199,8 @@ const KIT_RECORDS = new Set(['MessageLog', 'TestRecord', 'Timeline', 'Trace', 'W
 const NOT_DATA =
   /^$|^node:|node_modules[/\\]@?(vitest|tinyspy|jest|sinon|chai|expect|mocha|jasmine)/
 const ITEMS = /^(table|elements|buffer)$/
-/** V8's references to what an object shares with others. */
+/** Matches V8's internal references to structures that objects share. */
 const SHARED = /^(prototype|map|previous|extension|scope_info)$|WeakMap/
 const COLLECTION = /^(Map|Set|Array)$/
-/** An object with more references is a dictionary, whose keys are data and no names. */
+/** An object with more references counts as one dictionary, not field by field. */
 const FIELDS_MAX = 16

@@ -1,7 +1,7 @@
 import { json } from 'node:stream/consumers'
 import { getHeapSnapshot } from 'node:v8'
 
-/** The parts of V8's format that are read here. Each of the number lists is a table, row after row. */
+/** The parts of V8's heap snapshot format used here. Each number array is a row-major table. */
 interface Format {
   readonly snapshot: {
     readonly meta: Record<'node_fields' | 'edge_fields' | 'location_fields', string[]> &
@@ -58,7 +58,7 @@ export class HeapSnapshot {
     return this.#field(node, SELF_SIZE)
   }
 
-  /** The path or URL of the file that defines a function, or the class of an object. */
+  /** Returns the path or URL of the file that defines a function or an object's class. */
   scriptOf(node: number): string | undefined {
     return this.#scripts.get(this.#scriptIds.get(node) ?? -1)
   }
@@ -67,7 +67,7 @@ export class HeapSnapshot {
     return this.#field(node, EDGE_COUNT)
   }
 
-  /** An edge has either a `name` or an `index`. */
+  /** Visits a node's outgoing edges. Each has either a `name` or an `index`. */
   forEachEdge(
     node: number,
     visit: (to: number, type: string, name: string, index: number) => void,
@@ -80,7 +80,7 @@ export class HeapSnapshot {
     }
   }
 
-  /** The target of one of V8's own references. */
+  /** Returns the target of the V8-internal edge `name`. */
   child(node: number, name: string): number | undefined {
     let found: number | undefined
     this.forEachEdge(node, (to, type, each) => {

@@ -65,7 +65,10 @@ export type {
  * @inline
  */
 type WithStrict<Options, Strict> = Omit<Options, 'strict'> & {
-  /** `stop` rejects if `errors` is not empty. For `'all'` and `'warnings'`, see `WithWarnings`. Default: `'warnings'` with `defaults`, else false. */
+  /**
+   * Makes `stop` reject if `errors` is not empty. For `'all'` and `'warnings'`, see `WithWarnings`. Default:
+   * `'warnings'` with `defaults`, else false.
+   */
   readonly strict?: boolean | 'all' | (Strict extends 'warnings' ? Strict : never)
 }
 
@@ -115,7 +118,7 @@ async function start(
   return backend
 }
 
-/** A second test app on one store continues the clock of the first, and must not repeat its call ids. */
+/** Creates the cluster. If `store` was used before, continues that cluster's clock and reseeds, so call ids differ. */
 async function clusterOn(
   app: App,
   store: PersistenceStore,
@@ -201,7 +204,7 @@ export async function simulateApp<E, Deps, const Strict = never>(
           },
         }),
       )
-      // A scenario may end with its faults. Only a later retry shows whether an actor replies at all.
+      // Faults may last until the scenario ends. Allow time for retries, which show whether an actor ever replies.
       if (record.hasExcused) await backend.skip(RETRIES_MS)
       const replicas = awaitReplicas(backend)
       if (replicas !== undefined) await replicas
@@ -220,7 +223,7 @@ export async function simulateApp<E, Deps, const Strict = never>(
   try {
     await checkSimulation(name, world, run)
   } catch (error) {
-    // The report describes the last run.
+    // The report describes the last run, so add its timeline.
     if (last !== undefined) addTimeline(error as Error, last.record.lines(last.origin))
     throw error
   }
@@ -274,8 +277,8 @@ export async function exploreApp<E, Deps, const Strict = never>(
 }
 
 /**
- * Plays `round` again and again over simulated days, on the arbiter, and rejects if what the nodes or the store hold
- * keeps growing. A round must leave no more live data than it found. Resolves with the figures of the last day.
+ * Repeats `round` over simulated days, and rejects if the resource use of the nodes or the store keeps growing. A round
+ * must leave no more live data than it found. Uses the arbiter by default. Resolves with the last day's figures.
  *
  * @example
  * ```ts
@@ -314,7 +317,7 @@ export async function expectSteady<E, Deps, const Strict = never>(
   return Object.fromEntries(figures)
 }
 
-/** Puts the lines in front of the runtime's trace. */
+/** Inserts the timeline `lines` before the runtime's trace in `report`. */
 function addTimeline(report: Error, lines: readonly string[]): void {
   const { message, stack } = report
   const at = [...message.matchAll(/^.*the last of \d+ events:$/gm)].at(-1)?.index

@@ -4,7 +4,7 @@ import { type Backend, type Machine, waitFor } from './backend.ts'
 import { whenAllReady } from './harness.ts'
 import type { AppFaultOptions } from './types.ts'
 
-/** Plays one round of node, network and store faults, and resolves when the cluster has recovered. */
+/** Injects one round of node, network and store faults, and resolves when the cluster has recovered. */
 export async function injectFaults(
   simulation: Simulation,
   backend: Backend,
@@ -52,7 +52,7 @@ export async function injectFaults(
     await waitFor(backend, () => backend.machines.every(trustsStore), 60_000)
 }
 
-/** A node's circuit breaker rejects calls for a while after the store has recovered. */
+/** Returns whether a node's store circuit breaker has closed again, or the app's `defaults` skip that wait. */
 function trustsStore({ node, release }: Machine): boolean {
   const isHealthy = node?.persistence.health.isHealthy !== false
   return isHealthy || !switchesOf(release.app.defaults).expectsFaultErrors
@@ -64,7 +64,7 @@ interface StoreCut {
   readonly nodes: readonly string[]
 }
 
-/** One node loses only the store. In every second partition, one side also loses it. */
+/** Draws store outages: one for a random node, and one for one side of about half the partitions. */
 function drawStoreCuts(simulation: Simulation, plan: FaultPlan, round: number): StoreCut[] {
   const random = simulation.random(`store cuts ${round}`)
   const pick = <T>(items: readonly T[]): T => items[random.below(items.length)] as T
@@ -76,5 +76,5 @@ function drawStoreCuts(simulation: Simulation, plan: FaultPlan, round: number): 
   return cuts
 }
 
-/** None, within the 10 s for which a node waits for the store, and beyond. */
+/** Maximum store stalls to choose from: none, within the 10 s store timeout, and beyond it. */
 const STALL_MS_MAX = [0, 1_000, 20_000]

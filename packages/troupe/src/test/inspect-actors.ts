@@ -3,7 +3,7 @@ import { TroupeError } from '../errors.ts'
 import { actorGroups, actorsReport } from '../node/actor-tools.ts'
 import type { Backend } from './backend.ts'
 
-/** Reads the nodes directly, so it also works during a partition. */
+/** Inspects actors by reading the nodes directly, which also works during a partition. */
 export async function inspectActors(
   { machines }: Backend,
   name: string,
@@ -24,13 +24,13 @@ export async function inspectActors(
   return result.map((each) => (typeof each === 'string' ? each : comparable(each)))
 }
 
-/** Tests written for 0.7 compare a whole result with `toEqual` or a snapshot, which skip non-enumerable fields. */
+/** Makes the child fields non-enumerable, so that `toEqual` and snapshots written for 0.7 still match. */
 function comparable(actor: ActorInspection): ActorInspection {
   const hidden = { enumerable: false }
   return Object.defineProperties(actor, { children: hidden, childCount: hidden })
 }
 
-/** With an id, the result has always been typed as an `Inspection`. A persistent actor overrides `isStored`. */
+/** Defaults that give an actor's report the shape of an `Inspection`. A persistent actor overrides `isStored`. */
 const NOTHING_STORED = {
   isStored: false,
   stateBytes: 0,

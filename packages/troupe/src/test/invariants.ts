@@ -5,7 +5,7 @@ import { warnOfEmptyCheck } from '@troupe/testkit/spi'
 import { TroupeError } from '../errors.ts'
 import { printable } from '../terminal.ts'
 
-/** By the name of each `t.sometimes`: whether it has held. All runs of a search share one. */
+/** Whether each `t.sometimes` condition has been true, by name. Shared by all runs of a search. */
 export type Coverage = Map<string, boolean>
 
 interface Check {
@@ -14,7 +14,7 @@ interface Check {
   readonly test: () => unknown
 }
 
-/** The `t.always` and `t.sometimes` of one run. */
+/** Evaluates the `t.always` and `t.sometimes` checks of one run. */
 export class Invariants {
   /** The first failure. No check runs after it. */
   violation: Error | undefined
@@ -25,7 +25,7 @@ export class Invariants {
   #isChecking = false
   #hasThrown = false
 
-  /** A search passes its `coverage`, and checks it after the last run. */
+  /** A multi-run search passes a shared `coverage`, and checks it after its last run. */
   constructor(messages: MessageLog, coverage?: Coverage) {
     this.#messages = messages
     this.#coverage = coverage ?? new Map()
@@ -42,14 +42,14 @@ export class Invariants {
     this.#messages.onStep = (step) => this.#run(step)
   }
 
-  /** Ends the checks, before the nodes stop. The scenario itself may have changed what they read after the last step. */
+  /** Runs the checks a last time and removes them, because the scenario may have changed state after the last step. */
   close(): void {
     this.#messages.endTest()
     this.#run('the last step')
     this.#checks.clear()
   }
 
-  /** Runs the scenario of a search. A violation fails it even if it catches the error, and precedes its own failure. */
+  /** Runs `scenario`, and throws any violation, even one that the scenario caught, in preference to other errors. */
   async during(scenario: () => unknown): Promise<void> {
     try {
       await scenario()
@@ -61,21 +61,21 @@ export class Invariants {
     if (this.violation !== undefined) throw this.violation
   }
 
-  /** Throws the violation, once. */
+  /** Throws the recorded violation, at most once. */
   check(): void {
     if (this.violation === undefined || this.#hasThrown) return
     this.#hasThrown = true
     throw this.violation
   }
 
-  /** For `stop`, after `close`. Outside a search, it also throws for a `sometimes` that never held. */
+  /** Throws any violation at `stop`. Outside a search, a `t.sometimes` that was never true is one. */
   checkAtStop(): void {
     if (!this.#isSearch) this.violation ??= neverHeld(this.#coverage, 'this test')
     this.check()
   }
 
   #run(step: string): void {
-    // A check that writes replicated data causes a step itself.
+    // Prevent recursion: a check that writes replicated data triggers another step.
     if (this.#isChecking) return
     this.#isChecking = true
     for (const check of this.#checks) if (this.violation === undefined) this.#evaluate(check, step)
@@ -105,7 +105,7 @@ export class Invariants {
         this.#checks.delete(check)
       }
     } catch (cause) {
-      // A check that reads the `data` of a node has no result while that node is down.
+      // A check that reads a stopped node cannot be evaluated, which is no failure.
       if (!(cause instanceof TroupeError && cause.code === 'NODE_STOPPED'))
         fail(reasonOf(cause), { cause })
       else if (kind === 'always' && this.#messages.hasTestEnded)
@@ -117,7 +117,7 @@ export class Invariants {
   }
 }
 
-/** The error for the conditions that never held in `where`, if there are any. */
+/** Returns an error listing the `t.sometimes` conditions that were never true, if any. */
 export function neverHeld(coverage: Coverage, where: string): Error | undefined {
   const names = [...coverage].filter(([, held]) => !held).map(([name]) => `t.sometimes('${name}')`)
   if (names.length === 0) return undefined

@@ -14,31 +14,33 @@ import {
   runsTransaction,
 } from './database-shapes.ts'
 
-/** Gets a call that has returned a native promise, and returns the promise for its caller. */
+/** Intercepts a dependency call's native promise, and returns the promise that the caller gets. */
 export type OnCall = (
   path: string,
   args: readonly unknown[],
   result: Promise<unknown>,
 ) => Promise<unknown>
 
-/** Gets a call whose work cannot be delayed. */
+/** Reports a dependency call that cannot be delayed. */
 export type OnMissed = (path: string, kind: BlindSpot) => void
 
-/** The transaction or statement that the running code is part of. It is delayed only as a whole. */
+/** Tracks whether the running code is inside a transaction or statement, which is delayed only as a whole. */
 const enclosing = new AsyncLocalStorage<{ isOpen: boolean }>()
 
-/** Views of dependencies. Each method runs on the original object, so private fields and built-in classes work. */
+/**
+ * Wraps dependencies in proxies. Each method runs on the original object, so private fields and built-in classes work.
+ */
 export class LateDeps {
   readonly #onCall: OnCall
   readonly #views = new WeakMap<object, Map<string, object>>()
   readonly #originals = new WeakMap<object, object>()
   readonly #onMissed: OnMissed
   readonly #isDeep: boolean
-  /** Pairs of a dependency and a driver whose original its factory has got. */
+  /** Pairs of a dependency and a database driver that its factory received unproxied. */
   readonly #drivers: (readonly [user: string, driver: string])[] = []
-  /** Dependencies with an async factory, which may have only loaded data from its driver. */
+  /** Dependencies with an async factory, which may have used a driver only to load data. */
   readonly #loaded = new Set<string>()
-  /** Builders that have been given a transaction, and clients after `BEGIN`. */
+  /** The query builders and clients that are inside a transaction. */
   readonly #transacting = new Set<unknown>()
 
   constructor(onCall: OnCall, onMissed: OnMissed = () => {}, isDeep: boolean = false) {
@@ -47,7 +49,7 @@ export class LateDeps {
     this.#isDeep = isDeep
   }
 
-  /** Runs the factory of the dependency `user`. It reads views from `deps` only if they are deep. */
+  /** Runs the factory of the dependency `user`. The factory sees proxied `deps` only with `isDeep`. */
   async create(user: string, deps: object, factory: () => unknown): Promise<unknown> {
     const before = Object.getOwnPropertyDescriptors(deps)
     for (const [name, own] of Object.entries(before)) {
@@ -71,7 +73,7 @@ export class LateDeps {
     }
   }
 
-  /** Plain data stays as it is, because a proxy cannot be cloned or stored. */
+  /** Returns a proxy of `value`. Plain data is returned unchanged, because proxies cannot be cloned or stored. */
   viewOf(path: string, value: unknown): unknown {
     return hasMethods(value, DEPTH_MAX) ? this.#proxyOf(path, value) : value
   }
@@ -79,12 +81,12 @@ export class LateDeps {
   #proxyOf(path: string, value: object): object {
     if (this.#originals.has(value)) return value
     const isLazy = this.#isDeep && hasMethod(value, 'then')
-    // One method of a class serves all its instances, and has a view for each path.
+    // All instances of a class share its methods, so a function needs one proxy per path.
     const key = typeof value === 'function' || isLazy ? path : ''
     const known = this.#views.get(value)?.get(key)
     if (known !== undefined) return known
     const originalOf = (each: unknown): unknown => this.#originals.get(each as object) ?? each
-    // A proxy must return the very properties of a frozen target.
+    // A proxy cannot replace the properties of a frozen target, so proxy a copy.
     const isFrozen = typeof value === 'object' && Object.isFrozen(value)
     const target = isFrozen
       ? Object.setPrototypeOf({ ...value }, Object.getPrototypeOf(value))
@@ -118,7 +120,7 @@ export class LateDeps {
 
   #call(path: string, method: Callable, self: unknown, args: readonly unknown[]): unknown {
     const run = (): unknown => Reflect.apply(method, self, args)
-    // The holder of a row lock would wait for virtual time, which waits for the statements that need the lock.
+    // Never delay inside a transaction: its row locks can block other statements, which stop virtual time.
     if (this.#isDeep && (enclosing.getStore()?.isOpen || this.#isTransacting(path, self, args)))
       return run()
     const isOuter = runsTransaction(path, args)
@@ -133,7 +135,8 @@ export class LateDeps {
     const isAwaitable = hasMethod(result, 'then')
     if (isOuter && isAwaitable) this.#onMissed(path, 'Transaction')
     else if (isAwaitable && lendsObject(path, args)) this.#onMissed(path, 'Handed')
-    // The transactions of Knex and postgres.js are custom promises that have started. Any other would start if it were awaited here.
+    // Knex and postgres.js transactions are custom promises that are already running. Awaiting another thenable here
+    // would start it.
     const hasStarted = isAwaitable && (isTransaction(result) || result?.constructor === Promise)
     if (isNativePromise(result) || (scope.isOpen && hasStarted))
       Promise.resolve(result)
@@ -151,7 +154,7 @@ export class LateDeps {
     return this.#onCall(path, args, result)
   }
 
-  /** Follows the transactions that have no callback. */
+  /** Returns whether a call is inside a transaction that has no callback, such as after `BEGIN`. */
   #isTransacting(path: string, self: unknown, args: readonly unknown[]): boolean {
     const sql = typeof args[0] === 'string' && hasMethod(self, 'query') ? args[0] : ''
     if (/^\s*(commit|end|rollback(?!\s+to))\b/i.test(sql)) this.#transacting.delete(self)
@@ -193,7 +196,7 @@ function isBuiltIn(value: object): boolean {
   )
 }
 
-/** A query builder may extend `Promise`, or add methods to one, and may start only when it is awaited. */
+/** Returns whether `value` is a plain promise, not a query builder that extends one and starts when awaited. */
 function isNativePromise(value: unknown): value is Promise<unknown> {
   return (
     types.isPromise(value) &&

@@ -1,12 +1,12 @@
 import { Duplex } from 'node:stream'
 
-/** One end of a connection in memory. It needs no I/O, so HTTP over it runs on virtual time. */
+/** One end of an in-memory connection. It needs no I/O, so HTTP over it runs on virtual time. */
 export class MemorySocket extends Duplex {
   readonly remoteAddress = '127.0.0.1'
   readonly remoteFamily = 'IPv4'
   readonly localAddress = '127.0.0.1'
   #peer: MemorySocket = this
-  /** Lets the peer write again. */
+  /** The callback that completes the peer's pending write. */
   #resume: (() => void) | undefined
 
   static pair(): readonly [MemorySocket, MemorySocket] {
@@ -45,7 +45,7 @@ export class MemorySocket extends Duplex {
     done(error)
   }
 
-  // Frameworks call these on `request.socket`.
+  // Stubs of the methods that frameworks call on `request.socket`.
   setTimeout(): this {
     return this
   }

@@ -4,14 +4,14 @@ import { isDoneWithin } from '@troupe/testkit/spi'
 import { type CreatedDep, disposerOf } from '../node/disposer.ts'
 
 /**
- * Implements `disposeDeps`. A test ends by crashing its nodes, which closes no real connection. So the test disposes
- * each dependency that its node has not, unless other tests may share it.
+ * Implements `disposeDeps`. A test ends by crashing its nodes, which leaves real connections open. This disposes the
+ * remaining dependencies, unless other tests may share them.
  */
 export class OwnedDeps {
   readonly #open = new Map<object, CreatedDep>()
   readonly #factories = new Set<object>()
 
-  /** Takes over a dependency. Returns the function that disposes it, at most once. */
+  /** Tracks a dependency, and returns a function that disposes it at most once. */
   readonly own = (created: CreatedDep): (() => unknown) => {
     const { dep, factory } = created
     const previous = factoryOf.get(dep)
@@ -24,9 +24,9 @@ export class OwnedDeps {
     return async () => (await this.#take(dep)) && disposerOf(dep)?.()
   }
 
-  /** Disposes what is left, on real time, after the nodes have ended. A failure is only a warning. */
+  /** Disposes the remaining dependencies on real time, after the nodes have stopped. Failures only warn. */
   async disposeAll(): Promise<void> {
-    // The dependencies of one queue are disposed one at a time, the last one first.
+    // Queues are disposed concurrently, each in reverse order of creation.
     const queues = new Map<object, CreatedDep[]>()
     for (const created of this.#open.values()) {
       const key = (created.node.system as SystemCore).switches.disposesInReverse
@@ -57,7 +57,7 @@ export class OwnedDeps {
     }
   }
 
-  /** Returns whether the caller has to dispose `dep`. That is true at most once. */
+  /** Returns whether the caller must dispose `dep`. True at most once. */
   async #take(dep: object): Promise<boolean> {
     const created = this.#open.get(dep)
     this.#open.delete(dep)
@@ -67,7 +67,7 @@ export class OwnedDeps {
   }
 }
 
-/** Calls a factory again that has only run once, as with one node. One that now throws or hangs counts as fresh. */
+/** Returns whether `dep` is shared, by calling its factory again and comparing. A throw or hang means no. */
 async function isShared({ dep, factory, node }: CreatedDep): Promise<boolean> {
   let second: unknown
   const again = async (): Promise<void> => {
@@ -82,16 +82,16 @@ async function isShared({ dep, factory, node }: CreatedDep): Promise<boolean> {
   return second === dep
 }
 
-/** Waits only briefly for a factory that has hung before, or a search would lose a second in each run. */
+/** Returns whether `work` finishes in time. A factory that hung before gets a short timeout, to keep searches fast. */
 async function finishes(factory: object, work: Promise<unknown>): Promise<boolean> {
   const isDone = await isDoneWithin(work, slowFactories.has(factory) ? BRIEF_WAIT_MS : WAIT_MS)
   if (!isDone) slowFactories.add(factory)
-  // A disposer that ends late does not hang.
+  // A disposer that finishes late did not hang, so restore its full timeout.
   void Promise.allSettled([work]).then(() => slowFactories.delete(factory))
   return isDone
 }
 
-/** Bypasses the test's record, which prints nothing in the runs of a search that have a fault. */
+/** Prints a warning once, directly, because the test's record is silent in runs with faults. */
 function warn(problem: string, advice: string): void {
   if (!printed.has(problem))
     globalThis.console.error(`Warning at the end of the test: ${problem}. ${advice}`)
@@ -103,7 +103,7 @@ const printed = new Set<string>()
 const factoryOf = new WeakMap<object, object>()
 /** The factories that have returned different objects within one test. */
 const freshFactories = new WeakSet<object>()
-/** The factories with a disposer that did not finish in time, until one finishes. */
+/** The factories whose disposer timed out and has not finished since. */
 const slowFactories = new WeakSet<object>()
 const WAIT_MS = 1_000
 const BRIEF_WAIT_MS = 10

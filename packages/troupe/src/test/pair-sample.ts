@@ -2,8 +2,8 @@ import { KeyedRandom } from '@troupe/testkit'
 import type { PlannedFault } from './planned-faults.ts'
 
 /**
- * A weighted sample of pairs of faults, in bounded memory. It prefers a second fault on a message that the first one has
- * caused, such as a retry, and then one on the same actors.
+ * A weighted sample of fault pairs, in bounded memory. It favors pairs whose second fault hits the same actors, or a
+ * message that the first caused, such as a retry.
  */
 export class PairSample {
   /** How many pairs were offered. */
@@ -13,14 +13,14 @@ export class PairSample {
   readonly #usual = new Map<string, number>()
   #pairs: { readonly rank: number; readonly pair: readonly PlannedFault[] }[] = []
 
-  /** `singles` are the faults that the run without a fault allows. */
+  /** `singles` are the faults possible in the fault-free run. */
   constructor(seed: number, size: number, singles: readonly PlannedFault[]) {
     this.#random = new KeyedRandom(seed)
     this.#size = size
     for (const each of singles) countIn(this.#usual, each)
   }
 
-  /** `earlier` and `later` are the faults that the run of `first` allows before and after it. */
+  /** Offers a pair of `first` with each `later` fault. `earlier` lists the faults possible before `first`. */
   offer(
     first: PlannedFault,
     earlier: readonly PlannedFault[],
@@ -38,7 +38,7 @@ export class PairSample {
     if (this.#pairs.length > 2 * this.#size) this.#trim()
   }
 
-  /** In the order in which to try them. */
+  /** Returns the sampled pairs, in the order to try them. */
   take(): (readonly PlannedFault[])[] {
     this.#trim()
     return this.#pairs.map(({ pair }) => pair)
@@ -53,7 +53,7 @@ function kindOf({ fault, type, actors, node }: PlannedFault): string {
   return JSON.stringify([fault, type, actors, node])
 }
 
-/** Returns the new count. */
+/** Increments and returns the count for the kind of `planned`. */
 function countIn(counts: Map<string, number>, planned: PlannedFault): number {
   const kind = kindOf(planned)
   const count = (counts.get(kind) ?? 0) + 1

@@ -1,8 +1,8 @@
-/** The faults that `exploreApp` can inject at a point, and their words in a report. */
+/** Plans the faults of `exploreApp`, and describes them for reports. */
 import { type FaultPoint, type Injection, nameOf } from '@troupe/testkit/spi'
 import type { AnyExploredFault } from './explore-options.ts'
 
-/** One fault at one point. It keeps no message, because that would keep a finished cluster in memory. */
+/** A fault at one point of a run. It omits the message, which would keep a finished cluster in memory. */
 export interface PlannedFault
   extends Injection, Pick<FaultPoint, 'stage' | 'number' | 'isDefault'> {
   readonly id: string
@@ -24,7 +24,7 @@ export const STAGES: Readonly<Record<AnyExploredFault, readonly FaultPoint['stag
   'late-crash': ['Storing'],
 }
 
-/** The ways to inject `fault` at `point`, in a cluster of `nodes`. */
+/** Returns the ways to inject `fault` at `point`. */
 export function faultsAt(
   point: FaultPoint,
   fault: AnyExploredFault,
@@ -46,21 +46,21 @@ export function faultsAt(
     }
   }
   if (fault !== 'lag-one') return [planned()]
-  // The others still form a majority: without the writer of a local write, or with the writer of a stronger one.
+  // Choose the lagging node: the writer for a local write, otherwise another node. The rest must form a majority.
   const isLocal = traced.type === 'WriteLocal'
   return nodes
     .filter((node) => nodes.length > 2 && (node === traced.node) === isLocal)
     .map((node) => planned(node))
 }
 
-/** The same `overtake`, with one more message that may pass. */
+/** Returns the `overtake` that lets one more message pass, if there is one. */
 export function further(planned: PlannedFault): PlannedFault | undefined {
   const { fault, number, passes = 1 } = planned
   if (fault !== 'overtake' || passes === PASSES_MAX) return undefined
   return { ...planned, passes: passes + 1, id: `overtake-${number}.${passes + 1}` }
 }
 
-/** Whether an `overtake` was released by its timeout, which makes it a `delay`. */
+/** Returns whether an `overtake` timed out, which makes it a plain `delay`. */
 export function wasLate({ fault, passes = 1 }: PlannedFault, point: FaultPoint): boolean {
   return fault === 'overtake' && point.overtakers.length < passes
 }
@@ -89,7 +89,7 @@ export function sentenceOf(
   return `${fault === 'lose' ? 'lost' : fault === 'duplicate' ? 'duplicated' : 'delayed'} ${message} to ${to}`
 }
 
-/** What a fault has done in a run, and what that means for the app. */
+/** Describes an injected fault for a report, with advice. */
 export function reportOf(
   planned: PlannedFault,
   point: FaultPoint,
@@ -97,7 +97,7 @@ export function reportOf(
 ): { readonly event: string; readonly advice: readonly string[] } {
   const { traced, overtakers } = point
   const selected = planned.isDefault ? [] : [SELECTED]
-  // A call that only its own retry has passed was slow, and in no race.
+  // A call overtaken only by its own retry is a delay, not a race.
   const isRetried = overtakers.every(({ call, type }) => call?.isRetry && type === traced.type)
   if (planned.fault !== 'overtake' || wasLate(planned, point) || isRetried) {
     const advice = adviceFor(planned.fault, delayMs, traced.call !== undefined)

@@ -7,40 +7,40 @@ import { callText, valueText } from './call-text.ts'
 import { type DepCall, HOLD_MS_MAX, type RunPlan, type SocketRequest } from './explored-run.ts'
 
 interface Hold {
-  /** The same in a rerun with fewer holds. */
+  /** Identifies the delay across reruns with fewer delays. */
   readonly key: string
-  /** What it has done. Known when the run has ended. */
+  /** Describes the delay's effect. Call after the run. */
   event(): string
 }
 
 interface Call {
   readonly path: string
-  /** With the arguments. */
+  /** The call's text, including its arguments. */
   readonly text: string
   readonly caller: string
 }
 
 export class RandomHolds {
-  /** In the order in which they began. */
+  /** The delays injected so far, in order. */
   readonly holds: Hold[] = []
   readonly #seed: number
   readonly #kept: ReadonlySet<string> | undefined
   readonly #chance: number
   readonly #counts = new Map<string, number>()
-  /** The calls of dependencies so far. */
+  /** The dependency calls so far. */
   readonly #calls: Call[] = []
   /** Numbers the sockets for the report. */
   readonly #sockets = new Map<object, number>()
 
-  /** With `kept`, only the holds with these keys happen. */
+  /** `kept` restricts the delays to those keys, for shrinking. */
   constructor(seed: number, kept?: ReadonlySet<string>) {
     this.#seed = seed
     this.#kept = kept
-    // Some races need one message to be late and the others on time. Others need many late ones.
+    // Vary the delay probability by run: some races need one late message, and others many.
     this.#chance = CHANCES[new KeyedRandom(seed).below(CHANCES.length)] as number
   }
 
-  /** A message arrives. */
+  /** Decides whether to delay an arriving message. */
   message(point: FaultPoint): ReturnType<RunPlan['choose']> {
     const { traced, overtakers } = point
     const holdMs = this.#hold(`${nameOf(traced)} to ${traced.to}`, (ms) =>
@@ -53,7 +53,7 @@ export class RandomHolds {
       : { fault: 'overtake', hasReply: false, passes: Infinity, holdMs }
   }
 
-  /** A dependency has returned a promise to `node`. `note` adds a line to the report. */
+  /** Records a dependency call, and returns its promise, possibly delayed. */
   call({ path, args, result, node, note, stalled }: DepCall, spots: BlindSpots): Promise<unknown> {
     const caller = `${node.tracer?.sender?.name ?? 'the app'} on ${node.name}`
     const text = callText(path, args)
@@ -70,7 +70,7 @@ export class RandomHolds {
     else spots.missed(path, 'Chance')
     note(`${caller} calls ${text}`, holdMs > 0)
     const settle = async (outcome: string): Promise<void> => {
-      // The holder of a row lock must not wait for virtual time, which waits for the statement that needs the lock.
+      // End the delay if the database stalls: the caller may hold a lock that blocks virtual time.
       if (holdMs > 0 && (await sleepOn(node, holdMs, spots.mayLock ? stalled : undefined))) {
         spots.blocking.add(path)
         spots.missed(path, 'Lock')
@@ -85,12 +85,12 @@ export class RandomHolds {
       (value) => settle(valueText(value, text)).then(() => value),
       (error: unknown) => settle('an error').then(() => Promise.reject(error as Error)),
     )
-    // The dependency may have handled its own rejection. One that no code handles shows in the other runs.
+    // The dependency may have handled the original rejection. Truly unhandled rejections show in the other runs.
     late.catch(() => {})
     return late
   }
 
-  /** A driver begins a request. Returns the milliseconds for which it is held. */
+  /** Returns how many milliseconds to delay a socket request. */
   request({ socket, statement, isHttp, note }: SocketRequest, spots: BlindSpots): number {
     if (!isHttp) spots.hasDriverSockets = true
     if (!this.#sockets.has(socket)) this.#sockets.set(socket, this.#sockets.size + 1)
@@ -101,7 +101,7 @@ export class RandomHolds {
     return holdMs
   }
 
-  /** Returns the milliseconds for which the next of these messages, promises or requests is held, or 0. */
+  /** Draws the delay in milliseconds for the next occurrence of `name`, or 0 for none. */
   #hold(name: string, event: (ms: number) => string): number {
     const count = (this.#counts.get(name) ?? 0) + 1
     this.#counts.set(name, count)
@@ -114,7 +114,7 @@ export class RandomHolds {
   }
 }
 
-/** Resolves with true if a stall has ended it early. A crash of the node cancels its timer. */
+/** Sleeps on a node's timer, which a crash cancels. Resolves true if a database stall ends the sleep early. */
 function sleepOn(
   { system }: RunningNode,
   ms: number,

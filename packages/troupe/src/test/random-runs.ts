@@ -1,4 +1,4 @@
-/** The random runs of `exploreApp`. */
+/** Executes and shrinks the random runs of `exploreApp`. */
 import { type FaultPoint, KeyedRandom, kindOfFailure, shrink } from '@troupe/testkit/spi'
 import type { BlindSpots } from './blind-spots.ts'
 import type { RunPlan, RunResult } from './explored-run.ts'
@@ -16,7 +16,7 @@ type Play = (
   plan: Pick<RunPlan, 'choose' | 'onCall' | 'onMissed' | 'onRequest' | 'skipsIdleTime'>,
 ) => Promise<RunResult>
 
-/** Makes the random run with this number. If it fails, finds the holds that the failure needs. */
+/** Executes one random run. If it fails, shrinks it to the delays that cause the failure. */
 export async function randomRun(
   firstSeed: number,
   number: number,
@@ -38,7 +38,7 @@ export async function randomRun(
     return { failure, holds: random.holds }
   }
   if ((await run(true)).failure === undefined) return undefined
-  // Skipping postpones the runtime's periodic work, which production does not do. So only a full run proves a bug.
+  // Confirm the failure without skipping idle time, which postpones periodic work, unlike production.
   let failed = await run(false)
   if (failed.failure === undefined) return undefined
   const [keys, kind] = [failed.holds.map(({ key }) => key), kindOfFailure(failed.failure.cause)]

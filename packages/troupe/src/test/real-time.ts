@@ -29,20 +29,20 @@ export class RealBackend implements Backend {
   readonly store: TestStore
   readonly record: TestRecord
   readonly messages: MessageLog = new MessageLog(() => this.now())
-  /** Nodes start in turn, so that each finds the addresses of the others. */
+  /** The last queued node start. Nodes start sequentially, so that each finds the others' addresses. */
   starting: Promise<unknown> = Promise.resolve()
   isStopped = false
   readonly stallMsMax = 60_000
   readonly hasArbiter: boolean
   readonly roster: MemoryRoster = new MemoryRoster()
   readonly slots: SlotKeys = new SlotKeys()
-  /** On real time, even a crashed node disposes its dependencies, so this only spares the shared ones. */
+  /** Keeps shared dependencies from being disposed. On real time, even crashed nodes dispose the rest themselves. */
   readonly owned: OwnedDeps | undefined
   #delays: ReadonlyMap<string, number> = new Map()
   #offsetMs = 0
   readonly #platform = nodePlatform()
   readonly deviceRandom: Random = this.#platform.random
-  /** Of devices, and of the store's requests that wait for their timeout. */
+  /** The timers of edge devices and store request timeouts. */
   readonly #timers = new Set<NodeJS.Timeout>()
   #partitions: (readonly (readonly string[])[])[] = []
 
@@ -60,7 +60,7 @@ export class RealBackend implements Backend {
     )
   }
 
-  /** Reads the platform's clock, which a simulation that runs later in this process allows. */
+  /** Returns the wall time plus skipped time. Uses the platform's clock, which later simulations permit. */
   now(): number {
     return this.#platform.clock.wallMs() + this.#offsetMs
   }
@@ -165,7 +165,7 @@ class RealMachine implements Machine {
     return started
   }
 
-  /** Cuts the node off from the network and the store, then stops it without a hand-over. */
+  /** Cuts the node off from the network and the store, then stops it without a handoff. */
   crash(): void {
     const { node } = this
     if (node === undefined || this.#incarnation === undefined) return
@@ -174,7 +174,7 @@ class RealMachine implements Machine {
     this.#down()
     void node.system.coordinatedShutdown.run('crashed by the test', 'cluster-shutdown')
     if (this.#backend.hasArbiter) return
-    // As under `troupe dev`, the others need not wait for their failure detectors.
+    // Down the node at once, as `troupe dev` does, instead of waiting for failure detection.
     for (const other of this.#backend.machines) {
       other.node?.cluster.down(node.cluster.self.address, { hasStopped: true })
     }
@@ -206,7 +206,7 @@ class RealMachine implements Machine {
     const { app } = release
     const { logger = SILENT, sharding } = backend.options
     const observer = app.settings?.observer ?? {}
-    // A node that was downed during its deploy has restarted by itself.
+    // A node downed during its deploy may already have restarted itself.
     if (this.node !== undefined && this.node.system.coordinatedShutdown.reason === undefined) return
     await this.ended
     if (backend.isStopped) return

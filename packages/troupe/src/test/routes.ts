@@ -20,7 +20,7 @@ interface Outgoing {
 
 export class Routes {
   readonly #backend: Backend
-  /** Each incarnation of a node runs the app's `http` at its first request. */
+  /** Each node's HTTP server, created on its first request. */
   readonly #servers = new WeakMap<RunningNode, Promise<Server>>()
 
   constructor(backend: Backend) {
@@ -81,7 +81,7 @@ export class Routes {
     void closed.then(() => signal?.removeEventListener('abort', abort))
     machine.whileRunning(closed).catch(() => accepted.destroy())
 
-    /** Runs the cluster for one step of the exchange. */
+    /** Runs the cluster until `work` settles, with a timeout. */
     const step = async <T>(what: string, work: Promise<T>): Promise<T> => {
       let cancel = (): void => {}
       const late = new Promise<never>((_, reject) => {
@@ -137,7 +137,7 @@ export class Routes {
       },
       cancel: abort,
     }
-    // Without read-ahead, virtual time moves only while the test reads.
+    // Disable read-ahead, so that virtual time advances only while the test reads.
     return new Response(new ReadableStream(source, { highWaterMark: 0 }), init)
   }
 
@@ -150,14 +150,14 @@ export class Routes {
   }
 }
 
-/** Gives `work` the node's clock, and timers that end when it crashes. */
+/** Runs `work` with the node's clock and timers, which a crash cancels. */
 function onNode<T>(node: RunningNode, work: () => T | Promise<T>): Promise<T> {
   return new Promise((resolve) => {
     node.system.platform.executor.soon(() => resolve(Promise.resolve().then(work)))
   })
 }
 
-/** The method and body of the next request, by the rules of the Fetch standard. */
+/** Returns the request that follows a redirect, per the Fetch standard. */
 function redirected(previous: Outgoing, status: number, url: URL): Outgoing {
   const { method } = previous
   const becomesGet = status === 303 ? method !== 'HEAD' : status < 303 && method === 'POST'
@@ -181,5 +181,5 @@ const DECODERS = new Map([
 const REDIRECTS = new Set([301, 302, 303, 307, 308])
 const REDIRECTS_MAX = 20
 const WITHOUT_BODY = new Set([204, 205, 304])
-/** The default of Node's `fetch`, for the headers and between chunks. */
+/** The timeout for headers and between body chunks, as in Node's `fetch`. */
 const SILENCE_MS = 300_000

@@ -6,10 +6,10 @@ import type { WorkItem } from '../client/repair-reports.ts'
 import { type StoredWork, storedWork, whyNotLoaded } from '../node/work-reader.ts'
 import type { Backend } from './backend.ts'
 
-/** Waits for the stored work of a test. It reads the store directly, so it needs no node and loads no entity. */
+/** Waits until stored tasks, sends and reminders are done. It reads the store directly, without nodes or entities. */
 export class Settler {
   readonly #backend: Backend
-  /** The entities that have work. */
+  /** The pending work, by entity id. */
   readonly #work = new Map<string, StoredWork>()
   /** Why the last read of the store failed. */
   #storeError: string | undefined
@@ -24,7 +24,7 @@ export class Settler {
     if (stuck !== undefined) throw new TestKitError('EXPECTATION_FAILED', stuck)
   }
 
-  /** Resolves with a report if work is left. */
+  /** Waits until no work is left. Resolves with a report if work is stuck. */
   async #wait(): Promise<string | undefined> {
     const backend = this.#backend
     const { store } = backend
@@ -35,7 +35,7 @@ export class Settler {
       await (this.#reading = this.#reading.then(() => this.#readChanges()))
       const left = this.#left(startedAt)
       if (left.length === 0 && this.#storeError === undefined) {
-        // The reply to the last write has to reach its entity.
+        // Give the last write's confirmation time to reach its entity.
         await backend.sleep(1)
         if (store.changed.size === 0) return undefined
         await (this.#reading = this.#reading.then(() => this.#readChanges()))
@@ -59,7 +59,7 @@ export class Settler {
     }
   }
 
-  /** Goes on until no entity has changed meanwhile, since work moves from one entity to another. */
+  /** Reads the work of changed entities until none is left, since work moves between entities. */
   async #readChanges(): Promise<void> {
     const { store } = this.#backend
     this.#storeError = undefined
@@ -78,7 +78,10 @@ export class Settler {
     }
   }
 
-  /** A repeating reminder counts only for the occurrence that was due at `startedAt`, and while it fails. */
+  /**
+   * Returns the outstanding work. Reminders count if failing or due, and repeating ones must have been due at
+   * `startedAt`.
+   */
   #left(startedAt: number): WorkItem[] {
     const now = this.#backend.now()
     return [...this.#work.values()].flatMap(({ items, repeating }) =>

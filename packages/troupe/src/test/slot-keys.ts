@@ -6,7 +6,7 @@ import { MemoryStore } from '@troupe/testkit'
 export class SlotKeys {
   readonly #slots = new Map<string | undefined, { keys: MemoryStore; owner: Cluster }>()
 
-  /** Its `load` waits until the node has a slot, and ends the writes of the slot's previous node. */
+  /** Returns a node's key store. `load` waits for a node slot, and fences the slot's previous owner. */
   storeOf(owner: Cluster, travel: () => Promise<void>): DurableStore {
     let slot: string | undefined
     return {

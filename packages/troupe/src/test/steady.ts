@@ -1,4 +1,4 @@
-/** Plays traffic over simulated days, and compares what the app holds at the end of each. */
+/** Runs traffic over simulated days, and compares the app's resource use each day. */
 import { inspect } from 'node:util'
 import { TestKitError } from '@troupe/testkit'
 import type { App } from '../api/app.ts'
@@ -12,13 +12,13 @@ import type { ClusterHarness, TestAppOptions } from './types.ts'
 
 /** Options of `expectSteady`. */
 export interface SteadyOptions<Deps = unknown> extends Omit<TestAppOptions<Deps>, 'real'> {
-  /** The rounds of one simulated day, at equal intervals. Default 12. */
+  /** The number of evenly spaced rounds per simulated day. Default 12. */
   readonly roundsPerDay?: number
-  /** The days before the comparison begins. Choose more than the app keeps its data for. Default 1. */
+  /** The simulated days before the comparison begins. Should exceed the app's data retention. Default 1. */
   readonly warmUpDays?: number
-  /** Compares days that begin with a rolling deploy, and then days without one. Default false. */
+  /** Whether to compare days that begin with a rolling deploy, and then days without. Default false. */
   readonly deploy?: boolean
-  /** The figures that may grow. A string matches the start of a name. `'heap'` skips the comparison of the heap. */
+  /** The figures that may grow. A string matches a name's prefix. `'heap'` skips the heap comparison. */
   readonly allow?: readonly (string | RegExp)[]
 }
 
@@ -37,7 +37,7 @@ export class SteadyCheck {
   #day = 0
   #daysNote = ''
 
-  /** Throws INVALID_SETTING. */
+  /** Validates the options, and throws INVALID_SETTING. */
   constructor(options: SteadyOptions, play: (t: ClusterHarness, round: number) => unknown) {
     check(
       typeof options === 'object' && options !== null,
@@ -62,7 +62,7 @@ export class SteadyCheck {
     this.#play = play
   }
 
-  /** Resolves with the figures of the last day of the first comparison. */
+  /** Runs the days, and rejects on growth. Resolves with the first comparison's final figures. */
   async run(
     t: ClusterHarness,
     app: App,
@@ -81,7 +81,7 @@ export class SteadyCheck {
         timerDays = Math.max(timerDays, longestTimerDays(nodes()))
       }
     }
-    // What a long timer ends is no leak. Days without traffic show that sooner than further rounds would.
+    // Drop suspects that long timers clean up. Idle days reveal that faster than more rounds.
     const withoutExpiring = async (suspects: readonly Growth[]): Promise<readonly Growth[]> => {
       for (
         let i = 0;
@@ -98,11 +98,11 @@ export class SteadyCheck {
     }
     const compare = async (daysMax: number, deployed?: App): Promise<void> => {
       const growing = (): readonly Growth[] => this.#reported(readings).filter(risesEachDay)
-      // Noise, a short history and a week's retention rise for some days too, so a suspect gets time to level off.
+      // Noise and data with a week's retention also grow for days, so let growing figures level off.
       while (readings.length < (growing().length > 0 ? daysMax : DAYS_MIN)) await count(1, deployed)
       const days = [this.#day - 2, this.#day - 1, this.#day]
       const leaks = this.#deploys && !deployed ? await withoutExpiring(growing()) : growing()
-      // A stack trace for each timer is slow, so only a failed check takes them, on one more day.
+      // Capturing timer stack traces is slow, so do it only after a failure, for one extra day.
       const hasTimers = leaks.some(({ name }) => name.startsWith('timers '))
       const services = nodes().map(({ system }) => system.platform.timers)
       this.#rejectFor(leaks, days, hasTimers ? await timerOrigins(services, () => live(1)) : [])
@@ -111,7 +111,7 @@ export class SteadyCheck {
     await live(this.#warmUpDays, deployed)
     await compare(DAYS_MAX, deployed)
     const figures = readings.at(-1) as Figures
-    // A deploy ends leaked actors and timers, so days without one count too. It has also undone their warm-up.
+    // Deploys hide leaked actors and timers, so also compare days without deploys, which need their own warm-up.
     readings = []
     if (this.#deploys) this.#daysNote = ', which had no deploys'
     const [growing, days] = await this.#compareHeap(this.#deploys ? count : live)
@@ -120,7 +120,9 @@ export class SteadyCheck {
     return figures
   }
 
-  /** A snapshot takes seconds, so there are few. The long intervals span the steps in which arrays grow. */
+  /**
+   * Finds heap growth from at most three snapshots, which are slow. Long intervals smooth out stepwise array growth.
+   */
   async #compareHeap(
     live: (days: number) => Promise<void>,
   ): Promise<[growing: readonly Growth[], days: number[]]> {
@@ -188,7 +190,7 @@ export class SteadyCheck {
   }
 }
 
-/** The days until the last timer is due, of those that are worth waiting for. */
+/** Returns the days until the latest timer fires, ignoring those beyond `TIMER_DAYS_MAX`. */
 function longestTimerDays(nodes: readonly RunningNode[]): number {
   let longest = 0
   for (const { system } of nodes)
@@ -204,7 +206,7 @@ function risesEachDay({ name, values }: Growth): boolean {
   return values.slice(1).every((value, i) => value - (values[i] as number) >= least)
 }
 
-/** The second interval is twice as long as the first, and a cache that fills up in it falls behind. */
+/** Returns whether growth continues over the second, doubled interval, unlike a cache that fills up. */
 function keepsItsPace({ values: [a = 0, b = 0, c = Infinity] }: Growth): boolean {
   return b - a >= HEAP_BYTES_MIN && c - b >= 1.4 * (b - a)
 }
@@ -215,14 +217,17 @@ function check(isValid: boolean, name: string, expected: string, got: unknown): 
 }
 
 const DAY_MS = 86_400_000
-/** The days that are compared. */
+/** The range of the number of days compared. */
 const [DAYS_MIN, DAYS_MAX] = [3, 12]
-/** An app that is deployed daily needs no warm-up for what it keeps for a month. */
+/** The most days compared without deploys. Lets data with a month's retention level off. */
 const UNDEPLOYED_DAYS_MAX = 33
-/** A shorter timer has had its effect within that month, and a longer one counts as endless. */
+/**
+ * The range of timer lengths worth waiting for. Shorter timers fire during the comparison; longer ones count as
+ * endless.
+ */
 const [LONG_TIMER_DAYS, TIMER_DAYS_MAX] = [6, 366]
-/** Idle passivation takes up to five periods of its timer, which is measured up to a day late. */
+/** The timer periods to wait. Idle passivation takes up to five, and the period is measured up to a day late. */
 const TIMER_PERIODS = 6
-/** Numbers get longer, which is no leak. */
+/** The smallest daily byte growth that counts. Less may just be numbers gaining digits. */
 const DAILY_BYTES_MIN = 10
 const HEAP_BYTES_MIN = 200

@@ -2,12 +2,12 @@ import type { LiveEvent, SubscribeRequest, Subscription } from '../client/live-c
 import type { Backend, Machine } from './backend.ts'
 
 /**
- * The subscriptions of one test. A reader that waits runs virtual time, but only for a minute, because its loop may
- * wait for the whole test. Loops end without an error when the test stops.
+ * The subscriptions of one test. A waiting reader advances virtual time by at most a minute, since it may wait
+ * throughout the test. Readers end cleanly when the test stops.
  */
 export class TestSubscriptions {
   readonly #backend: Backend
-  /** What ends each wait, and the run of virtual time that serves it. */
+  /** The pending reads: each one's abort controller, and its run of virtual time. */
   readonly #waits = new Map<AbortController, Promise<unknown>>()
   #isStopped = false
 
@@ -15,7 +15,7 @@ export class TestSubscriptions {
     this.#backend = backend
   }
 
-  /** `choose` returns a running machine. */
+  /** Opens a subscription on the running node that `choose` returns. */
   open(choose: () => Promise<Machine>, request: SubscribeRequest): Subscription {
     let open: Open | undefined
     let isClosed = false
@@ -51,7 +51,7 @@ export class TestSubscriptions {
     return this.#isStopped
   }
 
-  /** Resolves when no reader runs virtual time any more. */
+  /** Cancels all pending reads, and waits until they stop advancing virtual time. */
   async stop(): Promise<void> {
     this.#isStopped = true
     for (const waiting of this.#waits.keys()) waiting.abort()

@@ -2,10 +2,9 @@ import { reasonOf } from '@troupe/actor'
 import { setImmediate } from 'node:timers'
 
 /**
- * Throws the error of a disposal. If the `await using` block has thrown too, compiled code wraps both errors in a
- * SuppressedError without a message. A disposal is not told about that, but the compilers all assign `error` and then
- * `suppressed` to a plain Error. So until the next turn of the event loop, a setter gives that wrapper both texts.
- * A native SuppressedError, as in Node.js 24, calls no setter, so there the error is printed.
+ * Throws a disposal error and keeps it visible. If the `await using` block also threw, compiled code wraps both in an
+ * Error without a message, and assigns `suppressed` last. A temporary setter for that property writes both messages
+ * into the wrapper. A native SuppressedError (Node.js 24) calls no setter, so there the error is printed.
  */
 export function throwDescribed(error: unknown): never {
   function set(this: Error & { error?: unknown }, value: unknown): void {

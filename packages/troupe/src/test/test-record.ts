@@ -1,4 +1,4 @@
-/** What a test app has run, and the errors that reached no caller. */
+/** Records a test app's timeline, and the errors that reached no caller. */
 import type { ActorSystem } from '@troupe/actor'
 import { familyOf, type Mistake, switchesOf } from '@troupe/actor/spi'
 import type { MessageLog } from '@troupe/testkit/cluster'
@@ -22,16 +22,16 @@ type Part = 'network' | 'store'
 
 export class TestRecord implements TimelineSink {
   readonly timeline: Timeline = new Timeline()
-  /** The test may remove those that it expects. */
+  /** The unexpected errors. The test may remove those that it expects. */
   readonly errors: Error[] = []
-  /** Whether an error of stored work was left out, because a fault explains it. */
+  /** Whether an error of stored work was ignored because a fault explains it. */
   hasExcused = false
-  /** The calls of `faults()` that have not ended. */
+  /** The number of running `faults()` calls. */
   faultRounds = 0
   /** Runs once at the end of the test, while its nodes still run. */
   lastCheck: (() => void) | undefined
   readonly #reports = new WeakMap<Error, string>()
-  /** Work is retried, and its error is listed once. */
+  /** The keys of listed errors, so that retries are not listed again. */
   readonly #seen = new Set<string>()
   readonly #downings: { readonly at: number; readonly text: string }[] = []
   readonly #started = new Set<string>()
@@ -45,13 +45,16 @@ export class TestRecord implements TimelineSink {
   #expectsFaultErrors = false
   /** When a fault last began or ended, or a node stopped. */
   #disturbedAt = -Infinity
-  /** Whether the test has caused a fault so far. A deploy is none. */
+  /** Whether the test has caused a fault. Deploys do not count. */
   #hasFaults = false
   #hasDeployed = false
   #isClosed = false
   #hasThrown = false
 
-  /** `printed` holds the faults that have been printed, which the seeds of a simulation share. Without it, none is. */
+  /**
+   * `printed` holds the errors already printed, shared across a simulation's seeds. If it is undefined, nothing is
+   * printed.
+   */
   constructor({ logger, strict }: TestAppOptions, printed: Set<string> | undefined) {
     this.#logger = logger
     this.#strict = strict
@@ -62,7 +65,7 @@ export class TestRecord implements TimelineSink {
     if (!this.#isClosed) this.timeline.add(event)
   }
 
-  /** Records a fault of the test. One with a name is set until it is healed, or set again without effect. */
+  /** Records an injected fault. A named fault stays active until healed, or recorded again with `hasEffect` false. */
   fault(name?: `${Part}.${string}`, hasEffect = true): void {
     this.#hasFaults = true
     if (name !== undefined) this.#lasting[hasEffect ? 'add' : 'delete'](name)
@@ -77,7 +80,10 @@ export class TestRecord implements TimelineSink {
     this.#disturbedAt = this.#messages?.now() ?? -Infinity
   }
 
-  /** Whether a fault explains the error of an attempt. An actor that never replies also fails the later attempts. */
+  /**
+   * Returns whether a current or recent fault explains a failed attempt. An actor that never replies still fails later
+   * attempts.
+   */
   #followsFault(error: Error, beganAt: number): boolean {
     if (!this.#expectsFaultErrors || ![error, error.cause].some(isLostRequest)) return false
     const lastAt = Math.max(this.#disturbedAt, this.#messages?.interceptedAt ?? -Infinity)
@@ -86,7 +92,7 @@ export class TestRecord implements TimelineSink {
 
   unexpected(thrown: unknown, { kind, name, type, id, work, at }: Begun): void {
     const error = isError(thrown) ? thrown : new Error(textOf(thrown), { cause: thrown })
-    // A fault or a deploy can use up the time of a task.
+    // Ignore task timeouts that a fault or deploy may have caused.
     const isDisturbed = this.#hasFaults || this.#hasDeployed
     if (isDisturbed && error instanceof TroupeError && error.code === 'TASK_TIMED_OUT') return
     if (this.#followsFault(error, at)) return void (this.hasExcused = true)
@@ -101,7 +107,7 @@ export class TestRecord implements TimelineSink {
     this.#print([type, name, ...stack.split('\n', 2)].join('\0'), report)
   }
 
-  /** Prints the mistakes of actors. Under `strict: 'all'` it also lists them, once for each actor and text. */
+  /** Prints the errors of actors. Under `strict: 'all'` or `'warnings'`, also lists each distinct one in `errors`. */
   watch(messages: MessageLog, app: App): void {
     const { expectsFaultErrors, failsEmptyChecks } = switchesOf(app.defaults)
     this.#expectsFaultErrors = expectsFaultErrors
@@ -130,7 +136,7 @@ export class TestRecord implements TimelineSink {
         each.message === error.message &&
         this.#reports.get(each)?.startsWith(`actor ${actor}: `) === true
       if (!listsMistakes || this.errors.length >= ERRORS_MAX || this.errors.some(isListed)) return
-      // The test may have removed the error of a failed start, which the runtime then tries again.
+      // Do not list a retried start's error again, even if the test removed it.
       const key = [actor, error.message].join('\0')
       if (isRetry === true && this.#seen.has(key)) return
       if (this.#seen.size >= 10 * ERRORS_MAX) this.#seen.clear()
@@ -144,7 +150,10 @@ export class TestRecord implements TimelineSink {
     return this.#strict === 'warnings' && !this.#isClosed
   }
 
-  /** Prints a warning once. Under `strict: 'warnings'` it also lists it once, unless it is advice or a fault may have caused it. */
+  /**
+   * Prints a warning once. `strict: 'warnings'` also lists it in `errors`, unless it is advice or a fault may explain
+   * it.
+   */
   #warn(
     { fields, phrase, subject, mayFollowFault, isSuspicion, isAdvice }: Mistake,
     hasFaults: boolean,
@@ -175,13 +184,13 @@ export class TestRecord implements TimelineSink {
     this.#reports.set(error, report)
   }
 
-  /** The test gets a 500 that refers to the log, so the error is printed but not listed. */
+  /** Prints a route's error without listing it, since the test already gets a 500. */
   routeFailed(thrown: unknown): void {
     const stack = stackOf(thrown)
     if (!this.#isClosed) this.#print(stack, printableLines(`a route failed: ${stack}`))
   }
 
-  /** A deployed release has warned about stored data. */
+  /** Reports a deployed release's warning about mismatched stored data. */
   mismatch(fields: object, message: string, isFault: boolean): void {
     const report = printable(`${message}: ${JSON.stringify(fields)}`)
     const key = JSON.stringify({ ...fields, id: undefined })
@@ -198,7 +207,7 @@ export class TestRecord implements TimelineSink {
     globalThis.console.error(`${kind} in the test app: ${report}`)
   }
 
-  /** Records the start of a node, unless it is the first, and its end. */
+  /** Records a node's restarts and stops in the timeline. */
   follow(machine: Followed, system: ActorSystem, now: () => number): void {
     const { name } = machine
     if (this.#started.has(name)) this.timeline.note(now(), name, 'started')
@@ -215,7 +224,7 @@ export class TestRecord implements TimelineSink {
     })
   }
 
-  /** The end of the timeline, for the report of a failure. */
+  /** Formats the end of the timeline for a failure report. */
   lines(origin: number): string[] {
     const { entries, count } = this.timeline.select({ last: ENTRIES_SHOWN })
     const downings = this.#downings
@@ -230,7 +239,7 @@ export class TestRecord implements TimelineSink {
     ]
   }
 
-  /** The test is over. What follows is only the consequence of stopping the nodes. */
+  /** Stops recording, since later errors only result from stopping the nodes. */
   close(): void {
     this.#runLastCheck()
     this.#isClosed = true
@@ -241,7 +250,7 @@ export class TestRecord implements TimelineSink {
     this.lastCheck = undefined
   }
 
-  /** Under `strict`, throws for the errors that are left, once. */
+  /** Under `strict`, throws once if `errors` is not empty. */
   check(): void {
     this.#runLastCheck()
     const { errors } = this
@@ -254,7 +263,7 @@ export class TestRecord implements TimelineSink {
   }
 }
 
-/** By shape, because `instanceof` fails for the errors of another realm (Jest). */
+/** Detects errors by shape, because `instanceof` fails across realms (Jest). */
 function isError(value: unknown): value is Error {
   return typeof (value as Error | undefined)?.message === 'string'
 }
@@ -267,13 +276,13 @@ function isLostRequest(error: unknown): boolean {
   )
 }
 
-/** Whether the store has failed a stored actor's load or write. An upcaster that throws has another cause. */
+/** Returns whether a persistence error comes from a store outage, rather than from an upcaster. */
 function isStoreOutage({ name, cause }: Error): boolean {
   const isCircuit = isError(cause) && 'code' in cause && String(cause.code).startsWith('CIRCUIT_')
   return name === 'PersistenceError' && (cause instanceof StoreFault || isCircuit)
 }
 
-/** Unlike `String`, it accepts every value. */
+/** Converts any value to text, even where `String` throws. */
 function textOf(thrown: unknown): string {
   return typeof thrown === 'string' ? thrown : inspect(thrown)
 }

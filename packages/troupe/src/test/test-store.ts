@@ -13,7 +13,7 @@ import { withMethods } from '../store/open-store.ts'
 
 interface Cut {
   readonly nodes: readonly string[]
-  /** Wakes the requests that wait for its end. */
+  /** Callbacks that wake the requests blocked by this outage. */
   readonly waiting: Set<() => void>
 }
 
@@ -22,29 +22,29 @@ export class TestStore {
   readonly #store: PersistenceStore
   readonly #random: Random
   readonly #stalled = new Set<Promise<unknown>>()
-  /** By entity. */
+  /** When each entity's next work is due. */
   readonly dueTimes: Map<string, number> = new Map()
   /** The entities whose work `settled` has not read since their last write. */
   readonly changed: Set<string> = new Set()
   /** The last state of each entity, if the store cannot `peek`. */
   readonly #states = new Map<string, Stored | undefined>()
   readonly #cuts = new Set<Cut>()
-  /** Wakes the requests that `delay` holds. */
+  /** Callbacks that wake the delayed requests. */
   readonly #delayed = new Set<() => void>()
   delayMs = 0
   writes = 0
   failingShare = 0
-  /** While set, half of the failing calls stall for as long as this takes. It must outlast the caller's node. */
+  /** If set, half of the failing calls first await this function. It must survive a crash of the calling node. */
   stall: (() => Promise<void>) | undefined
   onDue: ((id: string, dueAt: number) => void) | undefined
-  /** Called when a node begins a write, before it travels. */
+  /** Called when a node begins a write, before any latency. */
   onWrite: ((node: string, id: string) => void) | undefined
-  /** Starts a timer that outlasts the nodes. The backend sets it. */
+  /** Starts a timer that survives node crashes. Set by the backend. */
   after: (ms: number, happen: () => void) => void = () => {}
   /** Called when `fail`, `delay` or `cutOff` begins a fault. */
   onFault: (() => void) | undefined
 
-  /** `store` is open. `roster` fails with it. */
+  /** `store` must be open. Injected faults also apply to `roster`. */
   constructor(store: PersistenceStore, random: Random, roster?: MemoryRoster) {
     this.#store = store
     this.#random = random
@@ -58,7 +58,7 @@ export class TestStore {
     this.onFault?.()
   }
 
-  /** The requests of these nodes wait until the result or `heal` is called, or time out. */
+  /** Blocks the requests of these nodes until they time out, or `heal` or the returned function is called. */
   cutOff(nodes: readonly string[]): () => void {
     const cut: Cut = { nodes, waiting: new Set() }
     this.#cuts.add(cut)
@@ -66,7 +66,7 @@ export class TestStore {
     return () => this.#end(cut)
   }
 
-  /** Each request waits this long before it takes effect, or until `heal` is called. */
+  /** Delays each request by `ms`, or until `heal` is called. */
   delay(ms: number): void {
     this.delayMs = ms
     this.onFault?.()
@@ -96,7 +96,7 @@ export class TestStore {
     }
   }
 
-  /** Reads past the injected faults, as `rowRange` does. */
+  /** Reads an entity's stored state, bypassing injected faults. */
   async stateOf(id: string): Promise<Stored | undefined> {
     return this.#store.peek ? (await this.#store.peek(id)).state : this.#states.get(id)
   }
@@ -110,7 +110,7 @@ export class TestStore {
     return false
   }
 
-  /** The view of one node. `travel` precedes each load and write and its reply; it does not resolve after a crash. */
+  /** Returns one node's view of the store. `travel` simulates one-way latency, and never resolves after a crash. */
   viewOf(travel: () => Promise<void>, node = ''): PersistenceStore {
     const store = this.#store
     const read = <T>(act: () => Promise<T>): Promise<T> =>
@@ -156,7 +156,7 @@ export class TestStore {
     })
   }
 
-  /** One node's durable keys. They fail with the entities, as they do in one database. */
+  /** Wraps a node's key store so that it shares the entity store's faults, as in one database. */
   keysOf(keys: DurableStore, travel: () => Promise<void>, node = ''): DurableStore {
     return {
       load: () =>
@@ -176,7 +176,7 @@ export class TestStore {
     return this.#store.close()
   }
 
-  /** Runs `act` after the store's delay. A request that would wait beyond its timeout fails then. */
+  /** Runs `act` after the injected delay, or fails at the timeout if the delay is longer. */
   #reach<T>(node: string, travel: () => Promise<void>, act: () => Promise<T>): Promise<T> {
     const { delayMs } = this
     if (delayMs === 0) return this.#pastCuts(node, travel, act)
@@ -196,7 +196,7 @@ export class TestStore {
     })
   }
 
-  /** Runs `act` when `node` is not cut off: at once, or after the cut if the process still runs. */
+  /** Runs `act` once `node` is not cut off, unless the request times out or the node crashes. */
   #pastCuts<T>(node: string, travel: () => Promise<void>, act: () => Promise<T>): Promise<T> {
     for (const { nodes, waiting } of this.#cuts) {
       if (!nodes.includes(node)) continue
@@ -207,7 +207,7 @@ export class TestStore {
     return act()
   }
 
-  /** Half of the failing requests take effect nonetheless. */
+  /** Runs `act` with injected failures. Half of the failing requests still take effect. */
   #unreliably<T>(act: () => Promise<T>, travel: () => Promise<void>): Promise<T> {
     if (!this.#fails()) return act()
     if (this.#random.below(2) === 0) return this.#failure(travel)
@@ -219,7 +219,7 @@ export class TestStore {
     if (this.#random.below(2) === 0) return await this.#failure(travel)
     const landed = this.#stalling(() => this.#apply(write))
     if (landed === undefined) await this.#apply(write)
-    // Otherwise the connection breaks at once, and later writes overtake this one.
+    // Sometimes fail before the write lands, so that later writes can overtake it.
     else if (this.#random.below(2) === 0) await landed
     throw injected()
   }
@@ -234,7 +234,7 @@ export class TestStore {
         this.#states.set(id, state === null ? undefined : { ...state, revision: after + 1 })
       return outcome
     } finally {
-      // A write that has failed may be stored too.
+      // Even a failed write may have been stored.
       this.changed.add(id)
       this.writes++
     }
@@ -245,7 +245,7 @@ export class TestStore {
     throw injected()
   }
 
-  /** Runs `act` after a stall. Undefined, without running it, if this call does not stall. */
+  /** Randomly stalls and then runs `act`. Returns undefined, without running it, if no stall is chosen. */
   #stalling(act: () => Promise<unknown>): Promise<unknown> | undefined {
     if (this.stall === undefined || this.#random.below(2) === 0) return undefined
     const stalled = this.stall().then(act)
@@ -268,7 +268,7 @@ export class TestStore {
   }
 }
 
-/** As for a request to PostgreSQL. */
+/** The store request timeout, as for PostgreSQL. */
 const TIMEOUT_MS = 10_000
 
 function noReply(fault: string): Error {
@@ -279,5 +279,5 @@ function injected(): Error {
   return new StoreFault('store failure injected by the test')
 }
 
-/** The error of a store call that the test has made fail. */
+/** A store failure injected by the test. */
 export class StoreFault extends Error {}

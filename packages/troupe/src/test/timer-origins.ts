@@ -7,7 +7,7 @@ export async function timerOrigins(
   work: () => Promise<void>,
 ): Promise<readonly (readonly [line: string, count: number])[]> {
   const origins = new WeakMap<TimerTask, Error>()
-  // The check has failed already, and these simulated nodes stop next.
+  // `start` need not be restored: the leak check has already failed, so these nodes stop next.
   for (const timers of services) {
     const start = timers.start.bind(timers)
     timers.start = (task, delayMs): void => {
@@ -29,6 +29,6 @@ export async function timerOrigins(
   return [...counts].sort(([, a], [, b]) => b - a)
 }
 
-/** Beneath the simulator's loop are the frames of the test that awaits it. */
+/** Matches the simulator's stack frames and those of the awaiting test below them. */
 const FROM_KIT = /testkit[/\\]\w+[/\\]cluster[/\\](world|fast-forward)\..*/s
 const FRAME = /^ +at (?!async )(?:.*? \()?(.+:\d+):\d+\)?$/gm

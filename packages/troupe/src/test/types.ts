@@ -19,32 +19,33 @@ export interface TestAppOptions<Deps = unknown> {
   /** How many nodes, named `a`, `b`, `c` and so on. Default 3. */
   readonly nodes?: number
   /**
-   * The nodes that have each role, such as `{ api: ['a'], worker: ['b', 'c'] }`. If neither this nor any settings give
-   * a node a role, every node has all roles that the app's lists name.
+   * The nodes that have each role, such as `{ api: ['a'], worker: ['b', 'c'] }`. If no roles are configured here or in
+   * the settings, every node has all of the app's roles.
    */
   readonly roles?: Readonly<Record<string, readonly string[]>>
-  /** On virtual time, the same seed gives the same run. Default 1. */
+  /** The random seed. On virtual time, the same seed gives the same run. Default 1. */
   readonly seed?: number
   /** Uses real time and sockets, so that methods can do I/O. Default false. */
   readonly real?: boolean
   /**
-   * The store decides who survives a partition, as under `troupe start`, and its faults also hit the roster. With false,
-   * the nodes decide by downing. It is on for an app with `defaults`, unless its settings have `seeds` or `downing`.
+   * Whether the store decides which side survives a partition, as under `troupe start`. Store faults then also affect
+   * the roster. With false, the downing strategy decides. Default: true if the app has `defaults` and sets neither
+   * `seeds` nor `downing`.
    */
   readonly arbiter?: boolean
   /** Dependencies to use in place of the app's factories. All nodes share them. */
   readonly deps?: Partial<Deps>
   /**
-   * Calls the disposers of the app's dependencies at the end of each test or run, also for crashed nodes. It spares an
-   * object that a factory returns twice, and those of `deps`. It is on for an app with `defaults`.
+   * Whether to dispose the app's dependencies after each test or run, even on crashed nodes. Skips those in `deps`, and
+   * objects that a factory returns twice. Default: true if the app has `defaults`.
    */
   readonly disposeDeps?: boolean
   /** A store object, or with `real` also a folder or PostgreSQL URL. Default: a new store in memory. */
   readonly store?: string | PersistenceStore
   /**
-   * `stop` rejects if `errors` is not empty. With `'all'`, `errors` also lists the unsupervised exceptions of actors, and
-   * the messages to sharded actors and singletons that could not cross a link. For `'warnings'`, see `WithWarnings`.
-   * Default: `'warnings'` for an app with `defaults`, and otherwise false.
+   * Makes `stop` reject if `errors` is not empty. With `'all'`, `errors` also lists the unsupervised exceptions of
+   * actors, and the messages to sharded actors and singletons that could not cross a link. For `'warnings'`, see
+   * `WithWarnings`. Default: `'warnings'` for an app with `defaults`, and otherwise false.
    */
   readonly strict?: boolean | 'all'
   /** Receives the logs of all nodes. Default: only `errors` are printed. */
@@ -55,7 +56,7 @@ export interface TestAppOptions<Deps = unknown> {
   readonly sharding?: Partial<ShardingSettings>
 }
 
-/** A replacement has to fit the type that the entities declare, not the class that the factory returns. */
+/** The allowed dependency overrides: the factory's result type, or the type that the entities require. */
 export type TestDeps<E, Deps> = {
   [K in keyof Deps]: Deps[K] | (K extends keyof RequiredDeps<E> ? RequiredDeps<E>[K] : never)
 }
@@ -64,7 +65,7 @@ export type TestDeps<E, Deps> = {
 export interface DeployOptions<Deps = unknown> {
   /** The nodes or node names to replace, in order. Default: those that run another release, or all if none does. */
   readonly nodes?: readonly (string | TestNode)[]
-  /** Dependencies to use in place of the release's factories. Those that the test has replaced before stay replaced. */
+  /** Dependencies to use in place of the release's factories. Earlier overrides still apply. */
   readonly deps?: Partial<Deps>
 }
 
@@ -78,13 +79,13 @@ export interface DeployOptions<Deps = unknown> {
  * ```
  */
 export interface TestNode<E = unknown, Deps = unknown> extends NodeContext {
-  /** False after `crash` and `leave`. A node that its cluster downs is restarted automatically. */
+  /** Whether the node is running: false after `crash` and `leave`. A downed node restarts automatically. */
   readonly isRunning: boolean
-  /** Calls through this node only. Calls fail with NODE_STOPPED when it goes down. */
+  /** A client that uses only this node. Calls fail with NODE_STOPPED when it goes down. */
   readonly client: Client<E>
   /** This node's dependencies. */
   readonly deps: Deps
-  /** Stops the node at once, without telling the others. */
+  /** Stops the node at once, without notifying other nodes. */
   crash(): void
   /** Crashes the node if it runs, and starts it again. */
   restart(): Promise<void>
@@ -92,9 +93,9 @@ export interface TestNode<E = unknown, Deps = unknown> extends NodeContext {
   leave(): Promise<void>
 }
 
-/** A node of `TestHarness`. It has more members than `TestNode`, so that objects written to that type stay valid. */
+/** A node of `TestHarness`. Separate from `TestNode`, so that existing implementations of that type stay valid. */
 export interface HarnessNode<E = unknown, Deps = unknown> extends TestNode<E, Deps> {
-  /** Starts a probe on this node. Its expectations run virtual time. It ends when the node goes down. */
+  /** Starts a probe that lasts until this node goes down. Its expectations advance virtual time. */
   createProbe<M>(name?: string): TestProbe<M>
 }
 
@@ -125,19 +126,19 @@ export type StateOf<Type> =
     : unknown
 
 /**
- * Adds nothing for an unknown state, so that any `Inspection` fits.
+ * Types the `state` of an `Inspection`. Adds nothing if the state is unknown.
  *
  * @typeParam State - The state of an entity type.
  */
 export type TypedState<State> = unknown extends State ? unknown : { readonly state: State }
 
 /**
- * Part of the result of `testApp`. It gains no members, so that objects written to this type stay valid.
+ * Part of the result of `testApp`. Frozen, so that existing implementations stay valid.
  *
  * @deprecated Use {@link Harness}.
  */
 export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
-  /** Calls through any running node, and moves to another when that one goes down. */
+  /** A client that uses any running node, and fails over to another. */
   readonly client: Client<E>
   /** All nodes, including those that are down. */
   readonly nodes: readonly TestNode<E, Deps>[] & Readonly<Record<0 | 1 | 2, TestNode<E, Deps>>>
@@ -159,8 +160,8 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
   /** Store faults. */
   readonly store: {
     /**
-     * Fails this share of store calls (default 1), including those for durable keys. Half of the failing
-     * writes are stored nonetheless.
+     * Fails this fraction of store calls (default 1), including those for durable keys. Half of the failing writes are
+     * still stored.
      */
     fail(share?: number): void
     /** Ends all faults of the store. */
@@ -168,7 +169,7 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
   }
   /** The time that entities see. */
   readonly clock: {
-    /** Milliseconds since 1970. */
+    /** Returns the milliseconds since 1970. */
     now(): number
     /**
      * Advances virtual time, and runs the timers, messages and reminders that fall due. With `real` it waits for
@@ -181,7 +182,7 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
      */
     advance(duration: Duration): Promise<void>
   }
-  /** The node, state, reminders and outbox of an entity. */
+  /** Returns an entity's node, state, reminders and outbox. */
   inspect(type: keyof E & string, id: string): Promise<Inspection>
   /** Runs virtual time until `promise` settles. Needed for promises of `system` and `data`. */
   run<T>(promise: Promise<T>): Promise<T>
@@ -192,7 +193,7 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
 }
 
 /**
- * Part of the result of `testApp`. It gains no members, so that objects written to this type stay valid.
+ * Part of the result of `testApp`. Frozen, so that existing implementations stay valid.
  *
  * @deprecated Use {@link Harness}.
  */
@@ -201,14 +202,14 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
   readonly nodes: readonly HarnessNode<E, Deps>[] &
     Readonly<Record<0 | 1 | 2, HarnessNode<E, Deps>>> &
     Pick<readonly TestNode<E, Deps>[], 'includes' | 'indexOf' | 'lastIndexOf'>
-  /** The node, state, reminders and outbox of an entity. A state above 768 KiB is left out. */
+  /** Returns an entity's node, state, reminders and outbox. A state above 768 KiB is omitted. */
   inspect<Type extends keyof E & string>(
     type: Type,
     id: string,
   ): Promise<Inspection & TypedState<StateOf<WithoutRole<E[Type]>>>>
   /**
-   * Runs time, through backoff, until no send, task or due reminder is left. Rejects with the work that is
-   * stuck after an hour, or with `real` also after a minute without progress.
+   * Advances time, including retry backoff, until no send, task or due reminder is left. Rejects, listing the stuck
+   * work, after an hour, or with `real` after a minute without progress.
    */
   settled(): Promise<void>
   /**
@@ -222,16 +223,16 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
     app: App<Next, NextDeps>,
     options?: DeployOptions<NoInfer<TestDeps<Next, NextDeps>>>,
   ): Promise<Client<Next>>
-  /** Like the global `fetch`, for a path of the app's `http` routes. It uses no network. */
+  /** Sends a request to the app's `http` routes, like the global `fetch` but without a network. */
   fetch(path: string | URL, init?: RequestInit): Promise<Response>
-  /** The recent calls, sends, reminders and tasks of the app, of one type or of one entity. Oldest first. */
+  /** Returns the recent calls, sends, reminders and tasks, oldest first, optionally for one type or entity. */
   timeline(type?: keyof E & string, id?: string): readonly TimelineEntry[]
-  /** What reminders, sends and tasks have thrown, other than a `UserError`. Remove those that the test expects. */
+  /** The errors thrown by reminders, sends and tasks, except `UserError`s. Remove those that the test expects. */
   readonly errors: Error[]
 }
 
 /**
- * Part of the result of `testApp`. It gains no members, so that objects written to this type stay valid.
+ * Part of the result of `testApp`. Frozen, so that existing implementations stay valid.
  *
  * @deprecated Use {@link Harness}.
  */
@@ -240,18 +241,23 @@ export interface AppHarness<E = unknown, Deps = unknown> extends TestHarness<E, 
   readonly nodes: readonly AppHarnessNode<E, Deps>[] &
     Readonly<Record<0 | 1 | 2, AppHarnessNode<E, Deps>>> &
     Pick<readonly TestNode<E, Deps>[], 'includes' | 'indexOf' | 'lastIndexOf'>
-  /** The ids of a type that are running, sorted. */
+  /** Returns the sorted ids of a type's running instances. */
   inspect(type: keyof E & string): Promise<string[]>
-  /** A top-level actor or singleton, on each node that runs it. */
+  /** Inspects a top-level actor or singleton on each node that runs it. */
   inspect(name: string): Promise<ActorInspection[]>
-  /** An entity's node, state and stored work, or a behavior's node, mailbox size and timers. It starts no behavior. */
+  /**
+   * Returns an entity's node, state and stored work, or a behavior's node, mailbox size and timers. Starts no behavior.
+   */
   inspect<Type extends keyof E & string>(
     type: Type,
     id: string,
   ): Promise<Inspection & TypedState<StateOf<WithoutRole<E[Type]>>>>
   /** The time that actors and entities see. */
   readonly clock: TestApp['clock'] & {
-    /** Runs time until `condition` is true. After `timeout` (default 60 s) it fails, with `what` and the last messages. */
+    /**
+     * Advances time until `condition` is true. Rejects after `timeout` (default 60 s), reporting `what` and the last
+     * messages.
+     */
     until(
       condition: () => boolean | Promise<boolean>,
       timeout?: Duration,
@@ -262,9 +268,9 @@ export interface AppHarness<E = unknown, Deps = unknown> extends TestHarness<E, 
 
 /** Options of `t.openEdge`. */
 export interface TestEdgeOptions extends Omit<OpenEdgeOptions, 'storage'> {
-  /** Default: a new `memoryStorage()`. To restart a device, pass the same one again. */
+  /** The device's storage. Reuse it to simulate a restart. Default: a new `memoryStorage()`. */
   readonly storage?: EdgeStorage
-  /** The nodes or node names that it tries in turn. Default: all. */
+  /** The nodes or node names that the device tries in turn. Default: all. */
   readonly nodes?: readonly (string | TestNode)[]
   /** The headers of the request that `edge.authorize` gets, such as a cookie. */
   readonly headers?: Readonly<Record<string, string>>
@@ -272,14 +278,14 @@ export interface TestEdgeOptions extends Omit<OpenEdgeOptions, 'storage'> {
 
 /** A `troupe/edge` client on the test's clock. Awaiting `whenSynced` or `whenReached` runs virtual time. */
 export interface TestEdge extends Edge {
-  /** Silences its network in both directions, until its `heal`. Unlike `disconnect`, this tells neither side. */
+  /** Blocks the device's traffic in both directions until `heal`. Unlike `disconnect`, it notifies neither side. */
   cutOff(): void
-  /** Ends `cutOff`. If it has given up its connection meanwhile, it connects again after its backoff. */
+  /** Ends `cutOff`. If the connection timed out meanwhile, the device reconnects after its backoff. */
   heal(): void
 }
 
 /**
- * Part of the result of `testApp`. It gains no members, so that objects written to this type stay valid.
+ * Part of the result of `testApp`. Frozen, so that existing implementations stay valid.
  *
  * @deprecated Use {@link Harness}.
  */
@@ -300,7 +306,7 @@ export interface ClusterHarness<E = unknown, Deps = unknown> extends AppHarness<
   }
   /** Store faults. */
   readonly store: TestApp['store'] & {
-    /** These nodes get no reply from the store, until `heal`. With the arbiter, the others evict them. */
+    /** Cuts these nodes off from the store until `heal`. With the arbiter, other nodes evict them. */
     cutOff(nodes: readonly (string | TestNode)[]): void
   }
   /**
@@ -313,11 +319,14 @@ export interface ClusterHarness<E = unknown, Deps = unknown> extends AppHarness<
    * ```
    */
   always(name: string, check: () => unknown): void
-  /** Is checked at the same moments as `always`. `exploreApp`, `simulateApp` or `stop` rejects if it held in no run. */
+  /**
+   * Evaluates `condition` at the same moments as `always`. `exploreApp`, `simulateApp` or `stop` rejects if it was
+   * never true.
+   */
   sometimes(name: string, condition: () => unknown): void
 }
 
-/** What `testApp` returns, and what a scenario gets. */
+/** The test API that `testApp` returns and scenarios receive. */
 export interface Harness<E = unknown, Deps = unknown> extends ClusterHarness<E, Deps> {
   /** Store faults. */
   readonly store: ClusterHarness['store'] & {
@@ -340,7 +349,7 @@ export interface SimulatedApp<E = unknown, Deps = unknown> extends TestApp<E, De
   readonly seed: number
   /** Seeded randomness for the test. */
   readonly random: Random
-  /** The operations to run: all of them, or fewer while a failure is being shrunk. */
+  /** Returns the operations to run: all, or a subset while a failure is shrunk. */
   workload<T>(name: string, operations: readonly T[]): readonly T[]
   /** Injects random node, network and store faults. Resolves when the cluster has recovered. */
   faults(options?: AppFaultOptions): Promise<void>
@@ -353,16 +362,16 @@ export interface AppFaultOptions extends Omit<FaultOptions, 'nodes' | 'healsCore
 }
 
 /**
- * Options as the functions of `troupe/test` take them. The types of the options lack `'warnings'`, so that code
- * which reads their `strict` stays valid.
+ * The options that `troupe/test` functions accept. The plain option types omit `strict: 'warnings'` for backward
+ * compatibility.
  *
  * @typeParam Options - For example, `TestAppOptions`.
  */
 export type WithWarnings<Options> = Omit<Options, 'strict'> & {
   /**
-   * `stop` rejects if `errors` is not empty. With `'all'`, `errors` also lists the unsupervised exceptions of actors, and
-   * messages that could not cross a link. `'warnings'` adds the runtime's warnings about mistakes, such as a replicated
-   * value that was changed in place. Default: `'warnings'` for an app with `defaults`, and otherwise false.
+   * Makes `stop` reject if `errors` is not empty. With `'all'`, `errors` also lists the unsupervised exceptions of
+   * actors, and messages that could not cross a link. `'warnings'` adds the runtime's warnings about mistakes, such as
+   * mutating a replicated value. Default: `'warnings'` for an app with `defaults`, and otherwise false.
    */
   readonly strict?: boolean | 'all' | 'warnings'
 }

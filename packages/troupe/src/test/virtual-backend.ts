@@ -14,13 +14,16 @@ import { TestRecord } from './test-record.ts'
 import { TestStore } from './test-store.ts'
 import type { TestAppOptions } from './types.ts'
 
-/** How long a request to a healthy store travels, and its reply too. */
+/** The simulated one-way latency of a healthy store. */
 export const STORE_TRAVEL_MS = 0.5
 
-/** Long, because a slow statement that is taken for a locked one makes the run depend on the machine's speed. */
+/**
+ * The wait before a database request counts as blocked by a lock. Long, because misjudging a slow statement makes runs
+ * nondeterministic.
+ */
 const BLOCKED_MS = 500
 
-/** The nodes to which a test has deployed. The others run its first app. */
+/** The release deployed to each node. Other nodes run the initial app. */
 const deployed = new WeakMap<SimulatedNode, Release>()
 
 export function clusterOptions(options: TestAppOptions, app?: App): TestClusterOptions {
@@ -36,7 +39,10 @@ export function clusterOptions(options: TestAppOptions, app?: App): TestClusterO
   }
 }
 
-/** Runs `app` on every node of `cluster`, now and after each restart. Without `record` they record nothing, as in production. */
+/**
+ * Runs `app` on every node of `cluster`, also after restarts. Without `record`, nodes keep no timeline, as in
+ * production.
+ */
 export async function virtualBackend(
   app: App,
   cluster: TestCluster,
@@ -57,7 +63,7 @@ export async function virtualBackend(
   const store = new TestStore(opened, random, roster)
   store.after = (ms, happen) => world.after(ms, happen)
   const slots = roster && new SlotKeys()
-  // Skipped time does not count toward a node lease, so none is skipped until a fault of the store has had its effect.
+  // Skipped time does not expire node leases, so forbid skipping until a store fault has taken effect.
   if (roster !== undefined)
     store.onFault = () => {
       for (const node of cluster.nodes.filter(({ isStarted }) => isStarted))
@@ -70,8 +76,8 @@ export async function virtualBackend(
   const now = (): number => Math.floor(origin + world.now)
   world.messages.now = now
   record?.watch(world.messages, app)
-  // These timers do nothing. They keep fastForward from skipping past work that is due.
-  // While all nodes are down they rest, so that an outage of days takes no steps.
+  // Empty timers keep `fastForward` from skipping past due work. They are suspended while all nodes are down, so long
+  // outages cost no steps.
   const resting = new Map<string, number>()
   const hold = (id: string, dueAt: number): void =>
     world.after(dueAt > now() ? dueAt - now() + 1 : POLL_MS, () => {
@@ -101,7 +107,7 @@ export async function virtualBackend(
       store: store.viewOf(travel, name),
       keyStore: store.keysOf(keys, travel, name),
       timeline: record,
-      // Fixed, so that a seed gives the same run on every machine.
+      // Fixed heap figures make a seed give the same run on every machine.
       resources: { heapBytes: 2 ** 31, heapUsed: () => 0 },
     }
     for (const [id, dueAt] of resting) hold(id, dueAt)
@@ -126,7 +132,7 @@ export async function virtualBackend(
       deployed.set(node, release)
       if (this.node !== undefined)
         await node.whileRunning(node.system.terminate('SIGTERM')).catch(unlessCrashed)
-      // Ends a node that was still starting.
+      // Stop the node in case it was still starting.
       node.crash()
       try {
         await node.start().catch(unlessCrashed)
@@ -171,7 +177,7 @@ export async function virtualBackend(
   }
 }
 
-/** A fault that crashes a node during its deploy also starts it again. */
+/** Rethrows `error` unless the node crashed. The fault that crashed it also restarts it. */
 export function unlessCrashed(error: unknown): void {
   if (!(error instanceof TestKitError && error.code === 'NODE_IS_DOWN')) throw error
 }
