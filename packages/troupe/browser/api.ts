@@ -17,7 +17,7 @@ export interface Polled<T> {
   readonly error?: ApiError
 }
 
-/** Requests `path` repeatedly, one request at a time, and without a pause when `version` changes. */
+/** Polls `path` every `everyMs`, and immediately when `version` changes. */
 export function usePolled<T>(path: string, everyMs: number, version?: unknown): Polled<T> {
   const [state, setState] = useState<Polled<T> & { path?: string }>({})
   const hurry = useRef(() => {})
@@ -47,7 +47,7 @@ export function usePolled<T>(path: string, everyMs: number, version?: unknown): 
   return state.path === path ? state : {}
 }
 
-/** A value that changes soon after each write of the entity. It stays the same if a proxy blocks WebSockets. */
+/** Returns a value that changes soon after each write of the entity, unless a proxy blocks WebSockets. */
 export function useWrites(type: string, id: string): unknown {
   const [writes, setWrites] = useState<unknown>()
   useEffect(() => {
@@ -70,14 +70,14 @@ export function useWrites(type: string, id: string): unknown {
         await new Promise((resolve) => setTimeout(resolve, 100))
       }
     }
-    // The page also polls, and reports that error.
+    // The error can be ignored: the page also polls, and shows polling errors.
     watch().catch(() => {})
     return () => controller.abort()
   }, [type, id])
   return writes
 }
 
-/** The dashboard's one time format: local time with milliseconds, after the date unless that is today's. */
+/** Formats a timestamp as local time with milliseconds. Includes the date unless it is today. */
 export function timeText(at: number): string {
   const date = new Date(at)
   const local = new Date(at - 60_000 * date.getTimezoneOffset()).toJSON()

@@ -10,7 +10,7 @@ import { LATENCY_BUCKETS_MS } from '../src/client/latency-buckets.ts'
 import { Card, Table } from './parts.tsx'
 import { linkTo } from './timeline.tsx'
 
-/** The calls between two reports. */
+/** The call counts between two consecutive cluster reports. */
 export interface Interval {
   readonly at: number
   readonly seconds: number
@@ -31,7 +31,7 @@ export function useCallHistory(cluster: ClusterReport | undefined): readonly Int
     })
     if (before === undefined) return
     const methods = Array.from(counts, ([key, now]) => {
-      // A type of message is listed only from its first message on.
+      // A message type missing from a node's previous report had no calls yet.
       const old = before.counts.get(key) ?? (before.uids.has(key.split(' ')[0]) ? NONE : now)
       return {
         type: now.type,
@@ -72,7 +72,7 @@ export function Calls({
     ]
     return { cells, rate, calls: sum(all, 'calls'), errors: sum(all, 'errors') }
   }).sort((a, b) => b.rate - a.rate || b.calls - a.calls)
-  // On a quiet cluster, the methods that have been used most stay in view.
+  // The `ROWS_MIN` most used methods stay visible even on a quiet cluster.
   const idle = rows.filter(
     ({ rate, calls, errors }, i) => rate + errors === 0 && (calls === 0 || i >= ROWS_MIN),
   )
@@ -165,7 +165,7 @@ function Chart({ history }: { history: readonly Interval[] }): JSX.Element {
   return <div ref={element} role="img" aria-label="Calls and errors a second" />
 }
 
-/** By node incarnation, and method or type of message. */
+/** Returns the call counts, keyed by node uid and method or message type. */
 export function countsOf({ nodes }: ClusterReport): Map<string, MessageReport> {
   const counts = new Map<string, MessageReport>()
   for (const { uid, types, messages = [] } of nodes.flatMap(({ answer }) => answer ?? [])) {
@@ -177,7 +177,7 @@ export function countsOf({ nodes }: ClusterReport): Map<string, MessageReport> {
   return counts
 }
 
-/** A name in parentheses, such as `(reply)`, describes messages that have no type. */
+/** Returns a row's label. A name in parentheses, such as `(reply)`, stands for untyped messages. */
 function labelOf({ type, name }: MessageReport): string {
   return `${type}${name.startsWith('(') ? ' ' : '.'}${name}`
 }

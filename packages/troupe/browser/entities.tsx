@@ -100,7 +100,7 @@ function Ids({
   })
   const { value: ids, error } = usePolled<string[]>(`entities/${type}?${query.toString()}`, 2_000)
   const next = ids !== undefined && ids.length > PAGE ? ids[PAGE - 1] : undefined
-  // `disabled` would take the keyboard focus away while a page loads.
+  // The buttons use `aria-disabled`, because `disabled` would drop the keyboard focus while a page loads.
   return (
     <>
       <p class="row">
@@ -138,7 +138,7 @@ function Entity({
   const [outcome, setOutcome] = useState('')
   const version = `${String(useWrites(type.name, id))} ${outcome}`
   const { value: entity, error } = usePolled<Inspection>(entityPath(type.name, id), 1_000, version)
-  // For the keyboard, which would otherwise have to pass the whole list of ids.
+  // Focus the state, so that keyboard users need not tab through all the ids.
   const state = useRef<HTMLPreElement>(null)
   useEffect(() => state.current?.focus(), [entity === undefined])
   const call = withFields(async ({ method = '', args = '' }) => {

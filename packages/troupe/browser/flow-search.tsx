@@ -4,15 +4,15 @@ import type { TimelinePage } from '../src/entity/timeline/text.ts'
 import { api, type ApiError } from './api.ts'
 import { Problem } from './parts.tsx'
 
-/** The flow of entry `seq`. It includes the entries, because a busy timeline may drop them before the next request. */
+/** The causes and effects of timeline entry `seq`. They are copied here because a busy timeline may drop them. */
 export interface FoundFlow {
   readonly seq: number
   readonly page: TimelinePage
 }
 
 /**
- * Finds a recent entry of `search` that led to replicated writes, and whose flow has all `names`. Prefers a flow that is
- * easy to read: it has the names in order, and no other entity of the entry's type.
+ * Finds a recent timeline entry that matches `search`, caused replicated writes, and has all `names` in its flow.
+ * Prefers flows with the names in order and only one entity of the entry's type.
  */
 export function FlowSearch(props: {
   search: string

@@ -82,7 +82,7 @@ export function FlowDiagram({
 
 function arrowsOf(entries: readonly ShownEntry[]): Arrow[] {
   const bySeq = new Map(entries.map((entry) => [entry.seq, entry]))
-  // The node of some senders is known only from the messages that they have received.
+  // Maps each actor to its node, for entries that lack the sender's node.
   const homes = new Map(entries.map(columnOf).map(({ name, node }) => [name, node]))
   return entries.flatMap((entry): Arrow[] => {
     const { kind, name, id, errorText, acknowledgements = [] } = entry
@@ -108,7 +108,7 @@ function arrowsOf(entries: readonly ShownEntry[]): Arrow[] {
   })
 }
 
-/** A fan-out would not fit on a page, so the entities of one type on one node then share a column and their arrows. */
+/** Shrinks an oversized diagram by merging similar arrows, and the columns of same-type entities on a node. */
 function folded(arrows: readonly Arrow[]): readonly Arrow[] {
   const columns = new Map(
     arrows.flatMap(({ from, to }) => [from, to]).map((each) => [keyOf(each), each]),

@@ -203,7 +203,7 @@ function reaches(from: Node, to: Node): boolean {
   )
 }
 
-/** From green through blue to purple. Red and amber mean errors and warnings. */
+/** Picks a color between green and purple, because red and amber mean errors and warnings. */
 function colorOf(index: number): string {
   return `hsl(${90 + ((130 + index * 124) % 200)} 60% ${index % 2 === 0 ? 55 : 38}%)`
 }

@@ -80,7 +80,7 @@ export function Choices({
   )
 }
 
-/** A submit handler that gets the form's fields. */
+/** Creates a submit handler that passes the form's fields to `handle`. */
 export function withFields(
   handle: (fields: Partial<Record<string, string>>) => unknown,
 ): (event: Event) => void {

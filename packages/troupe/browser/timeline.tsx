@@ -17,7 +17,7 @@ export function entityLink(type: string, id: string): string {
   return linkTo({ type, id, effects: 'true' })
 }
 
-/** `search` is the part of the address after `#timeline?`. */
+/** Renders the timeline page. `search` is the query string after `#timeline?`. */
 export function Timeline({
   search,
   kinds,
@@ -117,7 +117,7 @@ function Select({
   )
 }
 
-/** With `chosen`, the entries are the flow of that entry. */
+/** Lists the timeline entries matching `search`. With `chosen`, also draws that entry's flow. */
 export function Entries({
   search,
   chosen,

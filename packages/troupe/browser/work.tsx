@@ -75,7 +75,7 @@ export function StuckWork(): JSX.Element {
   )
 }
 
-/** Reads the list repeatedly, less often if that takes long, and at once when `version` changes. */
+/** Polls the failing work, less often if reading is slow, and immediately when `version` changes. */
 function useStuck(version: unknown): Polled<Stuck> {
   const [state, setState] = useState<Polled<Stuck>>({})
   useEffect(() => {
@@ -106,7 +106,7 @@ async function readStuck(signal: AbortSignal): Promise<Stuck> {
     unreadable.push(...page.unreadable)
     if (hasMore()) break
   }
-  // In the store's order, a row would move away under the pointer with each attempt.
+  // Sort by id, because the store's order changes with each attempt and rows would jump.
   const order = ({ type, id, workId }: WorkItem): string => `${type} ${id} ${workId}`
   work.sort((a, b) => order(a).localeCompare(order(b)))
   return { work: work.slice(0, SHOWN), unreadable: unreadable.slice(0, SHOWN), hasMore: hasMore() }

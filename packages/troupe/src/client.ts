@@ -16,26 +16,28 @@ export type { ConnectionStatus } from './client/socket-client.ts'
 
 /** Options of `connect` for services and users. */
 export interface ClientOptions {
-  /** Closes the client. Open and later calls reject with its reason, and watches and follows end without an error. */
+  /**
+   * Closes the client when aborted. Calls reject with its reason; watches and followed streams end without an error.
+   */
   readonly signal?: AbortSignal | undefined
-  /** Hears each change of the WebSocket's status. Calls over HTTP have no status, and an idle client reports none. */
+  /** Called when the WebSocket's status changes. HTTP calls and idle clients report no status. */
   readonly onStatus?: ((status: ConnectionStatus) => void) | undefined
 }
 
-/** Options of `connect` for a service, which may do everything. */
+/** Options of `connect` for a service, which has full access. */
 export interface ConnectOptions extends ClientOptions {
   /** The `TROUPE_TOKEN` of the nodes. `troupe dev` needs none. Never give it to a browser. */
   readonly token?: string | undefined
-  /** How calls travel. Subscriptions always use a WebSocket. Default `'http'`. */
+  /** The transport for calls. Subscriptions always use a WebSocket. Default `'http'`. */
   readonly transport?: 'http' | 'websocket' | undefined
 }
 
 /** Options of `connect` for a user, to whom the access rules apply. */
 export interface UserOptions extends ClientOptions {
   /**
-   * What the app's `authenticate` gets. A synchronous function is called before each request, so the client notices a
-   * sign-out or a new user. An asynchronous one is called for each connection and every five minutes, so a new user
-   * needs a new client.
+   * The token for the app's `authenticate`. A synchronous function is called before each request, so sign-outs and user
+   * changes are noticed. An asynchronous one is called per connection and every five minutes, so a new user needs a new
+   * client.
    */
   readonly userToken: string | (() => string | Promise<string>)
 }
@@ -45,7 +47,7 @@ export type RemoteClient<E> = Client<{
   [K in keyof E as '~types' extends keyof WithoutRole<E[K]> ? K : never]: E[K]
 }>
 
-/** A client for the names that are listed under `access`. */
+/** A user's client, limited to the names listed under `access`. */
 export type UserClient<E> = {
   readonly [
     K in keyof E as WithoutRole<E[K]> extends Entity<unknown, unknown, infer S>
@@ -66,9 +68,9 @@ export type UserClient<E> = {
 }
 
 /**
- * The entities of one type as a user reaches them: without `list` and `find`.
+ * A user's client for one entity type, without `list` and `find`.
  *
- * @typeParam Full - The client of that type with only the listed names.
+ * @typeParam Full - The type's client, limited to the `access` names.
  */
 export type UserEntityClient<
   Full extends ((...args: never) => unknown) & Record<'watch' | 'stream', unknown>,
@@ -77,12 +79,12 @@ export type UserEntityClient<
 /** The members of `Table` that are listed under `access`. */
 export type Listed<Table, S extends Shape> = Pick<Table, keyof Table & S['open']>
 
-/** `connect<typeof app>(url, { userToken })`. Opens no connection before its first use, and needs no closing. */
+/** Creates a user's client: `connect<typeof app>(url, { userToken })`. It connects lazily and needs no closing. */
 export function connect<A extends Record<'entities', unknown>>(
   url: string | URL,
   options: UserOptions,
 ): UserClient<A['entities']>
-/** `connect<typeof app>(url)`. Opens no connection before its first use, and needs no closing. */
+/** Creates a service's client: `connect<typeof app>(url)`. It connects lazily and needs no closing. */
 export function connect<A extends Record<'entities', unknown>>(
   url: string | URL,
   options?: ConnectOptions,
@@ -92,7 +94,7 @@ export function connect(url: string | URL, options: ConnectOptions | UserOptions
   const client: unknown = byName((type) => {
     const entities = entityClient(transport, type)
     if (type !== 'getter') return entities
-    // Fastify's `decorate` takes a value's `getter` function for an accessor, and calls it without arguments.
+    // Fastify's `decorate` mistakes a `getter` property for an accessor, and calls it without arguments.
     const getter = (...args: [] | Parameters<typeof entities>): unknown =>
       args.length === 0 ? client : entities(...args)
     return Object.assign(getter, entities)

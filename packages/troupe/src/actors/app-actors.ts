@@ -18,22 +18,22 @@ import type { NodeContext } from '../api/node-context.ts'
 import type { Timers } from '../timers.ts'
 
 /**
- * With `isDefault`, a test reports the failures that this strategy handles, and a handled message resets its pause. Under
- * `defaults: '0.10'`, `RestartPace` skips the pause after a bad message.
+ * The supervision of app actors. `isDefault` makes tests report their failures, and a handled message reset the
+ * backoff. Under `defaults: '0.10'`, `RestartPace` skips the backoff after a bad message.
  */
 const RESTART = {
   ...SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 }),
   isDefault: true,
 }
-/** How long all actors of a stopping node have for their messages and pending results. */
+/** The time that a stopping node's actors share to finish their messages and pending results. */
 const DRAIN_MS = 5_000
-/** How long an actor then has for the messages that the actors stopped before it have sent. */
+/** The extra time each actor gets after `DRAIN_MS`, for messages from actors stopped earlier. */
 const MAILBOX_MS = 1_000
-/** The part of `MAILBOX_MS` that it waits for its descendants. */
+/** The part of `MAILBOX_MS` that an actor may spend waiting for its descendants. */
 const CHILDREN_MS = 900
 const POLL_MS = 5
 
-/** Starts the `actors` of an app on one node, and returns their refs by name. That of a singleton is its proxy. */
+/** Starts an app's `actors` on one node and returns their refs by name. A singleton's ref is its proxy. */
 export function startActors(
   node: NodeContext,
   definitions: readonly ActorDefinition<never>[],
@@ -73,7 +73,7 @@ export function startActors(
   }
   for (const actor of local) actor.dispatcher.appActors.add(actor)
   const { coordinatedShutdown: shutdown } = system
-  // Singletons stop in step 0, and the replicator sends its last writes in step 2.
+  // Step 1 runs after singletons stop (step 0) and before the replicator's last writes (step 2).
   if (local.length > 0)
     addShutdownStep(shutdown, 'cluster-exiting', 1, 'stop the actors of the app', () =>
       stopInReverse(local, timers).finally(delayShutdown(shutdown)),
@@ -81,7 +81,7 @@ export function startActors(
   return refs
 }
 
-/** Stops one actor at a time, so that each can use the actors listed before it until its end. */
+/** Stops the actors one by one, last first, so that each can still use those listed before it. */
 async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Promise<void> {
   const until = async (isDone: () => boolean, timeoutMs: number): Promise<void> => {
     const deadline = timers.elapsed() + timeoutMs
@@ -93,7 +93,7 @@ async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Prom
   const isDrained = (): boolean => {
     if (actors.some(isBusy)) return timers.elapsed() >= drainedAt
     if (timers.elapsed() >= childrenDeadline || !actors.some(hasWorkingDescendant)) return true
-    // A child that polls must not use up the time for what the actors send each other as they stop.
+    // Only descendants are busy. Extend the deadline, so that a polling child cannot use up the actors' drain time.
     drainedAt += POLL_MS
     return false
   }
@@ -111,7 +111,7 @@ async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Prom
         'actor did not finish its mailbox in time and is stopped by force; its queued messages become dead letters. Keep its backlog short, or store work that must not be lost',
       )
     actor.tellSystem(new SystemMessage('Stop'))
-    // Closing a resource has its own time limit.
+    // No timeout is needed: closing a resource has its own.
     await until(() => actor.isTerminated, Infinity)
   }
 }

@@ -54,7 +54,7 @@ export function refOf<Methods, Deps, S extends Shape>(
   id: string,
   options?: CallOptions<S['caller']>,
 ): Handle<Methods>
-// With a callable result, TypeScript would not infer the message type of `request(refOf(…), …)`.
+// The next overload's result is not callable, or TypeScript would not infer the message type of `request(refOf(…), …)`.
 /**
  * Lists, finds and watches the entities of an {@link entity} type.
  *
@@ -67,7 +67,7 @@ export function refOf<Methods, Deps, S extends Shape>(
   where: { readonly system: ActorSystem },
   definition: Entity<Methods, Deps, S> & {
     readonly isSingleton?: never
-    // The compiler quotes this text when it refuses an `EntityType`.
+    // This text appears in the compiler error when an `EntityType` is passed without an id.
     readonly behavior?: 'a sharded actor needs an id: refOf(where, type, id)'
   },
 ): Pick<EntityClient<Methods, S>, 'list' | 'find' | 'watch' | 'stream'>
@@ -88,7 +88,7 @@ export function refOf(
       'INVALID_SETTING',
       "the first argument of refOf must be an actor's context, an entity's self or task, or a node of a running app, such as t.nodes[0] in a test. Dependencies are created before the actors: call refOf when a dependency is used, not in its factory",
     )
-  // Only a nested call is deduplicated when its caller runs again.
+  // Entities must not use `refOf`: its calls would not be deduplicated when the calling method is retried.
   if (where.system === undefined && definition instanceof Definition)
     throw new TroupeError(
       'INVALID_SETTING',
@@ -101,13 +101,15 @@ interface Named {
   readonly name: string
 }
 
-/** Does the work of `refOf` for one node. */
+/** Implements `refOf` for one node. */
 export type Directory = (definition: Named, id?: string, options?: CallOptions) => object
 
-/** By actor system, by the `deps` that the entities of a node share, and by the node object of a test. */
+/** Each node's `Directory`, keyed by its actor system, its `deps` object and its test node. */
 export const directories: WeakMap<object, Directory> = new WeakMap()
 
-/** Finds a definition by its name and kind, so that the definition of another release works too. */
+/**
+ * Creates a node's `Directory`. It matches definitions by name and kind, so another release's definition also works.
+ */
 export function directoryOf(
   { name: node, client }: AppNode,
   app: App,

@@ -9,11 +9,14 @@ import { checkRole } from './roles.ts'
 export interface ActorOptions {
   /** Runs one instance in the cluster, on its oldest node. Default false: one instance on each node. */
   readonly singleton?: boolean | undefined
-  /** Runs it only on the nodes with this role, or as a singleton on one of them. Default: any node. */
+  /** The role that a node needs to run this actor. Default: any node. */
   readonly role?: string | undefined
-  /** The most messages that wait. Further ones are dropped, and their asks fail with MAILBOX_FULL. Default: no limit. */
+  /** The mailbox limit. Further messages are dropped, and their asks fail with MAILBOX_FULL. Default: no limit. */
   readonly mailboxCapacity?: number | undefined
-  /** For a singleton: its time for its mailbox at a handover, in milliseconds. The rest goes to its successor. Default 10 s. */
+  /**
+   * How long a singleton may drain its mailbox at a handover, in milliseconds. Remaining messages go to its successor.
+   * Default 10 s.
+   */
   readonly stopTimeoutMs?: number | undefined
   /** For a singleton: the most messages that each node buffers while no instance runs. Default 50,000. */
   readonly bufferSize?: number | undefined
@@ -27,13 +30,13 @@ export interface ActorDefinition<in M> {
   readonly create: (node: NodeContext) => Behavior<M>
   /** Whether the cluster runs one instance, instead of one on each node. */
   readonly isSingleton: boolean
-  /** The role of the nodes that run it, if it is set. */
+  /** The role that a node needs to run the actor. */
   readonly role?: string
-  /** The most messages that wait, if there is a limit. */
+  /** The maximum number of queued messages, if limited. */
   readonly mailboxCapacity: number | undefined
-  /** A singleton's time for its mailbox at a handover, if it is set. */
+  /** How long a singleton may drain its mailbox at a handover. */
   readonly stopTimeoutMs?: number
-  /** The most messages that each node buffers for a singleton, if it is set. */
+  /** How many messages each node buffers while no singleton instance runs. */
   readonly bufferSize?: number
 }
 
@@ -106,7 +109,10 @@ export function isActorDefinition(value: unknown): value is ActorDefinition<neve
   return typeof (value as ActorDefinition<never> | undefined)?.isSingleton === 'boolean'
 }
 
-/** Commands and message filters take the name of an actor or of an entity type, so all names must differ. */
+/**
+ * Validates an app's `actors`. Names must differ from each other and from `typeNames`, because commands and message
+ * filters accept both.
+ */
 export function checkActors(actors: unknown, typeNames: readonly string[]): void {
   if (!Array.isArray(actors)) throw invalid('actors must be an array: actors: [Mailer, Billing]')
   const names = new Set<string>()

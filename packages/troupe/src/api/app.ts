@@ -43,7 +43,10 @@ export interface EntityWithRole<Type extends Entity = Entity> {
   readonly role: string | undefined
 }
 
-/** What `defineApp` accepts as `entities`: `Entities`, and those with a role. Any app is an `App<ListedEntities>`. */
+/**
+ * The `entities` option of `defineApp`, which also allows `EntityWithRole` entries. Any app is an
+ * `App<ListedEntities>`.
+ */
 export type ListedEntities = Readonly<Record<string, Entities[string] | EntityWithRole>>
 
 /**
@@ -57,21 +60,21 @@ export type WithoutRole<Entry> = Entry extends { readonly type: infer Type }
     : Entry
   : Entry
 
-/** The entities of one type: call it with an id. */
+/** A client for one entity type. Call it with an id to get a handle. */
 export interface EntityClient<Methods, S extends Shape = Shape> {
-  /** The entity with this id. Every id exists, with the initial state. */
+  /** Returns the entity's handle. An unused id has the initial state. */
   (id: string, options?: CallOptions<S['caller']>): Handle<Methods>
-  /** The ids of the entities that have stored state, optionally only those with a tag. */
+  /** Lists the ids of stored entities, optionally only those with a tag. */
   list(query?: ListQuery): AsyncIterable<string>
-  /** The queries of the entity with this id. Each yields its current result, and then every different one. */
+  /** Watches an entity's queries. Each yields its current result, then each changed result. */
   watch(id: string, options?: WatchOptions<S['caller']>): Watched<S['queries']>
-  /** The committed entries of a stream, oldest first. */
+  /** Yields a stream's committed entries, oldest first. */
   stream<Name extends keyof S['streams'] & string>(
     id: string,
     name: Name,
     options?: FollowOptions<S['caller']>,
   ): AsyncIterable<StreamEntry<S['streams'][Name]>>
-  /** The entities whose index entry starts with `prefix`, in its order. It reads the store and activates nothing. */
+  /** Yields the entities whose index entry starts with `prefix`, in index order, without activating them. */
   find<Name extends keyof S['indexes'] & string>(
     index: Name,
     prefix?: IndexPrefix<S['indexes'][Name]>,
@@ -79,9 +82,9 @@ export interface EntityClient<Methods, S extends Shape = Shape> {
   ): AsyncIterable<Found<S['state']>>
 }
 
-/** Filters `list`. */
+/** The options of `list`. */
 export interface ListQuery extends ReadOptions {
-  /** One of the strings that the type's `tags` function returns. */
+  /** Lists only entities whose `tags` function returned this string. */
   readonly tag?: string | undefined
   /** Starts after this id. */
   readonly after?: string | undefined
@@ -113,7 +116,7 @@ export type HttpListener = (request: IncomingMessage, response: ServerResponse) 
 export interface App<E = Entities, Deps = unknown> {
   /** Only nodes with the same name form a cluster. */
   readonly name: string
-  /** Turns on the defaults of that release. Set it in a new app; see docs/upgrading.md#defaults. */
+  /** The release whose default settings apply. Set it in new apps; see docs/upgrading.md#defaults. */
   readonly defaults?: ActorSystemOptions['defaults']
   /** Types from `entity`, and behavior-based `EntityType`s. One type may be listed under several keys. */
   readonly entities: E
@@ -129,7 +132,10 @@ export interface App<E = Entities, Deps = unknown> {
   readonly workConcurrency?: number
   /** The logger, tracing, limits and other settings of every node. */
   readonly settings?: AppSettings
-  /** Turns a user's token into `self.caller`, or returns undefined to refuse it. Opens `/_troupe/live` to browsers. */
+  /**
+   * Turns a user's token into `self.caller`, or returns undefined to reject it. Defining this opens `/_troupe/live` to
+   * browsers.
+   */
   authenticate?(
     credentials: { readonly token: string },
     node: AppNode<NoInfer<E>, NoInfer<Deps>>,
@@ -146,7 +152,7 @@ export interface App<E = Entities, Deps = unknown> {
   ): HttpListener | Promise<HttpListener>
 }
 
-/** The dependencies that the entity types `E` declare, all together. */
+/** The intersection of the dependencies that the entity types `E` declare. */
 export type RequiredDeps<E> = {
   [K in keyof E]: (
     deps: WithoutRole<E[K]> extends Entity<unknown, infer Deps> ? Deps : unknown,
@@ -155,7 +161,7 @@ export type RequiredDeps<E> = {
   ? All
   : unknown
 
-/** The callers that the entity types `E` declare, all together. */
+/** The intersection of the caller types that the entity types `E` declare. */
 export type CallerOf<E> = {
   [K in keyof E]: (
     caller: WithoutRole<E[K]> extends Entity<unknown, unknown, infer S> ? S['caller'] : User,
@@ -184,15 +190,15 @@ export function defineApp<
   // oxlint-disable-next-line typescript/no-explicit-any
   E extends Readonly<Record<string, any>> = Entities,
   Deps extends RequiredDeps<E> = RequiredDeps<E>,
-  // The options that the call passes. Where they are not inferred, as in `Parameters<…>`, `entities` stays required.
+  // The option names passed. Without inference, as in `Parameters<…>`, `entities` stays required.
   Given extends keyof App = keyof App,
 >(
   app: Omit<App<E, Deps>, 'entities'> &
-    // Always `unknown`, but `Deps` is inferred exactly from an argument of type `App`, which `Omit` alone prevents.
+    // Always `unknown`. It lets TypeScript infer `Deps` exactly from an `App` argument, which `Omit` alone prevents.
     (Given extends never ? App<E, Deps> : unknown) & {
       readonly [K in Given]?: unknown
     } & ('entities' extends Given ? { readonly entities: E } : unknown) & {
-      // Outside the condition, or a generic wrapper's `E` would be inferred with this type added.
+      // Inside the conditional type, this constraint would leak into a generic wrapper's inferred `E`.
       readonly entities?: ListedEntities
     } & (unknown extends RequiredDeps<E> ? unknown : Record<'deps', unknown>),
 ): App<'entities' extends Given ? E : Record<never, never>, Deps> {
@@ -253,20 +259,23 @@ export function checkApp(value: unknown): asserts value is App {
   if (app.edge !== undefined) checkEdgeOptions(app.edge)
 }
 
-/** An entry of `entities` without its sharding options. */
+/** Strips the sharding options from an entry of `entities`. */
 export function typeOfEntry(entry: Entities[string]): Entity | EntityType<never> {
   return (entry as ShardedType<never> | undefined)?.type ?? (entry as Entity)
 }
 
-/** One key of `entities`. */
+/** One entry of an app's `entities`, with its key and role. */
 export interface Listing {
   readonly key: string
-  /** For an `entity()` type, always its `Definition`. */
+  /** The listed type. For an `entity()` type, always its unwrapped `Definition`. */
   readonly entry: Entities[string]
   readonly role: string | undefined
 }
 
-/** Read `entities` through this, because an `entity()` type may be listed with a role. */
+/**
+ * Returns an app's `entities`, unwrapping `entity()` types listed with a role. Prefer it to reading `entities`
+ * directly.
+ */
 export function listingsOf({ entities }: Pick<App, 'entities'>): readonly Listing[] {
   return Object.entries(entities).map(([key, listed]) => {
     const { type, role } = (listed ?? {}) as Partial<EntityWithRole>
@@ -274,7 +283,7 @@ export function listingsOf({ entities }: Pick<App, 'entities'>): readonly Listin
   })
 }
 
-/** The `entity()` types of an app, by the name under which they are stored. */
+/** Returns an app's `entity()` types by stored name. */
 export function definitionsOf(app: App): ReadonlyMap<string, Definition> {
   return new Map(
     listingsOf(app).flatMap(({ entry }) =>
@@ -283,7 +292,7 @@ export function definitionsOf(app: App): ReadonlyMap<string, Definition> {
   )
 }
 
-/** The roles that the app's lists name, each with the entity types and actors that need it. */
+/** Maps each role that the app requires to the entity types and actors needing it. */
 export function rolesOf(app: App): ReadonlyMap<string, readonly string[]> {
   const needs = new Map<string, readonly string[]>()
   const add = (role: string | undefined, name: string): unknown =>
@@ -296,8 +305,8 @@ export function rolesOf(app: App): ReadonlyMap<string, readonly string[]> {
 }
 
 /**
- * The roles of a node in a test or under `troupe dev`: those of its settings, and the `given` ones. With neither, it
- * has all that the app names, so that an app with roles also runs without any options.
+ * Returns a test or `troupe dev` node's roles: `own` (from its settings) plus `given`. With neither, returns all the
+ * app's roles, so that it runs without options.
  */
 export function localRoles(
   app: App,

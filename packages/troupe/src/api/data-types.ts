@@ -1,14 +1,12 @@
-/** The public types of collections and streams. */
-
 /** The rows of one collection of one entity. Changes are part of the transaction. */
 export interface Collection<Value> {
-  /** A copy of the value, or undefined if there is none. To change it, `set` it again. */
+  /** Returns a copy of the value, or undefined. To change the stored value, call `set`. */
   get(key: string): Promise<Value | undefined>
   /** Stores a copy of the value. A key has at most 900 bytes in UTF-8, and a value 1 MiB. */
   set(key: string, value: Value): void
   /** Deletes the value, if there is one. */
   delete(key: string): void
-  /** The entries as they are now, sorted by the UTF-8 bytes of their keys. They are read in pages. */
+  /** Yields a snapshot of the entries, sorted by their keys' UTF-8 bytes and read in pages. */
   entries(options?: EntriesOptions): AsyncIterable<[key: string, value: Value]>
 }
 
@@ -26,7 +24,7 @@ export interface EntriesOptions {
 
 /** One entry of a stream. */
 export interface StreamEntry<Entry> {
-  /** Starts at 1 and has no gaps. */
+  /** The sequence number, from 1 and without gaps. */
   readonly seq: number
   /** When it was appended, in milliseconds since 1970. */
   readonly at: number
@@ -34,7 +32,7 @@ export interface StreamEntry<Entry> {
   readonly entry: Entry
 }
 
-/** Selects entries of a stream. They come oldest first. Default: all that have not been trimmed. */
+/** Selects stream entries, returned oldest first. Default: all untrimmed entries. */
 export interface StreamOptions {
   /** Only entries with a higher sequence number. Fails with STREAM_TRIMMED if one of them is gone. */
   readonly after?: number | undefined

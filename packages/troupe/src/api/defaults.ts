@@ -1,12 +1,12 @@
 import { TroupeError } from '../errors.ts'
 import { decode, encode } from '../values.ts'
 
-/** The values for the top-level fields that a state or row lacks: `defaults`, or one entry of `rowDefaults`. */
+/** Default values for top-level fields missing from a stored state or row (`defaults` and `rowDefaults`). */
 export class Defaults {
   /** Each field with its encoded value. */
   readonly fields: readonly (readonly [name: string, value: string])[]
 
-  /** `label` names the option in errors. */
+  /** Encodes the default `values`. `label` names the option in errors. */
   constructor(values: unknown, label: string) {
     if (!hasFields(values))
       throw new TroupeError(
@@ -19,7 +19,7 @@ export class Defaults {
     ])
   }
 
-  /** Returns `value` itself if it lacks no field or is not an object. Otherwise returns a filled copy. */
+  /** Returns a copy of `value` with missing fields filled in, or `value` itself if complete or not a plain object. */
   fill(value: unknown): unknown {
     let filled = value as object
     if (typeof value !== 'object' || value === null) return value
@@ -34,7 +34,7 @@ export class Defaults {
 
 export const NO_DEFAULTS: Defaults = new Defaults({}, 'defaults')
 
-/** Whether the value is a plain object, also one of another realm (Jest). Arrays, maps and dates are not. */
+/** Checks for a plain object, even from another realm (as under Jest). */
 export function hasFields(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null) return false
   const prototype: unknown = Object.getPrototypeOf(value)

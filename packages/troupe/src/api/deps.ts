@@ -2,9 +2,9 @@ import type { ActorSystem } from '@troupe/actor'
 import { TroupeError } from '../errors.ts'
 
 /**
- * The dependencies of the node that runs `system`, for behaviors. A factory in `deps` gets those that precede it.
+ * Returns the dependencies of the node that runs `system`. Inside a `deps` factory, only earlier dependencies exist.
  *
- * @typeParam Deps - What the app declares. It is not checked.
+ * @typeParam Deps - The app's dependency types, unchecked.
  */
 export function depsOf<Deps>(system: ActorSystem): Deps {
   const deps = depsBySystem.get(system)

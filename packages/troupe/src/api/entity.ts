@@ -19,7 +19,7 @@ import { type CheckedTask, checkTask } from './task-definition.ts'
 import { TroupeError, type TroupeErrorCode } from '../errors.ts'
 import { encode, STATE_BYTES_MAX } from '../values.ts'
 
-/** What an entity type declares besides its state. */
+/** The types of an entity's collections, streams, tasks and caller. */
 export interface Parts {
   /** The type of the values of each collection. */
   readonly collections: unknown
@@ -31,7 +31,7 @@ export interface Parts {
   readonly caller: unknown
 }
 
-/** The default of `Parts`, with which a `Self<State>` parameter accepts the `self` of any such entity. */
+/** The default `Parts`, which lets a `Self<State>` parameter accept any entity with that state. */
 // oxlint-disable-next-line typescript/no-explicit-any
 export type AnyParts = any
 
@@ -46,9 +46,9 @@ export interface Self<
   state: State
   /** The id of this entity. */
   readonly id: string
-  /** The same on every retry of this call. Use it as the idempotency key of outside effects. */
+  /** The call's id, stable across retries. Use it as an idempotency key for external effects. */
   readonly callId: string
-  /** The user who is calling. Throws NO_CALLER for a service, in stored work and in nested calls. */
+  /** The calling user. Throws NO_CALLER in service calls, nested calls, reminders, sends and tasks. */
   readonly caller: P['caller']
   /** Whether a user is calling. */
   readonly hasCaller: boolean
@@ -58,11 +58,11 @@ export interface Self<
   readonly data: DistributedData
   /** This node's dependencies, from `defineApp`. */
   readonly deps: Deps
-  /** Aborts when the changes of this run can no longer be committed: after a timeout, a throw or a failover. */
+  /** Aborts when this transaction cannot commit: after a timeout, a throw or a failover. */
   readonly signal: AbortSignal
-  /** Milliseconds since 1970. */
+  /** Returns the time in epoch milliseconds. */
   now(): number
-  /** A random UUID. */
+  /** Returns a random UUID. */
   uuid(): string
   /** Schedules a reminder after a delay or at a date. Replaces one with the same name and key. */
   remind(name: Reminder, when: Duration | Date, options?: ReminderOptions): void
@@ -70,15 +70,15 @@ export interface Self<
   cancelReminder(name: Reminder, options?: Pick<ReminderOptions, 'key'>): void
   /** Calls another entity. That call is its own transaction: a later throw here does not undo it. */
   call<Methods>(type: Entity<Methods>, id: string, options?: CallOptions): Handle<Methods>
-  /** Stores a call with the state. It is applied once after the commit, in order for each target. */
+  /** Stores a call in the outbox. It is applied once after the commit, in order per target. */
   send<Methods>(type: Entity<Methods>, id: string): Sender<Methods>
-  /** The keyed rows of one of the entity's `collections`. */
+  /** Returns one of the entity's `collections`. */
   collection<Name extends keyof P['collections'] & string>(
     name: Name,
   ): Collection<P['collections'][Name]>
   /** Appends a copy of the entry to one of the entity's `streams`, and returns its sequence number. */
   append<Name extends keyof P['streams'] & string>(name: Name, entry: P['streams'][Name]): number
-  /** Reads a stream as it is now, with the entries that this transaction has appended. */
+  /** Reads a stream, including the entries that this transaction has appended. */
   stream<Name extends keyof P['streams'] & string>(
     name: Name,
     options?: StreamOptions,
@@ -101,15 +101,15 @@ export interface ReminderOptions {
   readonly key?: string
 }
 
-/** Slow work that runs beside the entity's calls. */
+/** A background task, which runs concurrently with the entity's calls. */
 export interface TaskDefinition<State, Reminder extends string, Deps, P extends Parts> {
-  /** How often `run` may fail before `failed` runs. Default: unlimited. */
+  /** How many times `run` may fail before `failed` runs. Default: unlimited. */
   readonly attempts?: number
   /** How long one attempt may take. Default: unlimited. */
   readonly timeout?: Duration
   /** How many attempts of this task a node runs at once. Default 256. */
   readonly concurrency?: number
-  /** Starts again, with the current state, after a throw or a failover. */
+  /** Runs the task. After a throw or failover, it restarts with the current state. */
   // oxlint-disable-next-line typescript/no-explicit-any -- see MethodTable
   readonly run: (task: Task<State, Reminder, Deps, P>) => any
   /** A transaction that runs after the last attempt has failed. */
@@ -126,13 +126,13 @@ export interface Task<
 > {
   /** The id of the entity. */
   readonly id: string
-  /** From `self.start`. Default `''`. */
+  /** The key passed to `self.start`. Default `''`. */
   readonly key: string
-  /** The same on every attempt. Use it as the idempotency key of outside effects. */
+  /** The task's id, stable across attempts. Use it as an idempotency key for external effects. */
   readonly taskId: string
-  /** Starts at 1, and rises with every start, also after a failover or deploy. */
+  /** The attempt number, from 1. Restarts after a failover or deploy also count. */
   readonly attempt: number
-  /** Aborts when this attempt can no longer commit: after a cancel, a new start, its timeout or a failover. */
+  /** Aborts when this attempt cannot commit: after `cancelTask`, another `start`, a timeout or a failover. */
   readonly signal: AbortSignal
   /** A copy of the state at the start of this attempt. Use `commit` to change the entity. */
   readonly state: State
@@ -165,7 +165,7 @@ export interface CallOptions<Caller = User> {
   readonly idempotencyKey?: string | undefined
   /** How long the call is retried. Default 60 s. */
   readonly timeout?: Duration | undefined
-  /** Stops waiting and retrying. The call may still be applied. */
+  /** Aborts the wait and retries. The call may still be applied. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -202,7 +202,7 @@ export interface EntityOptions<
   readonly state: State
   /** Values for the top-level fields that a stored state lacks. List each field that a release adds. */
   readonly defaults?: NoInfer<Partial<State>>
-  /** Each call is a transaction. An entity runs one method at a time. */
+  /** The methods. Each call is a transaction, and an entity runs one at a time. */
   readonly methods: Methods &
     MethodTable<
       NoInfer<State>,
@@ -236,15 +236,15 @@ export interface EntityOptions<
   readonly collections?: Collections
   /** Declares append-only logs and the type of their entries: `{ sales: {} as Sale }`. The values are ignored. */
   readonly streams?: Streams
-  /** By collection or stream: values for the top-level fields that a stored row or entry lacks. */
+  /** Default values for top-level fields missing from stored rows or entries, by collection or stream name. */
   readonly rowDefaults?: NoInfer<
     { readonly [K in keyof Collections]?: Partial<Collections[K]> } & {
       readonly [K in keyof Streams]?: Partial<Streams[K]>
     }
   >
-  /** Functions from the state to the tuple under which `find` finds the entity. A changed function needs a new name. */
+  /** Index functions, which map the state to the tuple that `find` searches. Rename a function when you change it. */
   readonly indexes?: Indexes & IndexTable<NoInfer<State>>
-  /** Slow work for `self.start`. It runs while the entity takes calls. */
+  /** Background tasks for `self.start`. They run concurrently with calls. */
   readonly tasks?: {
     readonly [K in Task]: TaskDefinition<
       NoInfer<State>,
@@ -259,24 +259,27 @@ export interface EntityOptions<
     TypedBySchemas<NoInfer<Schemas>, View<NoInfer<State>, NoInfer<Caller>>>
   /** Declares the type of `self.caller`: `caller: {} as { id: string }`. The value is ignored. */
   readonly caller?: Caller
-  /** The methods, queries and streams that users may reach, each with a rule that allows by returning true. */
+  /** Access rules for the methods, queries and streams that users may reach. Returning true allows access. */
   readonly access?: {
     readonly [K in Open]: (
       self: View<NoInfer<State>, NoInfer<Caller>>,
       ...args: SchemaArguments<NoInfer<Schemas>, K>
     ) => boolean
   }
-  /** The tags under which `list({ tag })` finds an entity. */
+  /** Returns the entity's tags, for `list({ tag })`. */
   readonly tags?: (state: NoInfer<State>) => readonly string[]
-  /** By method or query: a Standard Schema for the argument list, or an array with one for each argument. Types unannotated parameters. */
+  /**
+   * Argument validation by method or query: one Standard Schema for the whole list, or one per argument. Also types
+   * unannotated parameters.
+   */
   readonly schemas?: Schemas &
     NoInfer<CheckedSchemas<Schemas, Methods & Queries>> &
     SchemaTable<NoInfer<Schemas>, keyof NoInfer<Methods> | keyof NoInfer<Queries>>
   /** The version of the state's shape. State of a later version is refused. Default 1. */
   readonly version?: number
   /**
-   * The last `version` whose `migrate` has changed an index entry. While it stays the same, the indexes are not filled
-   * again, so `find` answers during a deploy. Default: `version`.
+   * The last `version` whose `migrate` changed an index entry. While it is unchanged, indexes are not rebuilt, so
+   * `find` works during a deploy. Default: `version`.
    */
   readonly indexVersion?: number
   /** Converts stored state of an earlier version. Required when `version` is above 1. */
@@ -284,47 +287,46 @@ export interface EntityOptions<
   readonly migrate?: (state: any, fromVersion: number) => NoInfer<State>
   /** Declares the type of `self.deps`: `deps: {} as { mailer: Mailer }`. The value is ignored. */
   readonly deps?: Deps
-  /** Calls that may wait for one entity. Further calls fail with MAILBOX_FULL. Default 10,000. */
+  /** How many calls may queue per entity. Further calls fail with MAILBOX_FULL. Default 10,000. */
   readonly mailboxCapacity?: number
   /** How long an async method or reminder may run. Default 30 s. */
   readonly methodTimeout?: Duration
   /**
-   * For a call with an idempotency key that has used `self.call` and then failed. With `true`, a repeat gets the same
-   * failure. With `false`, it runs again, and its nested calls that were applied return their first results. The
-   * default is `false` with a warning.
+   * Decides how a keyed call (`idempotencyKey`) is repeated if it failed after using `self.call`. `true` returns the
+   * same failure. `false` runs it again, and applied nested calls return their first results. Default: `false`, with a
+   * warning.
    */
   readonly keepsFailures?: boolean
   /**
-   * With `true`, an overloaded entity of this type refuses a `self.call` whose reply would come after the timeout of
-   * the outer call. The calling method ends without a commit, and its caller retries or gets `OVERLOADED`. A method
-   * that has changed another entity or read `self.callId` is never refused. The default is `false`, with a warning
-   * when such calls pile up.
+   * Whether an overloaded entity rejects a `self.call` whose reply would miss the outer call's timeout. The calling
+   * method then ends without a commit, and its caller retries or gets `OVERLOADED`. Methods that have changed another
+   * entity or read `self.callId` are exempt. Default: `false`, with a warning when such calls pile up.
    */
   readonly shedsNestedCalls?: boolean
 }
 
 /** The `Parts` of a definition. */
 export interface PartsOf<Collections, Streams, Task extends string, Caller> {
-  /** See `Parts`. */
+  /** Each collection's value type. */
   readonly collections: NoInfer<Collections>
-  /** See `Parts`. */
+  /** Each stream's entry type. */
   readonly streams: NoInfer<Streams>
-  /** See `Parts`. */
+  /** The task names. */
   readonly tasks: NoInfer<Task>
-  /** See `Parts`. */
+  /** The type of `self.caller`. */
   readonly caller: NoInfer<Caller>
 }
 
 /**
- * Gives `self` its type. The compiler does not resolve a return type to compare it with `any`, which
- * lets it infer entities that call each other.
+ * Types `self` in `methods`. The `any` return type stops the compiler from resolving results, so it can infer entities
+ * that call each other.
  */
 export interface MethodTable<State, Reminder extends string, Deps, P extends Parts = AnyParts> {
   // oxlint-disable-next-line typescript/no-explicit-any
   readonly [name: string]: (self: Self<State, Reminder, Deps, P>, ...args: any[]) => any
 }
 
-/** What a client can read of an entity type without calling a method. */
+/** The types that describe an entity's state, streams, indexes, queries and access rules to clients. */
 export interface Shape<
   State = unknown,
   Streams = unknown,
@@ -351,9 +353,9 @@ export interface Shape<
 export interface Entity<Methods = unknown, Deps = unknown, S extends Shape = Shape> {
   /** Identifies the type in the store and in URLs. */
   readonly name: string
-  /** Carries the types. Undefined at run time. */
+  /** Carries the method and dependency types. Undefined at run time. */
   readonly '~types'?: readonly [Methods, Deps]
-  /** Carries the types. Undefined at run time. */
+  /** Carries the `Shape`. Undefined at run time. */
   readonly '~shape'?: S
 }
 
@@ -421,10 +423,10 @@ type AnyOptions = EntityOptions<
 >
 export type Handler = (self: Self<unknown>, ...args: unknown[]) => unknown
 
-/** A checked definition. Lookups use maps, so inherited names such as `constructor` find nothing. */
+/** A validated entity definition. It uses maps, so that inherited names such as `constructor` are not found. */
 export class Definition implements Entity<never, never, never> {
   readonly name: string
-  /** Encoded. */
+  /** The encoded initial state. */
   readonly initialState: string
   /** The top-level fields that have a value in the initial state. */
   readonly fields: readonly string[]
@@ -534,7 +536,6 @@ export class Definition implements Entity<never, never, never> {
     }
   }
 
-  /** Throws UNKNOWN_METHOD. */
   method(name: string): Handler {
     const method = this.methods.get(name)
     if (method !== undefined) return method
@@ -544,7 +545,6 @@ export class Definition implements Entity<never, never, never> {
     )
   }
 
-  /** Throws UNKNOWN_METHOD. */
   query(name: string): Handler {
     const query = this.queries.get(name)
     if (query === undefined)
@@ -552,7 +552,6 @@ export class Definition implements Entity<never, never, never> {
     return query
   }
 
-  /** Throws UNKNOWN_REMINDER. */
   reminder(name: string): Handler {
     const reminder = this.reminders.get(name)
     if (reminder !== undefined) return reminder
@@ -562,12 +561,12 @@ export class Definition implements Entity<never, never, never> {
     )
   }
 
-  /** Those of a collection or stream. */
+  /** Returns a collection's or stream's defaults. */
   rowDefaults(name: string): Defaults {
     return this.#rowDefaults.get(name) ?? NO_DEFAULTS
   }
 
-  /** The names of the features that need a store with rows. */
+  /** Lists the declared collections, streams, tasks and indexes, which need a store that supports rows. */
   get rowFeatures(): readonly string[] {
     return [
       ...Array.from(this.collections, (name) => `collections.${name}`),
@@ -577,25 +576,21 @@ export class Definition implements Entity<never, never, never> {
     ]
   }
 
-  /** Throws UNKNOWN_TASK. */
   task(name: string): CheckedTask {
     const task = this.tasks.get(name)
     if (task === undefined) throw this.#unknown('UNKNOWN_TASK', 'task', name, this.tasks.keys())
     return task
   }
 
-  /** Throws UNKNOWN_COLLECTION. */
   checkCollection(name: string): void {
     if (!this.collections.has(name))
       throw this.#unknown('UNKNOWN_COLLECTION', 'collection', name, this.collections)
   }
 
-  /** Throws UNKNOWN_STREAM. */
   checkStream(name: string): void {
     if (!this.streams.has(name)) throw this.#unknown('UNKNOWN_STREAM', 'stream', name, this.streams)
   }
 
-  /** Throws UNKNOWN_INDEX. */
   checkIndex(name: string): void {
     if (!this.indexes.has(name))
       throw this.#unknown('UNKNOWN_INDEX', 'index', name, this.indexes.keys())
@@ -630,7 +625,7 @@ export class Definition implements Entity<never, never, never> {
     }
   }
 
-  /** The names become parts of keys in the store. */
+  /** Returns the names under `part`, validated because they appear in store keys. */
   #names(options: AnyOptions, part: 'collections' | 'streams' | 'indexes' | 'tasks'): string[] {
     const table: unknown = options[part] ?? {}
     this.#require(

@@ -1,4 +1,3 @@
-/** The public types of indexes. */
 import type { Duration } from '../duration.ts'
 
 /** One part of an index entry. */
@@ -9,7 +8,7 @@ export interface IndexTable<State> {
   readonly [name: string]: (state: State) => readonly [IndexPart, ...IndexPart[]] | undefined
 }
 
-/** The first parts, from none to all, of the tuples that an index function returns. */
+/** Any prefix of the tuple that an index function returns. */
 export type IndexPrefix<Index> = Index extends (state: never) => infer Parts
   ? Readonly<Partial<Exclude<Parts, undefined>>>
   : never
@@ -18,7 +17,7 @@ export type IndexPrefix<Index> = Index extends (state: never) => infer Parts
 export interface ReadOptions {
   /** How long each page may take. By default, `connect` retries a page for 60 s. */
   readonly timeout?: Duration | undefined
-  /** Stops waiting and retrying. The loop throws its reason. */
+  /** Aborts the wait and retries. The iteration throws the abort reason. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -26,23 +25,23 @@ export interface ReadOptions {
 export interface FindOptions extends ReadOptions {
   /** The lowest value of the part that follows the prefix, inclusive. */
   readonly from?: IndexPart | undefined
-  /** The highest value of the part that follows the prefix, exclusive. */
+  /** The exclusive upper bound of the part that follows the prefix. */
   readonly to?: IndexPart | undefined
   /** Starts at the highest entry. Default false. */
   readonly reverse?: boolean | undefined
   /** The maximum number of entities. Default: all. */
   readonly limit?: number | undefined
-  /** Continues after the entity that had this cursor in the same query. */
+  /** The `cursor` of an earlier result of this query, after which to continue. */
   readonly after?: string | undefined
 }
 
 /** An entity that `find` has found. */
 export interface Found<State> {
-  /** Its id. */
+  /** The entity's id. */
   readonly id: string
-  /** Its stored state. Throws STATE_TOO_NEW if a release with a higher `version` has stored it. */
+  /** The stored state. Throws STATE_TOO_NEW if it was stored with a higher `version`. */
   readonly state: State
-  /** Pass it as `after` to continue from here. */
+  /** The position to pass as `after` to continue from here. */
   readonly cursor: string
 }
 

@@ -1,26 +1,25 @@
-/** The public types of queries, access rules and subscriptions. */
 import type { Duration } from '../duration.ts'
 import type { StreamOptions } from './data-types.ts'
 
-/** The user on whose behalf a call is made. Add what your rules need; it has at most 8 KiB, encoded. */
+/** The user on whose behalf a call is made. Add any fields that access rules need, up to 8 KiB encoded. */
 export interface User {
-  /** Scopes idempotency keys, call ids and presence. 1 to 256 characters. */
+  /** The user's id, 1 to 256 characters. Scopes idempotency keys, call ids and presence. */
   readonly id: string
 }
 
 /** The first parameter of queries and access rules. */
 export interface View<State, Caller = User> {
-  /** Shared with other readers, so a change throws. A query sees the last durable state. */
+  /** The read-only state; changing it throws. A query sees the last durable state. */
   readonly state: State
   /** The id of this entity. */
   readonly id: string
-  /** The user who is calling. Throws NO_CALLER for a service. */
+  /** The calling user. Throws NO_CALLER in a service call. */
   readonly caller: Caller
-  /** False for a service that has not passed `as`. */
+  /** Whether a user is calling. False for service calls without `as`. */
   readonly hasCaller: boolean
-  /** The users with an open watch or follow of this entity, each once, sorted by id. */
+  /** The distinct users watching this entity or following its streams, sorted by id. */
   readonly watchers: readonly Caller[]
-  /** Milliseconds since 1970. The passing of time does not run a watched query again. */
+  /** Returns epoch milliseconds. Time passing does not rerun a watched query. */
   now(): number
 }
 
@@ -32,7 +31,7 @@ export interface QueryTable<State, Caller> {
 
 /** Options of `watch`. */
 export interface WatchOptions<Caller = User> {
-  /** Ends the loop, without an error. */
+  /** Ends the iteration without an error. */
   readonly signal?: AbortSignal | undefined
   /** Reads as this user, so the access rules apply. */
   readonly as?: Caller | undefined
@@ -40,7 +39,7 @@ export interface WatchOptions<Caller = User> {
 
 /** Options of a client's `stream`. */
 export interface FollowOptions<Caller = User> extends StreamOptions, WatchOptions<Caller> {
-  /** Goes on with each new entry, across reconnects and failover. Default false. */
+  /** Keeps yielding new entries, across reconnects and failovers. Default false. */
   readonly follow?: boolean | undefined
   /** How long each page may take, without `follow`. By default, `connect` retries a page for 60 s. */
   readonly timeout?: Duration | undefined

@@ -1,4 +1,3 @@
-/** The roles that an app names, and those that the nodes of a local cluster get. */
 import { TroupeError } from '../errors.ts'
 
 /** Throws unless `role` can be written in a list such as `--roles api,worker`. */
@@ -14,7 +13,7 @@ export function checkRole(
   )
 }
 
-/** The nodes that have each role. */
+/** Maps each role to its nodes. */
 export type RoleHolders<Node = string> = Readonly<Record<string, readonly Node[]>>
 
 /** Throws INVALID_SETTING unless `holders` gives valid roles to some of the `nodes`. */
@@ -33,7 +32,7 @@ export function checkHolders(holders: RoleHolders<unknown>, nodes: readonly unkn
   }
 }
 
-/** The roles that `holders` gives to `node`, or undefined if it names no role. */
+/** Returns the roles that `holders` gives to `node`, or undefined if `holders` is empty. */
 export function rolesHeld<Node>(
   holders: RoleHolders<Node> | undefined,
   node: Node,
@@ -43,7 +42,7 @@ export function rolesHeld<Node>(
   return given.filter(([, nodes]) => nodes.includes(node)).map(([role]) => role)
 }
 
-/** The roles of both lists, each once. */
+/** Merges two role lists, without duplicates. */
 export function joinRoles(own: readonly string[] = [], added: readonly string[] = []): string[] {
   return [...new Set([...own, ...added])]
 }

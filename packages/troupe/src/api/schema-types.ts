@@ -3,7 +3,8 @@
 import type { StandardSchema } from '@troupe/cluster'
 
 /**
- * What `schemas` may hold. A known schema is not constrained again: TypeScript 5 cannot intersect ArkType's tuples.
+ * Constrains the `schemas` option. Recognized schemas are left unconstrained, because TypeScript 5 cannot intersect
+ * ArkType's tuples.
  *
  * @typeParam Schemas - The `schemas` option.
  * @typeParam Names - The names of the methods and queries.
@@ -29,7 +30,8 @@ export type SchemaArguments<Schemas, Name> = Name extends keyof Schemas
   : any[]
 
 /**
- * Gives unannotated parameters their types. Any function fits, since a schema may be wider than its parameter.
+ * Infers unannotated parameter types from schemas. Any function is accepted, since a schema may be wider than its
+ * parameter.
  *
  * @typeParam Schemas - The `schemas` option.
  * @typeParam First - The type of `self`.
@@ -84,7 +86,7 @@ export type WithSchemaInputs<Methods, Schemas> =
  */
 export type Calling<Method, Args extends unknown[], Result> = '~checked' extends keyof Method
   ? {
-      // As a method it is compared bivariantly, so that a test double with optional parameters fits.
+      // Method syntax makes the comparison bivariant, so a test double with optional parameters is assignable.
       call<const Given extends unknown[] = Args>(
         ...args: Args | CallArguments<Given, Args, Method[keyof Method]>
       ): Result
@@ -106,7 +108,8 @@ type Checked<Entry> = {
 }
 
 /**
- * `Given` if it is wider than `Args`, and only at checked positions. Otherwise `Args`, which compiler errors then name.
+ * A call's accepted arguments: `Given` if it widens `Args` only where schemas check, otherwise `Args`, which compiler
+ * errors then show.
  *
  * @typeParam Given - The arguments of a call.
  * @typeParam Args - The method's parameters after `self`.
@@ -128,7 +131,7 @@ export type CallArguments<
       ? Given
       : Args
 
-/** Includes true if a value of type `Given` may be a `Wanted`. Unlike `Overlaps`, it requires all fields. */
+/** Tests whether a `Given` value could be a `Wanted`. Unlike `Overlaps`, it needs all of `Wanted`'s required fields. */
 type MayBe<Given, Wanted> = Wanted extends unknown
   ? unknown extends Given
     ? true
@@ -141,7 +144,9 @@ type MayBe<Given, Wanted> = Wanted extends unknown
         : never
   : never
 
-/** False also while `Answer` depends on a type parameter, so that generic functions can define entities. */
+/**
+ * True if `Answer` is `'yes'`. False while `Answer` is still generic, so that generic functions can define entities.
+ */
 type Definitely<Answer extends string> = Record<Answer, true> extends { yes?: never } ? false : true
 
 type Side = 'input' | 'output'
@@ -154,7 +159,7 @@ type TypeOf<Schema, S extends Side> = Schema extends {
     : unknown
   : unknown
 
-/** The argument list on one side of an entry of `schemas`. */
+/** The input or output argument list of a `schemas` entry. */
 type ListOf<Entry, S extends Side> = Entry extends readonly unknown[]
   ? number extends Entry['length']
     ? unknown[]
@@ -185,7 +190,7 @@ type Widened<Args extends unknown[], Entry> = {
   [I in keyof Args]: Args[I] | Extra<Entry, I>
 }
 
-/** What a caller may pass at `Index` besides the schema's output. */
+/** The extra input types that a converting schema accepts for argument `Index`. */
 type Extra<Entry, Index> = Index extends unknown
   ? Converted<
       At<ListOf<Entry, 'input'>, Index>,
@@ -197,7 +202,10 @@ type Extra<Entry, Index> = Index extends unknown
 /** The result of `z.preprocess` in Zod 4 and 3. */
 type Preprocessing = { readonly in: unknown; readonly out: unknown } | { sourceType(): unknown }
 
-/** An unknown input does not always mean conversion: an object schema annotated as `ZodType<T>` has one too. */
+/**
+ * The input type of a converting schema, else `never`. An `unknown` input alone proves no conversion: `ZodType<T>`
+ * annotations have one too.
+ */
 type Converted<Input, Output, Schema> = [Input] extends [Output]
   ? never
   : unknown extends Input
@@ -208,7 +216,7 @@ type Converted<Input, Output, Schema> = [Input] extends [Output]
         : never
     : Input
 
-/** Unknown beyond the end of a tuple. */
+/** The element type at `Index`, or `unknown` past a tuple's end. */
 type At<List, Index> = List extends readonly unknown[]
   ? Index extends keyof List
     ? List[Index]
@@ -244,7 +252,7 @@ type Problem<Name extends string, List, Args> = [List] extends [readonly unknown
 
 type Primitive = string | number | bigint | boolean | symbol | null | undefined
 
-/** Includes true if some value may have both types. In doubt it does. */
+/** Includes `true` if a value could have both types, or if that is undecidable. */
 type Overlaps<A, B, Depth extends unknown[] = []> = unknown extends A | B
   ? true
   : [A] extends [never]
@@ -267,14 +275,14 @@ type MembersOverlap<A, B, Depth extends unknown[]> = A extends unknown
     : never
   : never
 
-/** Brands and enums do not exist at run time. */
+/** `Overlaps` for scalars. Ignores brands and enums, which do not exist at run time. */
 type ScalarsOverlap<A, B> = [A & B] extends [never]
   ? `${A & (string | number | bigint)}` extends `${B & (string | number | bigint)}`
     ? true
     : false
   : true
 
-/** Methods are not compared: those of a subclass, such as `Buffer`, may have other signatures. */
+/** `Overlaps` for objects. Ignores method signatures, which a subclass such as `Buffer` may change. */
 type ObjectsOverlap<A, B, Depth extends unknown[]> = [A, B] extends [
   readonly (infer X)[],
   readonly (infer Y)[],

@@ -9,7 +9,7 @@ import {
 import type { ShardingSettings } from '@troupe/sharding'
 import { TroupeError } from '../errors.ts'
 
-/** How the nodes of an app run. Flags, and the options of `start` and `testApp`, take precedence. */
+/** An app's node settings. Command-line flags and the options of `start` and `testApp` take precedence. */
 export interface AppSettings extends Pick<ActorSystemOptions, 'logger' | 'observer'> {
   /** Address, secret and other cluster settings. */
   readonly cluster?: Partial<ClusterSettings> | undefined
@@ -23,15 +23,23 @@ export interface AppSettings extends Pick<ActorSystemOptions, 'logger' | 'observ
   readonly databaseConnections?: number | undefined
   /** The memory for the `entity()` types and their caches on one node. Default: 40 % of the heap limit. */
   readonly memoryBytesMax?: number | undefined
-  /** The memory for waiting calls on one node, beyond which it refuses requests. Default: an eighth of the heap limit. */
+  /**
+   * The memory limit for a node's waiting calls, above which it rejects requests. Default: an eighth of the heap limit.
+   */
   readonly waitingBytesMax?: number | undefined
   /** A method, reminder or send that runs for this many milliseconds is logged. Default 1,000. */
   readonly slowCallMs?: number | undefined
-  /** With false, the readiness probe fails while the node is cut off and its node lease has expired. Default true. */
+  /**
+   * Whether the readiness probe still passes while the node is partitioned and its node lease has expired. Default
+   * true.
+   */
   readonly readyWhenCutOff?: boolean | undefined
 }
 
-/** Throws INVALID_SETTING. The cluster, sharding and the replicator check their own settings when a node starts. */
+/**
+ * Throws INVALID_SETTING for malformed app settings. The cluster, sharding and replicator check their own values at
+ * startup.
+ */
 export function checkSettings(settings: AppSettings): void {
   if (!isObject(settings)) throw invalid('settings', 'an object', settings)
   checkNames(settings, { ...OBJECTS, ...MINIMUMS, readyWhenCutOff: true }, TroupeError)
@@ -49,7 +57,7 @@ export function checkSettings(settings: AppSettings): void {
   checkReplicator(settings.replicator ?? {})
 }
 
-/** The settings for `DistributedData.start`. `durable`: undefined for an app without durable keys. */
+/** Builds the settings for `DistributedData.start`. `durable` is undefined without durable keys. */
 export function replicatorSettingsOf(
   settings: AppSettings | undefined,
   durable: DurableSettings | undefined,
@@ -59,7 +67,10 @@ export function replicatorSettingsOf(
   return durable === undefined ? given : { ...given, durable: { ...durable, writeBehindMs } }
 }
 
-/** Refuses the mistyped values that `DistributedData.start` has to tolerate. The replicator checks the ranges. */
+/**
+ * Rejects replicator settings of the wrong type, which `DistributedData.start` must tolerate. The replicator checks the
+ * ranges.
+ */
 function checkReplicator(settings: NonNullable<AppSettings['replicator']>): void {
   const optional = { writeBehindMs: 0, probeIntervalMs: 0, areNeighbours: () => true }
   const samples: Record<string, unknown> = { ...defaultReplicatorSettings, ...optional }
@@ -82,7 +93,7 @@ function kindOf(value: unknown): string {
   return Array.isArray(value) ? 'an array' : isObject(value) ? 'an object' : `a ${typeof value}`
 }
 
-/** The cluster settings that also hold on a cluster that `troupe dev` or a test has formed on this machine. */
+/** Returns the cluster settings without deployment-specific ones, for `troupe dev` and tests. */
 export function portableCluster(settings: AppSettings | undefined): Partial<ClusterSettings> {
   const entries = Object.entries(settings?.cluster ?? {})
   return Object.fromEntries(entries.filter(([name]) => !DEPLOYMENT.test(name)))

@@ -11,7 +11,7 @@ interface Options {
   readonly failed?: (self: never, error: Error, key: string) => unknown
 }
 
-/** A task's definition with its defaults. */
+/** A validated task definition, with defaults applied. */
 export interface CheckedTask {
   readonly run: (task: unknown) => unknown
   readonly failed: ((self: unknown, error: Error, key: string) => unknown) | undefined
@@ -20,7 +20,7 @@ export interface CheckedTask {
   readonly concurrency: number
 }
 
-/** Throws INVALID_DEFINITION or INVALID_SETTING. */
+/** Validates a task definition and applies defaults. Throws INVALID_DEFINITION or INVALID_SETTING. */
 export function checkTask(type: string, name: string, options: Options | undefined): CheckedTask {
   const refuse = (problem: string): never => {
     throw new TroupeError('INVALID_DEFINITION', `entity ${type}: tasks.${name}${problem}`)

@@ -25,7 +25,7 @@ interface Options extends Connection {
   readonly node?: string
   readonly search?: string
   readonly tag?: string
-  /** Only `ask` has it. */
+  /** The reply timeout of `troupe ask`. */
   readonly timeout?: Duration
 }
 
@@ -55,13 +55,13 @@ export async function inspectAny(
     return await inspect(name, id, options)
   } catch (error) {
     if ((error as TroupeError).code !== 'UNKNOWN_ENTITY' || options.tag !== undefined) throw error
-    // The key of an entity() type may contain a slash, so TYPE/ID is tried second.
+    // Parse `name` as TYPE/ID only second, because an entity() key may contain a slash.
     const [, type, rest] = /^(.+?)\/(.+)$/.exec(name) ?? []
     if (id === undefined && type !== undefined) return inspectAny(type, rest, options)
     report = await clientOf(options)
       .request<ActorsReport>(withQuery('actors', { name, id }))
       .catch((cause: Error) => explainOldNode(cause, error as TroupeError))
-    // During a deploy, only other nodes may know an entity() type. Its running ids are not its stored ones.
+    // During a deploy, only other nodes may know this entity() type. Fail, rather than list only its running ids.
     if (report.groups.some(({ kind }) => kind === 'entity')) throw error
   }
   const result = inspected(report, name, id)

@@ -1,28 +1,28 @@
 import { TroupeError } from '../errors.ts'
 
 export interface BackfillSteps {
-  /** The ids after the starting point, in the order of the store. */
+  /** The remaining ids, in store order. */
   readonly ids: AsyncIterable<string>
   visit(id: string): Promise<unknown>
-  /** The visit has failed for a reason that concerns only this entity. */
+  /** Reports a failure that affects only this entity. */
   failed(id: string, error: unknown): void
   progressed(): void
 }
 
-/** Visits entities concurrently, and knows the id after which an interrupted run can resume without skipping one. */
+/** Visits entities concurrently, and tracks the id after which an interrupted run can safely resume. */
 export class BackfillRun {
   succeeded = 0
   failed = 0
-  /** Every entity up to this id has succeeded or was reported as failed. */
+  /** The resume point: every entity up to this id has succeeded or been reported as failed. */
   after: string | undefined
-  /** Why no further visit starts. Undefined while the run goes on, and after the last id. */
+  /** Why the run stopped early, if it did. */
   stop:
     | { readonly type: 'Interrupted' }
     | { readonly type: 'Failed'; readonly error: unknown }
     | undefined
-  /** The visits after `after` that have started, in order. */
+  /** The visits started since the resume point, in order. */
   readonly #window: { readonly id: string; isDone: boolean }[] = []
-  /** Reports a visit that has timed out as failed. That waits for another reply, which shows that there is no outage. */
+  /** Reports a timed-out visit as failed. Deferred until another reply rules out an outage. */
   #reportTimeout: (() => void) | undefined
   readonly #steps: BackfillSteps
 
@@ -36,7 +36,7 @@ export class BackfillRun {
     return this.#window.length
   }
 
-  /** Resolves when all visits that it has started have ended. */
+  /** Visits all ids, `concurrency` at a time, and waits for every started visit. */
   async run(concurrency: number): Promise<void> {
     let open = 0
     let wake = (): void => {}
@@ -97,7 +97,7 @@ export class BackfillRun {
   }
 }
 
-/** Whether the following entities would fail too. A call that has timed out names an outage as its cause. */
+/** Checks whether the error, or its cause, would also fail the remaining entities. */
 function concernsAll(error: unknown): boolean {
   return error instanceof TroupeError && (GENERAL_CODES.has(error.code) || concernsAll(error.cause))
 }
@@ -112,5 +112,5 @@ const GENERAL_CODES: ReadonlySet<string> = new Set([
   'UNKNOWN_METHOD',
   'UNREACHABLE',
 ])
-/** How far the run gets ahead of one slow entity. */
+/** How many visits the run may get ahead of its oldest unfinished one. */
 const WINDOW_MAX = 10_000

@@ -1,4 +1,3 @@
-/** `troupe backfill`. */
 import { constants } from 'node:os'
 import { listIds } from '../client/handles.ts'
 import { RepairClient } from '../client/repair-client.ts'
@@ -48,7 +47,7 @@ export async function backfill(
         `That may call ${method} a second time on up to ${counted(run.repeats, 'entity', 'entities')}.`,
       )
   }
-  // Also holds if the process ends early because the reader of its output has gone.
+  // Assume failure, in case the process exits early because its output pipe has closed.
   process.exitCode = 1
   let interruptedAt: number | undefined
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
@@ -58,7 +57,7 @@ export async function backfill(
       if (interruptedAt === undefined)
         say('Waiting for the open calls; Ctrl-C again stops at once.')
       interruptedAt ??= performance.now()
-      // npm repeats a signal at once. A later one comes from the user.
+      // npm immediately forwards a duplicate signal, so ignore repeats within 500 ms.
       if (performance.now() - interruptedAt < 500) return
       reportStop()
       process.exit()
@@ -82,7 +81,7 @@ function reasonOf(error: unknown): string {
   return code === message ? code : `${code}: ${message}`
 }
 
-/** Users choose ids, and the operator pastes them into a shell. */
+/** Quotes an id for the shell, because users choose ids and operators paste them. */
 function forShell(id: string): string {
   return /^\w[\w.:@-]*$/.test(id) ? id : `'${id.replaceAll("'", String.raw`'\''`)}'`
 }

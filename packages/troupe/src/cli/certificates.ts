@@ -26,7 +26,10 @@ export async function readTls({
   }
 }
 
-/** Compares contents: Kubernetes updates a mounted Secret by replacing a link, without an event for the file. */
+/**
+ * Reloads the TLS files when they change. It polls, because Kubernetes updates a mounted Secret by swapping a link,
+ * without a file event.
+ */
 export async function followTls(
   cluster: Cluster,
   flags: TlsFlags,
@@ -39,7 +42,7 @@ export async function followTls(
     try {
       const next = (await readTls(flags)) as TlsSettings
       if (!isDeepStrictEqual(next, current)) {
-        // The three files are not replaced at once, and a new certificate with the old CA would break links.
+        // Wait until all three files are replaced: a new certificate with the old CA would break connections.
         await sleep(SETTLE_MS, undefined, { ref: false })
         if (!isDeepStrictEqual(await readTls(flags), next)) continue
         cluster.reloadTls(next)
@@ -61,7 +64,7 @@ export async function followTls(
 
 function read(flag: string, path: string): Promise<string> {
   return readFile(path, 'utf8').catch(({ code }: NodeJS.ErrnoException) => {
-    // The value is not repeated: it may be the key itself.
+    // Omit the flag's value from the error: it may be the private key.
     throw new TroupeError(
       'INVALID_SETTING',
       `--tls-${flag} must be the path of a readable PEM file (${code})`,

@@ -1,4 +1,3 @@
-/** `troupe check`. */
 import { reasonOf } from '@troupe/actor'
 import { TroupeError } from '../errors.ts'
 import { explain } from '../launcher/explain.ts'
@@ -16,11 +15,11 @@ interface CheckFlags {
   readonly ignore?: readonly string[]
 }
 
-/** Exits with 0 without findings, with 1 with findings, and with 2 if the check has not finished. */
+/** Checks a store against the app. Exit code: 0 without findings, 1 with findings, 2 if unfinished. */
 export async function check(file: string, flags: CheckFlags): Promise<void> {
   const { stdout, stderr } = process
   let exitCode = 2
-  // The app's own code may exit, throw in a timer, or print.
+  // Protect the exit code and output from app code that exits, throws in a timer or prints.
   process.prependListener('exit', () => void (process.exitCode = exitCode))
   const print = stdout.write.bind(stdout)
   stdout.write = stderr.write.bind(stderr)
@@ -93,7 +92,7 @@ const NOTES: ReadonlySet<FindingCode> = new Set([
   'LIMIT_REACHED',
 ])
 
-/** What would happen after the deploy, and what to do. */
+/** Each finding's consequence after the deploy, and its remedy. */
 const ADVICE: Readonly<Record<FindingCode, (finding: Finding) => readonly string[]>> = {
   TYPE_MISSING: ({ type }) => [
     'The app lacks this type. No call would reach these entities, and their stored work would not run.',

@@ -4,7 +4,7 @@ import { TroupeError } from '../errors.ts'
 
 type Address = Pick<NetworkInterfaceInfo, 'address' | 'internal'>
 
-/** The address that the cluster port of `troupe start` binds, and the one that other nodes dial. */
+/** Chooses the bind address and the advertised address of the cluster port for `troupe start`. */
 export function clusterHosts(
   flags: {
     readonly clusterHost?: string | undefined
@@ -26,12 +26,15 @@ export function clusterHosts(
     host === '0.0.0.0' ? addresses.filter((each) => !isIPv6(each.address)) : addresses,
   )
   const advertised = advertisedHost ?? own
-  // A name that is advertised on a machine without IPv4 resolves to IPv6.
+  // On a machine without IPv4, an advertised hostname resolves to IPv6.
   const needsIPv6 = isIPv6(advertised) || (isIPv6(own) && !isIPv4(advertised))
   return { host: host ?? (needsIPv6 ? '::' : '0.0.0.0'), advertisedHost: advertised }
 }
 
-/** Prefers IPv4. Link-local addresses come last: IPv6 needs a zone for them, and IPv6-only hosts often have one for IPv4. */
+/**
+ * Picks this machine's address, preferring IPv4. Link-local addresses rank last: IPv6 ones need a zone, and IPv6-only
+ * hosts often have an IPv4 one.
+ */
 function ownAddress(addresses: readonly Address[]): string {
   const external = addresses.filter(({ internal }) => !internal).map(({ address }) => address)
   const routable = external.filter((address) => !/^(169\.254\.|fe[89ab].:)/i.test(address))

@@ -57,7 +57,7 @@ export async function dev(
   }
 }
 
-/** Parses the values of `--role`. A node may have its number or its name, as in `troupe node`. */
+/** Parses `--role` values such as `worker=2,node-3` into node numbers by role. */
 function holdersOf(texts: readonly string[]): Record<string, number[]> {
   const holders = new Map<string, number[]>()
   for (const text of texts) {
@@ -71,11 +71,14 @@ function holdersOf(texts: readonly string[]): Record<string, number[]> {
   return Object.fromEntries(holders)
 }
 
-/** A debugger that is meant for this process is of use only on the nodes. */
+/**
+ * Chooses the nodes' first debugger port. Debugging this process implies `--inspect`, because the app runs on the
+ * nodes.
+ */
 function defaultInspectPort(inspect = false): number | undefined {
   const own = inspectorPort()
   if (own === undefined && !hasInspectFlag()) return inspect ? INSPECT_PORT : undefined
-  // Without a port of its own, this process has lost it to npm.
+  // An inspect flag without an open port means that npm took 9229.
   return (own ?? INSPECT_PORT) === INSPECT_PORT ? INSPECT_PORT + 1 : 0
 }
 
@@ -84,7 +87,7 @@ function debuggerLines(nodes: readonly LocalNode[]): string[] {
     inspectPort === undefined ? [] : `127.0.0.1:${inspectPort} (${name})`,
   )
   if (ports.length > 0) return [`  Debugger   ${ports.join(', ')}`]
-  // Auto attach is on, and has skipped this command as a script in node_modules.
+  // VS Code's auto attach skips scripts in node_modules, so suggest --inspect.
   return process.env['VSCODE_INSPECTOR_OPTIONS'] ? ['  Debugger   off; add --inspect'] : []
 }
 
@@ -92,13 +95,13 @@ function stopSignal(): AbortSignal {
   const controller = new AbortController()
   const stop = (): void => {
     controller.abort()
-    // npm repeats a signal at once. A later Ctrl-C comes from the user, and means "now".
+    // npm immediately forwards a duplicate signal, so only a later Ctrl-C forces the exit.
     setTimeout(() => process.on('SIGINT', () => process.exit(130)), 500).unref()
   }
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(name, stop)
   for (const output of [process.stdout, process.stderr])
     output.on('error', () => controller.abort())
-  // The shell through which npm runs a command does not pass signals on.
+  // npm's shell does not forward signals, so stop when the parent exits.
   const parent = process.ppid
   if (process.env['npm_command'])
     setInterval(() => hasParent(parent) || controller.abort(), 500).unref()
@@ -128,7 +131,7 @@ function describe(event: LaunchEvent, hasStarted: boolean, isVerbose: boolean): 
   }
 }
 
-/** A JSON log record as text. Other output stays as it is. */
+/** Formats a JSON log line as text. Returns undefined to hide a line. */
 function readable(event: LaunchEvent & { event: 'log' }, isVerbose: boolean): string | undefined {
   const { line } = event
   if (!isVerbose && INSPECTOR_NOTICE.test(line)) return undefined
@@ -143,7 +146,7 @@ function readable(event: LaunchEvent & { event: 'log' }, isVerbose: boolean): st
 function recordText(record: LogRecord, isVerbose: boolean): string | undefined {
   const { level, msg = '', err, time: _time, system: _system, ...fields } = record
   if (level < 40 && !isVerbose && isFromRuntime(fields)) return undefined
-  // An isolated node dials several times a second.
+  // Hide this noise: an isolated node redials several times a second.
   if (!isVerbose && msg === 'link refused' && fields['reason'] === 'partition') return undefined
   const pairs = Object.entries(fields).map(([name, value]) => ` ${name}=${JSON.stringify(value)}`)
   const stack = err === undefined ? '' : `\n${appStack(err?.stack ?? JSON.stringify(err))}`
@@ -159,6 +162,6 @@ function isFromRuntime({ actor }: Record<string, unknown>): boolean {
 
 const LEVELS = ['TRACE', 'DEBUG', 'INFO', 'WARN', 'ERROR']
 const INSPECT_PORT = 9_229
-/** Node.js prints these for each new process, although the ports stay the same. */
+/** The debugger notices that Node.js repeats for each new process. */
 const INSPECTOR_NOTICE =
   /^(Debugger (listening|ending) on ws:|For help, see: https:\/\/nodejs\.org)/

@@ -18,7 +18,7 @@ import { type PackageManager, packageManagerOf, textOf } from './package-manager
 
 const TEMPLATE = fileURLToPath(new URL('../../template', import.meta.url))
 const EXAMPLES = fileURLToPath(new URL('../../../../examples', import.meta.url))
-/** What the tarball holds at its top, besides package.json. */
+/** The tarball's top-level entries, besides package.json. */
 const PACKED = [
   'lib',
   'docs',
@@ -38,7 +38,7 @@ const SCRIPTS = {
   types: 'tsc',
 }
 const TOOLS = { '@types/node': '^20.19.0', typescript: '^5.9.0', vitest: '^4.1.0' }
-/** A native addon that makes links cheaper. `ws` works without it. */
+/** An optional native addon that speeds up `ws`. */
 const OPTIONAL = { bufferutil: '4.1.0' }
 
 /** The packages that an example needs besides Troupe. */
@@ -83,7 +83,7 @@ export function init(folder: string, { example }: { readonly example?: string } 
         ? namedAfter(project, readFileSync(path, 'utf8'))
         : readFileSync(path),
     )
-  // Troupe is not on the npm registry. With its own copy the project installs on any machine.
+  // Troupe is not on the npm registry, so the project vendors a tarball.
   const tarball = `vendor/troupe-${installation().version}.tgz`
   const isInstalled =
     existsSync(join(folder, 'package.json')) && existsSync(join(folder, 'node_modules/troupe'))
@@ -117,7 +117,10 @@ export function init(folder: string, { example }: { readonly example?: string } 
   console.log(`\nNext${folder === '.' ? '' : `, in ${folder}`}:\n  ${steps.join('\n  ')}`)
 }
 
-/** Renames the template's `shop` in a deployment file, so that two projects share no volume and no Kubernetes object. */
+/**
+ * Replaces `shop` with the project's name in a deployment file, so that projects share no volumes or Kubernetes
+ * objects.
+ */
 function namedAfter(project: string, yaml: string): string {
   // The name of a Kubernetes Service starts with a letter, and has at most 63 characters.
   const name = project.replace(/^\d/, 'app-$&').slice(0, 63).replace(/-$/, '')
@@ -125,7 +128,7 @@ function namedAfter(project: string, yaml: string): string {
   return yaml.replaceAll(/: shop\b([\w:-]*)/g, `: '${name}$1'`)
 }
 
-/** Creates the package manager's settings, or says what to add to those that the project has. */
+/** Creates the package manager's settings file, or prints what to add to an existing one. */
 function configure(
   { root, settings }: PackageManager,
   folder: string,
@@ -155,7 +158,7 @@ function exampleFolder(name: string): string {
   )
 }
 
-/** The example's other files would not work with the app that is kept. */
+/** Throws if a different app.ts exists, because the example's files would not work with it. */
 function checkNoOtherApp(path: string, example: string): void {
   if (!existsSync(path) || readFileSync(path).equals(readFileSync(example))) return
   throw new TroupeError(
@@ -164,15 +167,15 @@ function checkNoOtherApp(path: string, example: string): void {
   )
 }
 
-/** The name in the project and the path of each file. */
+/** Lists the files under `source` as [name in the project, source path]. */
 function filesIn(source: string): [name: string, path: string][] {
   // npm does not pack `.gitignore`, so the template writes a leading dot as `_`.
   return pathsUnder(source).map((path) => [relative(source, path).replace(/^_/, '.'), path])
 }
 
 /**
- * Leaves out what an install, a run or an editor has left. Yarn may run this command from a zip file, in which `cpSync`
- * and a recursive `readdirSync` do not work.
+ * Lists files recursively, skipping dotfiles and node_modules. Avoids `cpSync` and recursive `readdirSync`, which fail
+ * when Yarn runs this command from a zip file.
  */
 function pathsUnder(path: string): string[] {
   if (statSync(path).isFile()) return [path]
@@ -190,7 +193,7 @@ function packInstallation(): Buffer {
   const scratch = mkdtempSync(join(tmpdir(), 'troupe-pack-'))
   try {
     let cwd = resolve(folder, '../..')
-    // An installed copy is already built, and lacks what its own scripts need. A checkout packs itself.
+    // An installed copy is already built and cannot run its scripts, so pack a copy without them.
     if (existsSync(join(folder, 'lib'))) {
       cwd = join(scratch, 'package')
       for (const path of PACKED.flatMap((name) => pathsUnder(join(folder, name)))) {
@@ -204,7 +207,7 @@ function packInstallation(): Buffer {
         JSON.stringify({ ...manifest, scripts: {}, workspaces: undefined }, null, 2),
       )
     } else {
-      // `npm pack` would skip this build if the user has set `ignore-scripts`.
+      // Build explicitly: `npm pack` would skip it under `ignore-scripts`.
       execSync('npm run prepare --silent', {
         cwd,
         stdio: ['ignore', 'ignore', 'inherit'],

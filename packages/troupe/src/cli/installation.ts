@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module'
 import { dirname } from 'node:path'
 
-/** The copy of Troupe that runs this command. */
+/** Returns the running Troupe package's folder and version. */
 export function installation(): { readonly folder: string; readonly version: string } {
   const require = createRequire(import.meta.url)
   const manifest = require.resolve('troupe/package.json')

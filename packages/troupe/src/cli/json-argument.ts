@@ -1,4 +1,4 @@
-/** Reads the JSON arguments of a command. `-` stands for standard input, because Windows shells remove quotes. */
+/** Parses a command's JSON arguments. `-` reads standard input, for Windows shells that strip quotes. */
 import type { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { TroupeError } from '../errors.ts'

@@ -16,7 +16,7 @@ export const loopbackRequest: Send = async (url, init) => {
     'user-agent': 'node',
     ...init.headers,
   }
-  // An import would read `http.WebSocket`, which loads `fetch` too.
+  // A static import would read `http.WebSocket`, which loads the slow `fetch` module.
   const { request } = process.getBuiltinModule('node:http')
   const reply = await new Promise<IncomingMessage>((resolve, reject) => {
     request(url, options, resolve).on('error', reject).end(body)
@@ -34,7 +34,7 @@ export const loopbackRequest: Send = async (url, init) => {
   }
 }
 
-/** A proxy may compress a reply without being asked. */
+/** Reads the response body, decompressing it, because a proxy may compress unasked. */
 async function textOf(reply: IncomingMessage): Promise<string> {
   const encoding = reply.headers['content-encoding'] ?? ''
   if (!['gzip', 'deflate', 'br'].includes(encoding)) return text(reply)

@@ -114,7 +114,7 @@ program
   .addOption(fromEnv('--tls-key <file>', 'its private key'))
   .addOption(fromEnv('--tls-ca <file>', 'the authority that signs the certificates of all nodes'))
   .addOption(
-    // A start after a crash waits 1.1 times this long for the old leases, and has 120 s.
+    // The maximum is 90 s: after a crash, startup waits 1.1 times this for old leases, and times out at 120 s.
     fromEnv(
       '--acceptable-pause-ms <ms>',
       'how long a node may pause before it is evicted; failover grows with it',
@@ -144,7 +144,7 @@ program
       .default('info'),
   )
   .action(async (file: string, options, command: Command) => {
-    // Before the runtime loads: process 1 of a container ignores signals that have no handler.
+    // Register before the runtime loads: a container's PID 1 ignores unhandled signals.
     const stop = new AbortController()
     process.on('SIGTERM', () => stop.abort()).once('SIGINT', () => stop.abort())
     const isGiven = (flag: string): boolean => command.getOptionValueSource(flag) !== 'default'
@@ -164,9 +164,9 @@ program
     'leave out a TYPE, TYPE.NAME, NAME or finding code; can be repeated',
     (name: string, names?: readonly string[]) => [...(names ?? []), name],
   )
-  // A mistyped flag is quoted with its value, which may be a URL.
+  // Usage errors quote a mistyped flag's value, which may contain a password.
   .configureOutput({ outputError: (text, write) => write(withoutPasswords(text)) })
-  // The exit code 1 means findings.
+  // Usage errors exit with 2, because 1 means findings.
   .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
   .action(async (file: string, options) =>
     (await import('./check.ts')).check(file, withStore(options)),
@@ -315,7 +315,10 @@ function lazy<Args extends unknown[]>(
   return async (...args) => (await load())(...args)
 }
 
-/** Accepts `TYPE/ID` too. The key of a type may contain a slash, so that form is tried second if a name follows. */
+/**
+ * Creates the `call` or `watch` action, accepting `TYPE ID` or `TYPE/ID`. If ambiguous, it tries `TYPE ID` first,
+ * because types may contain slashes.
+ */
 function onEntity(action: 'call' | 'watch') {
   return async (
     type: string,
@@ -374,7 +377,7 @@ function withStore<Flags extends { store?: string; storePasswordFile?: string }>
   return { ...flags, ...(store && { store: withPasswordFile(store, storePasswordFile) }) } as Flags
 }
 
-/** `--cluster-port` can also be set as `TROUPE_CLUSTER_PORT`. */
+/** Creates an option with an environment fallback: `TROUPE_CLUSTER_PORT` for `--cluster-port`. */
 function fromEnv(flags: string, description: string): Option {
   const option = new Option(flags, description)
   return option.env(`TROUPE_${option.name().toUpperCase().replaceAll('-', '_')}`)
@@ -387,7 +390,8 @@ function wholeNumber(min: number, max: number): (text: string) => number {
   }
 }
 
-// The variable names the password of the nodes. A job beside them may pass the URL of another role or database.
+// TROUPE_STORE_PASSWORD_FILE holds the nodes' password. Ignore it if another command passes a different URL with its
+// own password.
 program.hook('preAction', (_, command) => {
   const { store } = command.opts<{ store?: string }>()
   if (command.name() === 'start' || command.getOptionValueSource('storePasswordFile') !== 'env')
@@ -412,6 +416,6 @@ try {
   await program.parseAsync()
 } catch (error) {
   const { code = 'error' } = Object(error) as { code?: string }
-  // The app may have left handles open.
+  // Exit explicitly: the app may have left handles open.
   process.stderr.write(printableLines(`${code}: ${explain(error)}\n`), () => process.exit(1))
 }

@@ -9,28 +9,28 @@ export interface PackageManager {
   readonly settings: Settings | undefined
 }
 
-/** What Troupe needs in a file at the root. */
+/** The package manager settings that Troupe needs in the workspace root. */
 interface Settings {
   readonly file: string
-  /** What a new file needs before `text`. */
+  /** The text that precedes `text` in a new file. */
   readonly head: string
   readonly text: string
-  /** Matches a file that needs no change. */
+  /** Matches a file that already has the settings. */
   readonly pattern: RegExp
 }
 
-/** The nearest folder that names a package manager decides, and otherwise the one that runs this command. */
+/** Detects the package manager from the nearest folder that identifies one, or else from npm's user agent variable. */
 export function packageManagerOf(folder: string): PackageManager {
   const agent = process.env['npm_config_user_agent'] ?? ''
   let root = resolve(folder)
   while (namedIn(root) === undefined && root !== dirname(root)) root = dirname(root)
   const named = namedIn(root)
   if (named === undefined) root = resolve(folder)
-  // A lock file does not tell the version.
+  // Prefer the user agent, because lock files lack the version.
   const [name, major] = (
     named === undefined || agent.startsWith(`${named}/`) ? agent : named
   ).split(/[@/.]/)
-  // Up to version 10, pnpm only warns about install scripts.
+  // pnpm 10 and earlier need no settings: they only warn about install scripts.
   if (name === 'pnpm') return { name, root, settings: Number(major) <= 10 ? undefined : PNPM }
   if (name === 'yarn') return { name, root, settings: major === '1' ? undefined : YARN }
   return { name: 'npm', root, settings: undefined }
@@ -47,7 +47,7 @@ function namedIn(folder: string): string | undefined {
   return /^packages:/m.test(textOf(join(folder, PNPM.file))) ? 'pnpm' : undefined
 }
 
-/** Empty if the file does not exist. */
+/** Reads a file, or returns '' if it is missing. */
 export function textOf(path: string): string {
   return existsSync(path) ? readFileSync(path, 'utf8') : ''
 }

@@ -1,10 +1,10 @@
-/** On stderr: one line that is redrawn on a terminal, and otherwise a new line every few seconds. */
+/** Shows progress on stderr: redrawn in place on a terminal, otherwise a new line every few seconds. */
 export class ProgressLine {
   readonly #isTerminal = process.stderr.isTTY && process.env['TERM'] !== 'dumb'
   #shownAt = performance.now()
   #phase: string | undefined
 
-  /** Call it often. The first line of each further `phase` is always shown. */
+  /** Shows `line`, throttled unless `phase` has changed. */
   show(line: string, phase = ''): void {
     const { stderr } = process
     const isTerminal = this.#isTerminal
@@ -16,7 +16,7 @@ export class ProgressLine {
     stderr.write(isTerminal ? CLEAR + line.slice(0, (stderr.columns || 80) - 1) : `${line}\n`)
   }
 
-  /** Call it before other output. */
+  /** Erases the progress line before other output. */
   clear(): void {
     if (this.#isTerminal) process.stderr.write(CLEAR)
   }

@@ -75,7 +75,7 @@ export function watch(
   })
 }
 
-/** Parses the arguments and the user, and prints a `UserError`. */
+/** Runs `act` with the parsed arguments and `--as` user, and prints any `UserError`. */
 async function use(
   texts: readonly string[],
   { as }: Options,
@@ -119,7 +119,7 @@ export async function status(options: Options): Promise<void> {
       entities: answer?.types.reduce((sum, type) => sum + type.entities, 0) ?? 0,
     }),
   )
-  // The leader fills indexes and looks most often. During a deploy only other nodes may declare one.
+  // Merge all nodes' index reports, which differ during a deploy. The leader's wins, because it fills the indexes.
   const reports = nodes
     .toSorted((a, b) => Number(a.answer?.isLeader === true) - Number(b.answer?.isLeader === true))
     .flatMap(({ answer }) => answer?.indexes ?? [])
@@ -180,7 +180,7 @@ export async function status(options: Options): Promise<void> {
       ],
     ),
   ])
-  // On standard error, because scripts read the tables.
+  // Warn on stderr, because scripts parse the tables.
   for (const warning of outageWarnings(nodes)) console.error(`\n${printable(warning)}`)
   for (const warning of roleWarnings(nodes)) console.log(`\n${printable(warning)}`)
   for (const [title, entities] of [
@@ -320,7 +320,7 @@ async function socketOf({ url, token }: Connection): Promise<Transport> {
   return (await import('../client/websocket-client.ts')).serviceTransport(url, token, 'http')
 }
 
-/** The reader of a pipe may stop early, as `head` does. */
+/** Exits when the output pipe closes early, as with `head`. */
 function endWithPipe(): void {
   process.stdout.on('error', () => process.exit())
 }

@@ -1,4 +1,3 @@
-/** `troupe work`, `troupe inspect --raw` and `troupe purge`. */
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { RepairClient } from '../client/repair-client.ts'
@@ -57,7 +56,7 @@ export async function purge(type: string, id: string, options: Connection): Prom
   console.log(isApplied ? `purged ${label}` : `${label} has been erased already`)
 }
 
-/** One JSON object, with a line for each row and event. */
+/** Prints an entity's stored data as one JSON object, with one line per row or event. */
 export async function inspectRaw(type: string, id: string, options: Connection): Promise<void> {
   const repair = repairOf(options)
   const { type: name, record, ...head } = await repair.record({ type, id })
@@ -80,9 +79,9 @@ export async function inspectRaw(type: string, id: string, options: Connection):
   await write('}\n')
 }
 
-/** Bytes that are not JSON become a string, in `NAMEText` or `NAMEBase64`. */
+/** Formats stored bytes as a JSON field. Non-JSON bytes become a string in `<name>Text` or `<name>Base64`. */
 function field(name: string, bytes: RawBytes): string {
-  // In valid JSON, these characters can only stand between tokens.
+  // Valid JSON has raw line breaks and tabs only between tokens, so replacing them is safe.
   if ('json' in bytes) return `"${name}":${printable(bytes.json.replaceAll(/[\n\r\t]/g, ' '))}`
   if ('text' in bytes) return `"${name}Text":${printable(JSON.stringify(bytes.text))}`
   return `"${name}Base64":"${bytes.base64}"`
@@ -109,7 +108,7 @@ function rowOf({
   return [type, id, workId, kind, work, String(attempts), status ?? due, lastError ?? '']
 }
 
-/** A script has no terminal, and is not asked. */
+/** Asks for confirmation. Without a terminal, assumes yes. */
 async function confirm(question: string): Promise<boolean> {
   if (!process.stdin.isTTY) return true
   const lines = createInterface({ input: process.stdin, output: process.stderr })

@@ -34,7 +34,7 @@ interface StartFlags extends TlsFlags {
   isGiven(flag: 'clusterPort' | 'acceptablePauseMs' | 'logLevel'): boolean
 }
 
-/** `signal` aborts when the process is told to stop. */
+/** Runs one production node. `signal` aborts on SIGTERM or SIGINT. */
 export async function start(file: string, flags: StartFlags, signal: AbortSignal): Promise<void> {
   const { store, port, host, drainMs, keepAliveMs } = flags
   const name = flags.name || `${hostname()}-${port || process.pid}`
@@ -79,7 +79,7 @@ export async function start(file: string, flags: StartFlags, signal: AbortSignal
   exitSoon((node.system as SystemCore).switches.runsExitListeners)
 }
 
-/** Hosting platforms send requests to `PORT`. The node does not take it, because the app may listen there. */
+/** Warns if `PORT`, set by hosting platforms, differs from the node's port. The node leaves `PORT` to the app. */
 function reportUnusedPort(logger: Logger, port: number): void {
   const { PORT } = process.env
   if (!PORT || Number(PORT) === port) return
@@ -89,7 +89,7 @@ function reportUnusedPort(logger: Logger, port: number): void {
   )
 }
 
-/** An app of release 0.6 may read `TROUPE_ROLES` itself, in another format, so only the flag is refused. */
+/** Parses `--roles`. An invalid `TROUPE_ROLES` only logs a warning, because 0.6 apps may use it in another format. */
 function addedRoles({ roles: text = '' }: StartFlags, logger: Logger): readonly string[] {
   const roles = text.split(',').flatMap((role) => role.trim() || [])
   try {
@@ -105,7 +105,7 @@ function addedRoles({ roles: text = '' }: StartFlags, logger: Logger): readonly 
   }
 }
 
-/** A flag that was given beats the app's setting, which beats the default of the flag. */
+/** Builds the cluster settings. Explicit flags override the app's settings, which override flag defaults. */
 function clusterOf(
   flags: StartFlags,
   tls: ClusterSettings['tls'],
@@ -135,14 +135,17 @@ function clusterOf(
   }
 }
 
-/** The store closes meanwhile. Handles that the app left open must not keep a stopped node alive. */
+/** Forces an exit, after a second for the store to close, in case the app left handles open. */
 function exitSoon(runsListeners: boolean): void {
   const forced = setTimeout(() => void flushAndExit(runsListeners), 1_000).unref()
   process.once('beforeExit', () => clearTimeout(forced))
   setTimeout(() => process.exit(), EXIT_WAIT_MS).unref()
 }
 
-/** `process.exit` skips `beforeExit`, where an agent exports its last spans, and drops output that awaits its reader. */
+/**
+ * Runs `beforeExit` listeners (where tracing agents export spans) and flushes output, both of which `process.exit`
+ * skips, then exits.
+ */
 async function flushAndExit(runsListeners: boolean): Promise<void> {
   const listeners = (runsListeners ? process.rawListeners('beforeExit') : []) as ((
     code: unknown,
@@ -153,5 +156,5 @@ async function flushAndExit(runsListeners: boolean): Promise<void> {
   process.exit()
 }
 
-/** Below the five seconds after which `terminateOnSignals` reports open handles. */
+/** The exit deadline, below the five seconds after which `terminateOnSignals` reports open handles. */
 const EXIT_WAIT_MS = 4_500

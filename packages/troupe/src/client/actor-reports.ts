@@ -1,4 +1,4 @@
-/** What the gateway reports about running actors and replicas, to the commands and the dashboard. */
+/** The gateway's reports on running actors and replicas. */
 import { TroupeError } from '../errors.ts'
 import { encode } from '../values.ts'
 import type { NodeAnswer } from './node-reports.ts'
@@ -9,19 +9,19 @@ export interface ActorInspection {
   readonly node: string
   /** What it is doing, such as `idle`, `restarting` or `awaiting the promise of Charge`. */
   readonly activity: string
-  /** The messages in its mailbox. */
+  /** The number of queued messages. */
   readonly mailboxSize: number
-  /** The messages in its stash. */
+  /** The number of stashed messages. */
   readonly stashSize: number
   /** Its next 50 timers, earliest first. */
   readonly timers: readonly InspectedTimer[]
-  /** Only for `DurableState` and `EventSourced`: the last state that the store confirmed, as text of up to 10,000 characters. */
+  /** The last stored state of a `DurableState` or `EventSourced` actor, as up to 10,000 characters of text. */
   readonly state?: unknown
-  /** For those: false before the first write and after a deletion. Undefined while that is not known. */
+  /** Whether a persistent actor has stored state. Undefined while unknown. */
   readonly isStored?: boolean | undefined
   /**
-   * Its children, oldest first, each with its own: at most 100 actors on 10 levels, upper levels first. A node of 0.7
-   * or earlier reports none. In a result of `t.inspect`, this and `childCount` are not enumerable: read them by name.
+   * The tree of descendants, oldest first: at most 100 actors and 10 levels, upper levels preferred. Nodes up to 0.7
+   * report none. In `t.inspect` results, this and `childCount` are not enumerable.
    */
   readonly children?: readonly InspectedChild[]
   /** The number of its direct children, including those that are not listed. */
@@ -57,37 +57,37 @@ export interface ActorGroup {
   readonly node: string
   readonly kind: 'entity' | 'sharded' | 'singleton' | 'local'
   readonly count: number
-  /** Only in the group that was requested by name. There may be fewer ids than `count`. */
+  /** The running ids, possibly fewer than `count`. Set only for the requested name. */
   readonly ids?: readonly string[]
   readonly actor?: ActorInspection
 }
 
 export interface ActorsReport {
   readonly groups: readonly ActorGroup[]
-  /** A sentence for each node whose actors are missing. */
+  /** One explanation per node that could not report. */
   readonly problems: readonly string[]
 }
 
 export interface KeyReport {
-  /** Every node has replied, and has the same updates. Equal values are not enough. */
+  /** Whether every node replied and holds the same updates, not merely equal values. */
   readonly agree: boolean
   readonly nodes: readonly {
     readonly node: string
-    /** Null if the node has none, or did not reply. */
+    /** The node's value, or null if missing or unreported. */
     readonly value: unknown
     readonly problem?: string
     readonly changedInPlace?: { readonly entry?: string }
   }[]
 }
 
-/** Why a node has no answer. A node replies without one to a query that it does not know. */
+/** Explains why a node sent no report. A node that is up sends none only for an unknown query. */
 export function problemOf({ name, state }: NodeAnswer): string {
   return state === 'up'
     ? `${name} runs an earlier release of Troupe, which cannot report this`
     : `${name} did not reply: it is ${state}`
 }
 
-/** What `inspect` shows: one sharded actor, the running ids of a type, or the instances of a top-level actor. */
+/** Extracts the result of `inspect`: one sharded actor, a type's running ids, or a top-level actor's instances. */
 export function inspected(
   { groups, problems }: ActorsReport,
   name: string,
@@ -138,7 +138,7 @@ export const CHILD_COLUMNS: readonly string[] = [
   'Children',
 ]
 
-/** A row of `CHILD_COLUMNS` for each listed descendant, indented below its parent. */
+/** Returns a `CHILD_COLUMNS` row for each listed descendant, indented by depth. */
 export function childRows({ children = [] }: Parent, indent: string = ''): string[][] {
   return children.flatMap((child) => [
     [

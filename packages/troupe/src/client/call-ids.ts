@@ -1,15 +1,15 @@
 /** The call ids of a service's client. Runs in browsers too. */
 import { TroupeError, UserError } from '../errors.ts'
 
-/** What a numbered call id says. */
+/** The parts of a numbered call id. */
 export interface CallNumber {
   readonly session: string
   readonly sequence: number
-  /** The client has the replies to all calls of this session to this entity with a lower sequence number. */
+  /** An acknowledgement: the client has this entity's replies to all lower sequence numbers of this session. */
   readonly floor: number
 }
 
-/** Undefined for an id that `CallIds` has not made. */
+/** Parses an id made by `CallIds`, or returns undefined. */
 export function parseCallId(id: string): CallNumber | undefined {
   const match = NUMBERED.exec(id)
   if (match === null) return undefined
@@ -22,8 +22,8 @@ export function formatCallId({ session, sequence, floor }: CallNumber): string {
 }
 
 /**
- * Numbers the calls of one client. Each id acknowledges the earlier replies of its entity, which can then drop them.
- * Proxies and released nodes treat such an id like any other.
+ * Numbers one client's calls. Each id acknowledges earlier replies, so that the entity can drop their receipts. Proxies
+ * and older nodes treat the ids as opaque.
  */
 export class CallIds {
   readonly #secret: () => string
@@ -33,7 +33,9 @@ export class CallIds {
     this.#secret = secret
   }
 
-  /** Runs all attempts of one call. Calls are grouped by entity id alone, because a type may have several names. */
+  /**
+   * Runs a call's attempts under one new call id. Calls are grouped by entity id alone, because types may have aliases.
+   */
   async run<T>(entityId: string, attempts: (callId: string) => Promise<T>): Promise<T> {
     const session: Session = (this.#session ??= { id: this.#secret(), calls: 0, open: new Map() })
     const group = String(entityId)
@@ -44,7 +46,7 @@ export class CallIds {
     try {
       return await attempts(formatCallId({ session: session.id, sequence, floor }))
     } catch (error) {
-      // An aborted call may still be on its way, and an acknowledgement would keep it from running.
+      // Start a new session: the call may still be in flight, and a later acknowledgement would stop it from running.
       if (!isReply(error) && this.#session === session) this.#session = undefined
       throw error
     } finally {
@@ -68,5 +70,5 @@ function isReply(error: unknown): boolean {
   )
 }
 
-/** Each number has one spelling, so different ids never stand for the same call. */
+/** Matches a numbered call id. Leading zeros are rejected, so each call has exactly one id. */
 const NUMBERED = /^troupe-([0-9a-f]{32})-([1-9a-z][0-9a-z]{0,9})-([1-9a-z][0-9a-z]{0,9})$/

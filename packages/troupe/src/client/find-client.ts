@@ -15,16 +15,16 @@ export interface FindRequest extends Omit<FindOptions, keyof ReadOptions> {
 
 export interface FindPage {
   readonly found: readonly (Found<unknown> | TooNew)[]
-  /** Whether a request after the last cursor may find more. */
+  /** Whether more results may follow the last cursor. */
   readonly hasMore: boolean
 }
 
-/** An entity that a later release of the app has stored. `tooNew` is the message of the error. */
+/** An entity stored by a later app release. `tooNew` is the error message. */
 interface TooNew extends Omit<Found<unknown>, 'state'> {
   readonly tooNew: string
 }
 
-/** The positions that a request selects, in hexadecimal: `from <= position < to`. */
+/** The index range that a request selects, in hexadecimal: `from <= position < to`. */
 export interface Bounds {
   readonly prefix: string
   readonly from: string
@@ -41,7 +41,7 @@ export async function* foundEntities(
   const { timeout, signal, ...range } = options
   const limits = limitsOf({ timeout, signal })
   let request: FindRequest = { ...range, kind: 'Find', type, index, prefix: copy(prefix) }
-  // Here too, so that a bad request fails alike on every transport.
+  // Validate on the client, so that every transport fails alike.
   boundsOf(request)
   for (;;) {
     const { found, hasMore } = (await read(request, limits)) as FindPage
@@ -56,7 +56,7 @@ export async function* foundEntities(
   }
 }
 
-/** One such entity must neither fail the whole list nor pass for one of the older shape. */
+/** Returns a result whose `state` throws STATE_TOO_NEW, so that one newer entity does not fail the whole `find`. */
 function withoutState({ id, cursor, tooNew }: TooNew): Found<unknown> {
   return {
     id,
@@ -67,7 +67,7 @@ function withoutState({ id, cursor, tooNew }: TooNew): Found<unknown> {
   }
 }
 
-/** Checks all of the request but the index and the content of the cursor. */
+/** Validates a request, except its index name and cursor content, and returns its index range. */
 export function boundsOf({ prefix: parts, from, to, reverse, limit, after }: FindRequest): Bounds {
   if (limit !== undefined) checkCount(limit, 'limit')
   if (reverse !== undefined && typeof reverse !== 'boolean')
@@ -79,7 +79,7 @@ export function boundsOf({ prefix: parts, from, to, reverse, limit, after }: Fin
   const prefix = encodeParts(parts, 'the prefix of find')
   const bound = (part: unknown, name: string): string =>
     encodeParts([...(parts as unknown[]), part], `the prefix of find followed by ${name}`)
-  // An entry that ends with the prefix has no next part, and so lies in no range.
+  // With `to`, skip entries equal to the prefix: they have no next part to compare.
   const lowest = to === undefined ? prefix : `${prefix}01`
   return {
     prefix,
@@ -95,7 +95,7 @@ export function invalidCursor(): TroupeError {
   )
 }
 
-/** The path of a request under `/_troupe/`. */
+/** Builds the request's path under `/_troupe/`. */
 export function findPath(request: FindRequest): string {
   const { type, index, prefix, from, to, reverse, limit, after } = request
   const query = new URLSearchParams({ index })
@@ -105,7 +105,7 @@ export function findPath(request: FindRequest): string {
   return `find/${encodeURIComponent(type)}?${query.toString()}`
 }
 
-/** The caller may change its array between two pages. */
+/** Copies the prefix, which the caller might change between pages. */
 function copy(prefix: readonly unknown[]): readonly unknown[] {
   return Array.isArray(prefix) ? [...(prefix as unknown[])] : prefix
 }

@@ -1,4 +1,4 @@
-/** The objects through which callers reach entities, for any transport. Runs in browsers too. */
+/** Entity handles and clients, for any transport. Runs in browsers too. */
 import type { EntityClient, ListQuery } from '../api/app.ts'
 import type { CallOptions } from '../api/entity.ts'
 import { TroupeError } from '../errors.ts'
@@ -28,13 +28,13 @@ export interface EntityCall {
   readonly options?: CallOptions | undefined
 }
 
-/** Asks for one page of what the store holds. No entity is activated. */
+/** A request for one page of stored data. It activates no entity. */
 export type PageRequest = StreamRequest | FindRequest
 
-/** What a client needs: a node, a test cluster or an HTTP gateway. */
+/** A client's connection to a node, test cluster or HTTP gateway. */
 export interface Transport {
   call(call: EntityCall): Promise<unknown>
-  /** One page of ids. A page shorter than `limit` is the last. */
+  /** Reads one page of ids. A page shorter than `limit` is the last. */
   ids(
     type: string,
     query: ListQuery,
@@ -43,16 +43,16 @@ export interface Transport {
   ): Promise<readonly string[]>
   page(request: PageRequest, limits?: ReadLimits): Promise<unknown>
   subscribe(request: SubscribeRequest): Subscription
-  /** Reports `MISSING_USER` once. A user's client has none, since the rules always apply to it. */
+  /** Reports `MISSING_USER` once. Absent on a user's client, where access rules always apply. */
   warnOfMissingUser?(type: string): void
 }
 
-/** `{ as: request.user }` without a signed-in user. */
+/** Detects an explicit `as: undefined`, usually a missing signed-in user. */
 export function lacksUser(options: Pick<CallOptions, 'as'> | undefined): boolean {
   return !!options && options.as === undefined && Object.hasOwn(options, 'as')
 }
 
-/** An object that has every property, except those that `await` and `JSON.stringify` look for. Encoders refuse it. */
+/** Creates a proxy whose properties come from `get`, except `then` and `toJSON`. Encoders reject it. */
 export function byName<T>(get: (name: string) => unknown): T {
   return new Proxy(
     {},
@@ -97,14 +97,14 @@ export function entityClient(transport: Transport, type: string): EntityClient<u
       throw new TroupeError('INVALID_SETTING', 'follow has no timeout; end it with signal')
     if (follow) return yield* followedEntries(subscribe, { type, id, name }, options)
     const { signal, as, ...window } = options
-    // A polyfill without this method is checked only between entries.
+    // A polyfilled signal without `throwIfAborted` is checked only between entries.
     const limits = limitsOf({ timeout, signal: signal?.throwIfAborted && signal })
     const readPage = (request: PageRequest): Promise<unknown> => {
       let outage: Error | undefined
       return read(request, { ...limits, onRetry: (error) => (outage = error) }).catch(
         (error: unknown) => {
           if (!signal?.aborted) throw error
-          // As with `follow`, the signal ends the loop without an error, but an outage must not look like an empty stream.
+          // An abort ends the iteration quietly, but a timeout during an outage must not look like an empty stream.
           if (outage && (signal.reason as Error | null)?.name === 'TimeoutError') throw outage
           return { entries: [] }
         },

@@ -17,27 +17,29 @@ export type Send = (
 ) => Promise<Reply>
 type Reply = Pick<Response, 'status' | 'url' | 'text'> & { headers: Pick<Headers, 'get' | 'has'> }
 
-/** Talks to a gateway with nothing but `fetch`. Runs in browsers too. */
+/** A gateway client that needs only `fetch`. Runs in browsers too. */
 export class GatewayClient implements Omit<Transport, 'subscribe'> {
   readonly callIds: CallIds = new CallIds(secret)
   send: Send = (url, init) => fetch(url, init)
   readonly #base: URL
   readonly #headers: Record<string, string>
   readonly #closed: AbortSignal | undefined
-  /** They end the open requests and pauses. `#closed` has one listener for all, since Node.js warns beyond ten. */
+  /**
+   * The abort callbacks of open requests and sleeps. They share one `#closed` listener, since Node.js warns beyond ten.
+   */
   readonly #aborts = new Set<() => void>()
   readonly #abortAll = (): void => this.#aborts.forEach((abort) => abort())
   #wasReached = false
   /** The gateway's clock minus this one, as of the latest reply. */
   #clockOffsetMs = 0
   /**
-   * A proxy that was configured for 0.2.0 may hide `Troupe-Time`, or refuse `Troupe-Deadline` in a CORS preflight. Calls
-   * go without a deadline once it has failed for either reason.
+   * Whether `Troupe-Time` reaches this client. A proxy configured for 0.2.0 may hide it, or reject `Troupe-Deadline` in
+   * a CORS preflight. Either makes later calls omit their deadline.
    */
   #time: 'unknown' | 'shown' | 'hidden' = 'unknown'
   #deadline: 'unknown' | 'allowed' | 'refused' = 'unknown'
 
-  /** `closed` ends all requests. */
+  /** Aborting `closed` ends all requests. */
   constructor(url: string | URL, token: string | undefined, closed?: AbortSignal) {
     this.#closed = closed
     this.#base = gatewayUrl(url)
@@ -46,7 +48,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     this.#headers = token ? { authorization: `Bearer ${token}` } : {}
   }
 
-  /** Repeats the call under one id until its timeout, while the gateway is unavailable. */
+  /** Sends a call, retrying under one call id until its timeout while the gateway is unavailable. */
   readonly call: Transport['call'] = (call) =>
     this.callIds.run(call.id, (callId) => this.#attempts(call, callId))
 
@@ -66,7 +68,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     const body = encode(args, 'arguments')
     const headers: Record<string, string> = {
       'content-type': 'application/json',
-      // A hyphen in the id tells the gateway that this client repeats a call after OVERLOADED.
+      // The hyphen in the id tells the gateway that this client retries after OVERLOADED.
       'troupe-call-id': callId,
       ...(idempotencyKey !== undefined && {
         'idempotency-key': encodeURIComponent(idempotencyKey),
@@ -83,16 +85,16 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
       const init = { method: 'POST', headers: { ...headers, ...added }, body }
       let waitMs: number
       try {
-        // The gateway gets time to report the cause of a timeout.
+        // Allow 500 ms extra for the gateway to report why it timed out.
         return await this.request(path, init, leftMs + 500, signal)
       } catch (error) {
-        // This attempt was not started, so the next one is not a retry.
+        // A refused attempt never started, so the next is not marked as a retry.
         if (isRefusal(error)) {
           if (await this.#pauseAfterRefusal(deadline, signal)) continue
           if (!('troupe-retry' in headers)) throw error
           throw timedOut(`${type}.${method}`, error)
         }
-        // The browser has not sent this attempt, so the next one is not a retry.
+        // After a rejected CORS preflight nothing was sent, so the next attempt is not a retry.
         if (
           hasDeadline &&
           isFetchFailure(error) &&
@@ -136,7 +138,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     return this.repeat(`${path}${path.includes('?') ? '&' : '?'}${query.toString()}`, {}, limits)
   }
 
-  /** Repeats an idempotent request as a call is repeated, while the gateway is unavailable. */
+  /** Sends an idempotent request, retrying while the gateway is unavailable. */
   async repeat<T>(
     path: string,
     init: { method?: string } = {},
@@ -160,7 +162,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     }
   }
 
-  /** One request. Resolves with `result`, or rejects with `error`. */
+  /** Sends one request. Resolves with the reply's `result`, or rejects with its `error`. */
   async request<T>(
     path: string,
     init: { method?: string; headers?: object; body?: string } = {},
@@ -194,7 +196,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
       signal?.throwIfAborted()
       this.#closed?.throwIfAborted()
       const cause = ((error as Error).cause ?? error) as Error & { code?: string }
-      // Until then a refused connection is more likely a wrong URL than a restart.
+      // On first contact, these errors suggest a wrong URL, so only other errors enable retries.
       if (!/^(ECONNREFUSED|ENOTFOUND|bad port)$|CERT|SSL/.test(cause.code ?? cause.message))
         this.#wasReached = true
       throw new TroupeError(
@@ -220,7 +222,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     }
   }
 
-  /** Ends early when `signal` aborts or the client is closed. */
+  /** Sleeps for `ms`, or until `signal` aborts or the client closes. */
   #sleep(ms: number, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const end = (): void => {
@@ -233,7 +235,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     })
   }
 
-  /** False, at once, if no further attempt fits before `deadline`. */
+  /** Backs off after OVERLOADED. Returns false immediately if no further attempt fits before `deadline`. */
   async #pauseAfterRefusal(deadline: number, signal?: AbortSignal): Promise<boolean> {
     const ms = refusalPauseMs(deadline - performance.now(), Math.random())
     if (ms === undefined) return false
@@ -241,7 +243,10 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     return true
   }
 
-  /** A browser reports a refused preflight as it does a network failure, so harmless requests tell them apart. */
+  /**
+   * Probes whether CORS rejects `Troupe-Deadline`. Browsers report that like a network failure, so it compares harmless
+   * requests with and without the header.
+   */
   async #isDeadlineRefused(until: number, signal: AbortSignal | undefined): Promise<boolean> {
     const origin = (globalThis as { location?: { origin: string } }).location?.origin
     if (origin === undefined || origin === this.#base.origin) return false
@@ -260,10 +265,10 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     return this.#deadline === 'refused'
   }
 
-  /** `offsetMs`: the clock offset with which the failed attempt's deadline was computed. */
+  /** Decides whether to retry. `offsetMs` is the clock offset used for the failed attempt's deadline. */
   #mayRetry(error: unknown, offsetMs: number): error is TroupeError {
     if (!this.#wasReached || !(error instanceof TroupeError)) return false
-    // A wrong deadline makes the gateway refuse the attempt, or end it early.
+    // Retry if a wrong clock offset may have expired the attempt's deadline early.
     if (error.code === 'CALL_EXPIRED' || error.code === 'CALL_TIMED_OUT')
       return Math.abs(this.#clockOffsetMs - offsetMs) > CLOCK_ERROR_MS_MAX
     return error.code === 'UNREACHABLE' || error.code === 'NODE_STOPPED'
@@ -290,11 +295,11 @@ function isExpired(error: unknown): error is TroupeError {
 /** Half of the clock skew that a gateway tolerates. */
 const CLOCK_ERROR_MS_MAX = 15_000
 
-/** A 0.2.0 gateway sends no `Troupe-Time`. These are the codes that it sends with 429 or 5xx. */
+/** The 429 and 5xx error codes of a 0.2.0 gateway, which lacks the identifying `Troupe-Time` header. */
 const GATEWAY_CODE =
   /^(CALL_(CYCLE|ENDED|EXPIRED|TIMED_OUT)|INTERNAL|INVALID_DEFINITION|(MAIL|OUT)BOX_FULL|METHOD_TIMED_OUT|NODE_STOPPED|START_FAILED|STATE_(REFUSED|TOO_NEW|UNREADABLE)|TOO_MANY_CALL_IDS|UNKNOWN_REMINDER|UNREACHABLE)$/
 
-/** The URL of `/_troupe/` under the app's URL. */
+/** Returns the `/_troupe/` URL under the app's URL. */
 export function gatewayUrl(url: string | URL): URL {
   if (!/^https?:\/\/[^/@]+(\/|$)/i.test(String(url)) || !URL.canParse(String(url)))
     throw new TroupeError('INVALID_SETTING', 'the URL must look like http://127.0.0.1:7070')
@@ -309,7 +314,7 @@ export function entityPath(type: string, id: string, method?: string): string {
 
 /** The cause of an error whose reply came from a proxy or another server. */
 class ForeignReply extends Error {
-  /** From `Retry-After`, which holds seconds or a date; 0 without it. */
+  /** The wait from `Retry-After`, or 0 without that header. */
   readonly retryAfterMs: number
 
   constructor({ status, headers }: Reply) {
@@ -327,13 +332,13 @@ function resultOf(response: Reply, text: string): unknown {
   try {
     body = Object(decode(text)) as typeof body
   } catch {
-    // A proxy or another server has replied.
+    // Not JSON: a proxy or another server replied.
   }
   if (status === 200 && 'result' in body)
     return headers.has('troupe-result') ? undefined : body.result
   const { code, message = '', details } = body.error ?? {}
   const isTransient = status === 408 || status === 429 || status >= 500
-  // API gateways send errors of the same shape, with codes of their own.
+  // Check that the error is Troupe's: third-party API gateways use the same shape.
   if (
     typeof code === 'string' &&
     (!isTransient || headers.has('troupe-time') || GATEWAY_CODE.test(code))

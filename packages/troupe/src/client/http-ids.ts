@@ -1,18 +1,21 @@
 /**
- * How an entity id travels in a URL. Proxies decode a path, resolve `..` and merge slashes, but
- * leave the query alone. So only plain ids go in the path; others go in `?id=`.
+ * Encodes entity ids in URLs. Proxies normalize paths but not queries, so only plain ids go in the path; others go in
+ * `?id=`.
  */
 import { TroupeError } from '../errors.ts'
 
-/** Stands in the path for an id that is in the query. */
+/** The path segment used when the id is in the query. */
 const PLACEHOLDER = '@id'
 /** The placeholder of 0.2.0 clients. Without a query it is an ordinary id. */
 const OLD_PLACEHOLDER = '-'
-/** Marks a call of `connect()` that cannot send `Troupe-Deadline`. CORS allows `Accept` without configuration. */
+/**
+ * The `Accept` value that identifies a current client when it cannot send `Troupe-Deadline`. CORS always allows
+ * `Accept`.
+ */
 export const ACCEPT_WITH_PLACEHOLDER = 'application/json; troupe=0.3, */*'
 const PLAIN_ID = /^(?!\.+$|@id$)[\w.:@-]+$/
 
-/** The relative URL `BEFORE/ID/AFTER`. Read the id with `idOf`. */
+/** Builds the relative URL `BEFORE/ID/AFTER`, which `idOf` parses. */
 export function pathWithId(before: readonly string[], id: string, ...after: string[]): string {
   if (typeof id !== 'string' || /\p{Cs}/u.test(id))
     throw new TroupeError('INVALID_ENTITY_ID', 'an entity id must be a well-formed string')
@@ -24,9 +27,8 @@ export function pathWithId(before: readonly string[], id: string, ...after: stri
 }
 
 /**
- * The entity id of a request to a route with an `:id` parameter. Throws BAD_REQUEST.
- *
- * To a caller written for 0.2.0, the placeholder without a query is an ordinary id. Others have lost their query.
+ * Reads the entity id from a request's path or query. Throws BAD_REQUEST if they conflict, or if `@id` lacks its query.
+ * For 0.2.0 callers (`knowsPlaceholder` false), `@id` is an ordinary id.
  */
 export function idOf(
   request: {

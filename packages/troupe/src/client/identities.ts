@@ -1,10 +1,10 @@
 /** One token of a client. A call or subscription keeps the identity under which it began. */
 export interface Identity {
-  /** Higher for a later token. */
+  /** The token's sequence number. */
   readonly order: number
-  /** Empty after a sign-out. Undefined before the first token, and for tokens that are fetched asynchronously. */
+  /** The token: empty after a sign-out, undefined if not yet known or fetched asynchronously. */
   token: string | undefined
-  /** The id of its user, once a node has said it. Empty for a service. */
+  /** The user's id, once a node has confirmed it. Empty for a service. */
   user: string | undefined
 }
 
@@ -14,12 +14,12 @@ export type TokenSource = string | undefined | (() => unknown)
 /** Notices when the token of a client changes. Runs in browsers too. */
 export class Identities {
   latest: Identity = { order: 0, token: undefined, user: undefined }
-  /** The source is a function that has not returned a promise, so it is cheap to ask before each request. */
+  /** Whether the token source is a synchronous function, cheap enough to call before each request. */
   isWatched: boolean
   readonly #source: TokenSource
-  /** The promise by which `current` has found the source to be asynchronous. */
+  /** A token fetch started early, kept for the next hello frame. */
   #started: Promise<unknown> | undefined
-  /** The first token that a node has accepted. Null after a sign-out or another user. */
+  /** The first identity that a node accepted. Null after a sign-out or user change. */
   #first: Identity | null | undefined
 
   constructor(source: TokenSource) {
@@ -27,7 +27,7 @@ export class Identities {
     this.isWatched = typeof source === 'function'
   }
 
-  /** The identity of a request that begins now. A source that throws has no token. */
+  /** Returns the identity for a new request. A token source that throws counts as signed out. */
   current(): Identity {
     if (!this.isWatched) return this.latest
     try {
@@ -39,7 +39,7 @@ export class Identities {
     return this.latest
   }
 
-  /** Looks only for a sign-out, so a function that signs a new token each time causes no work on the node. */
+  /** Checks only for a sign-out, so that a source minting a new token per call adds no server-side checks. */
   noticeSignOut(): void {
     if (!this.isWatched) return
     try {
@@ -51,7 +51,7 @@ export class Identities {
     }
   }
 
-  /** The token for a hello frame, and its identity. Rejects if the source does. */
+  /** Fetches the token and identity for a hello frame. Rejects if the source fails. */
   async forHello(): Promise<[token: string, identity: Identity]> {
     const started = this.#started
     this.#started = undefined
@@ -60,12 +60,12 @@ export class Identities {
     return [textOf(await given), latest]
   }
 
-  /** The connection has failed, so a token that was fetched for it may expire before the next one. */
+  /** Drops the prefetched token after a connection failure, because it may expire before the reconnect. */
   discardFetched(): void {
     this.#started = undefined
   }
 
-  /** A node has accepted the token of `identity` for `user`. */
+  /** Records that a node accepted `identity`'s token for `user`. */
   confirm(identity: Identity, user: string): void {
     identity.user ??= user
     if (this.#first === undefined) this.#first = identity
@@ -74,7 +74,7 @@ export class Identities {
       this.latest = { ...identity, order: identity.order + 1, user }
   }
 
-  /** Whether the page was loaded with this token, and has replaced it with the accepted one without a sign-out. */
+  /** Checks whether this token was replaced by the first accepted one without a sign-out, as at page load. */
   wasRefreshedAtLoad({ order }: Identity): boolean {
     return order < (this.#first?.order ?? 0)
   }
@@ -90,7 +90,7 @@ export class Identities {
 
   #note(token: string): void {
     const { latest } = this
-    // A page may start its first requests just before it stores its first token, or while it fetches one.
+    // The first token joins the current identity, because requests may start just before it is stored.
     if (latest.token === undefined) latest.token = token || undefined
     else if (token !== latest.token) this.#begin(token)
   }
@@ -98,7 +98,7 @@ export class Identities {
   #noteFetch(token: PromiseLike<unknown>): void {
     this.isWatched = false
     this.#started = Promise.resolve(token).catch(() => undefined)
-    // The function has dropped the token that it kept, and is fetching one that may be another user's.
+    // Start a new identity: the token being fetched may be another user's.
     if (this.latest.token !== undefined) this.#begin(undefined)
   }
 
@@ -108,7 +108,7 @@ export class Identities {
   }
 }
 
-/** The node refuses an empty token with UNAUTHENTICATED. */
+/** Returns the token, or '' for a non-string, which nodes reject with UNAUTHENTICATED. */
 function textOf(given: unknown): string {
   return typeof given === 'string' ? given : ''
 }

@@ -12,15 +12,15 @@ interface Target {
   /** The query or stream. */
   readonly name: string
   readonly as?: User | undefined
-  /** It continues a subscription that was lost, so it waits for as long as the entity is unavailable. */
+  /** Whether this resumes a lost subscription, and so waits indefinitely for the entity. */
   readonly isRetry?: boolean | undefined
-  /** That of the subscription that was lost. */
+  /** The lost subscription's identity. */
   readonly identity?: Identity | undefined
 }
 
 export interface WatchRequest extends Target {
   readonly kind: 'Watch'
-  /** Encoded. */
+  /** The encoded arguments. */
   readonly args: string
 }
 
@@ -28,7 +28,7 @@ export interface FollowRequest extends Target {
   readonly kind: 'Follow'
   readonly after?: number | undefined
   readonly last?: number | undefined
-  /** From an earlier event. */
+  /** The stream's `era` from an earlier event, when resuming. */
   readonly era?: string | undefined
 }
 
@@ -37,23 +37,26 @@ export type SubscribeRequest = WatchRequest | FollowRequest
 export type LiveEvent =
   /** The encoded result of a query. */
   | { readonly type: 'Value'; readonly value: string }
-  /** Encoded `[at, entry]` pairs that follow the entry `after`. Without any, it only tells where to resume. */
+  /** Encoded `[at, entry]` pairs following sequence number `after`. An empty list only reports the resume position. */
   | {
       readonly type: 'Entries'
       readonly era: string | undefined
       readonly after: number
       readonly entries: readonly string[]
     }
-  /** The subscription is over, and the reader has to subscribe again. */
+  /** The subscription was lost; the reader must resubscribe. */
   | { readonly type: 'Lost' }
 
-/** The reader pulls, so nothing piles up for a slow one. */
+/** A pull-based subscription, so events do not pile up for a slow reader. */
 export interface Subscription {
-  /** The token under which it began, on a remote client. */
+  /** A remote client's identity when the subscription began. */
   readonly identity?: Identity
-  /** For what has arrived earlier: false if the client is closed. Throws if the user has left. */
+  /**
+   * Checks whether buffered events may still be delivered. False if the client closed; throws after a sign-out or user
+   * change.
+   */
   readonly mayShow?: () => boolean
-  /** One call at a time. Undefined after `close`. A rejection ends the subscription. */
+  /** Returns the next event, or undefined after `close`. Calls must not overlap. A rejection ends the subscription. */
   next(): Promise<LiveEvent | undefined>
   close(): void
 }
@@ -121,7 +124,7 @@ async function* events(
   }
 }
 
-/** A query that every entity has for services. Its result changes with each write. */
+/** A built-in query, for services only, whose result changes with each write. */
 export const WRITES_QUERY = '\0writes'
-/** The entity keeps them in memory. */
+/** The size limit of a watch's arguments, which the entity keeps in memory. */
 export const WATCH_ARGUMENT_BYTES_MAX: number = 16 * 1024

@@ -11,15 +11,15 @@ export const SERVICE_PATH = '/_troupe/socket'
 export const HEAD_LENGTH_MAX: number = 32 * 1024
 export const FRAME_BYTES_MAX: number = VALUE_BYTES_MAX + HEAD_LENGTH_MAX
 export const TIMEOUT_MS_MAX = 3_600_000
-/** Events that a node sends to a follower beyond those that it has confirmed. */
+/** How many unconfirmed events a node may send to a stream's follower. */
 export const FOLLOW_WINDOW = 16
-/** A client confirms the frames that it has received when they have this total length. */
+/** The total frame length after which a client acknowledges receipt. */
 export const CONFIRM_LENGTH: number = 16 * 1024
-/** The checks of tokens that a client may have open. */
+/** The maximum number of pending token checks per client. */
 export const CHECKS_MAX = 64
 
 interface Addressed {
-  /** Chosen by the client, and unique on the connection. */
+  /** The request's id, chosen by the client and unique per connection. */
   readonly ref: number
   readonly type: string
   readonly id: string
@@ -42,20 +42,20 @@ export type ToNode =
       readonly t: 'hello'
       readonly version: number
       readonly token?: string | undefined
-      /** The client repeats a call after OVERLOADED. Those up to 0.3.0 do not. */
+      /** Whether the client retries after OVERLOADED. Absent up to 0.3.0. */
       readonly isRefusable?: boolean | undefined
-      /** The client sends `got` frames, and joins `part` frames. Those up to 0.3.0 do not. */
+      /** Whether the client sends `got` frames and joins `part` frames. Absent up to 0.3.0. */
       readonly confirms?: boolean | undefined
     }
-  /** The client has received further frames of this total length. */
+  /** Acknowledges received frames of this total length. */
   | { readonly t: 'got'; readonly length: number }
   /**
-   * Asks whose token this is. With `isNewer`, a token of the connection's user also gives later requests their caller,
-   * unless one with a higher `ref` has done so.
+   * Asks for a token's user. With `isNewer`, a token of the connection's user also updates the caller of later
+   * requests, unless a higher `ref` already has.
    */
   | { readonly t: 'check'; readonly ref: number; readonly token: string; readonly isNewer: boolean }
   | { readonly t: 'ping' }
-  /** Its value is the arguments. The fields are those of the gateway's headers. */
+  /** Calls a method, with the arguments as the frame's value. The fields mirror the HTTP headers. */
   | (Addressed & {
       readonly t: 'call'
       readonly callId: string
@@ -64,10 +64,10 @@ export type ToNode =
       readonly key?: string | undefined
     })
   | (Addressed & Position & { readonly t: 'page'; readonly before?: number | undefined })
-  /** Its value is the arguments. */
+  /** Watches a query, with the arguments as the frame's value. */
   | (Addressed & { readonly t: 'watch' })
   | (Addressed & Position & { readonly t: 'follow' })
-  /** The follower has read half a window. */
+  /** Confirms that the follower has read half of `FOLLOW_WINDOW`. */
   | { readonly t: 'more'; readonly ref: number }
   | { readonly t: 'close'; readonly ref: number }
 
@@ -78,32 +78,35 @@ export type ToClient =
       readonly time: number
       /** The id of the user. */
       readonly user?: string | undefined
-      /** For a service: the number of members. Nodes up to 0.3.0 do not say. */
+      /** The cluster's size, sent only to services. Absent up to 0.3.0. */
       readonly nodes?: number | undefined
-      /** How many calls the client may have open, and the length of their arguments. */
+      /** The limit on open calls. `characters` limits their arguments' total length. */
       readonly calls: number
       readonly characters: number
-      /** For a client that `confirms`: the node takes `got` frames, and `check` frames. Those up to 0.3.0 do not. */
+      /**
+       * Whether the node accepts `got` frames (`checksTokens`: `check` frames). Sent only to confirming clients, after
+       * 0.3.0.
+       */
       readonly confirms?: boolean | undefined
       readonly checksTokens?: boolean | undefined
     }
   /** The reply to `check`. Without `user`, the token is refused. */
   | { readonly t: 'checked'; readonly ref: number; readonly user?: string | undefined }
-  /** The rest of this frame is a part of a large frame for `ref`. */
+  /** Carries one chunk of a large frame for `ref`. */
   | { readonly t: 'part'; readonly ref: number; readonly isLast: boolean }
   | { readonly t: 'pong'; readonly time: number; readonly nodes?: number | undefined }
   /** The node asks for a current token. */
   | { readonly t: 'renew' }
-  /** Each has one value. `result` ends a call or page; `value` is the result of a watched query. */
+  /** Carries one value: `result` ends a call or page, and `value` updates a watch. */
   | { readonly t: 'result' | 'value'; readonly ref: number }
-  /** Its values are `[at, entry]` pairs. */
+  /** Carries stream entries as `[at, entry]` pairs. */
   | {
       readonly t: 'entries'
       readonly ref: number
       readonly after: number
       readonly era?: string | undefined
     }
-  /** Ends a call or subscription. A `UserError` has its details as the value. */
+  /** Fails a call or subscription. The frame's value holds a `UserError`'s details. */
   | { readonly t: 'error'; readonly ref: number; readonly code: string; readonly message: string }
 
 export function frameOf(head: ToNode | ToClient, values: readonly string[] = []): string {

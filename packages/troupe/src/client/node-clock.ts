@@ -1,8 +1,8 @@
 /** The two clocks of a device. */
 export interface DeviceClocks {
-  /** The wall clock. It goes on while the device sleeps, and can be set. */
+  /** Reads the wall clock, which runs during sleep and can be set. */
   now(): number
-  /** The monotonic clock. It is never set, and may stop while the device sleeps. */
+  /** Reads the monotonic clock, which may stop during sleep. */
   elapsed(): number
 }
 
@@ -18,12 +18,12 @@ export class NodeClock {
     this.#device = device
   }
 
-  /** Undefined between `reset` and `heard`. */
+  /** The estimated node time. Undefined until `heard` follows a `reset`. */
   get now(): number | undefined {
     return this.#offsetMs === -Infinity ? undefined : this.#device.elapsed() + this.#offsetMs
   }
 
-  /** The device has slept, or its clock was set. Only the node can tell which. */
+  /** Whether the device has slept or had its clock set since `reset`. */
   get hasJumped(): boolean {
     return Math.abs(this.#device.now() - this.#device.elapsed() - this.#wallOffsetMs) > JUMP_MS
   }
@@ -33,7 +33,9 @@ export class NodeClock {
     this.#wallOffsetMs = this.#device.now() - this.#device.elapsed()
   }
 
-  /** A frame that was slow to arrive shows too early a time, so it moves the estimate back only a little. */
+  /**
+   * Updates the estimate from a node's timestamp. Backward steps are limited, because delayed frames carry stale times.
+   */
   heard(time: number): void {
     this.#offsetMs = Math.max(time - this.#device.elapsed(), this.#offsetMs - STEP_BACK_MS)
   }

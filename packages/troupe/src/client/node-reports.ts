@@ -1,10 +1,10 @@
-/** What nodes report to the dashboard and to `troupe status`. Plain JSON. */
+/** Node queries and reports for the dashboard and `troupe status`. Plain JSON. */
 
 export type Query =
   | { readonly type: 'Status' }
-  /** The first replicated keys whose names contain `search`. */
+  /** Lists up to `KEYS_MAX` replicated keys whose names contain `search`. */
   | { readonly type: 'Keys'; readonly search: string }
-  /** The value as text, or a `Replica`. Releases up to 0.4.0 always reply with text. */
+  /** Reads a key's value as text or a `Replica`. Releases up to 0.4.0 always send text. */
   | { readonly type: 'Key'; readonly name: string; readonly asReplica?: boolean }
   | ({ readonly type: 'Actors' } & ActorQuery)
 
@@ -14,12 +14,12 @@ export interface ActorQuery {
 }
 
 export interface Replica {
-  /** Undefined if the node has no value. */
+  /** The value as JSON, or undefined if the node has none. */
   readonly json: string | undefined
   readonly digest: string
-  /** A hash of the objects as they are now, which the digest does not follow. Releases up to 0.7.0 send neither field. */
+  /** A content hash that, unlike `digest`, reflects in-place mutations. Absent up to 0.7.0, like `changedInPlace`. */
   readonly content?: number
-  /** The first object that was changed in place, with its entry if it is in a map. */
+  /** Set if a value was mutated in place. `entry` names the first such map entry. */
   readonly changedInPlace?: { readonly entry?: string } | undefined
 }
 
@@ -28,61 +28,61 @@ export const KEYS_MAX = 200
 export interface NodeAnswer<T = unknown> {
   readonly name: string
   readonly state: NodeState
-  /** These four exist only under `troupe dev`. */
+  /** Whether the node is partitioned. Set only under `troupe dev`, like the next three fields. */
   readonly isIsolated?: boolean
   readonly isHeld?: boolean
-  /** Missing unless the node is slow. */
+  /** The injected network delay, if any. */
   readonly delayMs?: number | undefined
   readonly url?: string | undefined
-  /** Missing when the node did not reply. */
+  /** The node's reply, if it sent one. */
   readonly answer?: T | undefined
 }
 
 export type NodeState = 'starting' | 'up' | 'paused' | 'down' | 'unreachable'
 
 export interface ClusterReport {
-  /** Whether fault controls exist. */
+  /** Whether `troupe dev` runs the cluster, enabling fault injection. */
   readonly isDev: boolean
   readonly nodes: readonly NodeAnswer<NodeReport>[]
 }
 
 export interface NodeReport {
   readonly app: string
-  /** Absent if the release has no name. */
+  /** The app's release name, if set. */
   readonly appVersion?: string
-  /** Absent if the node has none, and up to release 0.6.1. */
+  /** The node's roles, if any. Absent up to 0.6.1. */
   readonly roles?: readonly string[]
-  /** The roles that the app needs and no member has. Absent if there are none. */
+  /** The required roles that no member has, if any. */
   readonly missingRoles?: readonly string[]
-  /** The actors that have stopped permanently after a failure. Absent if there are none. */
+  /** The actors stopped permanently by a failure, if any. */
   readonly stoppedActors?: readonly string[]
   readonly pid: number
   readonly uid: string
   readonly address: string
   readonly isLeader: boolean
-  /** Absent unless the node is fenced, and up to release 0.7.0. */
+  /** Set if the node is fenced. Absent up to 0.7.0. */
   readonly isFenced?: true
   readonly storeProblem: string | undefined
   readonly members: readonly MemberReport[]
   readonly types: readonly TypeReport[]
-  /** Missing on release 0.2.0. */
+  /** Each index's status. Absent in 0.2.0. */
   readonly indexes?: readonly IndexReport[]
-  /** Missing on releases up to 0.3.0. */
+  /** The node's load. Absent up to 0.3.0. */
   readonly load?: LoadReport
-  /** Only under `troupe dev`. */
+  /** Actor message counts, only under `troupe dev`. */
   readonly messages?: readonly MessageReport[] | undefined
   readonly reminderFailures: number
   readonly sendFailures: number
   readonly deadLetters: readonly DeadLetterReport[]
 }
 
-/** The messages of one type that one kind of behavior has handled, or the replicator's writes of one consistency. */
+/** Counts and latencies for one behavior's message type, or for replicator writes of one consistency level. */
 export interface MessageReport extends MethodReport {
   readonly type: string
 }
 
 export interface LoadReport {
-  /** The shares of `memoryBytesMax` and `waitingBytesMax` that are in use. */
+  /** The used fraction of `memoryBytesMax`; `waitingUse` is that of `waitingBytesMax`. */
   readonly memoryUse: number
   readonly waitingUse: number
   /** Requests that were refused or dropped since the node started. */
@@ -94,12 +94,12 @@ export interface LoadReport {
 export interface EntityLoad {
   readonly type: string
   readonly id: string
-  /** Over about the last ten seconds. */
+  /** The call rate over about the last ten seconds. */
   readonly callsPerSecond: number
   readonly waitingCalls: number
 }
 
-/** A warning for each role that any node misses. */
+/** Returns a warning for each required role that no member has. */
 export function roleWarnings(nodes: ClusterReport['nodes']): string[] {
   return Array.from(
     new Set(nodes.flatMap(({ answer }) => answer?.missingRoles ?? [])),
@@ -108,7 +108,7 @@ export function roleWarnings(nodes: ClusterReport['nodes']): string[] {
   )
 }
 
-/** Warnings about nodes that are up and cannot work: they are fenced, or lack their store or one of their actors. */
+/** Returns warnings about nodes that are fenced, have lost their store, or have stopped actors. */
 export function outageWarnings(nodes: ClusterReport['nodes']): string[] {
   const fenced = nodes.filter(({ answer }) => answer?.isFenced)
   const storeless = nodes.filter(({ answer }) => answer?.storeProblem)
@@ -126,7 +126,7 @@ export function outageWarnings(nodes: ClusterReport['nodes']): string[] {
   ].filter((warning) => warning !== undefined)
 }
 
-/** The five busiest entities of the cluster and its five longest queues, each with its node. */
+/** Returns the cluster's five busiest entities and five longest queues. */
 export function hotEntities(
   nodes: ClusterReport['nodes'],
 ): Record<'busiest' | 'longestQueues', (EntityLoad & { readonly node: string })[]> {
@@ -147,7 +147,7 @@ export interface IndexReport {
   readonly type: string
   readonly name: string
   readonly isComplete: boolean
-  /** Why it is not, with the ids of the first entities that cannot be indexed. */
+  /** Why the index is incomplete, with the first ids that cannot be indexed. */
   readonly problem?: string | undefined
 }
 
@@ -161,9 +161,9 @@ export interface TypeReport {
   readonly name: string
   /** The shards on this node. */
   readonly shards: readonly number[]
-  /** The entities in this node's memory. */
+  /** The number of active entities on this node. */
   readonly entities: number
-  /** Missing for behavior-based types. */
+  /** Call statistics by method. Absent for behavior-based types. */
   readonly methods: readonly MethodReport[] | undefined
 }
 
@@ -171,14 +171,14 @@ export interface MethodReport {
   readonly name: string
   readonly calls: number
   readonly errors: number
-  /** Calls in each of `LATENCY_BUCKETS_MS`. */
+  /** The call count for each of `LATENCY_BUCKETS_MS`. */
   readonly buckets: readonly number[]
 }
 
 export interface DeadLetterReport {
   readonly reason: string
   readonly count: number
-  /** Message type and recipient of the latest one. */
+  /** The latest dead letter's message type and recipient. */
   readonly latest: string | undefined
 }
 
@@ -192,10 +192,10 @@ export const FAULTS = [
   'slow',
   'heal',
 ] as const
-/** What can be done to the nodes of a local cluster, besides `slow`. */
+/** A fault to inject into a local cluster, other than `slow`. */
 export type Fault = 'kill' | 'restart' | 'pause' | 'resume' | 'add' | 'isolate' | 'heal'
-/** `Fault` gets no further members, because programs may handle it exhaustively. */
+/** Any fault. `slow` stays out of `Fault`, which programs may handle exhaustively. */
 export type AnyFault = Fault | 'slow'
 
-/** The longest delay of a slow node. The handshake of a new link takes three delays, and has `helloTimeoutMs` (2 s). */
+/** A slow node's maximum delay. A handshake takes three delays and must fit in `helloTimeoutMs` (2 s). */
 export const DELAY_MS_MAX = 500

@@ -3,7 +3,7 @@ import type { ReadOptions } from '../api/index-types.ts'
 import { durationMs } from '../duration.ts'
 import { TroupeError } from '../errors.ts'
 
-/** For one page. */
+/** The limits for reading one page. */
 export interface ReadLimits {
   readonly timeoutMs?: number | undefined
   readonly signal?: AbortSignal | undefined
@@ -16,7 +16,7 @@ export function limitsOf({ timeout, signal }: ReadOptions): ReadLimits {
   return { timeoutMs: timeout === undefined ? timeout : durationMs(timeout, 'timeout', 1), signal }
 }
 
-/** Ends the wait for a read that cannot be cancelled. */
+/** Awaits `reading`, but rejects on timeout or abort. The read itself continues. */
 export function withinLimits<T>(
   reading: Promise<T>,
   { timeoutMs, signal }: ReadLimits,

@@ -1,6 +1,6 @@
 /**
- * How long a client pauses after OVERLOADED. `jitter` is from 0 to 1. Undefined if the next attempt would have too
- * little time left: it could only turn a certain refusal into an unknown outcome.
+ * Returns the backoff after OVERLOADED, given `jitter` from 0 to 1. Returns undefined if too little time would remain:
+ * a retry could only turn a definite refusal into an unknown outcome.
  */
 export function refusalPauseMs(leftMs: number, jitter: number): number | undefined {
   const pauseMs = MEAN_PAUSE_MS * (0.5 + jitter)

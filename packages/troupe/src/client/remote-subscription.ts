@@ -6,7 +6,7 @@ import { FOLLOW_WINDOW } from './live-protocol.ts'
 export class RemoteSubscription implements Subscription {
   readonly request: SubscribeRequest
   readonly identity: Identity
-  /** The node has been asked for it. */
+  /** Whether the request was sent to the node. */
   isSent = false
   readonly mayShow: () => boolean
   readonly #confirm: () => void
@@ -29,7 +29,7 @@ export class RemoteSubscription implements Subscription {
     this.#onClose = onClose
   }
 
-  /** An error comes after the events that are waiting. */
+  /** Queues an event or error. A new watch value replaces everything queued. */
   push(event: LiveEvent | Error): void {
     if (!(event instanceof Error) && event.type === 'Value') this.#events = []
     this.#events.push(event)

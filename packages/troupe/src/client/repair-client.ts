@@ -1,4 +1,4 @@
-/** Talks to the repair routes of a gateway. Runs in browsers too. */
+/** A client for the gateway's repair routes. Runs in browsers too. */
 import { TroupeError } from '../errors.ts'
 import type { GatewayClient } from './http-client.ts'
 import { pathWithId } from './http-ids.ts'
@@ -22,7 +22,7 @@ export class RepairClient {
     this.#gateway = gateway
   }
 
-  /** An entity whose next work is postponed during the listing may come up again. It is left out then. */
+  /** Yields pages of stored work. Skips entities that reappear because their work was postponed meanwhile. */
   async *work({ type, isFailing }: WorkQuery, signal?: AbortSignal): AsyncGenerator<WorkPage> {
     const listed = new Listed()
     const isNew = (entity: Entity): boolean => !listed.has(entity)
@@ -61,12 +61,12 @@ export class RepairClient {
     return Promise.reject(new TroupeError('NOT_FOUND', message))
   }
 
-  /** `generation` comes from `record`, so that a repeat leaves a later entity with this id alone. */
+  /** Erases an entity. `generation`, from `record`, stops a retry from erasing a recreated one. */
   purge(entity: Entity, generation: number): Promise<Repaired> {
     return this.#request(pathOf(entity, 'purge', String(generation)), 'POST')
   }
 
-  /** Stores the state as migrated and with its defaults. */
+  /** Stores the entity's state with migrations and defaults applied. */
   rewrite(entity: Entity): Promise<unknown> {
     const request = this.#gateway.repeat(pathOf(entity, 'rewrite'), { method: 'POST' })
     return orTooOld(request, 'Troupe 0.3.0 or earlier, which can only backfill with a method')
@@ -78,7 +78,7 @@ export class RepairClient {
   }
 }
 
-/** Names the `release` of a node that lacks the route of the request. */
+/** Turns a missing-route error into REPAIR_REFUSED, naming the node's old `release`. */
 async function orTooOld<T>(request: Promise<T>, release: string): Promise<T> {
   try {
     return await request
@@ -90,11 +90,11 @@ async function orTooOld<T>(request: Promise<T>, release: string): Promise<T> {
 }
 
 function pathOf({ type, id }: Entity, ...rest: string[]): string {
-  // Such a path would match no route, like that of a node without repair tools.
+  // An empty or dot type would match no route, and be misreported as an outdated node.
   if (/^\.{0,2}$/.test(type))
     throw new TroupeError('UNKNOWN_ENTITY', `${JSON.stringify(type)} is not an entity type`)
   return pathWithId(['repair', type], id, ...rest)
 }
 
-/** The gateway gets time to report the cause of a timeout. */
+/** The call timeout plus 5 s for the gateway to report its cause. */
 const TIMEOUT_MS = 65_000

@@ -1,4 +1,4 @@
-/** What the repair tools ask of a node, and what it replies. Plain JSON. */
+/** The repair tools' requests and replies. Plain JSON. */
 
 export type RepairRequest =
   | { readonly action: 'List'; readonly query: WorkQuery }
@@ -24,9 +24,9 @@ export interface WorkCursor {
 
 export interface WorkPage {
   readonly work: readonly WorkItem[]
-  /** Entities with work of which a part or all cannot be listed. */
+  /** The entities whose work cannot be fully listed. */
   readonly unreadable: readonly Unreadable[]
-  /** Null after the last page. A page before that may be empty. */
+  /** The next page's cursor, or null at the end. Earlier pages may be empty. */
   readonly next: WorkCursor | null
 }
 
@@ -34,21 +34,21 @@ export interface WorkPage {
 export interface WorkItem {
   readonly type: string
   readonly id: string
-  /** Names one occurrence of a reminder, one send or one run, and never another. */
+  /** Uniquely identifies one reminder occurrence, send or task run. */
   readonly workId: string
   readonly kind: 'reminder' | 'send' | 'task'
   /** The reminder or task, or the method of the send. */
   readonly name: string
   /** The key of the reminder or task, or `TYPE/ID` of the send's target. */
   readonly key: string
-  /** Attempts that have failed. */
+  /** The number of failed attempts. */
   readonly attempts: number
   /** The next attempt, or the start of the running one, in milliseconds since 1970. */
   readonly dueAt: number
   /** When a reminder first fell due, a send first failed, or a task began to wait or to fail. */
   readonly since: number
   readonly lastError: string | null
-  /** Of a task. `failed`: it has no attempts left, and waits for an operator. */
+  /** A task's status. `failed` means that it has no attempts left and needs an operator. */
   readonly status?: 'running' | 'failed' | undefined
 }
 
@@ -58,7 +58,7 @@ export interface Unreadable {
   readonly reason: string
 }
 
-/** Stored bytes: valid JSON as it is, other text, or anything else. */
+/** Stored bytes, as JSON if valid, else text, else Base64. */
 export type RawBytes =
   | { readonly json: string }
   | { readonly text: string }
@@ -68,14 +68,14 @@ export interface RawRecord {
   /** The name of the type in the store. */
   readonly type: string
   readonly revision: number
-  /** Differs from that of an entity that had this id and was erased. */
+  /** Distinguishes this entity from erased ones with the same id. */
   readonly generation: number
   readonly version: number | null
   readonly tags: readonly string[]
   readonly record: RawBytes | null
 }
 
-/** A row by its key, or an event by its revision. An empty page is the last. */
+/** A page of rows (by key) or events (by revision). An empty page is the last. */
 export type RawPage = readonly (readonly [key: string | number, value: RawBytes])[]
 
 export interface Repaired {

@@ -38,7 +38,7 @@ export type ConnectionStatus = 'connecting' | 'online' | 'offline' | 'refused'
 export interface SocketOptions {
   readonly isUser: boolean
   readonly token: TokenSource
-  /** Shared by the connections of one service. */
+  /** The call id generator, shared by a service's connections. */
   readonly ids?: CallIds
   readonly signal?: AbortSignal | undefined
   readonly onStatus?: ((status: ConnectionStatus) => void) | undefined
@@ -47,14 +47,14 @@ export interface SocketOptions {
 interface OpenCall {
   readonly args: string
   readonly identity: Identity
-  /** On the monotonic clock. */
+  /** The call's deadline, on the monotonic clock. */
   deadline: number
-  /** The head of an attempt, unless it is too late for one. */
+  /** Builds an attempt's frame header, or returns undefined if too late. */
   head(ref: number, leftMs: number, nodeNow: number): ToNode | undefined
-  /** A part of the reply has arrived. */
+  /** Reports that part of the reply has arrived. */
   progressed(): void
   wasSent: boolean
-  /** It was sent on a connection that has been lost, so it may have been applied. */
+  /** Whether the call was sent on a lost connection, and so may have been applied. */
   isInDoubt: boolean
   end(error: unknown, result?: unknown): void
 }
@@ -65,32 +65,32 @@ export class SocketClient {
   readonly #connection: Connection<TroupeError>
   readonly #options: SocketOptions
   readonly #identities: Identities
-  /** Undefined for a user, whose call ids are random. */
+  /** A service's call id generator. Users' call ids are random instead. */
   readonly #ids: CallIds | undefined
   #nodes = 1
   /** The identity whose token was in the latest hello frame. */
   #greeted: Identity
-  /** Identities whose user the node has to name, oldest first, and whether it has been asked. */
+  /** Identities awaiting a token check, oldest first, each with whether its `check` was sent. */
   readonly #checks = new Map<Identity, boolean>()
   readonly #clock: NodeClock
-  /** Oldest first. */
+  /** The calls waiting to be sent, oldest first. */
   readonly #unsent = new Set<OpenCall>()
   readonly #calls = new Set<OpenCall>()
-  /** What the node has open, also after the caller has stopped waiting. */
+  /** The calls in flight by ref, including those that the caller has abandoned. */
   readonly #sent = new Map<number, OpenCall>()
   #sentCharacters = 0
   readonly #subscriptions = new Map<number, RemoteSubscription>()
-  /** Undefined while there is no connection. */
+  /** The current connection's welcome frame, if connected. */
   #welcome: Welcome | undefined
   /** The user of the latest connection. Empty for a service. */
   #user: string | undefined
-  /** The beginnings of large frames, by ref. */
+  /** Partly received large frames, by ref. */
   readonly #parts = new Map<number, string>()
-  /** The length of the received frames that the node has not been told of. */
+  /** The total length of received frames not yet acknowledged. */
   #unconfirmed = 0
   #status: ConnectionStatus | undefined
   #tokenFailures = 0
-  /** Every so many polls look for a new token. The others look only for a sign-out. */
+  /** The number of polls per token check. Polls in between only detect sign-outs. */
   #pollStride = 1
   #pollsLeft = 1
   #cancelPoll: (() => void) | undefined
@@ -139,7 +139,7 @@ export class SocketClient {
     this.#start()
   }
 
-  /** Repeats the call under one id until its timeout, across connections. */
+  /** Sends a call, retrying under one call id across reconnects until its timeout. */
   call(call: EntityCall): Promise<unknown> {
     const attempts = (callId: string): Promise<unknown> => this.#attempts(call, callId)
     return this.#ids?.run(call.id, attempts) ?? attempts(this.#platform.secret())
@@ -167,7 +167,7 @@ export class SocketClient {
       timeoutMs,
       signal,
       (call, ref, leftMs, nodeNow) => {
-        // The receipt of the first attempt expires, also while the device sleeps.
+        // Cap retries near the first attempt's deadline, because its receipt expires even while the device sleeps.
         latestDeadline ??= nodeNow + leftMs + SKEW_MS_MAX
         const deadline = Math.floor(Math.min(nodeNow + leftMs, latestDeadline))
         if (deadline - nodeNow < 1) return undefined
@@ -208,7 +208,7 @@ export class SocketClient {
     const tell = (t: 'more' | 'close'): void => {
       if (subscription.isSent && this.#subscriptions.has(ref)) this.#send({ t, ref })
     }
-    // A subscription that resumes waits for as long as it takes.
+    // Only a new subscription times out; a resumed one waits indefinitely.
     const cancel = request.isRetry
       ? undefined
       : this.#platform.after(CALL_TIMEOUT_MS, () => {
@@ -239,7 +239,7 @@ export class SocketClient {
     return subscription
   }
 
-  /** Without `timeoutMs` it is a page, whose timeout starts again with each part of its reply. */
+  /** Queues a call or page request. Without `timeoutMs`, the default timeout restarts with each reply part. */
   #request(
     label: string,
     args: string,
@@ -257,7 +257,7 @@ export class SocketClient {
       const startTimeout = (ms: number = CALL_TIMEOUT_MS): void => {
         cancel?.()
         call.deadline = this.#platform.elapsed() + ms
-        // The node gets time to report the cause of a timeout.
+        // Allow 500 ms extra for the node to report why it timed out.
         cancel = this.#platform.after(ms + 500, () => call.end(this.#timedOut(label, call.wasSent)))
       }
       const call: OpenCall = {
@@ -289,7 +289,7 @@ export class SocketClient {
     })
   }
 
-  /** False if the client is closed. Throws if the user of `identity` has left. */
+  /** Checks whether events may be delivered. False if the client closed; throws after a sign-out or user change. */
   #mayShow({ user }: Identity): boolean {
     if (this.#options.signal?.aborted) return false
     if (this.#identities.latest.token === '') throw unauthenticated(SIGNED_OUT)
@@ -322,7 +322,7 @@ export class SocketClient {
       this.#checks.set(identity, false)
   }
 
-  /** Notices a new token while only subscriptions are open. If each poll finds one, they are checked less often. */
+  /** Polls for token changes while subscriptions are open, backing off if the token changes every time. */
   #poll(): void {
     this.#cancelPoll = this.#platform.after(POLL_MS, () => {
       this.#poll()
@@ -344,7 +344,7 @@ export class SocketClient {
     if (welcome === undefined) return
     this.#sendCalls(welcome)
     if (this.#checks.size === 0) return
-    // A new connection is needed for a node of release 0.3.0, and for a token that has yet to be fetched.
+    // Reconnect instead if the node cannot check tokens (0.3.0), or the token must still be fetched.
     if (!welcome.checksTokens || this.#identities.latest.token === undefined)
       return this.#sent.size === 0 ? this.#reconnect() : undefined
     let open = 0
@@ -357,7 +357,7 @@ export class SocketClient {
     }
   }
 
-  /** Sends as many as the node allows, in order, up to the first whose token has not been checked. */
+  /** Sends queued calls in order, stopping at the node's limits or an unchecked token. */
   #sendCalls(limits: Welcome): void {
     if (this.#unsent.size > 0 && this.#clock.hasJumped) this.#askForTime()
     const nodeNow = this.#clock.now
@@ -386,7 +386,7 @@ export class SocketClient {
     this.#send({ t: 'ping' })
   }
 
-  /** Sends it if its token is known to be that of the connection's user, and ends it if that is another user. */
+  /** Sends a subscription once its token is confirmed for the connection's user. Ends it if the user differs. */
   #sendSubscription(ref: number, subscription: RemoteSubscription): void {
     const { request, identity } = subscription
     if (this.#welcome === undefined || subscription.isSent) return
@@ -476,24 +476,24 @@ export class SocketClient {
     this.#clock.heard(welcome.time)
     this.#report('online')
     if (this.#identities.isWatched) this.#poll()
-    // A node of release 0.3.0 cannot say whose an earlier token was.
+    // A 0.3.0 node cannot check earlier tokens, so trust them only if the user is unchanged.
     if (!welcome.checksTokens)
       for (const { identity } of [...this.#calls, ...this.#subscriptions.values()])
         if (identity.order < greeted.order) identity.user ??= isSameUser ? user : ''
     for (const { identity } of this.#calls) this.#needsCheck(identity)
-    // Call ids belong to a user, so another user's retry would also be a second call.
+    // End other users' calls: call ids are scoped by user, so a retry could be applied twice.
     this.#endCalls(unauthenticated(OTHER_USER), (each) => (each.user ?? user) !== user)
     for (const [ref, subscription] of this.#subscriptions) this.#sendSubscription(ref, subscription)
     this.#flush()
   }
 
-  /** The node has said whose the token with this order is. Without `named`, it has refused the token. */
+  /** Handles the reply to a token check. `named` is the token's user, or undefined if rejected. */
   #checked(order: number, named: string | undefined): void {
     let identity: Identity | undefined
     for (identity of this.#checks.keys()) if (identity.order === order) break
     if (identity?.order !== order) throw new Error('no such check is open')
     this.#checks.delete(identity)
-    // The node cannot name the user of the expired token with which a page was loaded.
+    // An expired token that was refreshed at page load counts as the current user's.
     const user = named ?? (this.#identities.wasRefreshedAtLoad(identity) ? this.#user : undefined)
     identity.user = user
     const isLatest = identity === this.#identities.latest
@@ -526,14 +526,14 @@ export class SocketClient {
     const code = error instanceof TroupeError ? error.code : undefined
     if (code === 'CALL_EXPIRED') this.#askForTime()
     if (code === 'OVERLOADED') this.#refused(call, error as TroupeError)
-    // This refusal promises that the call was not applied, and the node knows only its own attempt.
+    // TOO_MANY_REQUESTS means "not applied", but an earlier attempt may have been, so resend instead.
     else if (call.isInDoubt && code === 'TOO_MANY_REQUESTS')
       this.#sendLater(call, RESEND_MS * (1 + this.#platform.random()))
     else call.end(error, result)
     this.#flush()
   }
 
-  /** The attempt was not started, so the next one is a retry only if an earlier one is in doubt. */
+  /** Handles OVERLOADED by backing off. The resend counts as a retry only if an earlier attempt is in doubt. */
   #refused(call: OpenCall, error: TroupeError): void {
     const pauseMs = refusalPauseMs(
       call.deadline - this.#platform.elapsed(),
@@ -547,7 +547,7 @@ export class SocketClient {
   #sendLater(call: OpenCall, delayMs: number): void {
     const welcome = this.#welcome
     this.#platform.after(delayMs, () => {
-      // A new connection has sent it already.
+      // Skip calls that have ended, or that a reconnect has already resent.
       if (this.#welcome !== welcome || !this.#calls.has(call)) return
       this.#unsent.add(call)
       this.#flush()
@@ -565,7 +565,7 @@ export class SocketClient {
     }
   }
 
-  /** Ends subscriptions that the node has not ended. */
+  /** Ends the selected subscriptions from the client's side. */
   #endSubscriptions(error: Error, selects: (identity: Identity) => boolean = () => true): void {
     for (const [ref, { identity, isSent }] of this.#subscriptions) {
       if (!selects(identity)) continue
@@ -580,7 +580,7 @@ export class SocketClient {
     this.#subscriptions.delete(ref)
     this.#parts.delete(ref)
     subscription.push(ending)
-    // After a loss the reader subscribes again at once, and the backoff must go on.
+    // Stay started after a loss: the reader resubscribes immediately, and the backoff must continue.
     if (ending instanceof Error) this.#adjust()
   }
 
@@ -604,7 +604,7 @@ export class SocketClient {
       (failure?.code === 'UNREACHABLE' &&
         (this.#wasReached || this.#tokenFailures > 0 || !WRONG_URL.test(failure.message)))
     if (failure !== undefined && !isTransient) {
-      // The refusal of a token says nothing about a later one.
+      // A rejected token fails only its own and earlier requests; a later token may work.
       const { order } =
         failure.code === 'UNAUTHENTICATED' && this.#tokenFailures === 0
           ? this.#greeted
@@ -623,7 +623,7 @@ export class SocketClient {
       new TroupeError(code, `${context}: ${reason}`, { cause })
     if (problem === 'Dial') return fail('INVALID_SETTING', `cannot connect to ${url}`)
     if (problem === 'Token') {
-      // A function that fails from the start may be saying that no user is signed in.
+      // A token function that keeps failing from the start probably means that no user is signed in.
       const isFinal = !this.#wasReached && ++this.#tokenFailures >= TOKEN_ATTEMPTS
       return fail(isFinal ? 'UNAUTHENTICATED' : 'UNREACHABLE', 'cannot get a token')
     }
@@ -638,7 +638,7 @@ export class SocketClient {
     return new TroupeError('CALL_TIMED_OUT', message, { cause })
   }
 
-  /** Connects when there is work, and disconnects a while after the last. */
+  /** Connects while there are calls or subscriptions, and disconnects when idle. */
   #adjust(): void {
     const isBusy = this.#calls.size + this.#subscriptions.size > 0
     if (isBusy !== (this.#release !== undefined)) {
@@ -673,7 +673,7 @@ export class SocketClient {
     this.#stop()
   }
 
-  /** The listener runs in a microtask, so it may use the client, and its errors do not reach the client. */
+  /** Reports a status change in a microtask, so `onStatus` can safely use the client or throw. */
   #report(status: ConnectionStatus): void {
     const { onStatus, signal } = this.#options
     if (status === this.#status) return
@@ -688,7 +688,7 @@ function unauthenticated(message: string): TroupeError {
   return new TroupeError('UNAUTHENTICATED', message)
 }
 
-/** Checked here, because the node closes the connection after a malformed frame. */
+/** Validates a request's address fields, because a malformed frame makes the node close the connection. */
 function addressOf({
   type,
   id,
@@ -730,7 +730,7 @@ const APPLIED = '. An earlier attempt may have been applied'
 const SIGNED_OUT = 'userToken has no token any more'
 const OTHER_USER = "the token is now another user's"
 const REFUSED = 'the token is wrong or expired'
-/** With their backoff, they take about ten seconds. */
+/** Failed token fetches before the first connection gives up: about ten seconds with backoff. */
 const TOKEN_ATTEMPTS = 7
 const POLL_MS = 1_000
 const POLL_STRIDE_MAX = 30
