@@ -4,8 +4,14 @@ const machine = 'packages/cluster/src/arbiter/arbitration.ts'
 const table = ['src/arbiter/arbitration']
 const app = ['test/troupe/app/arbiter']
 const simulated = ['test/simulation/arbiter-majority']
-const lostZone = { tests: simulated, simulation: 'loses its peers and the store' }
-const shortCuts = { tests: simulated, simulation: 'short cuts and dead connections' }
+const lostZone = {
+  tests: simulated,
+  simulation: 'no confirmed majority write is lost when some nodes are cut off',
+}
+const shortCuts = {
+  tests: simulated,
+  simulation: 'short partitions and stalled connections cause no node to be evicted',
+}
 
 /** Majorities and links in a cluster whose store is the arbiter. */
 export const arbiterMutants: readonly Mutant[] = [

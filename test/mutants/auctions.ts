@@ -19,7 +19,7 @@ function simulated(...mutant: Parameters<typeof tested>): Mutant {
   return {
     ...tested(...mutant),
     tests: ['test/simulation/ad-auctions.test'],
-    simulation: 'every index follows the catalog',
+    simulation: "each node's ad index catches up with catalog edits despite late bids",
   }
 }
 

@@ -2,8 +2,8 @@ import type { Mutant } from './mutant.ts'
 
 const at = (file: string): string => `packages/cluster/src/${file}.ts`
 const tests = ['test/simulation/links.test']
-const order = 'each receiver hears each sender in order'
-const ends = 'the end of a watched actor is heard once'
+const order = "each receiver gets each sender's messages in order and without duplicates while"
+const ends = 'a watcher gets Terminated exactly once, and no later message from the'
 
 /** What links lose, double or reorder: found by breaking them all the time. */
 export const brokenLinkMutants: readonly Mutant[] = [

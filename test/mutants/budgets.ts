@@ -9,8 +9,8 @@ function billing(name: string, file: string, search: string, replacement: string
     replacement,
     tests,
     simulation: name.startsWith('a reserve')
-      ? 'ads are served through five minutes'
-      : 'the report equals the charges',
+      ? 'ads are still served during a five-minute store outage'
+      : 'the spend report equals the amounts charged despite store faults and crashes',
   }
 }
 
@@ -79,7 +79,7 @@ export const budgetMutants: readonly Mutant[] = [
     search: '    if (day > this.#day) {\n',
     replacement: '    if (day !== this.#day) {\n',
     tests: ['test/simulation/ad-budget.test'],
-    simulation: 'a budget is never overspent, whatever clocks say',
+    simulation: "a campaign's budget is never overspent while wall clocks jump or freeze",
   },
   {
     name: 'spending rights end by the wall clock',

@@ -8,7 +8,8 @@ function mutant(name: string, file: string, search: string, replacement = ''): M
     search,
     replacement,
     tests: ['test/simulation/app-data.test'],
-    simulation: 'keeps state, collections, streams, indexes and tasks in agreement',
+    simulation:
+      "an entity's state, collections, streams, indexes and tasks stay consistent under faults",
   }
 }
 

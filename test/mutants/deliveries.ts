@@ -4,8 +4,8 @@ const at = (file: string): string => `packages/sharding/src/delivery/${file}.ts`
 const protocol = ['packages/sharding/src/delivery']
 const cluster = ['test/sharding/reliable-delivery.test']
 const simulations = ['test/simulation/reliable-entities.test']
-const onDisk = 'what is on the disk of a sender reaches its entity'
-const once = 'while links hold, every message for an entity is delivered once'
+const onDisk = "every message in a sender's durable queue reaches its entity in order"
+const once = 'without link failures or crashes, every message reaches its entity once and'
 
 /** Reliable delivery to entities. */
 export const deliveryMutants: readonly Mutant[] = [

@@ -64,7 +64,7 @@ export const downingMutants: readonly Mutant[] = [
     search: '[...there, ...picture.downed.filter(',
     replacement: '[...there, ...[].filter(',
     tests: simulated,
-    simulation: 'when the cut moves in the moment of the decision',
+    simulation: 'a partition that changes at the moment of the downing decision never',
   },
   {
     name: 'a quorum is a quorum however many vote',
@@ -177,7 +177,7 @@ export const downingMutants: readonly Mutant[] = [
     search: "    return ruling(here.length > there.length ? 'Stay' : 'Go', 'Majority', why)\n",
     replacement: "    return ruling('Stay', 'Majority', why)\n",
     tests: simulated,
-    simulation: 'the larger one stays (KeepMajority)',
+    simulation: 'SplitBrainSpec: KeepMajority keeps the larger side of a partition',
   },
   {
     name: 'a side that is refused the lease stays',
@@ -185,7 +185,8 @@ export const downingMutants: readonly Mutant[] = [
     search: "      case 'Held':\n",
     replacement: "      case 'Refused':\n      case 'Held':\n",
     tests: simulated,
-    simulation: 'the larger part gets the lease',
+    simulation:
+      'LeaseMajority5NodeSpec: the larger side of a partition acquires the lease and survives',
   },
   {
     name: 'only the first member of a side acts when nothing becomes stable',
@@ -193,7 +194,8 @@ export const downingMutants: readonly Mutant[] = [
     search: 'this.#mayAct(gossip) ? report : undefined\n',
     replacement: 'report.isDecider && isStable ? report : undefined\n',
     tests: simulated,
-    simulation: 'all go when reachability does not become stable',
+    simulation:
+      'DownAllUnstable5NodeSpec: all nodes are downed when reachability does not become stable',
   },
   {
     name: 'ends of a broken link stay',
@@ -201,7 +203,8 @@ export const downingMutants: readonly Mutant[] = [
     search: '      ? [...indirect, ...there]\n',
     replacement: '      ? [...there, ...indirect.slice(0, 0)]\n',
     tests: simulated,
-    simulation: 'the ends of a broken link go, the third one stays',
+    simulation:
+      'IndirectlyConnected3NodeSpec: both nodes of a broken link are downed, and the third',
   },
   {
     name: 'a short split is enough to go',
@@ -209,7 +212,8 @@ export const downingMutants: readonly Mutant[] = [
     search: '    this.#rules = rules\n',
     replacement: '    this.#rules = { ...rules, stableAfterMs: rules.stableAfterMs / 4 }\n',
     tests: simulated,
-    simulation: 'splits that are over before a decision remove nobody',
+    simulation:
+      'SurviveNetworkInstabilitySpec: partitions that heal before a downing decision remove no member',
   },
   {
     name: 'a side stays although one of its members has just fallen silent',
@@ -217,6 +221,6 @@ export const downingMutants: readonly Mutant[] = [
     search: '    if (report !== undefined && this.#isOutdated(report)) return\n',
     replacement: '',
     tests: simulated,
-    simulation: 'when the cut moves just before the decision',
+    simulation: 'when a partition changes just before the downing decision, the new larger',
   },
 ]

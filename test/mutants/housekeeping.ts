@@ -3,7 +3,7 @@ import type { Mutant } from './mutant.ts'
 const replicator = (file: string): string => `packages/replicator/src/${file}.ts`
 const simulated = {
   tests: ['test/simulation/replicator-deploys.test'],
-  simulation: 'replicated data outlives every process',
+  simulation: 'replicated data survives deploys that replace every process',
 }
 const tested = { tests: ['test/replicator/deploys.test'] }
 

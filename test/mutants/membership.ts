@@ -3,12 +3,12 @@ import type { Mutant } from './mutant.ts'
 const at = (name: string): string => `packages/cluster/src/membership/${name}.ts`
 const tests = ['test/simulation/membership.test']
 const reunion = 'after a minute of faults all nodes agree'
-const shortSplit = 'nobody is removed for a short split'
-const joiningInSplit = 'nobody is let in while the net is split'
-const twice = 'let in at one address only the living one becomes a member'
-const leaving = 'nodes that leave are let go in order'
-const ownStandstill = 'does not take its own silence for that of others'
-const shortStandstill = 'stands still for less than the tolerated pause'
+const shortSplit = 'a short partition removes no member'
+const joiningInSplit = 'a node that restarts during a partition is not admitted until the'
+const twice = 'when a node restarts while joining and both incarnations are admitted, only'
+const leaving = 'nodes that leave gracefully are never downed, even while the network is'
+const ownStandstill = 'a node does not mark other nodes unreachable because of its own'
+const shortStandstill = 'a node whose process pauses for less than the acceptable pause is'
 
 /** Who is a member, in the eyes of whom: found by playing clusters through disasters. */
 export const membershipMutants: readonly Mutant[] = [

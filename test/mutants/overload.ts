@@ -19,7 +19,12 @@ function mutant(
     replacement,
     tests: [test],
   }
-  return test === SIMULATION ? { ...base, simulation: 'with a tiny budget' } : base
+  return test === SIMULATION
+    ? {
+        ...base,
+        simulation: 'an overloaded app loses no confirmed call, applies none twice and applies',
+      }
+    : base
 }
 
 /** A refused call is not applied, and a node sheds only what it has to. */

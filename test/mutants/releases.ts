@@ -2,7 +2,7 @@ import type { Mutant } from './mutant.ts'
 
 const SIMULATION = {
   tests: ['test/simulation/app-deploys.test'],
-  simulation: 'loses no confirmed change in deploys and rollbacks, and find agrees with the states',
+  simulation: 'deploys and rollbacks lose no confirmed change, and find() results match the',
 }
 const APP = { tests: ['test/troupe/app/releases.test'] }
 const BACKFILL = { tests: ['packages/troupe/src/cli/backfill-run.test'] }

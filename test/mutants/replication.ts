@@ -8,9 +8,9 @@ const impressions = ['test/simulation/replicator-impressions.test']
 const writers = ['test/simulation/replicator-writers.test']
 const merging = ['test/simulation/replicator-merging.test']
 const equal = 'after a partition of five nodes with writes on all sides'
-const removed = 'a removal that a majority acknowledged'
-const outlives = 'what a majority has acknowledged outlives its writer'
-const counted = 'no impression that a majority acknowledged is lost'
+const removed = 'the removal of a map entry'
+const outlives = 'a write acknowledged by a majority survives the loss of its writer'
+const counted = 'impressions acknowledged by a majority are neither lost nor counted twice when'
 
 /** Replicated values and how they spread: what is lost, doubled, or comes back. */
 export const replicationMutants: readonly Mutant[] = [
@@ -29,7 +29,7 @@ export const replicationMutants: readonly Mutant[] = [
     search: 'const read = await this.get(key, { consistency: readFirst })',
     replacement: 'const read = await this.get(key, { consistency: readFirst && readLocal })',
     tests: removals,
-    simulation: 'nor when clocks are seconds off',
+    simulation: 'a removal acknowledged by a majority is never undone with clocks seconds',
   },
   {
     name: 'a counter adds what arrives',
@@ -100,7 +100,7 @@ export const replicationMutants: readonly Mutant[] = [
     search: 'this.#merging.written()',
     replacement: '',
     tests: merging,
-    simulation: 'sustained local writes share deltas',
+    simulation: 'sustained local writes are merged into few deltas and all arrive, and',
   },
   {
     name: 'local writes wait beside a majority write',
@@ -108,7 +108,7 @@ export const replicationMutants: readonly Mutant[] = [
     search: 'this.#writes.isEmpty && ',
     replacement: '',
     tests: merging,
-    simulation: 'sustained local writes share deltas',
+    simulation: 'sustained local writes are merged into few deltas and all arrive, and',
   },
   {
     name: 'merged writes wait for anti-entropy',
@@ -116,7 +116,7 @@ export const replicationMutants: readonly Mutant[] = [
     search: 'isMerging)) this.#flushLater()',
     replacement: 'isMerging) && !isMerging) this.#flushLater()',
     tests: merging,
-    simulation: 'sustained local writes share deltas',
+    simulation: 'sustained local writes are merged into few deltas and all arrive, and',
   },
   {
     name: 'a single burst starts merging',

@@ -7,7 +7,7 @@ function simulated(name: string, file: string, search: string, replacement: stri
     search,
     replacement,
     tests: ['test/simulation/ad-threads.test'],
-    simulation: 'two threads charge what they serve',
+    simulation: 'two serving threads charge for every ad they serve, and serve no',
   }
 }
 

@@ -127,7 +127,7 @@ export const shardReportMutants: readonly Mutant[] = [
     search: 'new Coordinator(homes,',
     replacement: 'new Coordinator(new Map(),',
     tests: ['test/simulation/sharding.test'],
-    simulation: 'an entity never has two live instances',
+    simulation: 'an entity never has two live instances under faults, and replies again',
   },
   {
     name: 'remembered entities are forgotten when their shard moves',

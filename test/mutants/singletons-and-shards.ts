@@ -2,14 +2,14 @@ import type { Mutant } from './mutant.ts'
 
 const manager = 'packages/cluster/src/singleton/singleton-manager.ts'
 const singletons = ['test/simulation/singleton.test']
-const singletonEnds = 'a singleton of a minority ends in time'
+const singletonEnds = 'a singleton on a minority side stops before its successor starts, even'
 const oneSingleton = 'a singleton never has two live instances'
 
 const at = (file: string): string => `packages/sharding/src/${file}.ts`
 const tests = ['test/simulation/sharding.test']
-const oneInstance = 'an entity never has two live instances'
-const minorityEnds = 'entities of a minority end in time'
-const nothingLost = 'while links hold, every message is handled or counted as dropped'
+const oneInstance = 'an entity never has two live instances under faults, and replies again'
+const minorityEnds = 'entities on a minority side stop before the majority restarts them, even'
+const nothingLost = 'without link failures, every message is handled once and in order, or'
 
 /** What there may be only one of, and what is said to it meanwhile. */
 export const singletonAndShardMutants: readonly Mutant[] = [
@@ -108,7 +108,7 @@ export const singletonAndShardMutants: readonly Mutant[] = [
     search: 'letsPass: (context) => !permission.isFencedFor(context),',
     replacement: 'letsPass: () => true,',
     tests: ['test/simulation/pauses.test'],
-    simulation: 'entities of a node that stood still do nothing',
+    simulation: 'after a process pause, entities handle no message until their node has',
   },
   {
     name: 'two nodes that claim to coordinate at the same time both do',

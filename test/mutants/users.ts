@@ -2,7 +2,7 @@ import type { Mutant } from './mutant.ts'
 
 const SIMULATION = {
   tests: ['test/simulation/app-users.test'],
-  simulation: 'runs each request as the user who began it, and gives no call id to two calls',
+  simulation: 'each request runs as the user that started it, and no two',
 }
 const CLIENT = { tests: ['test/troupe/app/socket-client.test'] }
 const IDS = { tests: ['test/troupe/app/call-ids.test'] }

@@ -31,7 +31,7 @@ simulation(
 )
 
 simulation(
-  'the removal of a map entry survives when all nodes that acknowledged it crash permanently, one after the other',
+  'a removed map entry stays removed when all nodes that acknowledged the removal crash permanently, one after the other',
   { ...WORLD, seeds: seeds(10, 3) },
   removalOutlivesItsMajority,
 )

@@ -102,9 +102,9 @@ it('troupe init --example creates each example with its dependencies, and its ty
     // The long suite runs the other tests of the examples from their sources.
     if (name === 'back-office' && server !== undefined) {
       const variables = { TEST_DATABASE_URL: server.url }
-      expect(await succeed(folder, ['npm', 'test', '--', '-t', 'in SQL'], variables)).toContain(
-        '1 passed',
-      )
+      expect(
+        await succeed(folder, ['npm', 'test', '--', '-t', 'in PostgreSQL'], variables),
+      ).toContain('1 passed')
     }
   }
   expect(JSON.parse(readFileSync(join(scratch, 'back-office/package.json'), 'utf8'))).toMatchObject(
