@@ -216,7 +216,7 @@ export async function startOrStop(backend: Backend, prepare: () => unknown): Pro
     await whenAllReady(backend)
   } catch (error) {
     await backend.stop()
-    // The virtual globals stay installed while any start is waiting.
+    // Wait for the other starts, which keep the virtual globals installed.
     await Promise.allSettled(starts)
     throw error
   }

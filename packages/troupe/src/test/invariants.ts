@@ -16,7 +16,7 @@ interface Check {
 
 /** Evaluates the `t.always` and `t.sometimes` checks of one run. */
 export class Invariants {
-  /** The first failure. No check runs after it. */
+  /** The first failed check's error. No check runs after it. */
   violation: Error | undefined
   readonly #messages: MessageLog
   readonly #coverage: Coverage

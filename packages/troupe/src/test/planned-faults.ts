@@ -7,7 +7,7 @@ export interface PlannedFault
   extends Injection, Pick<FaultPoint, 'stage' | 'number' | 'isDefault'> {
   readonly id: string
   readonly type: string
-  /** The recipient and the sender. */
+  /** The message's recipient and sender. */
   readonly actors: readonly (string | undefined)[]
   readonly sentence: string
 }
