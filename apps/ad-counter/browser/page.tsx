@@ -113,7 +113,7 @@ function Counts({ name, edge }: Replica): JSX.Element {
   )
 }
 
-/** Once for each frame, since every replica reports every change. */
+/** Schedules one redraw per animation frame, since every replica reports every change. */
 function draw(): void {
   if (!isDrawDue) requestAnimationFrame(drawNow)
   isDrawDue = true
@@ -152,7 +152,7 @@ function applySwitches(): void {
   draw()
 }
 
-/** Each replica has its own IndexedDB database and its own WebSocket. */
+/** Opens a replica with its own IndexedDB database and WebSocket. */
 async function openReplica(name: string): Promise<Replica> {
   const edge = await openEdge(location.origin, {
     storage: name,
@@ -160,7 +160,7 @@ async function openReplica(name: string): Promise<Replica> {
     onError: showError,
   })
   edge.subscribe(activeAdsOf(ROUND), draw)
-  // A device needs no counts, but this is how it hears of the views that another tab stores.
+  // A device shows no totals, but subscribing redraws it when another tab stores views.
   for (const adId of ROUND.adIds) edge.subscribe(viewsOf(ROUND, adId), draw, { onDeleted: draw })
   edge.onStatus(draw)
   return { name, edge }

@@ -1,4 +1,4 @@
-/** The page and its nodes as one app, for `troupe dev`. */
+/** Serves the demo page and runs its nodes as one app, for `troupe dev`. */
 import { type App, defineApp } from 'troupe'
 import { pageRoutes } from './cli/page.ts'
 import { defaultConfig } from './config.ts'
@@ -12,7 +12,7 @@ const counter = adCounterApp([round])
 const app: App = defineApp({
   ...counter,
   async setup(node) {
-    // The views are durable and the ads are not. So each node publishes the ads that are below their limit.
+    // View counts survive a restart but the ad set does not, so republish the ads below their limit.
     const { data } = node
     await data.whenComplete({ timeoutMs: 30_000 })
     const isActive = (id: string): boolean =>

@@ -1,12 +1,12 @@
 export interface AdCounterConfig {
   readonly ads: number
   readonly clients: number
-  /** Views after which an ad is not shown any more. */
+  /** The view count at which an ad is withdrawn. */
   readonly limit: number
   /** View requests in each of the two rounds. */
   readonly requests: number
   readonly nodes: number
-  /** Between one request and the next, in milliseconds. */
+  /** The pause between view requests, in milliseconds. */
   readonly pauseMs: number
   readonly seed: number
   readonly json: boolean
@@ -30,10 +30,10 @@ export const defaultConfig: AdCounterConfig = {
 export type Asked =
   | { readonly type: 'Run'; readonly config: AdCounterConfig }
   | { readonly type: 'Help' }
-  /** `reason`: one sentence that says what to do. */
+  /** Invalid arguments. `reason` is the error message. */
   | { readonly type: 'Refused'; readonly reason: string }
 
-/** What the command line asks for. */
+/** Parses the command line. */
 export function parseArguments(args: readonly string[]): Asked {
   let config = defaultConfig
   for (let at = 0; at < args.length; at++) {

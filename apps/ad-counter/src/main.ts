@@ -9,8 +9,8 @@ import { isAsPromised } from './report.ts'
 import { namesOf, roundsOf } from './round.ts'
 import { warningsOnly } from './warnings-only.ts'
 
-// The advertisement counter: `npm run ad-counter`.
-// A reader that has gone (`| head`) is no reason to end in disorder.
+// The entry point of `npm run ad-counter`.
+// Ignore write errors from a closed pipe, as with `| head`.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)
 try {
   process.exitCode = await main()
@@ -35,7 +35,7 @@ async function main(): Promise<number> {
 
 async function run(config: AdCounterConfig): Promise<number> {
   const say = (text: string): void => void process.stdout.write(`${text}\n`)
-  // All nodes are in this process and their data is temporary, so there is nothing to hand over.
+  // Exit at once on a signal: the data is temporary, so no graceful shutdown is needed.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
     process.once(signal, () => process.exit(130))
   say(announcement(config))

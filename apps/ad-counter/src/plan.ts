@@ -1,4 +1,4 @@
-/** What happens in one round, step by step; the same seed gives the same plan. */
+/** One step of a round's seeded plan. */
 export type Step =
   | { readonly type: 'View'; readonly client: string }
   | { readonly type: 'GoOffline'; readonly client: string }
@@ -6,20 +6,20 @@ export type Step =
 
 export interface PlanOptions {
   readonly clients: readonly string[]
-  /** View requests. */
+  /** The number of view requests. */
   readonly requests: number
   readonly seed: number
 }
 
-/** Everybody is online; each request goes to a client drawn by lot. */
+/** Plans a round with all clients online. Each request goes to a random client. */
 export function onlinePlan({ clients, requests, seed }: PlanOptions): readonly Step[] {
   const below = lots(seed)
   return Array.from({ length: requests }, () => view(clients, below))
 }
 
 /**
- * The same, but two clients (one, if there are only two) are offline from the start. The first comes
- * back after three fifths of the requests, the second after all of them.
+ * Plans a round in which up to two clients start offline. The first reconnects after three fifths of the requests, the
+ * second after all.
  */
 export function offlinePlan({ clients, requests, seed }: PlanOptions): readonly Step[] {
   const below = lots(seed)
@@ -49,7 +49,7 @@ function drawn(
   return Array.from({ length: count }, () => left.splice(below(left.length), 1)[0] ?? '')
 }
 
-/** Draws numbers below a bound. Source: mulberry32 (Ettinger, public domain). */
+/** Returns a seeded generator of integers below a bound. Source: mulberry32 (Ettinger, public domain). */
 function lots(seed: number): (bound: number) => number {
   let state = seed >>> 0
   return (bound) => {

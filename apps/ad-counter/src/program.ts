@@ -1,4 +1,4 @@
-/** What runs on the nodes. Source: "Programming Models, Part 3: Ad Counter" (Meiklejohn, 2014). */
+/** The server-side code. Source: "Programming Models, Part 3: Ad Counter" (Meiklejohn, 2014). */
 import { type App, defineApp } from 'troupe'
 import type { ORSet, ReadonlyORSet } from 'troupe/crdt'
 import { Derive, type Derived, type DistributedData, type Key, ORSetKey } from 'troupe/replicator'

@@ -4,7 +4,7 @@ import type { Round } from './round.ts'
 /** The outcome of one view request. */
 export interface Visit {
   readonly client: string
-  /** Undefined: the client had no active ad. */
+  /** The ad shown, or undefined if none was active. */
   readonly adId: string | undefined
   readonly wasOffline: boolean
 }
@@ -12,9 +12,9 @@ export interface Visit {
 export interface AdReport {
   readonly ad: string
   readonly shown: number
-  /** Of these by clients that were offline. */
+  /** The views shown by offline clients. */
   readonly shownOffline: number
-  /** On the node that has counted least. */
+  /** The lowest view count on any node. */
   readonly counted: number
   readonly beyondLimit: number
 }
@@ -33,7 +33,7 @@ export interface RoundReport {
   readonly replicasAgree: boolean
   /** All clients have stopped showing all ads that reached their limit. */
   readonly allStopped: boolean
-  /** From the last step of the plan until all replicas had everything; undefined: never. */
+  /** The time from the plan's last step until the replicas converged; undefined on timeout. */
   readonly agreedAfterMs: number | undefined
   readonly ads: readonly AdReport[]
   readonly offlineClients: readonly string[]
@@ -44,19 +44,19 @@ export interface AdCounterReport {
   readonly clients: number
   readonly limit: number
   readonly seed: number
-  /** In both rounds together. */
+  /** The views lost in both rounds together. */
   readonly lost: number
   readonly replicasAgree: boolean
-  /** What crossed the links between the nodes from beginning to end, membership included. */
+  /** The total messages sent between nodes, including membership traffic. */
   readonly linkMessages: number
   readonly linkBytes: number
   readonly rounds: readonly RoundReport[]
 }
 
-/** What a round left behind on one node. */
+/** One node's digest and view counts after a round. */
 export interface NodeCounts {
   readonly digest: string
-  /** By ad. */
+  /** The view counts by ad id. */
   readonly counts: ReadonlyMap<string, number>
 }
 
@@ -105,7 +105,7 @@ function adReport(
   }
 }
 
-/** True when everything is as promised: nothing lost, nothing twice, all agree, all have stopped. */
+/** Returns whether every view was counted once, the replicas agree, and all clients withdrew ads at their limit. */
 export function isAsPromised({ rounds }: AdCounterReport): boolean {
   return rounds.every(
     (round) =>

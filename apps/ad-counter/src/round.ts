@@ -1,8 +1,8 @@
-/** One run of the program: some ads, each of which may be shown so often. Plain data, fit to be sent. */
+/** One round of the demo: its ads and their view limit. Plain, serializable data. */
 export interface Round {
   readonly name: 'online' | 'offline'
   readonly adIds: readonly string[]
-  /** Views after which an ad is not shown any more. */
+  /** The view count at which an ad is withdrawn. */
   readonly limit: number
 }
 

@@ -1,6 +1,6 @@
 import type { Logger } from 'troupe/actor'
 
-/** A logger for programs that speak for themselves: only warnings and errors, one line each. */
+/** Creates a logger that writes only warnings and errors, one line each. */
 export function warningsOnly(
   write: (line: string) => void,
   bindings: Record<string, unknown> = {},

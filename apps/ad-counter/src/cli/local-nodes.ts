@@ -18,13 +18,13 @@ export interface LocalNodes extends Deployment {
 
 interface Options {
   readonly count: number
-  /** Of the first node; 0 for any. */
+  /** The first node's HTTP port; 0 picks a free one. */
   readonly port: number
   readonly logger: Logger
   readonly routes: RequestListener
 }
 
-/** A cluster in this process, with an HTTP port for each node. Its data is removed when the process exits. */
+/** Starts an in-process cluster with an HTTP port per node. Its data is removed at exit. */
 export async function startLocalNodes(
   app: App,
   { count, port, logger, routes }: Options,
