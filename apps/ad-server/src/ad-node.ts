@@ -55,10 +55,7 @@ import { keeperActor } from './actors/keeper-actor.ts'
 import { servingActor, type ServingCommand } from './serving/leases/serving-actor.ts'
 import { StatsReplica } from './serving/sampling/stats-replica.ts'
 
-/**
- * What one node keeps in memory, and the actors that keep it current. Requests are decided
- * synchronously from it, outside of any actor.
- */
+/** One node's in-memory state, and the actors that update it. Ad requests read it synchronously, outside any actor. */
 export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, ServeIndexParts {
   readonly name: string
   readonly system: ActorSystem
@@ -78,7 +75,7 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
   readonly journal: SpendJournal
   readonly sync: CatalogSync
   readonly serving: NodeServing
-  /** Of the main thread. */
+  /** The main thread's serving counters. */
   readonly counters: ServeCounters = new ServeCounters()
   readonly usedBeacons: UsedBeacons = usedBeacons()
   thread: ServingThread | undefined
@@ -167,19 +164,19 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
     return decision
   }
 
-  /** Answers the public routes on a thread of their own too. Rejects with PORT_UNUSABLE. */
+  /** Starts a thread that also serves the public routes. Rejects with PORT_UNUSABLE. */
   async serveOnThread(options: ThreadOptions): Promise<void> {
     this.thread = new ServingThread(this, options)
     this.#wakeServing()
     await this.thread.start()
   }
 
-  /** Of both threads. */
+  /** Sums the counters of the main and serving threads. */
   allCounters(): ServeCounters {
     return this.thread ? this.counters.plus(this.thread.counters) : this.counters
   }
 
-  /** A click goes to its campaign, which counts it once. */
+  /** Sends a click to its campaign entity, which deduplicates it. */
   click({ campaignId, creativeId, siteId, requestId }: Click): void {
     if (this.catalog.campaign(campaignId) === undefined) return
     if (this.#openClicks.size >= OPEN_CLICKS_MAX) return this.counters.add('lostClicks')
@@ -193,7 +190,7 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
     this.#openClicks.add(recorded)
   }
 
-  /** Impressions and clicks of the last hour, on all nodes. */
+  /** Returns a creative's cluster-wide impressions and clicks in the last hour. */
   readonly countsOf = (creativeId: string): CreativeCounts => {
     const { impressions, clicks } = this.#stats.countsOf(
       creativeId,
@@ -231,7 +228,7 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
   forgetDeparted(): void {
     this.#statsReplica.forgetGone((uid) => this.isMember(uid), this.moment().wallMs)
     const today = Math.floor(this.moment().clockMs / DAY_MS)
-    // The record of a removed campaign stays for its last day, so that the metrics of that day's spend are complete.
+    // Keep a removed campaign's record until its last day ends, so that the day's spend metrics are complete.
     this.#records.forgetOutdated(
       ({ campaignId, status, day }) =>
         status === 'Ended' && day < today && this.catalog.campaign(campaignId) === undefined,
@@ -277,7 +274,7 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
     })
     const ref = system.systemActorOf(restarted(behavior), 'serving')
     system.coordinatedShutdown.addTask('service-stop', 'return budget leases', async () => {
-      // A downed node cannot reach any campaign.
+      // Skip this on a downed node, which cannot reach any campaign.
       if (!cluster.isShutDown)
         await ref.ask<'Returned'>((replyTo) => ({ type: 'ReturnLeases', replyTo }), {
           timeoutMs: 2_000,
@@ -290,7 +287,7 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
   }
 }
 
-/** These actors can restart safely, since their state is in the node or the replica. */
+/** Restarts an actor on failure. That is safe because its state is in the node or the replica. */
 function restarted<M>(behavior: Behavior<M>): Behavior<M> {
   return Behaviors.supervise(behavior).onFailure(SupervisorStrategy.restart())
 }

@@ -9,7 +9,7 @@ import { AdNode } from './ad-node.ts'
 import { reportEntity } from './report/report-entity.ts'
 import { readSettings, readyWhenCutOff, type Settings } from './settings-file.ts'
 
-/** The first proposal is kept, so all nodes agree on a secret, and it survives restarts. */
+/** Stores a secret shared by all nodes. The first proposal wins, and survives restarts. */
 const secret = entity('secret', {
   state: '',
   methods: { agree: (self, proposal: string) => (self.state ||= proposal) },
@@ -18,7 +18,7 @@ const secret = entity('secret', {
 export default defineApp({
   name: 'ads',
   entities: {
-    // Sharded actors: they run timers, and restart on another node without a message.
+    // These sharded actors run timers, so they must restart after a move without waiting for a message.
     auctioneer: { type: AuctioneerEntity, rememberEntities: true },
     campaign: { type: CampaignEntity, rememberEntities: true },
     // Entities with methods: each call is a stored transaction.
@@ -33,7 +33,7 @@ export default defineApp({
     readyWhenCutOff: readyWhenCutOff(),
     replicator: {
       expireAfterMs: {
-        // The buckets of the index, whose names have no common prefix. A key outlasts the candidates in it by an hour.
+        // `*` covers the index buckets, whose names share no prefix. Each key outlives its candidates by an hour.
         '*': CANDIDATE_TTL_MS + 3_600_000,
         campaigns: Infinity,
         takedowns: Infinity,

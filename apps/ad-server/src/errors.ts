@@ -1,4 +1,4 @@
-/** Every failure this application throws. Outcomes a client can cause are replies, never errors. */
+/** The ad server's error codes. Client mistakes get replies instead. */
 export type AdServerErrorCode =
   | 'DATA_FOLDER_UNUSABLE'
   | 'INVALID_SCENARIO'
@@ -6,7 +6,7 @@ export type AdServerErrorCode =
   | 'PORT_UNUSABLE'
   | 'REPLAY_UNREADABLE'
 
-/** `code` is stable; the text says what was expected, what came instead, and what to do. */
+/** An ad server failure, with a stable `code` and a message that explains the remedy. */
 export class AdServerError extends Error {
   override readonly name = 'AdServerError'
   readonly code: AdServerErrorCode
@@ -17,7 +17,7 @@ export class AdServerError extends Error {
   }
 }
 
-/** What is wrong with a port, for people. */
+/** Builds a readable error for a port that cannot be used. */
 export function portError(port: number, flag: string, cause: unknown): AdServerError {
   const { code } = cause as NodeJS.ErrnoException
   const why =

@@ -1,8 +1,7 @@
 /**
- * FNV-1a, 32 bits, over the UTF-8 bytes of `text` (Fowler, Noll, Vo). Returns an unsigned integer.
+ * Returns the unsigned 32-bit FNV-1a hash (Fowler, Noll, Vo) of the UTF-8 bytes of `text`.
  *
- * Chosen for the buckets because its low bits differ even between `creative-1` and `creative-2`;
- * hashes whose low bits follow the last letter put runs of ids into one bucket.
+ * Its low bits differ even between `creative-1` and `creative-2`, so similar ids spread over the index buckets.
  */
 export function fnv1a32(text: string): number {
   let hash = 0x811c9dc5
@@ -14,7 +13,7 @@ export function fnv1a32(text: string): number {
   return hash >>> 0
 }
 
-/** Ids are nearly always ASCII, so only the others pay for an encoder. */
+/** Hashes non-ASCII text, which is rare and needs an encoder. */
 function overBytes(text: string): number {
   let hash = 0x811c9dc5
   for (const byte of new TextEncoder().encode(text)) hash = Math.imul(hash ^ byte, 0x01000193)

@@ -24,7 +24,7 @@ export function httpService(
   const routes = publicRoutes(node)
     .route('/', pageRoutes())
     .route('/v1/admin', adminApi(node, reports, adminToken))
-    // Tells the page that there is no traffic simulator.
+    // The 204 tells the dashboard that no traffic simulator is running.
     .get('/events', (c) => c.body(null, 204))
   return adListener(new AdHttp(node, new BeaconTokens(signingSecret)), routes)
 }

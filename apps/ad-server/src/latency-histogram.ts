@@ -1,9 +1,8 @@
 /**
- * How long things took: counts in buckets whose borders grow by a twentieth.
+ * A histogram of durations, with bucket bounds that grow by 5 %.
  *
- * A quantile is wrong by at most 2.5 %, whatever the shape of the distribution, and histograms of
- * several processes add up exactly: all share the same borders, from a tenth of a microsecond to over
- * a hundred seconds. What lies outside counts in the first or the last bucket.
+ * Quantiles are accurate to 2.5 %. All histograms share their bounds, from 0.1 µs to over 100 s, so they merge exactly.
+ * Values outside that range count in the first or last bucket.
  */
 export class LatencyHistogram {
   readonly #counts: Float64Array
@@ -22,7 +21,7 @@ export class LatencyHistogram {
     this.#add(bucketOf(durationMs), 1)
   }
 
-  /** Adds what another histogram has counted. Refuses (false) what is not a snapshot. */
+  /** Adds a snapshot's counts. Returns false, adding nothing, if it is invalid. */
   merge(snapshot: HistogramSnapshot): boolean {
     const isGood = snapshot.every(
       ([bucket, count]) =>
@@ -32,7 +31,7 @@ export class LatencyHistogram {
     return isGood
   }
 
-  /** All counts so far; buckets that are empty are left out. */
+  /** Returns the counts of the non-empty buckets. */
   snapshot(): HistogramSnapshot {
     const filled: (readonly [number, number])[] = []
     this.#counts.forEach((count, bucket) => {
@@ -41,7 +40,7 @@ export class LatencyHistogram {
     return filled
   }
 
-  /** What was counted after `earlier`, which is a snapshot of this histogram. */
+  /** Returns a histogram of the counts added since the snapshot `earlier`. */
   since(earlier: HistogramSnapshot): LatencyHistogram {
     const later = new LatencyHistogram()
     later.merge(this.snapshot())
@@ -49,7 +48,7 @@ export class LatencyHistogram {
     return later
   }
 
-  /** The duration in milliseconds that a share `q` (0 to 1) does not exceed; 0 when nothing was counted. */
+  /** Returns the `q` quantile (0 to 1) in milliseconds, or 0 if empty. */
   quantile(q: number): number {
     const { total } = this
     if (total === 0) return 0
@@ -67,7 +66,7 @@ export class LatencyHistogram {
   }
 }
 
-/** Pairs of bucket and count, in order of the buckets. Plain data: it travels between processes. */
+/** Pairs of bucket and count, in bucket order. Plain data for other processes. */
 export type HistogramSnapshot = readonly (readonly [bucket: number, count: number])[]
 
 function bucketOf(durationMs: number): number {

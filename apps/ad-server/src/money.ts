@@ -5,17 +5,17 @@
  */
 export const MICROS_PER_DOLLAR = 1_000_000
 
-/** The lowest price worth an auction: below it an impression would cost nothing. */
+/** The lowest allowed CPM. Below it, an impression's cost rounds to zero. */
 export const CPM_MICROS_MIN = 1_000
-/** 1,000 dollars. Products of two prices and a share in millionths stay safe integers below it. */
+/** The highest allowed CPM, $1,000. Multiplied by a share in millionths, it is still a safe integer. */
 export const CPM_MICROS_MAX = 1_000_000_000
 
-/** The cost of one impression; rounded down, so that nobody pays more than the price says. */
+/** Returns one impression's cost, rounded down so that it never exceeds the price. */
 export function impressionMicros(cpmMicros: number): number {
   return Math.floor(cpmMicros / 1_000)
 }
 
-/** From figures written by people or recorded elsewhere; the only place where fractions enter. */
+/** Converts dollars from external input to whole micros. */
 export function microsOfDollars(dollars: number): number {
   return Math.round(dollars * MICROS_PER_DOLLAR)
 }

@@ -1,9 +1,8 @@
 /**
- * The time of the scenario: real time, run faster.
+ * Converts real time to scenario time, which can run faster.
  *
- * Days, candidate lifetimes and reauctions follow it; timeouts, leases, tokens and rates follow real
- * time. All nodes of a run get the same origin, so their scenario clocks agree as well as their wall
- * clocks do, and a restarted node is where the others are.
+ * Days, candidate lifetimes and reauctions use scenario time; timeouts, leases, tokens and rates use real time. All
+ * nodes share one origin, so their scenario clocks agree as well as their wall clocks, even after a restart.
  */
 export class ScenarioClock {
   /** Scenario seconds per real second. */
@@ -17,12 +16,12 @@ export class ScenarioClock {
     this.#scenarioStartMs = origin.scenarioStartMs
   }
 
-  /** Scenario time, in milliseconds since 1970, at a real wall time. */
+  /** Converts a real wall time to scenario time, in milliseconds since 1970. */
   at(realMs: number): number {
     return Math.floor(this.#scenarioStartMs + (realMs - this.#realStartMs) * this.speed)
   }
 
-  /** How long a stretch of scenario time takes in reality; at least `leastMs`. */
+  /** Converts a scenario duration to real milliseconds, at least `leastMs`. */
   realDurationOf(scenarioMs: number, leastMs: number = 0): number {
     return Math.max(leastMs, scenarioMs / this.speed)
   }
@@ -31,11 +30,11 @@ export class ScenarioClock {
 export interface ScenarioOrigin {
   readonly realStartMs: number
   readonly scenarioStartMs: number
-  /** > 0; 1 is real time. */
+  /** Scenario seconds per real second; above 0. */
   readonly speed: number
 }
 
-/** Scenario time is real time. */
+/** The origin at which scenario time equals real time. */
 export const realTime: ScenarioOrigin = { realStartMs: 0, scenarioStartMs: 0, speed: 1 }
 
 export const DAY_MS = 86_400_000

@@ -6,30 +6,33 @@ import type { ServeAddress } from './serving/thread/serving-thread.ts'
 import type { CatalogData } from './catalog/catalog-data.ts'
 
 export interface Settings {
-  /** Default: one that the cluster generates, stores and logs. */
+  /** The admin API's bearer token. Default: generated, stored and logged by the cluster. */
   readonly adminToken?: string | undefined
-  /** Imported when the node starts. */
+  /** The catalog to import when the node starts. */
   readonly catalog?: CatalogData | undefined
-  /** The simulator's catalog replaces the stored one at each start. */
+  /** Whether the simulator runs this node. Its catalog then replaces the stored one at each start. */
   readonly isSimulated?: boolean
   /** The most candidates that the index holds for a slot. Default 50. */
   readonly candidatesMax?: number
   readonly origin: ScenarioOrigin
   readonly pacing?: PacingSettings
-  /** Where the serving thread listens. Default: there is none. */
+  /** Where the serving thread listens. Default: no serving thread. */
   readonly serve?: ServeAddress | undefined
-  /** Default: true. */
+  /** Whether a node that is cut off from its cluster reports ready. Default: true. */
   readonly readyWhenCutOff?: boolean
 }
 
-/** From `AD_READY_WHEN_CUT_OFF`. A node that is cut off may serve an ad whose takedown the others have confirmed. */
+/**
+ * Reads `AD_READY_WHEN_CUT_OFF`. If true, a cut-off node stays ready, and may serve ads that other nodes have taken
+ * down.
+ */
 export function readyWhenCutOff(): boolean {
   const text = process.env['AD_READY_WHEN_CUT_OFF'] || 'true'
   if (text === 'true' || text === 'false') return text === 'true'
   throw new AdServerError('NODE_FAILED', `AD_READY_WHEN_CUT_OFF must be true or false, got ${text}`)
 }
 
-/** From `AD_ADMIN_TOKEN`, `AD_CATALOG`, `AD_CANDIDATES_MAX` and `AD_SERVE_PORT`. Only the traffic simulator sets `AD_CLOCK`. */
+/** Reads the settings from the `AD_*` environment variables. Only the traffic simulator sets `AD_CLOCK`. */
 export async function readSettings(): Promise<Settings> {
   const { AD_ADMIN_TOKEN: token, AD_CLOCK: clock } = process.env
   const candidates = process.env['AD_CANDIDATES_MAX'] || String(CANDIDATES_MAX)
@@ -50,13 +53,13 @@ export async function readSettings(): Promise<Settings> {
   }
 }
 
-/** Reads the file that `AD_CATALOG` names, if any. `current` is the catalog that the node holds meanwhile. */
+/** Reads the file that `AD_CATALOG` names, if any. `current` is the node's present catalog. */
 export async function readCatalogFile(current?: CatalogData): Promise<CatalogData | undefined> {
   const file = process.env['AD_CATALOG']
   return file ? (await import('./catalog/catalog-file.ts')).readCatalog(file, current) : undefined
 }
 
-/** The host and the keep-alive time are those of the node's own port, which `troupe-ad-server node` passes on. */
+/** Reads the serving thread's address from the environment. Host and keep-alive time match the main port's. */
 function serveAddress(): ServeAddress | undefined {
   const { AD_SERVE_PORT: port, TROUPE_HOST: host, TROUPE_KEEP_ALIVE_MS: keepAlive } = process.env
   // Kubernetes sets this variable to a URL if there is a service named `ad-serve`.

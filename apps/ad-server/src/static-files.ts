@@ -16,7 +16,7 @@ export function fileRoutes(files: Readonly<Record<string, string>>): Hono {
   return routes
 }
 
-/** A file of the app's folder `page`. */
+/** Returns the path of a file in the app's `page` folder. */
 export function pageFile(name: string): string {
   return fileURLToPath(new URL(`../page/${name}`, import.meta.url))
 }

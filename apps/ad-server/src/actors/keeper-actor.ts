@@ -12,8 +12,8 @@ interface KeptNode {
 }
 
 /**
- * The cluster singleton. It starts an entity for each campaign and site of the catalog, and removes
- * what departed nodes left in the replicated data. Wakes are repeated, since a message may be lost.
+ * Creates the singleton that starts an entity for each campaign and site in the catalog, and removes the replicated
+ * data of departed nodes. It repeats `Wake` messages, which may be lost.
  */
 export function keeperActor(node: KeptNode): Behavior<never> {
   return Behaviors.setup<'Wake' | 'Sweep'>((context) => {

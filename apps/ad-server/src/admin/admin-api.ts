@@ -34,7 +34,7 @@ const COLLECTIONS: readonly [Kind, string][] = [
   ['slot', '/sites/:parent/slots'],
 ]
 
-/** The routes under `/v1/admin`. */
+/** Creates the routes under `/v1/admin`. */
 export function adminApi(node: AdNode, reports: ReportClient, token: string): Hono {
   const { sync } = node
   const api = new AdminRouter(token, node.system.log)
@@ -55,13 +55,13 @@ export function adminApi(node: AdNode, reports: ReportClient, token: string): Ho
     () => node.copies.list(),
   )
   api.hono.use(async ({ req }, next) => {
-    // A change reads the stored catalog itself, and a takedown must not wait for it.
+    // Refresh the catalog only for reads and unknown ids. Changes read it themselves, and takedowns must not wait.
     const isUnknown = (id: string): boolean => id.includes('|') && !node.catalog.campaign(id)
     if (req.method === 'GET' || req.path.split('/').some(isUnknown)) await sync.refresh()
     await next()
   })
 
-  // A served ad names its campaign as `advertiser|campaign`. That form is accepted too.
+  // Also accept the `advertiser|campaign` form of an id, which served ads use.
   const short = (id = ''): string => node.catalog.campaign(id)?.campaign.campaignId ?? id
   const targetOf = (kind: Kind, { parent, id }: Record<string, string>): Target => ({
     kind,
@@ -245,7 +245,7 @@ export function adminApi(node: AdNode, reports: ReportClient, token: string): Ho
   return api.hono
 }
 
-/** A site also lists the slots of all its pages. */
+/** Adds to a site a flat list of its pages' slots. */
 function withSlots(item: Item): Item {
   const pages = item['pages'] as PageData[] | undefined
   return {
@@ -276,7 +276,10 @@ function spendOf(node: AdNode, campaign: CampaignData): z.output<typeof spend> {
   }
 }
 
-/** A removed campaign still has to be billed, so its spend comes from its report, and from its entities while that may lag. */
+/**
+ * Returns a removed campaign's spend, for billing. Reads its report, and its retired entities, which may be more
+ * current.
+ */
 async function removedSpend(
   node: AdNode,
   reports: ReportClient,
@@ -313,7 +316,7 @@ async function removedSpend(
   }
 }
 
-/** Waits up to two seconds for the nodes to return their leases, which have the last ads. */
+/** Returns a campaign's spend, waiting up to two seconds for nodes to return their leases. */
 function settledSpend(node: AdNode, entityId: string): Promise<SpendInfo> {
   const deadline = node.monotonicMs() + 2_000
   const unsettled = new UserError('UNCONFIRMED', 'the campaign still has open leases; retry later')

@@ -14,7 +14,7 @@ interface Operation<Body, Query> {
   readonly body?: z.ZodType<Body>
   readonly query?: z.ZodType<Query> & z.ZodObject
   readonly returns: z.ZodType
-  /** The handler may return this type as a `Response`. */
+  /** An alternative content type that the handler may return. */
   readonly alsoAs?: 'text/csv'
   readonly status?: 201
 }
@@ -63,7 +63,7 @@ export class AdminRouter {
       const text = await readBody(c, 512 * 1024)
       const body = operation.body && parse(operation.body, () => JSON.parse(text))
       const format = c.req.header('accept')?.startsWith('text/csv') ? { format: 'csv' } : {}
-      // Clients also write a list as a repeated parameter.
+      // Also accept `groupBy` as a repeated query parameter.
       const groupBy = c.req.queries('groupBy')?.join()
       const given = { ...format, ...c.req.query(), ...(groupBy && { groupBy }) }
       const query = operation.query && parse<Query>(operation.query, () => given)
@@ -110,7 +110,7 @@ export class AdminRouter {
   }
 }
 
-/** Discards the rest of an oversized body, because a client that is still sending would miss the reply. */
+/** Reads the request body. An oversized one is drained first, or a client still sending would miss the error. */
 async function readBody(c: Context, bytesMax: number): Promise<string> {
   const chunks: Uint8Array[] = []
   let bytes = 0

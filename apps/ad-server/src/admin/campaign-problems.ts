@@ -1,10 +1,10 @@
-/** Finds the campaigns that can never serve with the current catalog, and says why. */
+/** Finds the campaigns that can never serve with the current catalog, and explains why. */
 import { topCategories } from '../actors/auctioneer/auction.ts'
 import type { CampaignData, CatalogData } from '../catalog/catalog-data.ts'
 import { placesOf } from '../catalog/place.ts'
 import { impressionMicros, MICROS_PER_DOLLAR } from '../money.ts'
 
-/** A slot, as an auction sees it. */
+/** The properties of a slot that decide which campaigns can bid. */
 interface Terms {
   readonly siteId: string
   readonly size: string
@@ -12,10 +12,10 @@ interface Terms {
   readonly floorMicros: number
 }
 
-/** The page polls twice a second, so each version of the catalog is checked once. */
+/** Caches the problems of each catalog version, because the dashboard polls twice a second. */
 const checked = new WeakMap<CatalogData, Map<string, string | undefined>>()
 
-/** Returns the reasons by `campaignId`. A pause is no reason. */
+/** Returns why each campaign cannot serve, by `campaignId`. Being paused does not count. */
 export function campaignProblems(catalog: CatalogData): ReadonlyMap<string, string | undefined> {
   let problems = checked.get(catalog)
   if (problems !== undefined) return problems
@@ -56,7 +56,7 @@ function sizeOf({ width, height }: { readonly width: number; readonly height: nu
   return `${width}x${height}`
 }
 
-/** Does not round, so that a bid of this amount reaches the floor. */
+/** Formats micros as dollars without rounding, so that bidding the displayed amount reaches the floor. */
 function dollars(micros: number): string {
   return `$${(micros / MICROS_PER_DOLLAR).toFixed(6).replace(/0{1,4}$/, '')}`
 }

@@ -4,7 +4,7 @@ import type { AdNode } from '../ad-node.ts'
 
 export type NodeStats = ReturnType<typeof nodeStats>
 
-/** The body of `GET /v1/admin/stats`. Counters start with the process. */
+/** Builds the body of `GET /v1/admin/stats`. Counters start at process start. */
 export function nodeStats(node: AdNode) {
   const { cluster, data, system } = node
   const replication = data.metrics
@@ -12,7 +12,7 @@ export function nodeStats(node: AdNode) {
     ...cluster.metrics.dropped,
     ...system.deadLetters.counts,
   ])
-  // Most messages on a link that broke have arrived.
+  // Do not count messages on a broken link as dropped, since most arrived.
   dropped.delete('LinkBroken')
   const served = node.allCounters()
   if (served.get('lostClicks') > 0) dropped.set('ClickNotRecorded', served.get('lostClicks'))
@@ -81,7 +81,7 @@ export function addMetrics(node: AdNode): void {
   )
 }
 
-/** Reads its values at each scrape, so the serve path pays nothing. */
+/** Registers a metric that is read at scrape time, so it costs nothing while serving. */
 function series(
   name: string,
   help: string,

@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import { AdServerError } from '../errors.ts'
 
 /**
- * Release 0.1.0 named its store `campaigns.mdb`; the framework expects `state.mdb`. One atomic rename
- * migrates the folder. Throws DATA_FOLDER_UNUSABLE while a launcher of either release uses it.
+ * Renames release 0.1.0's store file, `campaigns.mdb`, to `state.mdb`. Throws DATA_FOLDER_UNUSABLE if another launcher
+ * is using the folder.
  */
 export function migrateFolder(folder: string): void {
   const [from, to, lock] = [

@@ -30,7 +30,7 @@ export async function runNode(args: string[]): Promise<void> {
     taken.add(token.index).add(token.inlineValue ? token.index : token.index + 1)
   }
   shareWithServingThread(args)
-  // A bad catalog is refused before the node joins its cluster.
+  // Reject an invalid catalog before the node joins its cluster.
   await readSettings()
   migrateFolder(process.env['TROUPE_STORE'] ?? '.troupe')
   const manifest = new URL(import.meta.resolve('troupe/package.json'))
@@ -40,7 +40,7 @@ export async function runNode(args: string[]): Promise<void> {
   await import(new URL(bin.troupe, manifest).href)
 }
 
-/** These flags belong to `troupe start`, and apply to the serving thread's port too. */
+/** Passes `--host` and `--keep-alive-ms` to the serving thread through the environment. */
 function shareWithServingThread(args: string[]): void {
   const options = { host: { type: 'string' }, 'keep-alive-ms': { type: 'string' } } as const
   const { host, 'keep-alive-ms': keepAliveMs } = parseArgs({ args, options, strict: false }).values

@@ -1,32 +1,32 @@
 import { parseArgs } from 'node:util'
 
-/** What `npm start` was asked to do. */
+/** The parsed options of `npm start`. */
 export interface Config {
-  /** How many node processes. */
+  /** The number of node processes. */
   readonly nodes: number
-  /** First of `2 * nodes` ports in a row: for each node HTTP, then its link. Without it any free ones. */
+  /** The first of `2 * nodes` consecutive ports: HTTP, then cluster, for each node. Default: free ports. */
   readonly basePort: number | undefined
   readonly pagePort: number
-  /** A page port somebody asked for is taken or refused; the usual one may give way to the next. */
+  /** Whether `--page-port` was given. If not, a busy port falls back to the next. */
   readonly isPagePortAsked: boolean
-  /** Where the nodes keep what must survive them. Without it a temporary folder, removed at the end. */
+  /** The nodes' data folder. Default: a temporary folder, removed at exit. */
   readonly dataFolder: string | undefined
-  /** A folder of recordings. Without it the built-in scenario. */
+  /** A folder of recordings to replay instead of the built-in scenario. */
   readonly replayFolder: string | undefined
   /** A JSON or YAML catalog, instead of the built-in scenario. */
   readonly catalogFile: string | undefined
   readonly adminToken: string | undefined
-  /** Page views a second, averaged over a day of the scenario; each asks for three slots. */
+  /** Page views per second, averaged over a scenario day. Each requests three slots. */
   readonly rate: number
-  /** Scenario time passes this many times as fast as real time. */
+  /** The ratio of scenario time to real time. */
   readonly speed: number
-  /** How long the load lasts; without it until somebody interrupts. */
+  /** How long the load lasts. Default: until interrupted. */
   readonly forMs: number | undefined
-  /** Ends with one line of JSON that has all figures; nothing else goes to standard output. */
+  /** Whether standard output gets only a final line of JSON with all figures. */
   readonly json: boolean
-  /** Kills a random node every few seconds and starts it again. */
+  /** Whether to kill and restart a random node every few seconds. */
   readonly kill: boolean
-  /** The same seed draws the same visitors. */
+  /** The random seed for simulated visitors. */
   readonly seed: number
 }
 
@@ -35,7 +35,7 @@ export type Asked =
   | { readonly type: 'Help' }
   | { readonly type: 'Refused'; readonly reason: string }
 
-/** Understands the arguments of the command line. `reason` is one sentence that says what to do. */
+/** Parses the command line. On failure, `reason` is the error message. */
 export function parseArguments(args: readonly string[]): Asked {
   const options = optionsOf(args)
   if (typeof options === 'string') return refused(options)
@@ -123,7 +123,7 @@ const FLAGS = {
   help: { type: 'boolean', short: 'h' },
 } as const
 
-/** The text of each flag given, '' for those without a value; or what is wrong. */
+/** Returns each given flag's value ('' for a switch), or an error message. */
 function optionsOf(args: readonly string[]): Map<string, string> | string {
   const { tokens } = parseArgs({ args: [...args], options: FLAGS, strict: false, tokens: true })
   const options = new Map<string, string>()
@@ -133,7 +133,7 @@ function optionsOf(args: readonly string[]): Map<string, string> | string {
     const { name, rawName, value } = token
     if (!Object.hasOwn(FLAGS, name)) return `${rawName} is not a flag`
     const takesValue = FLAGS[name as keyof typeof FLAGS].type === 'string'
-    // `--data --kill`: the flag's value was forgotten, and the next flag must not take its place.
+    // In `--data --kill`, do not take the second flag as the first one's value.
     const isMissing = value === undefined || (!token.inlineValue && value.startsWith('--'))
     if (takesValue && isMissing) return `${rawName} needs a value`
     if (!takesValue && value !== undefined) return `${rawName} takes no value`
@@ -153,7 +153,7 @@ function folderOf(
   return folder
 }
 
-/** The figure, or what it must be. */
+/** Parses a flag's value into a number, or returns an error message. */
 type Parse = (text: string) => number | string
 
 function whole(min: number, max: number): Parse {
@@ -176,7 +176,7 @@ function duration(text: string): number | string {
   return ms >= 1 && ms <= FOR_MAX_MS ? ms : 'must be a time such as 500ms, 20s or 5m'
 }
 
-/** Timers of the host cannot wait longer. */
+/** The longest `--for` duration. */
 const FOR_MAX_MS = 24 * 3_600_000
 
 function refused(reason: string): Asked {

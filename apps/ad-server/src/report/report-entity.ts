@@ -15,7 +15,7 @@ export interface Source {
 
 export type ReportClient = Client<{ report: typeof reportEntity }>['report']
 
-/** All days of one campaign; its id is the `campaignId`. It outlives the campaign, which still has to be billed. */
+/** Stores one campaign's daily report, keyed by `campaignId`. It outlives the campaign, for billing. */
 export const reportEntity = entity('report', {
   state: { name: '', applied: new Map<string, number>() },
   collections: { lines: {} as StoredLine },
@@ -26,7 +26,7 @@ export const reportEntity = entity('report', {
       self.state.name = name ?? self.state.name
       const lines = self.collection('lines')
       const add = async (line: ReportLine): Promise<void> => {
-        // The ids together can exceed the length of a key.
+        // Hash the ids, which together can exceed the key length limit.
         const key =
           dayKey(line.day) +
           hash('sha256', `${advertiserId}|${line.creativeId}|${line.siteId}`, 'base64url')
@@ -41,7 +41,7 @@ export const reportEntity = entity('report', {
       await Promise.all(batch.lines.map(add))
     },
 
-    /** A page of the days `from` to `to`. Pass `next` as `after` for the following page. */
+    /** Returns one page of lines for the days `from` to `to`. Pass `next` as `after` to continue. */
     async read(self, from: number, to: number, after: string = dayKey(from)) {
       const lines: StoredLine[] = []
       let next: string | undefined

@@ -42,7 +42,7 @@ function columnsOf(groups: readonly Group[]): string[] {
   return Object.keys(row.shape).filter((column) => kept.has(column) || column in counts)
 }
 
-/** Both days are included. Without `campaignId`, all campaigns that were ever charged. */
+/** Reads the report for the days `from` to `to`, inclusive. Without `campaignId`, covers all campaigns ever charged. */
 export async function readReport(
   client: ReportClient,
   from: number,
@@ -52,7 +52,7 @@ export async function readReport(
 ): Promise<Report> {
   const kept = new Set(columnsOf(groups))
   const keep = (column: keyof ReportRow, text: string): string => (kept.has(column) ? text : '')
-  /** By a key that sorts them. */
+  /** The summed rows, by sort key. */
   const rows = new Map<string, ReportRow>()
   const add = (id: string, name: string, line: StoredLine): void => {
     const names = {
@@ -106,7 +106,7 @@ export async function readReport(
   return { from: dateOf(from), to: dateOf(to), rows: sorted, totals }
 }
 
-/** A listing rejects with the store's own error. */
+/** Lists the campaigns with a report, turning store errors into UNCONFIRMED. */
 async function* campaignIdsOf(client: ReportClient): AsyncGenerator<string> {
   try {
     yield* client.list()
@@ -115,7 +115,9 @@ async function* campaignIdsOf(client: ReportClient): AsyncGenerator<string> {
   }
 }
 
-/** A name that a spreadsheet would take for a formula, a number or a date starts with an apostrophe. */
+/**
+ * Formats a report as CSV. Names that a spreadsheet would read as formulas, numbers or dates get a leading apostrophe.
+ */
 export function toCsv({ rows }: Report, groups: readonly Group[] = ALL_GROUPS): string {
   const asText = (text: string, { column }: { readonly column?: unknown }): string =>
     column !== 'date' && isConverted(text) ? `'${text}` : text
@@ -130,7 +132,9 @@ export function toCsv({ rows }: Report, groups: readonly Group[] = ALL_GROUPS): 
   })
 }
 
-/** Such as `007`, `1e5`, `$5`, `May 2026`, `9 am`, `TRUE` and `#N/A`. */
+/**
+ * Returns whether a spreadsheet would convert `text`, like `007`, `1e5`, `$5`, `May 2026`, `9 am`, `TRUE` or `#N/A`.
+ */
 function isConverted(text: string): boolean {
   if (/^\s*(true|false)\s*$|^\s*[#=+@-]/i.test(text)) return true
   return /\d/.test(text) && !/\p{L}/u.test(text.replaceAll(NUMERIC_WORDS, ''))

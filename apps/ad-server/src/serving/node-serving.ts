@@ -38,20 +38,20 @@ export interface NodeServingParts {
 }
 
 /**
- * The main thread's part of serving. It keeps the table and the shared memory equal to the catalog, the index and the
- * campaigns' records, and books the ads of both threads to their leases.
+ * The main thread's part of serving. It mirrors the catalog, index and campaign records into the serve table and shared
+ * memory, and books both threads' ads to their leases.
  */
 export class NodeServing {
   readonly parts: NodeServingParts
   readonly memory: SharedMemory = sharedMemory()
   readonly table: ServeTable = new ServeTable()
   readonly leases: Leases
-  /** Called during a load of the catalog, so a takedown reaches the serving thread before it is confirmed. */
+  /** Called during a catalog load, so that a takedown reaches the serving thread before it is confirmed. */
   onUpdate: ((update: CatalogUpdate) => void) | undefined
   readonly #writer: TableWriter
   readonly #cells: LeaseCells<Block>
   readonly #path: ServePath
-  /** The candidates of the slots that this thread has served. The index replaces a slot's array when it changes. */
+  /** Caches each slot's candidates by its index array, which is replaced on change. */
   #candidates = new WeakMap<readonly ServeView[], Candidates>()
   #at: Moment
 
@@ -92,7 +92,7 @@ export class NodeServing {
     return this.#writer.candidatesOf(siteId, slotId, this.parts.index.read(siteId, slotId))
   }
 
-  /** Books the ads of the serving thread, and tells the leases which prices they could not pay. */
+  /** Books the serving thread's ads, and reports failed payments to the leases. */
   collect(): void {
     this.#at = this.parts.moment()
     this.parts.ring.drain(this.#book)
@@ -106,7 +106,7 @@ export class NodeServing {
         )
   }
 
-  /** Shares the counts of all nodes with the decisions, which count only their own impressions. */
+  /** Copies cluster-wide impression and click counts into shared memory for the ad decisions. */
   shareCounts(creatives: Iterable<number> = this.table.creatives.keys()): void {
     const { wallMs } = this.parts.moment()
     for (const number of creatives) {

@@ -4,17 +4,17 @@ import { targets } from '../shared/campaign-record.ts'
 import { Row, type ServeTable, type TableCampaign } from './table/serve-table.ts'
 
 /**
- * The campaigns for which a slot's auction had no place. The index holds only the highest bids, so when all of those
- * are paced or out of money, the request looks further in this node's catalog. The number of entries in the index
- * says nothing about that: takedowns and late bids leave places empty, for as long as the store is away.
+ * Finds fallback campaigns that lost a slot's auction. The index holds only the highest bids, so when those are all
+ * paced or out of money, a request searches this node's catalog. A slot that is not full can need this too: takedowns
+ * and late bids leave gaps during a store outage.
  */
 export class OutbidCampaigns {
   readonly #table: ServeTable
-  /** Fewer campaigns all have a place in the index. Below its size, since takedowns may follow an auction. */
+  /** The fewest campaigns that justify a search. Half a slot's capacity, since takedowns may follow an auction. */
   readonly #crowd: number
-  /** By the size of their creatives, highest bid first. */
+  /** Active campaigns by creative size, highest bid first. */
   #bySize = new Map<string, TableCampaign[]>()
-  /** Of those, the ones that target a site and its page's categories. */
+  /** Caches the eligible campaigns by site, size and page categories. */
   readonly #byPlace = new Map<string, readonly TableCampaign[]>()
   #sorted: { readonly revision: number; readonly turn: number } | undefined
 
@@ -23,7 +23,7 @@ export class OutbidCampaigns {
     this.#crowd = candidatesMax / 2
   }
 
-  /** The rows of each eligible campaign, highest bid first. `bidOf` returns 0 for a campaign that takes no part. */
+  /** Yields each eligible campaign's candidate rows, highest bid first. `bidOf` returns 0 to skip a campaign. */
   *rowsFor(
     place: Place,
     clockMs: number,

@@ -3,7 +3,7 @@ import { DAY_MS } from '../scenario-clock.ts'
 export interface PacingSettings {
   /** How far a campaign may run ahead of its plan, as a share of its budget. */
   readonly lead: number
-  /** Replaces pacing with one probability of sitting a request out. 0 turns pacing off. */
+  /** Replaces pacing with a fixed probability of skipping a request. 0 turns pacing off. */
   readonly fixedThrottle?: number
 }
 
@@ -39,11 +39,11 @@ export class Pacing {
     const hour = Math.floor(24 * dayShare)
     const from = this.#before[hour] ?? 1
     const byTraffic = from + ((this.#before[hour + 1] ?? 1) - from) * (24 * dayShare - hour)
-    // However quiet the evening is expected to be, money is kept for it.
+    // Hold back some budget for the rest of the day, however little traffic is expected.
     return Math.min(byTraffic, 1 - this.#settings.lead - (1 - dayShare) / 3)
   }
 
-  /** The probability that a campaign takes part in a request, from shares of its budget. May lie outside of 0 to 1. */
+  /** Returns the probability that a campaign bids on a request, not clamped to 0 to 1. */
   participation(plannedShare: number, spentShare: number): number {
     const { fixedThrottle, lead } = this.#settings
     return fixedThrottle === undefined ? 1 + (plannedShare - spentShare) / lead : 1 - fixedThrottle

@@ -27,9 +27,9 @@ export class ServePath {
   readonly #sampling: ThompsonSampling
   readonly #outbid: OutbidCampaigns
   readonly #pacing: Pacing
-  /** By campaign: the number of the current request if it takes part, and the negative number if it is out. */
+  /** The pacing decision by campaign: the current request's number if admitted, or its negative if excluded. */
   readonly #gates = new Float64Array(CAMPAIGNS_MAX)
-  /** By position in the sampling: the offset of its row. */
+  /** Each sampled candidate's row offset, by position. */
   readonly #offsets: number[] = []
   #request = 0
   #day = 0
@@ -55,7 +55,7 @@ export class ServePath {
     this.#plannedShare = this.#pacing.plannedShare(at.clockMs)
     const known = table.slotsOf(site)
     const ads = slots.map((): ServedAd | undefined => undefined)
-    // The slot that is filled first has the widest choice, so it is picked at random.
+    // Start at a random slot, because the first one filled has the widest choice.
     const first = Math.floor(random.next() * slots.length)
     for (let i = 0; i < slots.length; i++) {
       const position = (first + i) % slots.length
@@ -97,7 +97,7 @@ export class ServePath {
       this.#sampling.clear()
       for (let row = 0; row < rows.length; row += Row.fields) {
         this.#draw(rows, row, rows[row + Row.cpmMicros] as number)
-        // Each attempt without a lease asks for one, and one request must not ask every campaign.
+        // A campaign without a lease triggers a lease request, so afterwards try only campaigns that have money.
         mayAsk &&= this.#field(rows[row + Row.campaign] as number, Campaign.isRefused) === 1
       }
       return this.#fill(slot, rows, at)
@@ -110,7 +110,7 @@ export class ServePath {
     return group.length > 0 ? fill() : undefined
   }
 
-  /** The pacing gate, drawn once for each campaign and request. */
+  /** Returns whether pacing admits a campaign, decided once per request. */
   #takesPart(campaign: number): boolean {
     const gates = this.#gates
     const request = this.#request
@@ -122,7 +122,7 @@ export class ServePath {
   #admit(campaign: number): boolean {
     const status = this.#field(campaign, Campaign.status)
     if (status !== Status.active) return status === Status.exhausted && this.#note('budget')
-    // While the store is away, the record remains yesterday's after midnight.
+    // Ignore yesterday's spend, which the record keeps after midnight during a store outage.
     const isToday = this.#field(campaign, Campaign.day) >= this.#day
     const spentMicros =
       (isToday ? this.#field(campaign, Campaign.spentMicros) : 0) +
@@ -133,7 +133,7 @@ export class ServePath {
     return probability >= 1 || this.#parts.random.next() < probability || this.#note('paced')
   }
 
-  /** With a large catalog, the rows get a lowered bid well after the record. */
+  /** Returns the lower of the row's bid and the campaign's current bid, since rows can lag. */
   #bidOf(rows: Float64Array, row: number, campaign: number): number {
     return Math.min(rows[row + Row.cpmMicros] as number, this.#field(campaign, Campaign.cpmMicros))
   }
@@ -141,7 +141,7 @@ export class ServePath {
   #draw(rows: Float64Array, row: number, bidMicros: number): void {
     const { counts } = this.#parts.memory
     const at = 2 * ((rows[row + Row.creative] as number) & (CREATIVES_MAX - 1))
-    // The node's counts are fresher than the auction's.
+    // Prefer the node's counts, which are fresher than the auction's.
     const isCounted = (counts[at] as number) > 0
     const position = this.#sampling.draw(
       (isCounted ? counts[at] : rows[row + Row.impressions]) as number,
@@ -152,7 +152,7 @@ export class ServePath {
     this.#offsets[position] = row
   }
 
-  /** The best of the drawn candidates that can pay. */
+  /** Serves the best sampled candidate whose campaign can pay. */
   #fill(slot: TableSlot, rows: Float64Array, at: Moment): ServedAd | undefined {
     const { memory, table, book, nodeId } = this.#parts
     const sampling = this.#sampling
@@ -161,7 +161,7 @@ export class ServePath {
       const row = offsets[best] as number
       const campaign = (rows[row + Row.campaign] as number) | 0
       this.#gates[campaign] = -this.#request
-      // The runner-up belongs to another campaign.
+      // Exclude the winner's other creatives, so that the runner-up is from another campaign.
       let runnerUpMeanScore = 0
       for (let i = 0; i < sampling.count; i++) {
         if (rows[(offsets[i] as number) + Row.campaign] === campaign) sampling.exclude(i)
@@ -176,7 +176,7 @@ export class ServePath {
         formula: FORMULA,
         runnerUpMeanScore,
         winnerMeanEngagement: sampling.meanEngagement(best),
-        // An impression that costs nothing would escape every budget.
+        // Enforce a minimum price, since free impressions would bypass budgets.
         floorMicros: Math.max(rows[row + Row.floorMicros] as number, CPM_MICROS_MIN),
         bidMicros,
       })
@@ -213,11 +213,14 @@ const OUTBID_GROUP = 10
 
 export interface AdRequest {
   readonly site: string
-  /** At least one. */
+  /** The ids of the slots to fill; at least one. */
   readonly slots: readonly string[]
 }
 
-/** One moment in three times: for leases; for tokens and statistics; for days and auctions, which the simulator speeds up. */
+/**
+ * One instant on three clocks: monotonic for leases, wall for tokens and statistics, and scenario for days and
+ * auctions.
+ */
 export interface Moment {
   readonly monotonicMs: number
   readonly wallMs: number
@@ -226,18 +229,18 @@ export interface Moment {
 
 export interface ServedAd {
   readonly creative: TableCreative
-  /** The number of its site. */
+  /** The site's number in the serve table. */
   readonly site: number
-  /** Of its entry in the index. */
+  /** The version of the ad's index entry. */
   readonly version: number
-  /** Names the impression; its beacon carries it. */
+  /** The impression's id, which its beacon carries. */
   readonly requestId: string
   readonly clearingCpmMicros: number
   readonly amountMicros: number
 }
 
 export type Decision =
-  /** One place per slot that was asked for, at least one of them filled. */
+  /** `ads` has one entry per requested slot, and at least one is filled. */
   | { readonly type: 'Served'; readonly ads: readonly (ServedAd | undefined)[] }
   | { readonly type: 'NoContent'; readonly reason: NoContentReason }
 
@@ -246,9 +249,9 @@ export const REASONS = ['noCandidates', 'floor', 'budget', 'paced', 'warmup', 's
 
 export type NoContentReason = (typeof REASONS)[number]
 
-/** The same on both threads. */
+/** The serving settings that both threads share. */
 export interface ServeSettings {
-  /** This incarnation of the node. */
+  /** The id of this incarnation of the node. */
   readonly nodeId: string
   readonly candidatesMax: number
   readonly pacing?: PacingSettings | undefined
@@ -258,6 +261,6 @@ export interface ServeParts extends ServeSettings {
   readonly table: ServeTable
   readonly memory: SharedMemory
   readonly random: Random
-  /** Gets each ad after it is paid, and before it is returned. */
+  /** Records each ad after payment, before it is returned. */
   readonly book: Book
 }

@@ -1,16 +1,16 @@
-/** What survives a crash of a campaign's budget. Plain data, so that any store can keep it. */
+/** The stored state of a campaign's budget, as plain data. */
 export interface BudgetState {
   readonly campaignId: string
-  /** New whenever the state was lost; part of every lease id, so that ids never repeat. */
+  /** A random id, renewed when state is lost. Lease ids include it, so they never repeat. */
   readonly incarnation: string
-  /** Number of the advertiser's calendar day the spending belongs to. */
+  /** The day that the spend covers, in days since 1970. */
   readonly day: number
   readonly budgetMicros: number
   readonly spentMicros: number
 
   readonly leasesGranted: number
   readonly leases: readonly LeaseState[]
-  /** Empty. An owner on release 0.2.0 needs the field. */
+  /** Always empty. Kept because release 0.2.0 reads it. */
   readonly recentIds: readonly string[]
   /** Earlier days with spend, oldest first. Absent in state of release 0.1.0. */
   readonly history?: readonly DaySpend[]
@@ -21,16 +21,16 @@ export interface DaySpend {
   readonly spentMicros: number
 }
 
-/** A block of spending rights a node holds. */
+/** A lease: part of a campaign's budget that one node may spend. */
 export interface LeaseState {
   readonly leaseId: string
-  /** The node's incarnation: a node that starts again is another node. */
+  /** The holder's incarnation id, which changes on restart. */
   readonly nodeId: string
   readonly requestId: string
   readonly grantedMicros: number
-  /** What the node says it has spent of it; already part of the campaign's spending. */
+  /** The lease's spend so far, already included in the campaign's `spentMicros`. */
   readonly reportedMicros: number
-  /** How `reportedMicros` came about. */
+  /** The breakdown of `reportedMicros` by creative and site. */
   readonly lines?: readonly Line[]
   readonly isReserve?: boolean
   /** Spend that release 0.1.0 had recorded but not yet charged. */
@@ -39,18 +39,18 @@ export interface LeaseState {
 
 export interface LeaseRequest {
   readonly nodeId: string
-  /** The same for every repetition of one request. */
+  /** Identifies the request across retries. */
   readonly requestId: string
   readonly wantMicros: number
-  /** One impression: a smaller block would be of no use. At most `wantMicros`. */
+  /** The smallest useful lease, such as one impression's cost. At most `wantMicros`. */
   readonly leastMicros: number
-  /** How many nodes serve, the asking one included. */
+  /** The number of serving nodes, including the requester. */
   readonly servingNodes: number
-  /** For an outage of the store: it lasts longer, and is granted only from ample money. */
+  /** Requests a reserve: a longer lease for store outages, granted only if ample budget remains. */
   readonly isReserve?: boolean
 }
 
-/** What a lease has paid for with one creative on one site. */
+/** A lease's impressions and spend for one creative on one site. */
 export type Line = readonly [
   creativeId: string,
   siteId: string,
@@ -58,16 +58,16 @@ export type Line = readonly [
   spentMicros: number,
 ]
 
-/** Spent of a lease in all, not since the last report. */
+/** A lease's cumulative spend. */
 export interface Spend {
   readonly spentMicros: number
-  /** Absent from nodes on release 0.2.0. */
+  /** The breakdown by creative and site. Absent from nodes on release 0.2.0. */
   readonly lines?: readonly Line[]
 }
 
 export interface LeaseReport extends Spend {
   readonly leaseId: string
-  /** True returns the rest. */
+  /** Whether this report closes the lease and returns the unspent money. */
   readonly isFinal: boolean
 }
 
@@ -85,7 +85,7 @@ export interface LeaseGranted {
   readonly requestId: string
   readonly leaseId: string
   readonly grantedMicros: number
-  /** Good for this long, counted by the node from when it first asked. */
+  /** The lease's lifetime, counted from the node's first request. */
   readonly ttlMs: number
 }
 
@@ -109,9 +109,8 @@ export interface LeasesRecovered {
 }
 
 /**
- * What a step of the budget asks of its driver. `BeforeReply`: the state must be written before the
- * reply leaves, and dropped together with the reply when writing fails. `Later`: with the next batch; a
- * crash before that costs nothing but delay.
+ * A budget operation's reply, and when to store the state. `BeforeReply`: store first, and discard both if that fails.
+ * `Later`: store with the next batch; a crash only delays the update.
  */
 export interface BudgetOutcome<R> {
   readonly reply: R

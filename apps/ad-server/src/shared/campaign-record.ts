@@ -1,7 +1,4 @@
-/**
- * What a campaign tells everybody about itself: the fence that takes it down, the price and the
- * audience it bids for, and where its money stands. Written by the campaign's entity only.
- */
+/** A campaign's replicated status, bid, targeting and spend. Only the campaign's entity writes it. */
 export interface CampaignRecord {
   /** Id of the entity: `advertiser|campaign`. */
   readonly campaignId: string
@@ -9,23 +6,23 @@ export interface CampaignRecord {
   readonly status: 'Active' | 'Paused' | 'Ended'
   /** Raised by each takedown: candidates of a lower epoch are never served. */
   readonly epoch: number
-  /** Changes with the campaign's entry in the catalog. */
+  /** The hash of the campaign's catalog entry. */
   readonly configHash: number
   readonly maxCpmMicros: number
   readonly categories: readonly string[]
   readonly siteAllowlist: readonly string[]
   readonly budgetMicros: number
   readonly spentMicros: number
-  /** Spent on this day under former advertisers, if any. Neither of the two amounts above includes it. */
+  /** The day's spend under former advertisers, excluded from `budgetMicros` and `spentMicros`. */
   readonly formerMicros?: number
-  /** Granted to nodes and not yet reported as spent. */
+  /** Money leased to nodes and not yet reported as spent. */
   readonly outstandingMicros: number
   readonly isExhausted: boolean
-  /** Number of the campaign's day. */
+  /** The day that the spend covers, in days since 1970. */
   readonly day: number
-  /** Who published it: the epoch of the campaign's entity, higher for each that runs. */
+  /** The publishing entity's epoch, which rises with each new owner. */
   readonly owner: number
-  /** Grows with each publication of one owner. */
+  /** Orders the records of one owner. */
   readonly revision: number
 }
 
@@ -37,7 +34,10 @@ export function campaignIdOf(entityId: string): string {
   return entityId.slice(entityId.indexOf('|') + 1)
 }
 
-/** Whether a campaign wants a site, and one of `categories` if they are given. An empty list means any. */
+/**
+ * Returns whether a campaign targets a site and, if given, one of `categories`. An empty targeting list matches
+ * everything.
+ */
 export function targets(
   { siteAllowlist, categories: wanted }: Pick<CampaignRecord, 'siteAllowlist' | 'categories'>,
   site: string,
@@ -47,7 +47,9 @@ export function targets(
   return !categories || wanted.length === 0 || wanted.some((each) => categories.includes(each))
 }
 
-/** True when `later` replaces `earlier`: a takedown is never undone by what was published before it. */
+/**
+ * Returns whether `later` supersedes `earlier`. Epochs are compared first, so an older record never undoes a takedown.
+ */
 export function isNewer(later: CampaignRecord, earlier: CampaignRecord | undefined): boolean {
   if (earlier === undefined) return true
   if (later.epoch !== earlier.epoch) return later.epoch > earlier.epoch

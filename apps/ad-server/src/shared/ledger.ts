@@ -1,6 +1,6 @@
 import type { Charge, DaySpend } from './budget-protocol.ts'
 
-/** What a campaign has shown on one day, with one creative, on one site. Empty ids stand for unknown ones. */
+/** A campaign's totals for one day, creative and site. Empty ids mean unknown. */
 export interface ReportLine {
   readonly day: number
   readonly creativeId: string
@@ -10,10 +10,10 @@ export interface ReportLine {
   readonly spentMicros: number
 }
 
-/** Numbered, so that the report applies it once however often it is sent. */
+/** A batch of report lines, numbered so that the report ignores duplicates. */
 export interface Batch {
   readonly number: number
-  /** What whole days have cost. The report adds the part that it lacks. */
+  /** Total spend per day. The report adds any amount that it lacks. */
   readonly totals?: readonly DaySpend[]
   readonly lines: readonly ReportLine[]
 }
@@ -28,7 +28,7 @@ export interface LedgerState {
  * budget, so the report gets exactly what was charged.
  */
 export class Ledger {
-  /** Sent until it is confirmed. */
+  /** The pending batch, resent until the report confirms it. */
   batch: Batch | undefined
   readonly #lines = new Map<string, ReportLine>()
 
@@ -47,8 +47,8 @@ export class Ledger {
   }
 
   /**
-   * Makes the next batch if it is due or full, and the last one was confirmed. It must be stored before it is sent.
-   * `number` only rises.
+   * Returns the state to store. Starts batch `number`, which must increase, if lines are due or fill a batch and none
+   * is pending. Store a batch before sending it.
    */
   state(number: number, isDue: boolean = true): LedgerState {
     if (this.batch === undefined && this.#lines.size >= (isDue ? 1 : BATCH_LINES_MAX)) {
@@ -65,7 +65,7 @@ export class Ledger {
   }
 }
 
-/** An owner on release 0.2.0 keeps only the spend of each day, and drops the ledger of a newer owner. */
+/** Builds a ledger from daily totals, for state written by release 0.2.0, which drops the ledger. */
 export function ledgerOf(days: readonly DaySpend[], number: number): Ledger {
   const totals = days.flatMap(({ day, spentMicros }) =>
     spentMicros > 0 ? { day, spentMicros } : [],
@@ -78,7 +78,7 @@ export function ledgerOf(days: readonly DaySpend[], number: number): Ledger {
 
 type Addend = Charge & { readonly clicks?: number }
 
-/** Runs for nearly every ad, so it avoids spreads, which are slow in V8. */
+/** Adds two report lines. Runs for nearly every ad, so it avoids slow spreads. */
 export function sumOf(line: Addend, other: ReportLine | undefined): ReportLine {
   return {
     day: line.day,
@@ -90,5 +90,5 @@ export function sumOf(line: Addend, other: ReportLine | undefined): ReportLine {
   }
 }
 
-/** With the longest ids, a batch still fits into one call. */
+/** Limits a batch so that it fits into one call, even with the longest ids. */
 const BATCH_LINES_MAX = 1_000

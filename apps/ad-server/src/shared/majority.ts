@@ -1,7 +1,7 @@
 import { type ActorSystem, retry } from 'troupe/actor'
 import { type WriteConsistency, writeMajority } from 'troupe/replicator'
 
-/** The attempts of a removal. With their timeouts and pauses, they take at most 5.8 s. */
+/** The most attempts for a majority write. With timeouts and pauses, they take at most 5.8 s. */
 export const REMOVE_ATTEMPTS = 6
 
 /** Repeats a WriteMajority while `write` rejects. Every attempt takes effect on the nodes that it reaches. */

@@ -4,7 +4,7 @@ export interface CreativeCounts {
   readonly clicks: number
 }
 
-/** What an auction found worth showing in a slot: one creative of one campaign, at a price. */
+/** An auction result: a creative that may be shown in a slot, with its campaign's bid. */
 export interface Candidate {
   readonly creativeId: string
   readonly campaignId: string
@@ -22,22 +22,22 @@ export interface Candidate {
   readonly cpmMicros: number
   /** The lowest price this slot sells for; at most `cpmMicros`. */
   readonly floorMicros: number
-  /** How well the page fits the category, 0 to 1: the first guess of a creative nobody has seen. */
+  /** How well the page fits the category, 0 to 1. It estimates a new creative's click rate. */
   readonly categoryScore: number
   readonly landingUrl: string
-  /** Counts when the auction ran. Counts a node has itself are fresher and win. */
+  /** The creative's counts at auction time. A node prefers its own, fresher counts. */
   readonly ctrStats: CreativeCounts
 }
 
 /** A candidate as the index holds it. */
 export interface ServeView extends Candidate {
-  /** Not served at this moment or later, whether or not a sweep has been by. */
+  /** The time from which the ad is not served, even if not yet swept. */
   readonly expiresAtMs: number
-  /** Grows whenever a creative is put again; a remove spares what is newer than what it has seen. */
+  /** Rises with each write of the entry, so that a removal can spare newer writes. */
   readonly version: number
 }
 
-/** Copies field by field. A spread would give views different hidden classes, and slow down each read. */
+/** Builds a view field by field. A spread would give views different V8 hidden classes, and slow each read. */
 export function serveView(from: Candidate, expiresAtMs: number, version: number): ServeView {
   return {
     creativeId: from.creativeId,

@@ -2,28 +2,28 @@ import { type DistributedData, LWWMapKey } from 'troupe/replicator'
 import type { Line, Spend } from './budget-protocol.ts'
 
 /**
- * How much of each open lease is spent, replicated to all nodes. A campaign charges from it, so spend
- * survives even when the serving node and the campaign's node crash together.
+ * Replicates each open lease's spend to all nodes. Campaigns charge from it, so spend survives even if the serving node
+ * and the campaign's node crash together.
  *
- * The in-memory key gets totals every 50 ms. The durable key gets them once a second: it covers a crash of all nodes,
- * and a node that is downed during a partition. A bare total is charged when its node is lost, without a creative or
- * site. Those travel in the lease's reports, so the durable key gets a lease's lines only if reports may not arrive.
+ * The in-memory key gets totals every 50 ms. The durable key gets them once a second, to cover a crash of all nodes, or
+ * a node downed during a partition. Lines (the spend per creative and site) normally travel in lease reports, so they
+ * are journaled durably only if reports may not arrive. A total without lines is charged only when its node is lost.
  *
  * | Key | Value |
  * |---|---|
  * | `LEASE` | Its total. If it has lines, they add up to it |
  * | `LEASE|` | Its latest total, which may exceed its lines |
  * | `LEASE|N` | `CREATIVE|SITE` of line N, written once |
- * | `LEASE|counts|N` | The impressions and micros of 32 lines from N on. One entry for many lines keeps a write small |
+ * | `LEASE|counts|N` | The impressions and micros of 32 lines from N on, grouped to keep writes small |
  * | `node|UID` | In memory: marks a node on release 0.7 or later |
  */
 export class SpendJournal {
   readonly #data: DistributedData
   readonly #members: JournalMembers
-  /** By lease. */
+  /** What this node has written to each key, by lease id. */
   readonly #written = { memory: new Map<string, Written>(), durable: new Map<string, Written>() }
   #seenAtLastSweep = new Set<string>()
-  /** For how many calls, which come once a second, a durable write has waited. Infinity after a failed one. */
+  /** How many durable `write` calls (one a second) a write has stayed unconfirmed. Infinity after a failure. */
   #unconfirmedCalls: number | undefined
   /** The last minute in which tombstones were forgotten. */
   #forgotAt = 0
@@ -33,7 +33,7 @@ export class SpendJournal {
     this.#data = data
   }
 
-  /** Undefined unless it exceeds `knownMicros`. */
+  /** Returns a lease's journaled spend if it exceeds `knownMicros`. Totals without lines count only with `isLost`. */
   spendOf(leaseId: string, knownMicros: number, isLost: boolean = false): Spend | undefined {
     let spend: Spend | undefined
     for (const key of ALL_KEYS) {
@@ -59,8 +59,8 @@ export class SpendJournal {
   }
 
   /**
-   * Replaces this node's entries. A lease has one holder, so writes never conflict. `withLines`: the leases whose
-   * lines are needed even in a healthy cluster.
+   * Replaces this node's entries. A lease has one holder, so writes never conflict. Leases in `withLines` always get
+   * their lines written.
    */
   write(
     to: keyof typeof KEYS,
@@ -110,22 +110,22 @@ export class SpendJournal {
     const mark = markOf(this.#members.self)
     if (!this.#data.read(KEYS.memory)?.has(mark))
       void this.#data.update(KEYS.memory, (map) => map.put(mark, 1))
-    // A node on an earlier release would send the tombstones back.
+    // Keep tombstones while a node runs an older release, which would send them back.
     if (!this.areAllMarked) return
     const minuteAt = wallMs - (wallMs % MINUTE_MS)
-    // Each pass reads all tombstones. Only a minute's first seconds repeat it, because the replicator resets the
-    // compared time just after the full hour, and a slower node may send tombstones back.
+    // A pass reads all tombstones, so repeat it only in a minute's first seconds. Then a slower node may resend
+    // tombstones, or the replicator may reset its hourly comparison time.
     if (minuteAt === this.#forgotAt && wallMs - minuteAt > REPEAT_MS) return
     this.#forgotAt = minuteAt
     for (const key of ALL_KEYS)
       void this.#data.update(key, (map) => {
-        // A tombstone leaves the digests first. Otherwise a node that forgets it later would send it back.
+        // Exclude tombstones from digests a minute before forgetting them, or a slower node would send them back.
         map.compareRemovalsSince(minuteAt - MINUTE_MS)
         map.forgetTombstones(minuteAt - 2 * MINUTE_MS)
       })
   }
 
-  /** Removes the entries that the previous sweep saw too: their holders crashed. Call it hourly. */
+  /** Removes entries that have survived since the previous sweep, whose holders must have crashed. Call it hourly. */
   sweep(): void {
     const old = this.#seenAtLastSweep
     this.#seenAtLastSweep = new Set(
@@ -144,16 +144,16 @@ export class SpendJournal {
 
   #omitsLines(to: keyof typeof KEYS): boolean {
     const members = this.#members
-    // Release 0.3.0 ignores the bare totals of the in-memory key.
+    // Release 0.3.0 ignores in-memory totals without lines, so it needs the lines.
     if (to === 'memory') return members.allReadClientSessions
-    // One late write is no outage. Journaling every line would only add to the load that has delayed it.
+    // Journal lines only after several late writes. A single one is no outage, and lines would add load.
     if ((this.#unconfirmedCalls ?? 0) >= UNCONFIRMED_CALLS_MAX) return false
-    // Releases up to 0.6 charge a bare total of the durable key at once, and its creatives and sites would be lost.
+    // Releases up to 0.6 charge a durable total without lines at once, losing its creatives and sites.
     return this.areAllMarked && members.state.unreachable.length === 0
   }
 }
 
-/** What the journal needs of the cluster. */
+/** The cluster state that the journal reads. */
 export interface JournalMembers {
   /** True when all members run release 0.4 or later. */
   readonly allReadClientSessions: boolean
@@ -170,7 +170,7 @@ function markOf({ uid }: JournalMembers['self']): string {
 
 type Entry = number | string
 
-/** What one key holds of a lease. */
+/** The values last written for one lease under one key. */
 interface Written {
   latestMicros?: number
   totalMicros?: number

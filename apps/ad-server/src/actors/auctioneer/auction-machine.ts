@@ -31,7 +31,7 @@ export class AuctionMachine<Bids> {
   #state: State<Bids> = { type: 'Idle' }
   /** The pending auction, which absorbs further triggers. It replaces an unfinished pass at the next turn. */
   #due: { readonly isUrgent: boolean } | undefined
-  /** Pages are written round-robin, so that frequent auctions cannot starve the last ones. */
+  /** The next page to write, round-robin, so that frequent auctions cannot starve the last pages. */
   #nextPage = 0
   #deferredPages = 0
   /** Campaigns repriced since the first `UpdateCpm`. The auction writes their prices page by page. */
@@ -42,8 +42,8 @@ export class AuctionMachine<Bids> {
   }
 
   /**
-   * Whether to postpone a page's price changes to the second pass, because their number, `repriced`, is large. Constant
-   * edits can prevent that pass, so after `PAUSE_FACTOR` postponed pages, the next is written anyway.
+   * Returns whether to postpone a page's `repriced` price changes to the second pass, because they are many. Constant
+   * edits can prevent that pass, so at most `PAUSE_FACTOR` pages are postponed in succession.
    */
   defers(repriced: number): boolean {
     const isFirst = this.#state.pass?.kind !== 'Second'
@@ -51,7 +51,8 @@ export class AuctionMachine<Bids> {
   }
 
   /**
-   * Handles an event, possibly the previous owner's after a handoff. `pages` is the site's page count, if it exists.
+   * Returns the steps for an event, which may be left over from before a handoff. `pages` is undefined for an unknown
+   * site.
    */
   handle(event: AuctionEvent<Bids>, pages: number | undefined, now: number): AuctionStep<Bids>[] {
     const state = this.#state
@@ -89,7 +90,7 @@ export class AuctionMachine<Bids> {
         return isLast ? this.#endTurn(pass, pages) : [{ type: 'Wait', delayMs: PAGE_GAP_MS }]
       }
       case 'WaitEnded':
-        // A pause ends the turn, so that no other auction waits for more than one pause of this site.
+        // End the turn after a pause, so that other sites wait for at most one.
         if (state.type === 'Pausing') return this.#endTurn(state.pass, pages)
         if (state.type !== 'Writing') return []
         if (state.repricedAt === undefined) return this.#write(state.pass, pages)
@@ -123,5 +124,5 @@ const PAGE_GAP_MS = 10
 const TURN_PAGES = 50
 const VIEWS_MIN = 20
 const PAUSE_FACTOR = 10
-/** The later the timer after a page fires, the busier the node is, and the longer the pause. */
+/** Scales the pause with the last page's duration, so that a busy node pauses longer. */
 const pauseMs = (tookMs: number): number => Math.min(PAUSE_FACTOR * tookMs, 2_000)

@@ -53,7 +53,7 @@ export function runAuction(
   const tieOf = (offer: Offer): number =>
     (offer.tie ??= tieBreak(offer.response.campaignId, slotTurn))
   const lowest = highest[candidatesMax - 1]
-  // Each campaign gets one place before any gets a second.
+  // Sort by `rank` first, so that each campaign gets one candidate before any gets two.
   return offers
     .filter(({ rank, bid }) => lowest === undefined || (rank === 0 && bid.cpmMicros >= lowest))
     .sort((a, b) => a.rank - b.rank || b.bid.cpmMicros - a.bid.cpmMicros || tieOf(a) - tieOf(b))
@@ -116,7 +116,7 @@ export function candidateOf(
   bid: Pick<Candidate, 'category' | 'categoryScore' | 'cpmMicros' | 'floorMicros'>,
   ctrStats: CreativeCounts,
 ): Candidate {
-  // A spread is slow in V8, and every auction makes thousands of these.
+  // List the fields explicitly: a spread is slow in V8, and each auction creates thousands of candidates.
   return {
     creativeId,
     assetUrl,

@@ -24,7 +24,7 @@ export type AuctioneerCommand =
 
 type Message =
   | AuctioneerCommand
-  // The reasons for an auction.
+  // The triggers of an auction.
   | { readonly type: 'PeriodicReauction' | 'Reauction' | 'CatalogChanged' }
   | { readonly type: 'CampaignChanged'; readonly change: CampaignChange }
   // The steps of an auction. `SettleNext` writes the next page.
@@ -55,7 +55,8 @@ export const AuctioneerEntity = EntityType.create<AuctioneerCommand>('auctioneer
     const open = (): (() => void)[] => [
       parts.directory.onChange((change) => self.tell({ type: 'CampaignChanged', change })),
       parts.catalog.onLoad(() => self.tell({ type: 'CatalogChanged' })),
-      // After a short pause of a campaign, this node may see the removal of its ads but no change of the catalog.
+      // If a campaign was paused briefly, this node may see its ads removed but no catalog change. Auction again to
+      // restore them.
       parts.replica.onRemoteRemoval(entity.id, (slot, view) => {
         if (parts.catalog.allows(entity.id, slot, view)) self.tell({ type: 'Reauction' })
       }),
@@ -128,7 +129,7 @@ function auctioneer(
   function collectBids(): void {
     if (catalog.data !== undefined) run({ type: 'RemoveDisallowed' })
     const site = catalog.site(entity.id)
-    // This node's catalog may be behind the caller's. The callers then wait for the auction that follows its load.
+    // This node's catalog may be stale. Callers then wait for the auction after its next load.
     if (site === undefined) return drive({ type: 'SiteMissing' })
     const callers = waitingCallers.splice(0)
     const { hasAsked, bids: collected } = offers.collect(site, callers.length > 0)
@@ -229,7 +230,7 @@ function auctioneer(
 
 type Ranked = { readonly slot: string; readonly candidates: Candidate[] }
 
-/** These delays are in real time. */
+/** The delay that batches changes into one auction. These delays are in real time. */
 const DEBOUNCE_MS = 200
 const RETRY_MS = 2_000
 const RETRY_MAX_MS = 32_000

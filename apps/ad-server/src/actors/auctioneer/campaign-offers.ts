@@ -32,7 +32,7 @@ interface Offer {
   /** Resolves when the campaign replies or times out. */
   readonly asked: Promise<void>
   reply?: CampaignBidResponse
-  /** Whether the reply agreed with the record and the catalog. */
+  /** Whether the reply matched the campaign's directory record and catalog entry. */
   isFinal?: boolean
   /** The monotonic expiry time; undefined until `asked` resolves. */
   expiresAt?: number
@@ -73,7 +73,8 @@ export class CampaignOffers {
       const entry = catalog.campaign(record.campaignId)
       if (record.status !== 'Active' || entry?.campaign.status !== 'Active') continue
       if (!targets(record, site.siteId, categories)) continue
-      // A site that the campaign just dropped would get an empty reply, which would be cached for all sites.
+      // Check the catalog too: a site that the campaign just dropped gets an empty reply, which would be cached for all
+      // sites.
       if (!targets(entry.campaign, site.siteId, categories)) continue
       const known = this.#offers.get(record.campaignId)
       const isExpired = known?.expiresAt !== undefined && (isFresh || known.expiresAt <= now)
@@ -104,7 +105,7 @@ export class CampaignOffers {
   #ask(record: CampaignRecord, { campaign, hash }: CatalogCampaign, site: string): Offer {
     const { system, clock } = this.#parts
     const sizes = [...new Set(campaign.creatives.map(({ width, height }) => `${width}x${height}`))]
-    // After an edit, the owner may have the record's categories or the catalog's, so request both.
+    // After an edit, the campaign entity may use the directory's categories or the catalog's, so request both.
     const categories = [record, campaign].map((each) => each.categories[0] ?? 'any')
     const ask = { type: 'CampaignBidRequest', site, categories, sizes, floorMicros: 0 } as const
     const settle = (reply?: CampaignBidResponse): void => {

@@ -208,7 +208,7 @@ export class Budget {
       this.#day = day
       this.#spentMicros = 0
     } else if (day < this.#day - 1) {
-      // The clock is back after jumping days ahead. Follow it, or daily resets would stop until it caught up.
+      // The clock was corrected after jumping days ahead. Follow it, or daily resets would stop until it caught up.
       this.#day = day
     }
     return this.#day !== before
@@ -250,7 +250,10 @@ export class Budget {
     return lease
   }
 
-  /** Moves money from outstanding to spent, never beyond the lease. The charges add up to exactly that money. */
+  /**
+   * Moves a lease's new spend from outstanding to spent, capped at the grant, and reports that amount through
+   * `onCharge`.
+   */
   #book(lease: Lease, { spentMicros: totalMicros, lines = [] }: Spend): void {
     let more = Math.min(lease.grantedMicros, totalMicros) - lease.reportedMicros
     if (more <= 0) return

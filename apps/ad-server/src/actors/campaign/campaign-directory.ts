@@ -34,7 +34,7 @@ export class CampaignDirectory {
     this.#entries.delete(campaignId)
   }
 
-  /** Calls `listener` for each change that auctions care about, until the returned function is called. */
+  /** Calls `listener` for each change that affects auctions, until the returned function is called. */
   onChange(listener: (change: CampaignChange) => void): () => void {
     this.#listeners.add(listener)
     return () => void this.#listeners.delete(listener)

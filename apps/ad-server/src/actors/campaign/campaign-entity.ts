@@ -56,7 +56,7 @@ export type CampaignCommand =
       readonly type: 'RecordClick'
       readonly requestId: string
       readonly creativeId: string
-      /** Absent for an ad that a node on release 0.2.0 served. */
+      /** The clicked ad's site. Absent if release 0.2.0 served it. */
       readonly siteId?: string | undefined
       readonly replyTo: ActorRef<'Recorded'>
     }
@@ -67,7 +67,7 @@ export type CampaignCommand =
 type Message =
   | CampaignCommand
   | { readonly type: 'Tick' }
-  /** The campaign's report has stored ledger batch `number`; undefined on failure. */
+  /** The report entity has stored ledger batch `number`, which is undefined on failure. */
   | { readonly type: 'Reported'; readonly number: number | undefined }
   /** The spend under one of the campaign's former advertisers. `info` is absent on failure. */
   | { readonly type: 'FormerReplied'; readonly retired: Retired; readonly info?: SpendInfo }
@@ -87,7 +87,7 @@ export interface CampaignEntityParts {
   isMember(nodeId: string): boolean
 }
 
-/** Null until the first write. */
+/** The campaign's persisted state; null until the first write. */
 type Stored = CampaignState | null
 type Next = Effect<Stored, Stored>
 
@@ -135,10 +135,9 @@ class CampaignOwner {
   readonly #writes: WriteSchedule
   #campaign: Campaign | undefined
   #revision = 0
-  /** The last published record. */
   #published: CampaignRecord | undefined
   #unlistedMs = 0
-  /** The ledger batch that is stored, and so may be reported. */
+  /** The last ledger batch persisted. Only a persisted batch may be reported. */
   #storedBatch: Batch | undefined
   #isReporting = false
 
@@ -153,7 +152,7 @@ class CampaignOwner {
   handle(stored: Stored, message: Message): Next {
     const entry = this.#parts.catalog.campaign(this.#id)
     if (message.type === 'Tick') this.#passivateIfUnlisted(entry !== undefined)
-    // Until this node has the campaign's configuration, it cannot reply. Senders repeat their requests.
+    // Without the campaign's configuration, drop the message. Senders retry.
     const campaign = (this.#campaign ??= this.#begin(stored))
     if (campaign === undefined) return 'replyTo' in message ? Effect.unhandled : Effect.none
     campaign.former.follow(entry ? this.#parts.catalog.retired(entry.campaign.campaignId) : [])
@@ -265,7 +264,8 @@ class CampaignOwner {
     const { maxCpmMicros } = this.#published ?? {}
     const isRepriced = (maxCpmMicros ?? 0) !== campaign.cpmMicrosAt(scenarioNow)
     if (this.#writes.isDue(this.#now()) || isStale || isRepriced) return this.#store(campaign)
-    // If a campaign is created again just as its old record is removed, the removal can hit the new record.
+    // Republish a missing record: removing a deleted campaign's record can also remove that of its re-created
+    // successor.
     const isMissing =
       this.#published?.status !== 'Ended' && this.#parts.directory.recordOf(this.#id) === undefined
     const { spentMicros, formerMicros = 0 } = this.#published ?? {}
@@ -303,7 +303,7 @@ class CampaignOwner {
     })
   }
 
-  /** Sends the stored ledger batch to the campaign's report, until confirmed. */
+  /** Sends the persisted ledger batch to the report entity, unless a send is pending. */
   #report(campaign: Campaign): void {
     const { batch } = campaign.ledger
     if (batch === undefined || batch !== this.#storedBatch || this.#isReporting) return

@@ -17,9 +17,9 @@ export interface CampaignState {
   readonly budget: BudgetState
   /** The last published record's revision. */
   readonly revision: number
-  /** Recently clicked impressions' request ids. Absent in state of release 0.1.0. */
+  /** The request ids of recently clicked impressions. Absent in state from release 0.1.0. */
   readonly clicked?: readonly string[]
-  /** Absent in state of releases 0.1.0 and 0.2.0. */
+  /** The charges not yet reported. Absent in state from releases 0.1.0 and 0.2.0. */
   readonly ledger?: LedgerState
 }
 
@@ -41,7 +41,7 @@ export class Campaign {
   #status: CampaignRecord['status']
   #epoch: number
 
-  /** `now` is monotonic. */
+  /** Restores the stored state. `now` is monotonic time. */
   constructor(state: CampaignState, now: number, settings?: BudgetSettings) {
     this.#id = state.budget.campaignId
     this.#status = state.status
@@ -65,7 +65,7 @@ export class Campaign {
     }
   }
 
-  /** The id of the campaign's report, and this sender's identity. */
+  /** The arguments that identify this campaign to its report entity. */
   get source(): [campaignId: string, source: Source] {
     const source = {
       advertiserId: this.#advertiserId,
@@ -75,7 +75,7 @@ export class Campaign {
     return [campaignIdOf(this.#id), source]
   }
 
-  /** Spent today under former advertisers. */
+  /** Today's spend under the campaign's former advertisers. */
   get formerMicros(): number {
     return this.former.spentSince(this.budget.day)
   }

@@ -27,7 +27,7 @@ export class WriteSchedule {
     return now >= this.#dueAt
   }
 
-  /** Whether this is the first write of its ten-second period, which alone sends charges to the report. */
+  /** Returns whether a new ten-second period has begun since the last write. Charges are reported once per period. */
   isReportDue(now: number): boolean {
     const periodOf = (at: number): number => Math.floor((at + this.#phaseMs) / REPORT_MS)
     return periodOf(now) !== periodOf(this.#startedAt)

@@ -2,10 +2,10 @@ import { namespaceOf, placeOf } from './serve-index.ts'
 import type { ServeView } from '../../shared/serve-view.ts'
 
 /**
- * The views of each slot in one array, for the serve path. The replica keeps a slot in up to 32 maps, and reading
- * those would cost more than the rest of a request. The views are the replica's own objects, including expired ones.
+ * Holds each slot's ads (`ServeView`s) in one array, for fast serving. The replica splits a slot into up to 32 maps,
+ * which are too slow to read per request. The views are the replica's own objects, including expired ones.
  *
- * A change replaces the slot's array, so a reader can cache what it derives from one.
+ * A change replaces the slot's array, so readers can cache by array identity.
  */
 export class FlatIndex {
   /** Called with each slot that has changed. */

@@ -32,7 +32,7 @@ export class IndexReplica {
   readonly versions: VersionClock = new VersionClock()
   readonly #data: DistributedData
   readonly #listeners = new Map<string, (slot: string, view: ServeView) => void>()
-  /** Reusable impression and click counts, by hash. */
+  /** Shared count objects by hash, to save memory. */
   readonly #counts = new Map<number, CreativeCounts>()
   readonly #tombstones = new TombstoneSchedule()
   #memberIds = ''
@@ -46,7 +46,10 @@ export class IndexReplica {
     )
   }
 
-  /** Reports each view of a site that another node removes, until the returned function is called. One listener for a site. */
+  /**
+   * Calls `listener` for each of a site's views that another node removes. Allows one listener per site. Returns an
+   * unsubscribe function.
+   */
   onRemoteRemoval(site: string, listener: (slot: string, view: ServeView) => void): () => void {
     this.#listeners.set(site, listener)
     return () => void (this.#listeners.get(site) === listener && this.#listeners.delete(site))
@@ -78,7 +81,7 @@ export class IndexReplica {
       if (edit === undefined) return
       for (const creativeId of edit.drops) map.remove(creativeId)
       for (const view of edit.upserts) map.put(view.creativeId, view)
-      // Subscribers are told later, and the next request must already see this write.
+      // Update `flat` now: subscribers are notified later, and the next request must see this write.
       this.#copy(name, map, [...edit.drops, ...edit.upserts.map((view) => view.creativeId)])
     }
     const key = LWWMapKey.create<string, ServeView>(name)
@@ -90,8 +93,8 @@ export class IndexReplica {
    * resurrect a view. The catalog would then block it, and the next auction remove it.
    */
   forgetRemovals(wallMs: number, state: Cluster['state'], areAllUpgraded: boolean): void {
-    // An older release would send tombstones back, and an unreachable node may lack them. A new member knows of neither
-    // delay, so every membership change restarts the wait, which then ends on all nodes together.
+    // Postpone pruning: an older release would send tombstones back, and an unreachable node may lack them. A
+    // membership change also restarts the wait, so that it ends on all nodes together.
     const memberIds = state.members.map(({ node }) => node.uid).join()
     if (!areAllUpgraded || state.unreachable.length > 0 || memberIds !== this.#memberIds)
       this.#tombstones.postpone(wallMs)
@@ -125,10 +128,7 @@ export class IndexReplica {
     }
   }
 
-  /**
-   * Saves memory by sharing equal count objects, which each put and decoding copies. The replicated content is
-   * unchanged.
-   */
+  /** Saves memory by making views with equal counts share one object. The replicated content is unchanged. */
   #shareCounts(view: { ctrStats: CreativeCounts }): void {
     const { impressions, clicks } = view.ctrStats
     const hash = (impressions + 61 * clicks) % SHARED_COUNTS_MAX

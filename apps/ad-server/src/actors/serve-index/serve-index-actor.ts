@@ -19,7 +19,7 @@ import {
 import type { Candidate, ServeView } from '../../shared/serve-view.ts'
 
 export type ServeIndexCommand =
-  /** Replaces a slot's candidates with the result of an auction. An empty result changes nothing. WriteLocal. */
+  /** Replaces a slot's candidates with an auction's result. An empty result changes nothing. Writes locally. */
   | {
       readonly type: 'Put'
       readonly site: string
@@ -27,34 +27,37 @@ export type ServeIndexCommand =
       readonly candidates: readonly Candidate[]
       readonly keepCreativeIds?: ReadonlySet<string>
     }
-  /** Adds one candidate to a slot. WriteLocal. */
+  /** Adds one candidate to a slot. Writes locally. */
   | {
       readonly type: 'Append'
       readonly site: string
       readonly slot: string
       readonly candidate: Candidate
     }
-  /** Sets new prices by campaign. WriteLocal. */
+  /** Sets new prices by campaign. Writes locally. */
   | {
       readonly type: 'UpdateCpm'
       readonly scope: IndexScope
       readonly cpmMicrosByCampaign: ReadonlyMap<string, number>
     }
-  /** Removes what the catalog no longer allows. WriteMajority, with retries. */
+  /** Removes the entries that the catalog disallows. Writes to a majority, with retries. */
   | {
       readonly type: 'Remove'
       readonly scope: IndexScope
       readonly replyTo?: ActorRef<RemoveReply>
     }
-  /** Removes expired entries from up to `BATCH_SLOTS` slots. WriteLocal. A timer sends it every two minutes. */
+  /** Removes expired entries from up to `BATCH_SLOTS` slots, every two minutes. Writes locally. */
   | { readonly type: 'Sweep' }
 
-/** The slots of one site, or all. */
+/** Selects the slots of one site, or of all sites. */
 export interface IndexScope {
   readonly site?: string
 }
 
-/** After `RemoveFailed`, the removals so far still spread, and each site's next auction removes the rest. */
+/**
+ * The reply to `Remove`. After a failure, completed removals still replicate, and each site's next auction removes the
+ * rest.
+ */
 export type RemoveReply =
   | { readonly type: 'Removed'; readonly entries: number }
   | { readonly type: 'RemoveFailed'; readonly attempts: number }
@@ -78,7 +81,7 @@ export interface ServeIndexParts {
   readonly clock: ScenarioClock
 }
 
-/** Writes the index of candidates, on each node. A write applies here at once, and then spreads to the other replicas. */
+/** The per-node actor that writes the ad index. Writes apply locally at once, and then replicate. */
 export const ServeIndex = actor<ServeIndexCommand>('serve-index', ({ system }) =>
   Behaviors.setup<Message>((context) => {
     context.timers.startTimerWithFixedDelay('sweep', { type: 'Sweep' }, SWEEP_MS)
@@ -160,7 +163,10 @@ class IndexWriter {
     })
   }
 
-  /** A popular ad is in thousands of slots. Removing it in batches leaves time for ad requests and heartbeats. */
+  /**
+   * Removes disallowed ads from the next batch of slots. An ad can be in thousands, and batching leaves time for
+   * requests and heartbeats.
+   */
   #removeBatch({ namespaces, entries, replyTo }: Removal): void {
     const { catalog, replica } = this.#parts
     const writes: { namespace: string; bucket: number; plan: Plan }[] = []

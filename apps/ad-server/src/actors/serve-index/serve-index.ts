@@ -43,7 +43,7 @@ export interface PutOptions {
   readonly bucket?: number | undefined
   /** Each candidate's bucket, precomputed to avoid rehashing for each `bucket`. */
   readonly buckets?: readonly number[] | undefined
-  /** Creatives to keep although the auction did not name them. */
+  /** Creatives to keep even if they are not among the candidates. */
   readonly keepCreativeIds?: ReadonlySet<string> | undefined
 }
 
@@ -235,7 +235,7 @@ export function isOnlyRepriced(entry: ServeView, candidate: Candidate): boolean 
 }
 
 function isSameButForPrice(entry: ServeView, candidate: Candidate): boolean {
-  // Looping over field names is several times slower.
+  // Compare each field explicitly, since a loop over names is several times slower.
   return (
     entry.campaignId === candidate.campaignId &&
     entry.advertiserId === candidate.advertiserId &&

@@ -1,10 +1,10 @@
 import { fnv1a32 } from '../../fnv-1a.ts'
 
 /**
- * Decides when a bucket forgets its tombstones: after two to three minutes, instead of the replicator's day.
+ * Schedules the pruning of each bucket's tombstones after two to three minutes, instead of the replicator's one day.
  *
- * A bucket's cutoff advances once a minute, at a second that follows from its name. So its digest changes on all nodes
- * together, and a large index does not stall them.
+ * A bucket's cutoff advances once a minute, at a second derived from its name. So all nodes change its digest together,
+ * and the work is spread out.
  */
 export class TombstoneSchedule {
   /** The buckets with tombstones, by their second of the minute. */
@@ -13,7 +13,9 @@ export class TombstoneSchedule {
   #lastSecond = 0
   #waitUntilMs = 0
 
-  /** Tracks a bucket with a new tombstone. It is due at once, because a slower node may have returned a pruned one. */
+  /**
+   * Tracks a bucket with a new tombstone, and makes it due at once: a slower node may have resent a pruned tombstone.
+   */
   add(name: string): void {
     this.#names[secondOf(name)]?.add(name)
     this.#due.add(name)

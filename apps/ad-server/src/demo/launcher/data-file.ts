@@ -4,14 +4,14 @@ import { dirname, join, resolve } from 'node:path'
 import { migrateFolder } from '../../cli/migrate-folder.ts'
 import { AdServerError } from '../../errors.ts'
 
-/** Where the nodes of one run write. */
+/** The data folder of one run's nodes. */
 export interface DataFolder {
   readonly path: string
-  /** Gives the folder back; a temporary one is removed. */
+  /** Unlocks the folder, or removes it if temporary. */
   release(): Promise<void>
 }
 
-/** Takes `asked`, or a temporary folder. Throws `DATA_FOLDER_UNUSABLE`, in one sentence. */
+/** Locks the folder `asked`, or creates a temporary one. Throws `DATA_FOLDER_UNUSABLE`. */
 export async function takeDataFolder(asked: string | undefined): Promise<DataFolder> {
   if (asked === undefined) {
     const path = await mkdtemp(join(tmpdir(), 'troupe-ad-server-')).catch((cause: unknown) => {
@@ -38,8 +38,8 @@ export async function takeDataFolder(asked: string | undefined): Promise<DataFol
 }
 
 /**
- * Makes a folder and those above it. `mkdir` of Node with `recursive` never comes back from places that
- * deny the folder exists before and after it is made, such as /proc.
+ * Creates a folder and its parents. Node's recursive `mkdir` hangs on paths that keep failing with ENOENT, such as in
+ * /proc.
  */
 async function makeFolder(path: string): Promise<void> {
   try {

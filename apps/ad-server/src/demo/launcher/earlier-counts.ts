@@ -1,14 +1,14 @@
 import { type HistogramSnapshot, LatencyHistogram } from '../../latency-histogram.ts'
 import type { NodeStats } from '../../admin/node-stats.ts'
 
-/** What the ended processes of a node had counted, all together. */
+/** The summed statistics of a node's ended processes. */
 export interface EarlierCounts {
   readonly decisionMs: HistogramSnapshot
   readonly dropped: Readonly<Record<string, number>>
   readonly gossipBytes: number
 }
 
-/** Adds one more ended process: what a killed one had counted is not forgotten, and takes no more room. */
+/** Adds an ended process's statistics to the totals, in constant space. */
 export function withEnded(earlier: EarlierCounts | undefined, ended: NodeStats): EarlierCounts {
   const { decisionMs, dropped, gossipBytes } = ended
   if (earlier === undefined) return { decisionMs, dropped, gossipBytes }

@@ -8,7 +8,7 @@ export interface NodePorts {
   readonly clusterPort: number
 }
 
-/** Free ports for so many nodes, or those from `base` on. Throws `PORT_UNUSABLE` when one of these is taken. */
+/** Chooses two ports per node: free ones, or consecutive from `base`. Throws `PORT_UNUSABLE` if one is taken. */
 export async function nodePorts(
   nodes: number,
   host: string,
@@ -21,7 +21,7 @@ export async function nodePorts(
   }))
 }
 
-/** Ports for servers that start later. With `base`, they are consecutive. Throws `PORT_UNUSABLE`. */
+/** Finds ports for servers that start later, consecutive from `base` if given. Throws `PORT_UNUSABLE`. */
 export async function freePorts(
   count: number,
   host: string = '127.0.0.1',
@@ -29,7 +29,7 @@ export async function freePorts(
 ): Promise<number[]> {
   const servers: Server[] = []
   try {
-    // All are held until the last is found, so that none is chosen twice.
+    // Keep each port open until all are found, so that none is chosen twice.
     for (let i = 0; i < count; i++)
       servers.push(await (base === undefined ? listeningOnAny(host) : listening(host, base + i)))
     return servers.map(portOf)
@@ -39,9 +39,8 @@ export async function freePorts(
 }
 
 /**
- * While a node starts or restarts, the operating system could give an ephemeral port to another socket.
- * So this prefers lower ports: by default, the ephemeral range starts at 32768 on Linux, and at 49152 on macOS
- * and Windows.
+ * Listens on a free port, preferably below the ephemeral range (from 32768 on Linux, 49152 on macOS and Windows).
+ * Another socket could take an ephemeral port while its node restarts.
  */
 async function listeningOnAny(host: string): Promise<Server> {
   for (let attempt = 0; attempt < 20; attempt++) {

@@ -1,12 +1,12 @@
 /**
- * Whether the nodes' indexes are filled: all have the same number of entries, and have had it for a
- * while. The first auctions take some moments; visitors who come before find empty slots.
+ * Detects when the first auctions have filled the ad index: all nodes have the same, stable entry count. Earlier
+ * traffic would find empty slots.
  */
 export class IndexWatch {
   #entries = -1
   #since = -Infinity
 
-  /** `entries`: of each node, now. */
+  /** Returns whether the index is filled, given each node's current entry count. */
   isFilled(entries: readonly number[], now: number): boolean {
     const [first = 0] = entries
     const areEqual = entries.every((count) => count === first)
@@ -16,8 +16,8 @@ export class IndexWatch {
   }
 }
 
-/** Longer than a node takes to tell its figures anew. */
+/** How long the count must be stable. Exceeds the polling interval. */
 const STEADY_MS = 700
 
-/** A catalog may have nothing to show. */
+/** The wait before accepting an empty index, since a catalog may have no ads. */
 const EMPTY_MS = 8_000

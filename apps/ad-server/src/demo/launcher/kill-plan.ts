@@ -1,9 +1,8 @@
 import type { Random } from '../../serving/sampling/random.ts'
 
 /**
- * When to kill which node: a random one every few seconds, and never before the last one is back and
- * all have been together for a while. A cluster of three that loses two at once has no majority, and
- * who never sees it whole cannot see that it recovers.
+ * Schedules the kill of a random node every few seconds. It waits until all nodes have been up for a while, which
+ * preserves the majority and makes the recovery visible.
  */
 export class KillPlan {
   readonly #random: Random
@@ -29,7 +28,7 @@ export class KillPlan {
     return this.#kills
   }
 
-  /** Whom to kill now, if anybody. `isComplete`: every node is up, and all agree that it is. */
+  /** Returns the node to kill now, if any. `isComplete` means that all nodes are up. */
   next(names: readonly string[], isComplete: boolean, now: number): string | undefined {
     if (!isComplete) {
       this.#completeSince = undefined

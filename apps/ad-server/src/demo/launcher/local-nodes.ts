@@ -29,7 +29,7 @@ interface Seen {
   earlier?: EarlierCounts
 }
 
-/** The app on the shared launcher, observed and configured through its HTTP API. */
+/** Runs the demo's node processes, and monitors and configures them over HTTP. */
 export class LocalNodes {
   cluster: LocalCluster | undefined
   readonly #settings: Settings
@@ -55,7 +55,7 @@ export class LocalNodes {
     })
   }
 
-  /** Where the nodes that are up serve ads. Until a poll has found a node's serving thread, that is its main port. */
+  /** The ad-serving URLs of running nodes. A node's main port is used until a poll finds its serving port. */
   get urls(): string[] {
     return (this.cluster?.nodes ?? [])
       .filter(({ state }) => state === 'up')
@@ -68,7 +68,7 @@ export class LocalNodes {
 
   async start(scenario: CatalogData, origin: ScenarioOrigin, signal: AbortSignal): Promise<void> {
     const { ports, folder, adminToken } = this.#settings
-    // Once the nodes are up, a stop has to wait for the final report.
+    // Abort only during startup. Afterwards, the nodes must stay up for the final report.
     const starting = new AbortController()
     signal.addEventListener('abort', () => void (this.cluster ?? starting.abort()))
     try {
@@ -80,7 +80,7 @@ export class LocalNodes {
           AD_ADMIN_TOKEN: adminToken,
           AD_CATALOG: this.#write(scenario),
           AD_CLOCK: JSON.stringify(origin),
-          // Any free port, since a user's programs may have those that follow the range of --port.
+          // Use any free port, since those after the `--port` range may be taken.
           AD_SERVE_PORT: '0',
           TROUPE_HOST: '127.0.0.1',
         },
@@ -110,7 +110,7 @@ export class LocalNodes {
     await this.cluster?.fault('restart', name)
   }
 
-  /** A node that does not reply keeps its last figures. */
+  /** Fetches each node's statistics. An unresponsive node keeps its last values. */
   async poll(): Promise<void> {
     const polls = (this.cluster?.nodes ?? []).map(async ({ name, pid, state, url }) => {
       const seen = this.#seenOf(name)
@@ -124,7 +124,7 @@ export class LocalNodes {
       }
       if (state === 'up') seen.stats = (await this.#request(`${url}/v1/admin/stats`)) as NodeStats
     })
-    // No event reports the end of these faults.
+    // Poll the status every time during these faults, since no event reports their end.
     const hasFault = this.observed.some(({ phase }) => phase === 'fenced' || phase === 'no store')
     if (this.#polls++ % 6 === 0 || hasFault) polls.push(this.#pollStatus())
     await Promise.allSettled(polls)

@@ -17,7 +17,7 @@ export async function runMain(): Promise<number> {
     return 2
   }
   const { config } = asked
-  // However it ends: a terminal whose cursor was hidden gets it back.
+  // Restore the terminal's cursor on every exit.
   if (process.stdout.isTTY) process.on('exit', () => process.stdout.write(SHOW_CURSOR))
   const display = config.json
     ? jsonDisplay(printLine(process.stdout), printLine(process.stderr))
@@ -27,8 +27,8 @@ export async function runMain(): Promise<number> {
 }
 
 /**
- * Aborted by the first signal to end. Others may follow by themselves (npm and the scripts hand them
- * on); only a second Ctrl-C of somebody who has waited means: at once.
+ * Returns a signal that aborts on the first termination signal. npm may forward duplicates, so only a Ctrl-C over a
+ * second later forces an exit.
  */
 function signalled(): AbortSignal {
   const controller = new AbortController()
@@ -40,16 +40,16 @@ function signalled(): AbortSignal {
     controller.abort()
   }
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, stop)
-  // Nobody reads any more (`npm start | head`).
+  // Stop when the output pipe closes (`npm start | head`).
   process.stdout.on('error', () => controller.abort())
-  // The shell through which npx runs a command does not pass signals on.
+  // Stop when the parent exits, because the shell that npx uses forwards no signals.
   const parent = process.ppid
   if (process.env['npm_command'])
     setInterval(() => hasParent(parent) || controller.abort(), 500).unref()
   return controller.signal
 }
 
-/** On Windows, `process.ppid` does not change when the parent ends. */
+/** Returns whether the parent still runs. On Windows, `process.ppid` does not change when it exits. */
 function hasParent(pid: number): boolean {
   try {
     return process.ppid === pid && process.kill(pid, 0)

@@ -23,7 +23,7 @@ type LogLine = { level: number; msg?: string; err?: Error; reason?: string }
 export function errorIn(line: string): string | undefined {
   try {
     const { level, msg, err, reason } = JSON.parse(line) as LogLine
-    // A message ends with its innermost cause, which a narrow terminal would cut off.
+    // Keep only the innermost cause, which comes last and which a narrow terminal would cut off.
     const cause = String(err?.message ?? reason ?? '')
       .split(': Error: ')
       .at(-1)

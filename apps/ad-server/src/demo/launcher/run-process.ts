@@ -24,15 +24,17 @@ import { KillPlan } from './kill-plan.ts'
 import { IMPORTED_FILE, LocalNodes } from './local-nodes.ts'
 import { ScenarioTime } from './scenario-time-file.ts'
 
-/** How a run is shown. */
+/** Displays a run's progress and result. */
 export interface Display {
-  /** Before the nodes start. `access` tells how to reach the admin API; `links` is its form for 80 columns. */
+  /**
+   * Called before the nodes start. `access` explains how to reach the admin API; `links` is a version for 80 columns.
+   */
   prepared(drive: Drive, pageUrl: string, access: string, links: readonly string[]): void
-  /** About twice a second. */
+  /** Shows the current figures, about twice a second. */
   summary(event: PageEvent): void
-  /** `at` is the time since the load began. */
+  /** Shows an event. `at` is the time since the load began. */
   notice(text: string, at: string): void
-  /** All nodes have stopped. */
+  /** Shows the final report, after all nodes have stopped. */
   finished(report: Readonly<Record<string, unknown>>): void
 }
 
@@ -153,7 +155,7 @@ class Run {
       )
       const kills = stop.aborted ? 0 : await this.#drive()
       await this.#load.stop()
-      // The last ads take about a second to be charged.
+      // Wait a second, so that the last ads are charged.
       await this.#until('ending', 1_000, () => false)
       await this.#until('ending', 30_000, ({ replicasAgree }) => replicasAgree)
       const summary = this.#show('over')
@@ -194,9 +196,9 @@ class Run {
           nodesUp === nodes.length,
           performance.now(),
         )
-      // This fails only when the run ends meanwhile.
+      // Ignore failures, which occur only when the run ends meanwhile.
       if (victim) this.#nodes.killAndRestart(victim).catch(() => {})
-      // Each recorded day has its own bids.
+      // Load the next recorded day's bids when the scenario day changes.
       if (config.replayFolder !== undefined && Math.floor(scenarioNowMs / DAY_MS) !== day) {
         day = Math.floor(scenarioNowMs / DAY_MS)
         this.#nodes
@@ -211,7 +213,7 @@ class Run {
     return plan.kills
   }
 
-  /** Until their code is compiled, the processes cannot take a high rate, and requests would queue. */
+  /** Ramps up the load, because requests would queue at a high rate until the code is JIT-compiled. */
   async #warmUp(): Promise<void> {
     const { config, drive } = this.#settings
     const startedAt = performance.now()
@@ -250,7 +252,7 @@ class Run {
     }
   }
 
-  /** A user's catalog keeps its own URLs. */
+  /** Points ads at the demo's landing pages, except in a user's catalog. */
   #withLandingPages(scenario: CatalogData): CatalogData {
     return scenario.name === 'catalog' ? scenario : withLandingPages(scenario, this.#page.url)
   }
@@ -305,5 +307,5 @@ class Run {
 
 const COLD_RATE_MAX = 300
 const WARM_UP_MS = 6_000
-/** Compiling takes about 10 s of load, and the latencies cover the last 10 s. */
+/** How long latencies are labeled as warming up: 10 s of JIT compilation plus the 10 s window. */
 const COLD_TIMES_MS = 20_000

@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import type { Drive } from '../scenario/traffic.ts'
 
 /**
- * Keeps in the data folder how far its scenario has come. Budgets belong to days of the scenario, so a
- * run that finds those of an earlier one has to go on where that one has ended.
+ * Saves the scenario time in the data folder. Stored budgets belong to scenario days, so the next run must resume from
+ * that time.
  */
 export class ScenarioTime {
   readonly #file: string
@@ -15,7 +15,7 @@ export class ScenarioTime {
     this.#scenario = scenario
   }
 
-  /** The same drive from the kept moment on; from its beginning when nothing is known of this scenario. */
+  /** Returns `drive` starting at the saved time, or unchanged if none is saved for this scenario. */
   resume(drive: Drive): Drive {
     const startMs = this.#read()
     if (startMs === undefined) return drive
@@ -29,7 +29,7 @@ export class ScenarioTime {
       writeFileSync(`${this.#file}.new`, text)
       renameSync(`${this.#file}.new`, this.#file)
     } catch {
-      // A full disk stops no run: the next one begins a little earlier.
+      // Ignore write errors, such as a full disk. The next run just resumes slightly earlier.
     }
   }
 

@@ -1,8 +1,8 @@
 /**
- * How many page views are due: the rate, times the hour's volume, whatever the answers take.
+ * Computes how many page views are due, from the rate and the hour's volume.
  *
- * A driver that waited for answers would ask less the slower they come, and measure a server at its
- * best. What could not be sent in time is not made up for in one burst either: it counts as skipped.
+ * The load is open-loop: waiting for responses would reduce it when the server is slow, and hide latency. Overdue views
+ * count as skipped instead of being sent in a burst.
  */
 export class DueViews {
   readonly #ratePerMs: number
@@ -11,7 +11,7 @@ export class DueViews {
   #due = 0
   #skipped = 0
 
-  /** `rate`: views a second at a volume of 1. `volumeAt`: the volume at a moment of the same clock. */
+  /** `rate` is the views per second at volume 1. `volumeAt` returns the relative volume at a time. */
   constructor(rate: number, volumeAt: (nowMs: number) => number, nowMs: number) {
     this.#ratePerMs = rate / 1_000
     this.#volumeAt = volumeAt
@@ -22,7 +22,7 @@ export class DueViews {
     return this.#skipped
   }
 
-  /** Views that have become due since the last call; whole ones. */
+  /** Returns the number of views that became due since the last call. */
   take(nowMs: number): number {
     const volume = this.#volumeAt(nowMs)
     const passedMs = nowMs - this.#lastMs
@@ -36,5 +36,5 @@ export class DueViews {
   }
 }
 
-/** Longest pause of the driver that is made up for. */
+/** The longest pause of the load generator whose views are still sent. */
 const LATE_MS = 100

@@ -28,8 +28,8 @@ interface Answer {
 }
 
 /**
- * The visitors: an open-loop load of ad requests, a beacon for each ad, and some clicks. When a
- * connection breaks, the request goes to another node, as it would behind a load balancer.
+ * Simulates visitors: an open-loop load of ad requests, a beacon for each ad, and some clicks. After a connection
+ * error, a request is retried on another node, as behind a load balancer.
  */
 export class HttpLoad {
   readonly tally = new LoadTally()
@@ -96,7 +96,7 @@ export class HttpLoad {
     return this.#paths[site]?.[page] ?? '/v1/serve'
   }
 
-  /** Tries `preferred`, then the nodes in turn. Undefined when none replies. */
+  /** Sends a request to `preferred`, then to the nodes in turn. Returns undefined if none replies. */
   async ask(path: string, preferred?: string): Promise<Answer | undefined> {
     const tried: string[] = []
     let target = preferred ?? this.#pick(tried)
@@ -138,7 +138,7 @@ export class HttpLoad {
 
   #count(kind: 'impression' | 'click', answer: Answer | undefined): void {
     if (answer === undefined) return
-    // 409: an earlier attempt arrived before its connection broke.
+    // A 409 counts as success: an earlier attempt arrived before its connection broke.
     if (answer.status < 400 || answer.status === 409) this.tally.counted(kind)
     else this.tally.failed(`${kind} beacon: ${answer.status}`)
   }
@@ -157,7 +157,7 @@ export class HttpLoad {
       this.#connections.set(from, connections)
     }
     const connection = path.startsWith('/v1/serve') ? connections.ads : connections.beacons
-    // `dispatch` needs no stream for each response. The simulator shares the machine with the nodes.
+    // `dispatch` avoids a stream per response, which saves CPU for the nodes on this machine.
     return new Promise((resolve, reject) => {
       const chunks: Buffer[] = []
       let status = 0

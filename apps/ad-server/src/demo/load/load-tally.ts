@@ -1,31 +1,28 @@
 import { type HistogramSnapshot, LatencyHistogram } from '../../latency-histogram.ts'
 
-/**
- * What the visitors saw. At rest each ad request was served, had no content, failed, or was still
- * unanswered when the run ended.
- */
+/** The load generator's results. Each ad request ends as served, no content, failed, or unanswered. */
 export interface LoadFigures {
   /** Ad requests, one for each page view, of three slots each. */
   readonly requests: number
   readonly served: number
-  /** Ads in those answers. */
+  /** The number of ads in the served responses. */
   readonly ads: number
   readonly noContent: Readonly<Record<string, number>>
-  /** Requests that ended in anything but 200 or 204, beacons included, by reason. */
+  /** Failed requests and beacons, by reason. */
   readonly httpErrors: Readonly<Record<string, number>>
-  /** Requests sent once more, to another node, because a connection broke; by reason. */
+  /** Retries after connection errors, by reason. */
   readonly retries: Readonly<Record<string, number>>
   readonly impressions: number
   readonly clicks: number
-  /** Page views that were due and never sent: the driver itself was late or had too many under way. */
+  /** Page views never sent, because the load generator was late or had too many in flight. */
   readonly skipped: number
-  /** Requests and beacons still without an answer when the run ended. */
+  /** Requests and beacons without a response when the run ended. */
   readonly unanswered: number
-  /** From the moment an ad request was due to the end of its answer, retries included. */
+  /** The latencies of ad requests, including retries. */
   readonly httpMs: HistogramSnapshot
 }
 
-/** Counts what becomes of the visitors' requests. */
+/** Counts the outcomes of simulated requests. */
 export class LoadTally {
   readonly #httpMs = new LatencyHistogram()
   readonly #noContent = new Counts()
@@ -92,7 +89,7 @@ export class LoadTally {
   }
 }
 
-/** Counters that come into being when they are first needed. Names may come from a node: few are kept. */
+/** Counters by name. Names can come from responses, so their number and length are limited. */
 class Counts {
   readonly #counts = new Map<string, number>()
 

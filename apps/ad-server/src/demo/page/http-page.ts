@@ -14,18 +14,20 @@ import type { HttpLoad } from '../load/http-load.ts'
 import { landingPage } from './landing-page.ts'
 import { encodePageEvent, type PageEvent } from './page-event.ts'
 
-/** The page's port, on loopback: the simulator's figures as server-sent events, and a proxy to the nodes. */
+/**
+ * The dashboard's loopback server. It streams the simulator's figures as server-sent events, and proxies to the nodes.
+ */
 export class HttpPage {
   port = 0
   readonly #server: Server
   readonly #viewers = new Set<ServerResponse>()
   #latest = ''
 
-  /** `clusterUrl` is undefined while the nodes start. */
+  /** `clusterUrl` returns undefined while the nodes start. */
   constructor(load: HttpLoad, clusterUrl: () => string | undefined) {
     const proxy = createProxyServer({ proxyTimeout: 70_000 })
     const routes = new Hono<{ Bindings: HttpBindings }>()
-      // Any other host name that resolves to this port is DNS rebinding.
+      // Reject other host names, to prevent DNS rebinding.
       .use(async (c, next) =>
         /^(127\.0\.0\.1|localhost|\[::1\])(:\d+)?$/.test(c.req.header('host') ?? '')
           ? next()
@@ -48,7 +50,7 @@ export class HttpPage {
       .get('/landing/:campaignId', (c) =>
         c.html(landingPage(c.req.param('campaignId')), 200, PAGE_HEADERS),
       )
-      // These two are routes of release 0.1.0.
+      // `/ad` and `/beacon` are kept for compatibility with release 0.1.0.
       .get('/ad', async (c) => {
         const [path, startedAt] = [load.nextPath(), performance.now()]
         const query = new URLSearchParams(path)
@@ -81,7 +83,7 @@ export class HttpPage {
           return c.req.header('accept')?.includes('text/html')
             ? c.html(STARTING_PAGE, 503)
             : c.json({ error: 'the nodes are starting; retry in a moment' }, 503)
-        // The proxy passes on no trailers, and Node.js throws if a request that is not chunked announces some.
+        // Drop the `Trailer` header: the proxy forwards no trailers, and Node.js rejects it on unchunked requests.
         delete c.env.incoming.headers.trailer
         await proxy
           .web(c.env.incoming, c.env.outgoing, { target })
@@ -96,7 +98,7 @@ export class HttpPage {
     return `http://127.0.0.1:${this.port}/`
   }
 
-  /** Takes the first free port from `first` to `last`. Throws PORT_UNUSABLE. */
+  /** Listens on the first free port from `first` to `last`. Throws PORT_UNUSABLE. */
   async listen(first: number, last: number): Promise<void> {
     try {
       await once(this.#server.listen(first, '127.0.0.1'), 'listening')
@@ -110,7 +112,7 @@ export class HttpPage {
   show(event: PageEvent): void {
     this.#latest = encodePageEvent(event)
     for (const viewer of this.#viewers) {
-      // A browser that has stopped reading must not fill the memory.
+      // Disconnect a browser that has stopped reading, to bound memory.
       if (viewer.writableLength > 1_000_000) viewer.destroy()
       else viewer.write(this.#latest)
     }
@@ -125,6 +127,6 @@ export class HttpPage {
 const RECENT_AUCTION =
   '/_troupe/#timeline?type=auctioneer&name=BidsCollected&open=CampaignBidResponse,WriteLocal'
 
-/** The link to the dashboard is shown before the nodes are up. A `Refresh` header would not reload a URL with a `#`. */
+/** Shown until the nodes are up. It reloads by script, because a `Refresh` header does not reload URLs with `#`. */
 const STARTING_PAGE =
   '<!doctype html><p>The nodes are starting.</p><script>setTimeout(() => location.reload(), 1000)</script>'

@@ -1,6 +1,6 @@
 import { html } from 'hono/html'
 
-/** Where a click on the ad of a made-up campaign leads. */
+/** Renders the landing page of a simulated campaign. */
 export function landingPage(campaignId: string): ReturnType<typeof html> {
   return html`<!doctype html>
     <html lang="en">

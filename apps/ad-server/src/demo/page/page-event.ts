@@ -1,14 +1,14 @@
 import type { Summary } from '../report/summary.ts'
 
-/** `ending`: no new requests, and what is under way arrives. `over`: the last event, with the figures of the whole run. */
+/** A run's phase. `ending` drains open requests. `over` marks the last event, which covers the whole run. */
 export type RunPhase = 'starting' | 'running' | 'ending' | 'over'
 
-/** What the page is told about once a second. */
+/** An update sent to the dashboard about twice a second. */
 export interface PageEvent {
   readonly title: string
   readonly source: string
   readonly summary: Summary
-  /** Absent until the load has begun. */
+  /** The time since the load began; absent before that. */
   readonly elapsedMs?: number
   readonly speed: number
   readonly notices: readonly string[]
@@ -17,7 +17,7 @@ export interface PageEvent {
   readonly timesOf: 'warming up' | 'last 10 s' | 'whole run'
 }
 
-/** An event in the format of server-sent events. JSON has no line ends of its own. */
+/** Formats a server-sent event. The JSON has no line breaks, so one `data` line suffices. */
 export function encodePageEvent(event: PageEvent): string {
   return `event: summary\ndata: ${JSON.stringify(event)}\n\n`
 }

@@ -11,12 +11,12 @@ export interface Output extends Screen {
   readonly hasColours: boolean
 }
 
-/** On a terminal the summary is updated in place; elsewhere there is a line every few seconds. */
+/** Creates a display that redraws in place on a terminal, and otherwise prints a line every few seconds. */
 export function consoleDisplay(output: Output): Display {
   return output.isTerminal ? inPlaceDisplay(output) : plainDisplay(output)
 }
 
-/** For `--json`: the object on the standard output, what people must know on the other. */
+/** Creates the `--json` display: the final report goes to `print`, and notices to `warn`. */
 export function jsonDisplay(print: (line: string) => void, warn: (line: string) => void): Display {
   return {
     prepared: ({ remarks }, _, access) => [...remarks, access].forEach((line) => warn(line)),
@@ -36,7 +36,7 @@ function inPlaceDisplay(output: Output): Display {
       pageUrl = url
       links = shortLinks
       for (const line of linesAbout(drive)) output.write(`${paint('quiet', line)}\n`)
-      // Unlike the summary, these lines wrap on a narrow terminal.
+      // Print the access details separately, so that they wrap instead of being truncated.
       output.write(`${paint('quiet', access)}\n`)
     },
     summary: (event) => {
@@ -79,7 +79,7 @@ function plainDisplay(output: Output): Display {
   }
 }
 
-/** Where the figures come from, and what was made of each recorded row. */
+/** Describes the data source, and how many recorded rows were used. */
 function linesAbout({ scenario, rows, remarks }: Drive): string[] {
   return [`Data: ${scenario.source}.`, ...rowLines(rows), ...remarks]
 }

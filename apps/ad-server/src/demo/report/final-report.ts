@@ -2,7 +2,7 @@ import type { RowCounts } from '../scenario/traffic.ts'
 import { type Summary, totalOf } from './summary.ts'
 import { countText } from './figure-text.ts'
 
-/** What a finished run adds to its summary. */
+/** The run's settings and totals for the final report. */
 export interface RunFacts {
   readonly scenario: string
   /** How long the load lasted. */
@@ -13,10 +13,7 @@ export interface RunFacts {
   readonly rows: readonly RowCounts[]
 }
 
-/**
- * The one object that `--json` prints. Names are for programs and stay as they are; sums come first,
- * what they consist of beside them.
- */
+/** Builds the object that `--json` prints. Programs read it, so its field names must stay stable. */
 export function finalReport(summary: Summary, facts: RunFacts): Readonly<Record<string, unknown>> {
   const entries = summary.nodes.map(({ indexEntries }) => indexEntries)
   return {
@@ -59,7 +56,7 @@ export function finalReport(summary: Summary, facts: RunFacts): Readonly<Record<
   }
 }
 
-/** What a replay made of each file, for people. */
+/** Formats each replayed file's counts of used and refused rows. */
 export function rowLines(rows: readonly RowCounts[]): string[] {
   const widest = Math.max(0, ...rows.map(({ file }) => file.length))
   return rows.flatMap(({ file, read, used, refused }) => {

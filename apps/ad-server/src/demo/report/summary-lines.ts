@@ -10,23 +10,23 @@ import {
 import { type Counts, type NodeSummary, type Quantiles, type Summary, totalOf } from './summary.ts'
 import { barText, type Cell, type Paint, tableLines, type Tone } from './text-table.ts'
 
-/** What stands above and below the figures. */
+/** The header, footer and layout of the terminal summary. */
 export interface Frame {
   readonly title: string
-  /** How long the load has lasted; undefined before it. */
+  /** The time since the load began; undefined before that. */
   readonly elapsedMs: number | undefined
   readonly speed: number
-  /** The last few things that happened, oldest first. */
+  /** Recent events, oldest first. */
   readonly notices: readonly string[]
-  /** What the times are those of: `last 10 s`. */
+  /** The period that the latencies cover, such as `last 10 s`. */
   readonly timesOf: string
   readonly hint: string
   readonly links?: readonly string[]
-  /** The height to fit, in lines that are not empty. Campaigns are left out first, and then older notices. */
+  /** The maximum number of non-empty lines. Campaigns are omitted first, then older notices. */
   readonly room?: number
 }
 
-/** The whole summary for a reader with a terminal of any width. */
+/** Formats the full summary for a terminal. */
 export function summaryLines(summary: Summary, frame: Frame, paint: Paint): string[] {
   const figures = [
     paint('strong', frame.title),
@@ -51,7 +51,7 @@ export function summaryLines(summary: Summary, frame: Frame, paint: Paint): stri
   ]
 }
 
-/** The same in one line, for logs. */
+/** Formats the summary as one line, for logs. */
 export function summaryLine(summary: Summary, elapsedMs: number): string {
   const { decisionMs, httpMs, nodes, nodesUp } = summary
   const answered = summary.served + totalOf(summary.noContent)
@@ -121,7 +121,7 @@ function replicaText(summary: Summary): string {
   return `${replicasText(summary)}   gossip ${bytesText(summary.gossipBytesPerSecond)}/s   ${dropped}`
 }
 
-/** While there are writes, nodes that are asked one after the other never hold quite the same. */
+/** Describes replica agreement, or else the lag, since digests rarely match during writes. */
 function replicasText({ replicasAgree, replicationLagMs }: Summary): string {
   if (replicasAgree) return 'replicas agree'
   return `replicas ${replicationLagMs < 1 ? 'less than 1' : msText(replicationLagMs)} ms behind`

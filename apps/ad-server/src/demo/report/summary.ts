@@ -2,13 +2,13 @@ import type { LoadFigures } from '../load/load-tally.ts'
 import { type HistogramSnapshot, LatencyHistogram } from '../../latency-histogram.ts'
 import type { NodeStats } from '../../admin/node-stats.ts'
 
-/** What is known at one moment. */
+/** A snapshot of the nodes and the load. */
 export interface Observation {
-  /** Monotonic milliseconds. */
+  /** The snapshot's monotonic time. */
   readonly nowMs: number
   readonly scenarioNowMs: number
   readonly nodes: readonly ObservedNode[]
-  /** Absent until the load has begun. */
+  /** The load generator's results; absent until it starts. */
   readonly load?: LoadFigures
 }
 
@@ -20,29 +20,29 @@ export interface ObservedNode {
   readonly shards?: number
   readonly httpPort: number
   readonly stats?: NodeStats | undefined
-  /** What the node's earlier processes had counted. */
+  /** The statistics of the node's earlier processes. */
   readonly earlier?: Counted
   readonly errors?: NodeErrors
 }
 
-/** The errors that all processes of a node have logged. */
+/** The errors logged by a node, across restarts. */
 export interface NodeErrors {
   readonly count: number
   readonly latest: string
-  /** When the latest was logged, in monotonic milliseconds. */
+  /** The monotonic time of the latest error. */
   readonly atMs: number
 }
 
-/** Figures that are added up over all processes there have been. */
+/** The statistics that are summed across node restarts. */
 type Counted = Pick<NodeStats, 'decisionMs' | 'dropped' | 'gossipBytes'>
 
-/** Everything a person or a program is told about a run. Plain data: it travels to the page. */
+/** The figures of a run, as plain data for the dashboard and reports. */
 export interface Summary {
   readonly scenarioNowMs: number
   readonly nodes: readonly NodeSummary[]
   readonly nodesUp: number
   readonly restarts: number
-  /** Page views a second, now; and in all. */
+  /** The current page views per second. */
   readonly requestsPerSecond: number
   readonly requests: number
   readonly served: number
@@ -62,7 +62,7 @@ export interface Summary {
   readonly budgetMicros: number
   /** All nodes are up, and each holds the same replicated data. */
   readonly replicasAgree: boolean
-  /** How long the oldest change has waited for a replica that has not got it yet. */
+  /** The age of the oldest change that some replica still lacks. */
   readonly replicationLagMs: number
   readonly dropped: Counts
   readonly gossipBytes: number
@@ -99,8 +99,8 @@ export interface Quantiles {
 }
 
 /**
- * Makes summaries of observations: rates of the last seconds, times of the last ten. For a whole run,
- * rates and times are those since the first observation.
+ * Turns observations into summaries. Rates cover the last two seconds and latencies the last ten, or both cover the
+ * whole run.
  */
 export class Summaries {
   readonly #isOfWholeRun: boolean
@@ -118,7 +118,7 @@ export class Summaries {
     const forRates = this.#isOfWholeRun
       ? oldest
       : (recent.findLast((each) => ageOf(each, observation) >= RATES_MS) ?? oldest)
-    // The first observation of all has nothing before it: its times are all there are.
+    // The first observation has no baseline, so use all of its latencies.
     return summaryOf(observation, forRates, oldest === observation ? undefined : oldest)
   }
 }
@@ -127,7 +127,7 @@ function ageOf(earlier: Observation | undefined, now: Observation): number {
   return now.nowMs - (earlier?.nowMs ?? now.nowMs)
 }
 
-/** `before`: since when rates count; `beforeThat`: since when times do, undefined for always. */
+/** Builds a summary. Rates count from `before`, and latencies from `beforeThat` or the start. */
 function summaryOf(
   now: Observation,
   before: Observation,
@@ -198,7 +198,7 @@ function nodeSummaryOf(
   }
 }
 
-/** What the node had counted then; undefined when it is another process now, whose counters began again. */
+/** Returns the node's statistics at `then`, or undefined if it has restarted since. */
 function sameProcess(
   { name, stats }: ObservedNode,
   then: Observation | undefined,
@@ -213,11 +213,11 @@ function countedBy({ nodes }: Observation): Counted[] {
     .filter((each) => each !== undefined)
 }
 
-/** Each campaign as its owner published it last; several nodes may have heard of it. */
+/** Returns each campaign's newest record among all nodes. */
 function campaignsOf({ nodes }: Observation): CampaignSummary[] {
   const newest = new Map<string, NodeStats['campaigns'][number]>()
   for (const campaign of nodes.flatMap(({ stats }) => stats?.campaigns ?? [])) {
-    // The nodes name a campaign as its entity is named, `advertiser|campaign`.
+    // `campaignId` may have the entity id's form, `advertiser|campaign`.
     const key = `${campaign.advertiserId}|${campaign.campaignId.split('|').at(-1) ?? ''}`
     const known = newest.get(key)
     if (known === undefined || campaign.revision > known.revision) newest.set(key, campaign)
@@ -239,7 +239,7 @@ function doReplicasAgree(nodes: readonly ObservedNode[]): boolean {
   )
 }
 
-/** Of what was counted after `before`, which is a part of `now`. */
+/** Returns the quantiles of the latencies in `now` minus those in `before`. */
 function quantilesOf(
   now: readonly HistogramSnapshot[],
   before: readonly HistogramSnapshot[],
@@ -263,7 +263,6 @@ function addedUp(all: readonly Counts[]): Counts {
   return Object.fromEntries(sums)
 }
 
-/** The sum of all counts. */
 export function totalOf(counts: Counts): number {
   return sumOf(Object.values(counts), (count) => count)
 }
@@ -272,7 +271,7 @@ function sumOf<T>(items: readonly T[], figure: (item: T) => number): number {
   return items.reduce((sum, item) => sum + figure(item), 0)
 }
 
-/** How long an error marks its node. An actor that keeps failing logs only once in each backoff. */
+/** How long a node shows as failing after an error. Long, because a failing actor logs only once per backoff. */
 const FAILING_MS = 30_000
 const RATES_MS = 2_000
 const TIMES_MS = 10_000

@@ -1,7 +1,6 @@
 import type { Paint, Tone } from './text-table.ts'
 
 const ESC = '\u001b'
-/** What gives a terminal its cursor back. */
 export const SHOW_CURSOR: string = `${ESC}[?25h`
 
 /** The part of a terminal that the summary needs. */
@@ -12,8 +11,8 @@ export interface Screen {
 }
 
 /**
- * Shows lines in place: each `show` covers what the last one wrote, and nothing else. Lines that do
- * not fit are cut, because a wrapped line would shift everything below it.
+ * Redraws lines in place: each `show` overwrites the previous output. Long lines are truncated, because wrapping would
+ * shift everything below.
  */
 export class InPlace {
   readonly #screen: Screen
@@ -26,24 +25,24 @@ export class InPlace {
   show(lines: readonly string[]): void {
     const { columns, rows } = this.#screen
     const room = Math.max(1, rows - 1)
-    // On a low terminal the figures are worth more than the space between them.
+    // Drop blank lines if the terminal is too short.
     const dense = lines.length > room ? lines.filter((line) => line !== '') : lines
     const fitting = dense.slice(0, room).map((line) => cut(line, columns - 1))
     const up = this.#linesShown > 0 ? `${ESC}[${this.#linesShown}A\r` : HIDE_CURSOR
-    // Each line is written over the old one and the rest of it erased: nothing flickers.
+    // Overwrite each line and then erase its remainder, to avoid flicker.
     const text = fitting.map((line) => `${line}${ESC}[K\n`).join('')
     this.#screen.write(`${up}${text}${ESC}[J`)
     this.#linesShown = fitting.length
   }
 
-  /** Leaves what is shown where it is and gives the cursor back. */
+  /** Keeps the last output and restores the cursor. */
   end(): void {
     if (this.#linesShown > 0) this.#screen.write(SHOW_CURSOR)
     this.#linesShown = 0
   }
 }
 
-/** Colours of the terminal's own palette, so that they fit its background. */
+/** Colors text from the terminal's palette, which suits its background. */
 export const colours: Paint = (tone, text) => {
   const code = CODES[tone]
   return code === '' ? text : `${ESC}[${code}m${text}${ESC}[0m`
@@ -51,7 +50,7 @@ export const colours: Paint = (tone, text) => {
 
 export const noColours: Paint = (_, text) => text
 
-/** Cuts to `width` visible characters; colours take no room. */
+/** Truncates to `width` visible characters, not counting color codes. */
 function cut(line: string, width: number): string {
   let visible = 0
   let at = 0

@@ -1,7 +1,7 @@
-/** How a piece of text is meant; a terminal shows it in its own way. */
+/** A semantic text style, which a terminal maps to a color. */
 export type Tone = 'plain' | 'strong' | 'quiet' | 'good' | 'bad'
 
-/** Dresses a text for its reader; must not change how wide it is. */
+/** Styles text without changing its visible width. */
 export type Paint = (tone: Tone, text: string) => string
 
 export interface Cell {
@@ -14,7 +14,7 @@ export interface Column {
   readonly align: 'left' | 'right'
 }
 
-/** Rows under quiet titles, each column as wide as its widest cell. */
+/** Formats a table, each column as wide as its widest cell. */
 export function tableLines(
   columns: readonly Column[],
   rows: readonly (readonly Cell[])[],
@@ -36,7 +36,7 @@ export function tableLines(
   })
 }
 
-/** A bar of `width` places, filled to the share `part / whole`. */
+/** Draws a bar of `width` characters, filled to `part / whole`. */
 export function barText(part: number, whole: number, width: number): string {
   const share = whole <= 0 ? 0 : Math.min(1, Math.max(0, part / whole))
   const full = Math.round(share * width)

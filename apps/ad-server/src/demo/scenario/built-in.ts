@@ -4,7 +4,7 @@ import { EXCHANGES, PAGE_VIEWS, SOURCE, VOLUME_BY_HOUR } from './figures.ts'
 import { sitesOf } from './sites.ts'
 import type { Drive, PagePlace, Traffic } from './traffic.ts'
 
-/** A small world of figures derived from recordings; needs no files and is the same everywhere. */
+/** Builds the default scenario and traffic from embedded figures. Needs no files. */
 export function builtInDrive(demand: Demand): Drive {
   const { sites, places } = sitesOf(PAGE_VIEWS)
   const scenario: CatalogData = {
@@ -17,7 +17,7 @@ export function builtInDrive(demand: Demand): Drive {
   return { scenario, scenarioOn: () => scenario, traffic: trafficOf(places), rows: [], remarks: [] }
 }
 
-/** Visitors for the pages of a user's catalog. */
+/** Builds simulated traffic for the pages of a user's catalog. */
 export function catalogDrive(scenario: CatalogData): Drive {
   const pages = scenario.sites.flatMap((each, site) =>
     each.pages.flatMap(({ weight, slots }, page) =>
@@ -41,7 +41,7 @@ type ExchangeFigures = (typeof EXCHANGES)[number]
 function advertiserOf({ id, cpmByHour, clickRateByHour }: ExchangeFigures): AdvertiserFigures {
   return {
     advertiserId: id,
-    // Thousandths of a dollar in the table.
+    // Convert thousandths of a dollar to micros.
     cpmMicrosByHour: cpmByHour.map((cpm) => cpm * 1_000),
     meanCpmMicros: meanOf(cpmByHour) * 1_000,
     clickRate: meanOf(clickRateByHour) / 1_000_000,

@@ -2,12 +2,12 @@ import type { CatalogData, CampaignData, CreativeData } from '../../catalog/cata
 import { CATEGORY } from './page-categories.ts'
 import { SLOT_SIZES } from './sites.ts'
 
-/** What the figures of one exchange say about its advertiser. */
+/** An advertiser's bids and click rate, derived from one ad exchange. */
 export interface AdvertiserFigures {
   readonly advertiserId: string
-  /** Bids for 1,000 impressions by hour of the day: 24, in micro-dollars. */
+  /** The bid per 1,000 impressions for each of the 24 hours, in micro-dollars. */
   readonly cpmMicrosByHour: readonly number[]
-  /** Mean of all bids, of other days too: the budget follows from it and is the same every day. */
+  /** The mean bid over all days, which determines the daily budget. */
   readonly meanCpmMicros: number
   /** Mean share of impressions that are clicked. */
   readonly clickRate: number
@@ -19,10 +19,10 @@ export interface Demand {
 }
 
 /**
- * Two campaigns for each advertiser: one wants readers of certain pages, the other everybody's.
+ * Creates two campaigns per advertiser: one targets certain categories, the other any page.
  *
- * The budgets together pay for about `FILL` of the day's slots, in parts that grow with the
- * advertisers' bids: so there is something to pace, and nobody's money lasts for ever.
+ * The budgets together pay for about `FILL` of the day's slots, in proportion to the bids, so that pacing has an effect
+ * and budgets can run out.
  */
 export function campaignsOf(
   advertisers: readonly AdvertiserFigures[],
@@ -36,7 +36,7 @@ export function campaignsOf(
       if (product === undefined) return []
       const suffix = 2 * i >= PRODUCTS.length ? `-${Math.floor((2 * i) / PRODUCTS.length) + 1}` : ''
       const campaignId = `${product.name}${suffix}`
-      // A targeted campaign can appear on at most about half of the pages.
+      // Halve a targeted campaign's budget, since it fits at most about half of the pages.
       const reach = product.categories.length > 0 ? 0.5 : 1
       const slotsMicros = reach * (slots / products.length) * (advertiser.meanCpmMicros / 1_000)
       return [campaignOf(campaignId, product, advertiser, Math.round(slotsMicros))]
@@ -95,7 +95,7 @@ interface Product {
   readonly categories: readonly string[]
 }
 
-/** Invented goods; the first of each pair has its readers, the second takes any. */
+/** Invented products, in pairs: one with target categories, and one without. */
 const PRODUCTS: readonly Product[] = [
   { name: 'mesh-router', categories: [CATEGORY.networking, CATEGORY.security, CATEGORY.support] },
   { name: 'desk-lamp', categories: [] },
@@ -111,7 +111,7 @@ const PRODUCTS: readonly Product[] = [
   { name: 'night-train', categories: [] },
 ]
 
-/** Two creatives of each size, so that there is something to learn: people click one more often. */
+/** Two creatives per size, with different click rates for the server to learn. */
 const VARIANTS = [
   { name: 'plain', appeal: 0.6 },
   { name: 'bold', appeal: 1.4 },

@@ -5,7 +5,7 @@ import { readValueRows } from './value-rows.ts'
 
 /** What one ad exchange paid and how often its ads were clicked, hour by hour. */
 export interface Exchange {
-  /** Names the advertiser: `exchange-2`. */
+  /** The advertiser's id, such as `exchange-2`. */
   readonly id: string
   /** Price of 1,000 impressions, in micro-dollars. */
   readonly cpmMicros: TimeSeries
@@ -14,8 +14,8 @@ export interface Exchange {
 }
 
 /**
- * Reads the hourly prices of 1,000 impressions and of a click. The click rate of an hour follows from
- * both: CPM / (1000 x CPC). Undefined when no row of one of the files can be used.
+ * Reads an exchange's hourly CPM and CPC files, and derives the click rate as CPM / (1000 x CPC). Returns undefined if
+ * either file has no usable row.
  */
 export function readExchange(
   id: string,

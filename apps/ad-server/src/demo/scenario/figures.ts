@@ -1,6 +1,6 @@
 /**
- * The figures of the built-in scenario. All are derived from public recordings of real systems; how is
- * said at each table, and replaying the recordings themselves (`--replay`) uses the same rules.
+ * Credits the public recordings from which the built-in scenario is derived. Each table below explains its derivation,
+ * which `--replay` also uses.
  */
 export const SOURCE: string =
   'prices and clicks: Numenta Anomaly Benchmark, realAdExchange (MIT); volume: Numenta Anomaly Benchmark, ' +
@@ -47,8 +47,8 @@ export const EXCHANGES = [
 ] as const
 
 /**
- * Volume of each hour of the day, UTC, relative to the mean of the week: the mean of three companies'
- * mentions per 5 minutes, each relative to its own mean, bursts cut at five times the mean.
+ * The traffic volume per UTC hour, relative to the weekly mean. It averages three companies' Twitter mentions per 5
+ * minutes, each normalized, with bursts capped at five times the mean.
  */
 export const VOLUME_BY_HOUR = {
   workday: [
@@ -61,7 +61,7 @@ export const VOLUME_BY_HOUR = {
   ],
 } as const
 
-/** Pages of one site by how often people viewed them, 2015-05-17 to 05-20: the forty most viewed. */
+/** The forty most viewed pages of one site, 2015-05-17 to 05-20. */
 export const PAGE_VIEWS = [
   { path: '/projects/xdotool/', views: 215 },
   { path: '/', views: 192 },

@@ -1,6 +1,6 @@
 /**
- * How well content categories fit a page, judged by its address: 0 to 1 by id of the IAB Content
- * Taxonomy 3.0. The table was written for the recorded site, a blog about computers.
+ * Scores a page's categories from its path: 0 to 1, by IAB Content Taxonomy 3.0 id. The patterns suit the recorded
+ * site, a computing blog.
  */
 export function categoryScoresOf(path: string): Readonly<Record<string, number>> {
   const scores: Record<string, number> = { [CATEGORY.technology]: 0.4 }

@@ -4,7 +4,7 @@ import { AdServerError } from '../../errors.ts'
 import { readText } from '../../text-file.ts'
 import type { RecordedFile, Recordings } from './replay.ts'
 
-/** Reads the recordings of a folder. Throws `REPLAY_UNREADABLE`, in one sentence, when files are missing. */
+/** Reads the recordings in a folder. Throws `REPLAY_UNREADABLE` if files are missing. */
 export async function readRecordings(folder: string): Promise<Recordings> {
   const weblog = await read(folder, 'weblog/requests.tsv')
   const trafficFiles = await list(folder, 'traffic', /^volume-.+\.csv$/, 'volume-NAME.csv')

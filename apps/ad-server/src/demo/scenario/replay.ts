@@ -18,9 +18,9 @@ export interface RecordedFile {
 /** The recordings of one folder. */
 export interface Recordings {
   readonly weblog: RecordedFile
-  /** Volumes per 5 minutes: one or more. */
+  /** One or more files of traffic volume per 5 minutes. */
   readonly traffic: readonly RecordedFile[]
-  /** Hourly figures of each ad exchange: one or more. */
+  /** The hourly price files of one or more ad exchanges. */
   readonly exchanges: readonly {
     readonly id: string
     readonly cpm: RecordedFile
@@ -29,11 +29,11 @@ export interface Recordings {
 }
 
 /**
- * A run driven by recordings: pages and the order of visits from the weblog, volume from the traffic
- * files, bids and click rates hour by hour from the ad exchanges. They are of different years: each is
- * repeated in whole weeks, so that weekday and hour always fit.
+ * Builds a scenario from recordings: pages and visit order from the weblog, volume from the traffic files, and hourly
+ * bids and click rates from the ad exchanges. They date from different years, so each repeats with weekdays and hours
+ * aligned.
  *
- * Throws `REPLAY_UNREADABLE` when a file has no row that can be used.
+ * Throws `REPLAY_UNREADABLE` if a file has no usable row.
  */
 export function replayDrive(folder: string, recordings: Recordings, demand: Demand): Drive {
   const tallies = new Map<string, RowTally>()
@@ -109,7 +109,7 @@ function remarksOn({ volume, capped }: RecordedVolume): string[] {
   ]
 }
 
-/** The exchange's bids on the day that contains `at`; its budget follows from its mean bid, the same every day. */
+/** Returns an exchange's hourly bids for the day containing `at`, and its overall means. */
 function advertiserOn({ id, cpmMicros, clickRate }: Exchange, at: number): AdvertiserFigures {
   return {
     advertiserId: id,
@@ -119,7 +119,7 @@ function advertiserOn({ id, cpmMicros, clickRate }: Exchange, at: number): Adver
   }
 }
 
-/** The mean of each hour of a day, always above 0. */
+/** Returns the 24 hourly means of the day containing `at`, each above 0. */
 function hoursOf(series: TimeSeries, at: number): number[] {
   const midnight = Math.floor(at / DAY_MS) * DAY_MS
   return Array.from({ length: 24 }, (_, hour) => {

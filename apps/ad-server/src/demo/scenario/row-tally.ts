@@ -1,6 +1,6 @@
 import type { RowCounts } from './traffic.ts'
 
-/** Counts what becomes of each row of one recorded file. A row ends in exactly one of the two ways. */
+/** Counts each row of a recorded file as either used or refused. */
 export class RowTally {
   readonly file: string
   readonly #refused = new Map<string, number>()
@@ -20,12 +20,12 @@ export class RowTally {
     this.#used++
   }
 
-  /** `reason` names what is wrong, never the row's content: there must be few different ones. */
+  /** Counts a refused row. `reason` must not contain row data, so that reasons stay few. */
   refuse(reason: string): undefined {
     this.#refused.set(reason, (this.#refused.get(reason) ?? 0) + 1)
   }
 
-  /** Refuses a row that is malformed, as opposed to one that is no page view. */
+  /** Refuses a malformed row, and keeps the first example of each reason. */
   malformed(line: number, reason: string, detail: string): undefined {
     if (!this.#refused.has(reason)) this.problems.push(`${this.file}:${line}: ${reason}: ${detail}`)
     this.refuse(reason)

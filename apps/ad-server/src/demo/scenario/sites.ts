@@ -13,8 +13,8 @@ export const SLOT_SIZES = [
 ] as const
 
 /**
- * Makes sites of the sections of a recorded site, so that there are several entities to spread: `/blog/…`
- * is the site `blog`. Small sections share one. `places[i]` is where `pages[i]` went.
+ * Splits a recorded site into one site per section (`/blog/…` becomes `blog`), so that there are several entities to
+ * distribute. Small sections share a site. `places[i]` locates `pages[i]` in the result.
  */
 export function sitesOf(pages: readonly PageViews[]): {
   readonly sites: readonly SiteData[]
@@ -70,5 +70,5 @@ function largeSections(pages: readonly PageViews[]): ReadonlySet<string> {
   return new Set([...views].filter(([, count]) => count >= all / 100).map(([section]) => section))
 }
 
-/** Ten cents for 1,000 impressions: the exchanges' cheapest hours lie below it, most hours above. */
+/** The floor price, $0.10 per 1,000 impressions. Only the exchanges' cheapest hours fall below it. */
 const FLOOR_CPM_MICROS = microsOfDollars(0.1)

@@ -10,7 +10,7 @@ export interface Column {
 
 export interface Row {
   readonly line: number
-  /** In the order of the requested columns; undefined for an optional one that the file lacks. */
+  /** The cells in requested column order; undefined for a missing optional column. */
   readonly cells: readonly (string | undefined)[]
 }
 
@@ -102,7 +102,7 @@ function recordsOf(lines: readonly string[], delimiter: string): [line: number, 
       record.map((cell) => cell.trim().replace(/^"(.*)"$/, '$1')),
     ])
   } catch {
-    // An unclosed quote costs its own line, not the rest of the file.
+    // Parse line by line, so that an unclosed quote loses only its own line.
     return lines.map((line, i) => [
       i + 1,
       lines.length > 1 ? (recordsOf([line], delimiter)[0]?.[1] ?? []) : line.split(delimiter),
@@ -130,7 +130,7 @@ export function timeOf(text: string): number | undefined {
   if (match === null) return undefined
   const field = (i: number): number => Number(match[i] ?? 0)
   const date = new Date(Date.UTC(field(1), field(2) - 1, field(3), field(4), field(5), field(6)))
-  // Date.UTC turns 30 February into March.
+  // Reject invalid dates, such as 30 February, which `Date.UTC` rolls over.
   if (date.getUTCMonth() + 1 !== field(2) || date.getUTCDate() !== field(3)) return undefined
   return date.getTime() - (match[7] === '-' ? -1 : 1) * (60 * field(8) + field(9)) * 60_000
 }
@@ -145,7 +145,7 @@ export function numberReader(
   const readable = (read: typeof withPoint): number =>
     texts.filter((text) => read(text) >= 0).length
   const lead = readable(withPoint) - readable(withComma)
-  // Beside 950, a value of 1.050 may well mean 1050.
+  // If the column has plain three-digit values such as 950, then 1.050 may mean 1050.
   const isGrouped = texts.some((text) => /^\d{3}$/.test(text))
   const unclear = texts.findIndex(
     (text) => (isGrouped || text.includes(',')) && Math.abs(withPoint(text) - withComma(text)) > 0,

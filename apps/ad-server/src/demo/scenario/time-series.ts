@@ -1,24 +1,24 @@
-/** One row of a recording: a figure and its moment. */
+/** A recorded value and its timestamp. */
 export interface Sample {
   readonly at: number
   readonly value: number
 }
 
 /**
- * Recorded figures at even distances, repeated for ever.
+ * Evenly spaced recorded values, repeated endlessly.
  *
- * A recording of up to six days repeats in whole days, and a longer one in whole weeks, so that weekdays
- * match. A gap holds the previous value. The end is padded from the previous week or day.
+ * A recording of up to six days repeats in whole days, and a longer one in whole weeks, so that weekdays match. A gap
+ * holds the previous value. The end is padded from the previous week or day.
  */
 export class TimeSeries {
   readonly #firstMs: number
   readonly #stepMs: number
   readonly #values: Float64Array
 
-  /** `samples`: at least one, in any order; of two within one step the first counts. */
+  /** Takes at least one sample, in any order. Within a step, the first sample wins. */
   constructor(samples: readonly Sample[], stepMs: number) {
     const times = samples.map((sample) => sample.at)
-    // Begins at a full step, so that the hour of a sample is the hour it answers for.
+    // Align the start to a step boundary, so that each sample covers its own interval.
     this.#firstMs = Math.floor(least(times) / stepMs) * stepMs
     this.#stepMs = stepMs
     const days = Math.floor((most(times) - this.#firstMs) / DAY_MS) + 1
@@ -31,7 +31,7 @@ export class TimeSeries {
     this.#fillGaps(this.#placeOf(most(times)))
   }
 
-  /** The figure at a moment of any year. */
+  /** Returns the value at any time, wrapping around. */
   at(ms: number): number {
     return this.#values[this.#placeOf(ms)] ?? 0
   }
@@ -40,7 +40,7 @@ export class TimeSeries {
     return this.#values.reduce((sum, value) => sum + value, 0) / this.#values.length
   }
 
-  /** The same series with every figure changed. */
+  /** Returns a copy with `change` applied to each value. */
   map(change: (value: number, at: number) => number): TimeSeries {
     const samples = [...this.#values].map((value, place) => {
       const at = this.#firstMs + place * this.#stepMs
@@ -53,7 +53,7 @@ export class TimeSeries {
     return this.#values.length
   }
 
-  /** The first moment of a day for which there are samples. */
+  /** The first midnight at or after the series' start. */
   get firstMidnightMs(): number {
     return Math.ceil(this.#firstMs / DAY_MS) * DAY_MS
   }
@@ -64,7 +64,7 @@ export class TimeSeries {
     return ((steps % length) + length) % length
   }
 
-  /** The first value is a sample, because the series begins with it. */
+  /** Fills the steps without a sample. The first step always has one. */
   #fillGaps(last: number): void {
     for (let place = 1; place < this.#values.length; place++) {
       if (!Number.isNaN(this.#values[place])) continue
@@ -75,7 +75,7 @@ export class TimeSeries {
   }
 }
 
-// `Math.min(...times)` would put a hundred thousand arguments on the stack.
+// Avoids `Math.min(...times)`, which could overflow the stack.
 function least(times: readonly number[]): number {
   return times.reduce((a, b) => Math.min(a, b), Infinity)
 }

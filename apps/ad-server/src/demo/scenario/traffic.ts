@@ -1,26 +1,28 @@
 import type { CatalogData } from '../../catalog/catalog-data.ts'
 
-/** A run's world and its visitors. */
+/** A simulation's input: its catalog and traffic model. */
 export interface Drive {
   readonly scenario: CatalogData
-  /** The scenario as it is on the day that contains `scenarioMs`: recorded bids differ from day to day. */
+  /** Returns the catalog for the day containing `scenarioMs`, since recorded bids vary by day. */
   readonly scenarioOn: (scenarioMs: number) => CatalogData
   readonly traffic: Traffic
-  /** What became of each recorded row; empty when nothing was recorded. */
+  /** The row counts of each replayed file; empty without recordings. */
   readonly rows: readonly RowCounts[]
-  /** What else people should know of how the recordings are used. */
+  /** Notes for the user on how the recordings were adjusted. */
   readonly remarks: readonly string[]
 }
 
-/** Who comes when, and who clicks. For the load driver; no node knows of it. */
+/** The model of visits and clicks. Only the load generator uses it. */
 export interface Traffic {
-  /** The scenario's clock when a run begins, in milliseconds since 1970. Midnight: budgets are daily. */
+  /**
+   * The scenario time at which a run begins, in milliseconds since 1970. Initially midnight, since budgets are daily.
+   */
   readonly startMs: number
-  /** Page views at that moment, relative to the mean; >= 0. */
+  /** Returns the page view rate at a time, relative to the mean. */
   readonly volumeAt: (scenarioMs: number) => number
-  /** The page of the next view, by its places in the scenario. `draw`: a number in [0, 1). */
+  /** Chooses the next page to view. `draw` is a random number in [0, 1). */
   readonly nextPage: (draw: number) => PagePlace
-  /** Clicks on an advertiser's ads at that moment, relative to the creatives' own rates. */
+  /** Returns the multiplier for an advertiser's click rates at a time. */
   readonly clickFactorAt: (advertiserId: string, scenarioMs: number) => number
 }
 
@@ -29,7 +31,7 @@ export interface PagePlace {
   readonly page: number
 }
 
-/** Every row of a recording is either used or refused: `read = used + sum of refused`. */
+/** A recorded file's row counts: `read = used + sum of refused`. */
 export interface RowCounts {
   readonly file: string
   readonly read: number

@@ -2,10 +2,7 @@ import type { RowTally } from './row-tally.ts'
 import { got, numberReader, readTable, TIME_FORM, TIME_NAMES, timeOf } from './table.ts'
 import type { Sample } from './time-series.ts'
 
-/**
- * Reads `timestamp,value`, one row a step. A value is a number >= 0. `check` may refuse a row for a
- * reason of its own; a row it accepts is used.
- */
+/** Reads `timestamp,value` rows, one per `stepMs`, with values >= 0. `check` may return a reason to refuse a row. */
 export function readValueRows(
   text: string,
   stepMs: number,

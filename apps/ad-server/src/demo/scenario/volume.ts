@@ -3,18 +3,17 @@ import { TimeSeries } from './time-series.ts'
 import { readValueRows } from './value-rows.ts'
 
 export interface RecordedVolume {
-  /** With the mean 1. */
+  /** The traffic volume, normalized to mean 1. */
   readonly volume: TimeSeries
-  /** Intervals whose volume was cut. */
+  /** The number of intervals capped at `VOLUME_MAX`. */
   readonly capped: number
 }
 
 /**
- * Joins recorded volumes per 5 minutes into one shape with the mean 1.
+ * Combines recordings of volume per 5 minutes into one series with mean 1.
  *
- * Each file counts the same, whatever its level: it is divided by its own mean. A recorded burst of a
- * hundred times the usual would measure the load generator and nothing else; `capped` says for how many
- * intervals the joint volume was cut to `VOLUME_MAX`. Undefined when a file has no usable row.
+ * Each file is divided by its own mean, so all weigh the same. Bursts are capped at `VOLUME_MAX`, since they would only
+ * measure the load generator. Returns undefined if a file has no usable row.
  */
 export function readVolume(
   files: readonly { readonly text: string; readonly tally: RowTally }[],
@@ -36,6 +35,6 @@ export function readVolume(
   return { volume: joint.map((value) => value / mean), capped }
 }
 
-/** Five times the mean: the busiest hour of an ordinary week has twice the mean. */
+/** The volume cap, as a multiple of the mean. A normal week peaks at twice the mean. */
 export const VOLUME_MAX = 5
 const STEP_MS = 300_000

@@ -7,7 +7,7 @@ import { got, readTable, type Row, TIME_FORM, TIME_NAMES, timeOf } from './table
 export interface Weblog {
   /** Path and number of views of each page, most viewed first. */
   readonly pages: readonly PageViews[]
-  /** Every view in recorded order, as a place in `pages`: visitors walk from page to page. */
+  /** All views in recorded order, as indexes into `pages`. */
   readonly visits: readonly number[]
 }
 
@@ -17,8 +17,8 @@ export interface PageViews {
 }
 
 /**
- * Reads `time visitor method path status bytes agent`. Used are the views of pages
- * by people: that is where ads are shown. Each other row counts as refused with its reason.
+ * Reads a log with the columns `time visitor method path status bytes agent`. Keeps human page views, and counts other
+ * rows as refused, by reason.
  */
 export function readWeblog(text: string, tally: RowTally): Weblog {
   const views = new Map<string, number>()
@@ -62,12 +62,12 @@ function pageOf({ line, cells }: Row, tally: RowTally): string | undefined {
   return path
 }
 
-/** An anonymized log has a label such as `browser` or `mobile`, and isbot takes any single word for a bot. */
+/** Detects bots. Plain labels from anonymized logs, such as `browser`, bypass `isbot`, which would flag them. */
 function isBot(agent: string): boolean {
   return /^[a-z -]*$/i.test(agent) ? /bot|crawl|spider|curl|wget/i.test(agent) : isbot(agent)
 }
 
-/** A path that ends like a file, except those of pages. */
+/** Matches file extensions other than those of web pages. */
 const OTHER_FILE = /\.(?!x?html?$|php$|aspx?$|jsp$)[a-z0-9]{1,6}$/i
 const COLUMNS = [
   { names: ['time', ...TIME_NAMES] },
@@ -78,5 +78,5 @@ const COLUMNS = [
   { names: ['bytes'], isOptional: true },
   { names: ['agent', 'useragent', 'httpuseragent', 'ua'], isOptional: true },
 ]
-/** Each page brings three slots, and each of these a handful of index entries on every node. */
+/** Limits the pages, since each adds index entries for three slots on every node. */
 const PAGES_MAX = 10_000

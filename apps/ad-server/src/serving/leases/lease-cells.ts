@@ -1,6 +1,6 @@
 import { Campaign, CELLS, FIRST_RESERVE_CELL, type SharedMemory } from '../table/shared-memory.ts'
 
-/** A lease as the main thread has booked it. */
+/** A budget lease's balance and expiry, as the main thread has recorded them. */
 export interface OpenLease {
   readonly leftMicros: number
   readonly expiresAt: number
@@ -8,9 +8,9 @@ export interface OpenLease {
 
 export interface CellParts {
   readonly memory: SharedMemory
-  /** Undefined unless the campaign is in the catalog. */
+  /** Returns a campaign's index in shared memory, or undefined if the catalog lacks it. */
   indexOf(campaignId: string): number | undefined
-  /** Calls `action` when each decision that has begun has ended and is booked. */
+  /** Calls `action` once all ad decisions in progress have finished and been booked. */
   afterDecisions(action: () => void): void
 }
 
@@ -31,7 +31,7 @@ export class LeaseCells<Lease extends OpenLease> {
     return this.#leases.get(cell) as Lease
   }
 
-  /** Idempotent. A lease that finds no free cell is placed by a later call. */
+  /** Publishes a campaign's leases to shared memory. Idempotent. A lease without a free cell waits for a later call. */
   offer(
     campaignId: string,
     leases: readonly Lease[],
@@ -53,7 +53,7 @@ export class LeaseCells<Lease extends OpenLease> {
     return !this.#cells.has(lease)
   }
 
-  /** Call it when a campaign leaves the catalog, because another one may get its cells. */
+  /** Withdraws all leases of a campaign that left the catalog, so that its cells can be reused. */
   withdrawAll(campaign: number): void {
     for (let cell = campaign * CELLS; cell < (campaign + 1) * CELLS; cell++) this.#empty(cell)
   }
@@ -82,7 +82,9 @@ export class LeaseCells<Lease extends OpenLease> {
   }
 }
 
-/** Pays on any thread, from the oldest ordinary lease that can, or else from the reserve. Returns its cell, or -1. */
+/**
+ * Pays from the oldest ordinary lease that covers `micros`, or else the reserve. Returns the cell, or -1. Thread-safe.
+ */
 export function pay(memory: SharedMemory, campaign: number, micros: number, now: number): number {
   const first = campaign * CELLS
   const cell = payFrom(memory, first, first + FIRST_RESERVE_CELL, BigInt(micros), now)

@@ -3,17 +3,16 @@ import type { LeaseCells } from './lease-cells.ts'
 import { OUTAGE_MS, Reserve } from './reserve.ts'
 
 /**
- * A serving node's purse: spending rights of each campaign, held in blocks (leases).
+ * Manages a serving node's leases (blocks) of each campaign's budget.
  *
- * Decisions pay from the open blocks in shared memory, and their ads are booked here. The next block is
- * asked for while there is still half of one left; what is left of a block goes back when it expires,
- * when nobody spends, on recall and on shutdown. A block's final report waits until no thread can pay
- * from it, and all of its ads are booked.
+ * Ad decisions pay from open blocks in shared memory, and are booked here. The next block is requested when half of one
+ * is left. Unspent money is returned on expiry, idleness, recall and shutdown. A block's final report waits until no
+ * thread can pay from it and all its ads are booked.
  *
- * A reserve is one more block, which lasts for minutes and pays only when no other can.
+ * A reserve is an extra block that lasts for minutes and pays only when no other can.
  *
- * Time is monotonic, and a lease counts from when it was first asked for: the node stops spending
- * before the campaign believes it could have. Reports are repeated until they are answered.
+ * Times are monotonic. A lease's lifetime counts from its first request, so it expires here before it does at the
+ * campaign. Reports are repeated until acknowledged.
  */
 export class Leases {
   readonly #nodeId: string
@@ -23,7 +22,7 @@ export class Leases {
   #requests = 0
   #isLeaving = false
 
-  /** `nodeId`: this incarnation of the node. */
+  /** `nodeId` identifies this incarnation of the node. */
   constructor(
     nodeId: string,
     cells: LeaseCells<Block>,
@@ -38,27 +37,27 @@ export class Leases {
   book(block: Block, amountMicros: number, now: number, creativeId: string, siteId: string): void {
     block.leftMicros -= amountMicros
     addLine(block, creativeId, siteId, amountMicros)
-    // After a recall, a late ad must not ask for another lease.
+    // After a recall, a late ad must not trigger another lease request.
     if (block.purse.lastUsedAt > -Infinity) block.purse.lastUsedAt = now
     block.purse.reserve.spent(amountMicros, now)
   }
 
-  /** No ordinary block could pay this amount. */
+  /** Records that no ordinary lease covered `amountMicros`, so that the next one does. */
   missed(campaignId: string, amountMicros: number, now: number): void {
     const purse = this.#purseOf(campaignId, amountMicros)
     purse.lastUsedAt = now
     purse.askedMicros = Math.max(purse.askedMicros, amountMicros)
   }
 
-  /** Lets the threads pay from a campaign's open blocks. */
+  /** Publishes a campaign's open leases for the serving threads to pay from. */
   offer(campaignId: string): void {
     const { blocks = [], reserveBlock, isRefused = false } = this.#purses.get(campaignId) ?? {}
     this.#cells.offer(campaignId, blocks, reserveBlock, isRefused)
   }
 
-  /** Keeps a block ready, so that the first request after a quiet time gets an ad. */
+  /** Keeps a lease ready, so that the first request after an idle period gets an ad. */
   prepare(campaignId: string, amountMicros: number, now: number, leastMicros = 0): void {
-    // `amountMicros` is a guess at the size: what an impression really costs shows when one is paid.
+    // `amountMicros` only estimates an impression's cost, to size the lease.
     const wantMicros = Math.max(leastMicros, amountMicros * this.#settings.impressionsFirst)
     const purse = this.#purses.get(campaignId) ?? newPurse(campaignId, wantMicros, 1)
     this.#purses.set(campaignId, purse)
@@ -67,7 +66,7 @@ export class Leases {
     purse.lastUsedAt = now
   }
 
-  /** Blocks that no campaign has booked as closed yet, open ones included. */
+  /** The number of unsettled leases, open or closing. */
   get abroad(): number {
     let blocks = 0
     for (const purse of this.#purses.values()) blocks += openOf(purse).length + purse.closing.length
@@ -89,7 +88,7 @@ export class Leases {
     return spent
   }
 
-  /** The leases of the campaigns that have left a request or final report unanswered for two seconds. */
+  /** Returns the lease ids of campaigns that have not replied to a request or final report for two seconds. */
   unanswered(now: number): Set<string> {
     const leaseIds = new Set<string>()
     for (const purse of this.#purses.values())
@@ -97,7 +96,7 @@ export class Leases {
     return leaseIds
   }
 
-  /** To be called every 50 ms while ads are served, and once a second otherwise. */
+  /** Closes, reports and requests leases. Call it every 50 ms while serving, and otherwise once a second. */
   tick(now: number): LeaseEffect[] {
     const effects: LeaseEffect[] = []
     for (const purse of this.#purses.values()) {
@@ -111,7 +110,7 @@ export class Leases {
     return effects
   }
 
-  /** A block arrived. One nobody waits for any more goes straight back. */
+  /** Handles a granted lease. A lease without a pending request is returned at once. */
   granted(campaignId: string, grant: Grant, now: number): LeaseEffect[] {
     const purse = this.#purseOf(campaignId, 1)
     if (purse.known.has(grant.leaseId)) return []
@@ -137,7 +136,7 @@ export class Leases {
     }
     block.expiresAt = request.firstSentAt + grant.ttlMs - this.#settings.marginMs
     if (request === purse.reserveRequest) {
-      // An owner on release 0.2.0 grants a short lease.
+      // Check the lifetime too, because a campaign on release 0.2.0 grants only a short lease.
       const isWhole = grant.grantedMicros >= request.wantMicros && grant.ttlMs > OUTAGE_MS
       replaceReserve(purse, block, isWhole, now)
     } else {
@@ -150,10 +149,10 @@ export class Leases {
     return []
   }
 
-  /** There is nothing to grant now; asked again after a while. */
+  /** Handles a refused lease request, and schedules a retry. */
   refused(campaignId: string, requestId: string, now: number): void {
     const purse = this.#purses.get(campaignId)
-    // The campaign needs what is left for its ordinary leases.
+    // If a reserve is refused, return the current one too: the campaign needs that money for ordinary leases.
     if (purse?.reserveRequest?.requestId === requestId) replaceReserve(purse, undefined, false, now)
     if (purse?.request?.requestId !== requestId) return
     purse.request = undefined
@@ -162,7 +161,7 @@ export class Leases {
     this.offer(campaignId)
   }
 
-  /** The campaign has booked a final report. */
+  /** Forgets a lease whose final report the campaign has confirmed. */
   settled(campaignId: string, leaseId: string): void {
     const purse = this.#purses.get(campaignId)
     const at = purse?.closing.findIndex((block) => block.leaseId === leaseId) ?? -1
@@ -171,7 +170,7 @@ export class Leases {
     purse.known.delete(leaseId)
   }
 
-  /** Returns everything of one campaign: it was paused or removed. Nothing is asked for until somebody spends again. */
+  /** Returns all leases of a paused or removed campaign, and requests none until it is used again. */
   recall(campaignId: string, now: number): LeaseEffect[] {
     const purse = this.#purses.get(campaignId)
     if (purse === undefined) return []
@@ -182,7 +181,7 @@ export class Leases {
     return effects
   }
 
-  /** Returns everything, before the node leaves. Afterwards no block is asked for any more. */
+  /** Returns all leases before the node leaves, and stops requesting more. */
   returnAll(now: number): LeaseEffect[] {
     this.#isLeaving = true
     return [...this.#purses.keys()].flatMap((campaignId) => this.recall(campaignId, now))
@@ -206,7 +205,7 @@ export class Leases {
     return leftOf(purse.blocks) < newest.grantedMicros / 2
   }
 
-  /** Closes blocks that have expired, are idle, or are too small for what is asked while another is there. */
+  /** Closes leases that are expired, idle, or too small to pay for an impression. */
   #closeUseless(purse: Purse, now: number): void {
     const isIdle = now - purse.lastUsedAt >= this.#settings.idleMs
     if (purse.reserveBlock && (isIdle || purse.reserveBlock.expiresAt <= now)) closeReserve(purse)
@@ -220,7 +219,7 @@ export class Leases {
   }
 
   #report(purse: Purse, now: number, effects: LeaseEffect[]): void {
-    // Reports are large, and would pile up at a campaign that is behind. The journal has their lines meanwhile.
+    // Skip interim reports to an unresponsive campaign, where they would pile up. The journal also has the spend.
     if (!isUnanswered(purse, now))
       for (const block of openOf(purse)) this.#reportOpen(block, now, effects)
     for (const block of purse.closing) {
@@ -286,9 +285,9 @@ export class Leases {
     })
   }
 
-  /** A block should outlast the loss of the campaign's node, five seconds or so, and not lock up money for long. */
+  /** Resizes the next lease to outlast a campaign's failover (about five seconds) without locking money for long. */
   #adapt(purse: Purse, now: number): void {
-    // The first block tells nothing yet.
+    // The first lease gives no interval, so keep the size.
     const sinceMs = purse.grantedAt === -Infinity ? LASTS_LEAST_MS : now - purse.grantedAt
     purse.grantedAt = now
     if (sinceMs < LASTS_LEAST_MS) {
@@ -306,7 +305,7 @@ export type LeaseEffect =
       readonly campaignId: string
       readonly requestId: string
       readonly wantMicros: number
-      /** One impression: less is of no use. */
+      /** The smallest useful lease, such as one impression's cost. */
       readonly leastMicros: number
       readonly isReserve?: true
     }
@@ -319,7 +318,7 @@ export type LeaseEffect =
       readonly isFinal: boolean
     }
 
-/** A `LeaseGranted` of the budget. */
+/** The fields of a `LeaseGranted` reply. */
 export interface Grant {
   readonly requestId: string
   readonly leaseId: string
@@ -328,23 +327,23 @@ export interface Grant {
 }
 
 export interface LeaseSettings {
-  /** The first block pays about this many impressions. */
+  /** The size of the first lease, in impressions. */
   readonly impressionsFirst: number
-  /** Most asked for at once: what a crash can lock up until it is recovered. */
+  /** The largest lease to request. Limits the money that a crash locks. */
   readonly wantMicrosMax: number
-  /** How long before its end a lease is replaced. */
+  /** How long before its expiry a lease is replaced. */
   readonly renewMs: number
-  /** Taken off a lease's time, for clocks that do not run alike. */
+  /** Subtracted from a lease's lifetime to allow for clock drift. */
   readonly marginMs: number
   /** How often spending is reported while a block is open. */
   readonly reportIntervalMs: number
-  /** How long an answer may take before the message is sent again. */
+  /** How long to wait for a reply before resending. */
   readonly repeatAfterMs: number
-  /** How long to leave a campaign alone that had nothing to grant. */
+  /** The delay before retrying a refused lease request. */
   readonly retryAfterMs: number
-  /** After this long without a use the rest goes back. */
+  /** The idle time after which a campaign's leases are returned. */
   readonly idleMs: number
-  /** False for simulated time, in which a reserve would hold hours of spend. */
+  /** Whether to hold reserve leases. False in accelerated time, where one would lock hours of spend. */
   readonly hasReserves: boolean
 }
 
@@ -365,15 +364,15 @@ export interface Block {
   readonly grantedMicros: number
   leftMicros: number
   readonly purse: Purse
-  /** A line is replaced when it changes. */
+  /** The spend per creative and site. Lines are replaced, not mutated. */
   readonly lines: Line[]
-  /** By creative and site. */
+  /** The index in `lines`, by creative and site. */
   readonly linePositions: Map<string, number>
   lineBytes: number
   expiresAt: number
   reportedMicros: number
   reportedAt: number
-  /** When its first final report was sent. */
+  /** When the lease's final report was first sent. */
   returnedAt?: number
 }
 
@@ -385,21 +384,21 @@ interface Request {
   sentAt: number
 }
 
-/** All of one campaign. */
+/** This node's lease state for one campaign. */
 interface Purse {
   readonly campaignId: string
-  /** Open blocks, oldest first. */
+  /** The open leases, oldest first. */
   blocks: Block[]
-  /** Blocks on their way back. */
+  /** The closed leases that await settlement. */
   readonly closing: Block[]
-  /** Ids of all the above: a grant delivered twice is one grant. */
+  /** The ids of all unsettled leases, to ignore duplicate grants. */
   readonly known: Set<string>
   request: Request | undefined
   readonly reserve: Reserve
   reserveBlock: Block | undefined
   reserveRequest: Request | undefined
   wantMicros: number
-  /** The largest amount asked for so far: a block must pay at least this. */
+  /** The highest impression cost that went unpaid. A lease must cover at least this. */
   askedMicros: number
   isRefused: boolean
   lastUsedAt: number
@@ -430,7 +429,9 @@ function openOf({ blocks, reserveBlock }: Purse): readonly Block[] {
   return reserveBlock === undefined ? blocks : [...blocks, reserveBlock]
 }
 
-/** A report has to fit into one message, so further creatives and sites count as unknown. */
+/**
+ * Adds an impression to a lease's spend lines. Beyond the message size limit, new creatives and sites count as unknown.
+ */
 function addLine(block: Block, creativeId: string, siteId: string, amountMicros: number): void {
   const key = `${creativeId}|${siteId}`
   let position = block.linePositions.get(key)
@@ -455,7 +456,7 @@ function closeReserve(purse: Purse): void {
   purse.reserveBlock = undefined
 }
 
-/** The old reserve goes back with the next tick. */
+/** Installs a new reserve lease, or none. The next tick returns the old one. */
 function replaceReserve(
   purse: Purse,
   block: Block | undefined,
@@ -525,5 +526,5 @@ const UNANSWERED_MS = 2_000
 const REPEAT_MS_MAX = 16_000
 const LASTS_LEAST_MS = 5_000
 const LASTS_MOST_MS = 20_000
-/** One in use and one waiting. */
+/** The most ordinary leases open per campaign: one in use and one spare. */
 const BLOCKS_MAX = 2

@@ -1,9 +1,9 @@
 /**
- * Decides when a node renews its reserve for one campaign: a long lease that pays for ads while the store is away and
- * no lease can be granted. Pure.
+ * Decides when a node renews its reserve for one campaign: a long lease that pays for ads while a store outage prevents
+ * new leases. Pure.
  */
 export class Reserve {
-  /** The least that is worth holding. */
+  /** The smallest reserve worth holding; 0 disables reserves. */
   leastMicros = 0
   /** Spend in each of the latest windows, newest first. */
   #windows: number[] = [0]
@@ -15,7 +15,10 @@ export class Reserve {
     this.#windows[0] = (this.#windows[0] as number) + amountMicros
   }
 
-  /** The amount to ask for, or undefined while `held` will do. `isShort`: the campaign has no money for other leases. */
+  /**
+   * Returns the reserve size to request, or undefined for no request. `isShort` means the campaign refused an ordinary
+   * lease.
+   */
   wanted(
     held: { readonly leftMicros: number; readonly expiresAt: number } | undefined,
     isShort: boolean,
@@ -33,12 +36,12 @@ export class Reserve {
       : wantMicros
   }
 
-  /** A campaign that could not grant it all is left alone for longer. */
+  /** Schedules the next request, later if this one was not granted in full. */
   answered(isWhole: boolean, now: number): void {
     this.#askAgainAt = now + (isWhole ? 1_000 : 10_000)
   }
 
-  /** The higher of the last minute's rate and that of the last few seconds. */
+  /** Returns the spend rate over the last minute or the last few seconds, whichever is higher. */
   #ratePerMs(now: number): number {
     this.#advance(now)
     const current = this.#windows[0] ?? 0
@@ -60,7 +63,7 @@ export class Reserve {
   }
 }
 
-/** The outage that a reserve covers. */
+/** The duration of the store outage that a reserve must cover. */
 export const OUTAGE_MS = 300_000
 const WINDOW_MS = 5_000
 const WINDOWS = 12

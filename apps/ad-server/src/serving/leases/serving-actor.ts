@@ -7,29 +7,29 @@ import type { LeaseAnswer } from '../../actors/campaign/campaign-protocol.ts'
 import { impressionMicros } from '../../money.ts'
 import { DAY_MS, type ScenarioClock } from '../../scenario-clock.ts'
 
-/** What the purse of this node needs from outside. */
+/** The dependencies of the actor that manages this node's leases. */
 export interface ServingParts {
-  /** This incarnation of the node. */
+  /** The id of this incarnation of the node. */
   readonly nodeId: string
   readonly leases: Leases
   readonly journal: SpendJournal
   readonly clock: ScenarioClock
   readonly directory: CampaignDirectory
   campaign(campaignId: string): { tell(command: CampaignCommand): void }
-  /** Live nodes that serve, this one included. */
+  /** Counts the live serving nodes, including this one. */
   servingNodes(): number
-  /** Books what the threads have served and could not pay. */
+  /** Books the ads that the threads served, and their failed payments. */
   collect(): void
-  /** Whether requests were decided since the last call. After a false, the next one sends `Spent`. */
+  /** Returns whether requests arrived since the last call. If not, the next request sends `Spent`. */
   takeActivity(): boolean
-  /** Shares statistics. Called once a second. */
+  /** Shares click statistics with other nodes. Called once a second. */
   refresh(): void
 }
 
 export type ServingCommand =
-  /** Ads were served, or a lease runs low. */
+  /** Wakes the actor when ad requests resume. */
   | { readonly type: 'Spent' }
-  /** Gives back all spending rights; answered when every campaign has booked them. */
+  /** Returns all leases, and replies when every campaign has settled them. */
   | { readonly type: 'ReturnLeases'; readonly replyTo: ActorRef<'Returned'> }
 
 type Message =
@@ -39,7 +39,7 @@ type Message =
   | { readonly type: 'Refresh' }
   | { readonly type: 'CampaignChanged'; readonly change: CampaignChange }
 
-/** Carries messages between this node's purse and the campaigns. Deciding is the purse's and the campaigns' business. */
+/** Creates the actor that relays lease messages between this node's `Leases` and the campaigns. */
 export function servingActor(parts: ServingParts): Behavior<ServingCommand> {
   return Behaviors.setup<Message>((context) => {
     const release = parts.directory.onChange((change) =>
@@ -78,7 +78,7 @@ class ServingDriver {
     switch (message.type) {
       case 'Spent':
       case 'Tick': {
-        // The first ad after a pause is journaled at once, and further ones once in each tick.
+        // Journal the first ad after an idle period at once, and later ones once per tick.
         const isBusy = this.#parts.takeActivity()
         if (isBusy) this.#context.timers.startSingleTimer('tick', { type: 'Tick' }, TICK_MS)
         journal.write('memory', leases.spentByLease())
@@ -115,7 +115,8 @@ class ServingDriver {
     const { leases, journal, clock } = this.#parts
     const spends = leases.spentByLease()
     const wallMs = this.#context.system.platform.clock.wallMs()
-    // A campaign that restarts just before midnight cannot wait for the next reports, or it would charge the next day.
+    // Near midnight, journal all spend lines. A restarted campaign that waited for reports would charge them to the
+    // next day.
     const isDayEnding = clock.realDurationOf(DAY_MS - (clock.at(wallMs) % DAY_MS)) <= DAY_END_MS
     journal.write('memory', spends)
     journal.write('durable', spends, isDayEnding ? spends : leases.unanswered(this.#now()))
@@ -142,7 +143,7 @@ class ServingDriver {
       this.#perform(this.#parts.leases.recall(change.campaignId, this.#now()))
   }
 
-  /** A first block before the first reader comes. */
+  /** Requests a campaign's first lease before any ad request needs it. */
   #prepare(campaignId: string): void {
     const record = this.#parts.directory.recordOf(campaignId)
     if (record?.status !== 'Active' || record.isExhausted) return
@@ -190,5 +191,5 @@ class ServingDriver {
 
 const TICK_MS = 50
 const REFRESH_MS = 1_000
-/** As long as a lease lasts. */
+/** The period before midnight in which all spend lines are journaled: one lease lifetime. */
 const DAY_END_MS = 30_000

@@ -9,7 +9,7 @@ export interface ServeAnswer {
   readonly ads: readonly (AdInAnswer | null)[]
 }
 
-/** `cpmMicros` is the clearing price. */
+/** One ad in a response. `cpmMicros` is the clearing price. */
 export type AdInAnswer = Record<'slot' | 'impUrl' | 'clickUrl', string> &
   Pick<
     ServeView,
@@ -33,7 +33,7 @@ export class AdAnswers {
       digests,
       now,
     )
-    // Each concatenation adds a node that the write has to visit, so the pieces are few and flat.
+    // Concatenate few, flat pieces: each adds a V8 rope node that the write must traverse.
     let body = `{"site":${asciiString(site)},"ads":[`
     for (let i = 0; i < ads.length; i++) {
       const ad = ads[i]
@@ -69,7 +69,7 @@ export class AdAnswers {
   }
 }
 
-/** An ad's JSON, between the values that change with each request. */
+/** An ad's precomputed JSON fragments, between which per-request values are inserted. */
 interface Part {
   readonly ids: string
   readonly asset: string
@@ -79,11 +79,11 @@ interface Part {
 }
 
 interface Prepared extends Pick<Part, 'ids' | 'asset'> {
-  /** By the site's number, for the first sites that showed the creative. */
+  /** The cached fragments by site number, for up to `SITES_MAX` sites. */
   readonly sites: Map<number, Part>
 }
 
-/** A part for every pair of creative and site would make the heap large, and its collection slow. */
+/** Limits the cached sites per creative, since a large heap slows garbage collection. */
 const SITES_MAX = 8
 
 function asciiString(text: string): string {

@@ -12,31 +12,31 @@ export type Click = Omit<ClickTarget, 'landingUrl'> & { readonly requestId: stri
 export interface AdHost {
   readonly table: ServeTable
   readonly isReady: boolean
-  /** Why it is not ready, if there can be other causes than joining and leaving. */
+  /** Explains why the host is not ready. Default: joining or leaving. */
   notReadyReason?(): string
   readonly counters: ServeCounters
   readonly usedBeacons: UsedBeacons
   monotonicMs(): number
   moment(): Moment
   decide(request: AdRequest, at: Moment): Decision
-  /** Passes a click on to its campaign. An impression was charged when it was served. */
+  /** Forwards a click to its campaign. Impressions are charged when served instead. */
   click(click: Click): void
 }
 
 export interface HttpAnswer {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
-  /** ASCII, so that it needs no encoding pass. */
+  /** The response body, in ASCII so that it needs no encoding pass. */
   readonly body: string
 }
 
-/** The three routes that every page view uses: `/v1/serve`, `/v1/imp` and `/v1/click`. They never wait. */
+/** Handles `/v1/serve`, `/v1/imp` and `/v1/click` synchronously. */
 export class AdHttp {
   readonly counters: ServeCounters
   readonly #node: AdHost
   readonly #tokens: BeaconTokens
   readonly #answers: AdAnswers
-  /** Valid ad requests by URL. Each view of a page sends the same one. */
+  /** Caches parsed ad requests by URL, which every view of a page repeats. */
   readonly #parsed = new Map<string, AdRequest>()
   #misses = 0
 
@@ -47,7 +47,7 @@ export class AdHttp {
     this.#answers = new AdAnswers(tokens)
   }
 
-  /** Undefined for any other route. */
+  /** Returns the response to an ad or beacon request, or undefined for other routes. */
   answer({
     method,
     target,
@@ -70,7 +70,7 @@ export class AdHttp {
     const fault =
       parameterFault('site', sites, 1) ?? parameterFault('slot', request.slots, SLOTS_MAX)
     if (fault !== undefined) return this.#refuse(400, fault)
-    // Evicting on each miss would fill the old generation with garbage, so a full cache is replaced only now and then.
+    // Clear a full cache only rarely. Evicting on each miss would fill V8's old generation with garbage.
     if (this.#parsed.size < PARSED_MAX) this.#parsed.set(target, request)
     else if (++this.#misses % (100 * PARSED_MAX) === 0) this.#parsed.clear()
     return this.#serve(request)
@@ -98,14 +98,14 @@ export class AdHttp {
     }
   }
 
-  /** Tells a mistyped site or slot from one without demand. */
+  /** Adds `x-ad-unknown`, which distinguishes a mistyped site or slot from one without demand. */
   #withUnknown(headers: HttpAnswer['headers'], { site, slots }: AdRequest): HttpAnswer['headers'] {
     const known = this.#node.table.slotsOf(site)
     const unknown =
       known === undefined
         ? [`site=${encodeURIComponent(site)}`]
         : slots.filter((slot) => !known.has(slot)).map((slot) => `slot=${encodeURIComponent(slot)}`)
-    // A proxy refuses a reply with long headers.
+    // List at most three, because proxies reject long headers.
     return unknown.length === 0
       ? headers
       : { ...headers, ...EXPOSED, 'x-ad-unknown': unknown.slice(0, 3).join('&') }
@@ -125,7 +125,7 @@ export class AdHttp {
     else this.counters.add(isExpired ? 'expired' : 'replayed')
     if (target !== undefined) {
       if (isNew) this.#node.click({ ...target, requestId })
-      // The reader reaches the landing page even if the click does not count. Headers are ASCII.
+      // Redirect even if the click does not count. Escape the URL, since headers must be ASCII.
       const location = target.landingUrl.replaceAll(/[^!-~]+/gu, encodeURIComponent)
       return { status: 302, headers: { ...OPEN, location }, body: '' }
     }

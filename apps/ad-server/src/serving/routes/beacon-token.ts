@@ -2,13 +2,13 @@ import { createHmac, hash, timingSafeEqual } from 'node:crypto'
 
 export type BeaconEvent = 'impression' | 'click'
 
-/** What a click is about. */
+/** The clicked ad and its landing page. */
 export interface ClickTarget {
   readonly creativeId: string
   /** The id of the campaign's entity. */
   readonly campaignId: string
   readonly landingUrl: string
-  /** Absent in a token of release 0.2.0, whose nodes ignore it. */
+  /** The site that showed the ad. Absent in tokens from release 0.2.0. */
   readonly siteId?: string | undefined
 }
 
@@ -16,7 +16,7 @@ export interface Beacon {
   /** Identifies the impression. */
   readonly requestId: string
   readonly isExpired: boolean
-  /** Only in a click. */
+  /** The clicked ad; undefined for an impression. */
   readonly target: ClickTarget | undefined
 }
 
@@ -36,7 +36,10 @@ export class BeaconTokens {
     )
   }
 
-  /** The tokens of one response, without the final `ad`. `digests` are those of `describeAd`, concatenated. */
+  /**
+   * Returns a response's token prefixes, to which each ad's part is appended. `digests` concatenates the `describeAd`
+   * digests.
+   */
   sign(responseId: string, digests: string, now: number): Record<BeaconEvent, string> {
     const signed = `${Math.floor(now / 1_000)}.${responseId}.${digests}`
     const mac = this.#mac(signed)
@@ -46,7 +49,7 @@ export class BeaconTokens {
     }
   }
 
-  /** Undefined unless this cluster signed the token for this event. */
+  /** Decodes a token. Returns undefined unless this cluster signed it for this event. */
   verify(event: BeaconEvent, token: string, now: number): Beacon | undefined {
     const match = /^((\d+)\.([\w.~-]+)\.([\w-]+))\.([\w-]{21})\.([\w-]+)$/.exec(token)
     if (match === null) return undefined
@@ -57,7 +60,7 @@ export class BeaconTokens {
     const position = digests.indexOf(digest) / DIGEST_LENGTH
     if (digest.length !== DIGEST_LENGTH || !Number.isInteger(position)) return undefined
     return {
-      // A join makes a new string. A concatenation would keep the whole URL in memory with the id.
+      // `join` copies the string. A concatenation would keep the whole URL in memory.
       requestId: [responseId, position].join('.'),
       isExpired: Math.abs(now - Number(issued) * 1_000) > TOKEN_TTL_MS,
       target: event === 'click' ? targetOf(ad) : undefined,
@@ -66,8 +69,8 @@ export class BeaconTokens {
 }
 
 /**
- * HMAC (RFC 2104) for a key of 64 hex digits, in base64url. It equals `createHmac`, which allocates a
- * native object for each call and is slower.
+ * Returns an HMAC-SHA256 function (RFC 2104) for a key of 64 hex digits, with base64url output. Faster than
+ * `createHmac`, which allocates a native object per call.
  */
 export function hmacSha256(hexKey: string): (text: string) => string {
   const padded = (pad: number): Buffer => Buffer.from(Buffer.from(hexKey).map((byte) => byte ^ pad))
@@ -79,7 +82,7 @@ export function hmacSha256(hexKey: string): (text: string) => string {
   }
 }
 
-/** The parts of a token that are the same for every impression of a creative. */
+/** Returns the token parts that are constant for a creative and site. */
 export function describeAd({ creativeId, campaignId, landingUrl, siteId }: ClickTarget): {
   payload: string
   digest: string
@@ -103,12 +106,12 @@ function digestOf(payload: string): string {
   return hash('sha256', payload, 'base64url').slice(0, DIGEST_LENGTH)
 }
 
-/** 126 bits. */
+/** Returns the 126-bit half of the MAC that signs `event`. */
 function half(event: BeaconEvent, mac: string): string {
   return event === 'impression' ? mac.slice(0, 21) : mac.slice(21, 42)
 }
 
-/** How long a beacon counts. */
+/** How long a beacon token is valid. */
 export const TOKEN_TTL_MS = 180_000
-/** 120 bits. */
+/** An ad digest's length in base64url characters (120 bits). */
 const DIGEST_LENGTH = 20

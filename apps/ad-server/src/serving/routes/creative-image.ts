@@ -1,6 +1,6 @@
 import type { CampaignData, CreativeData } from '../../catalog/catalog-data.ts'
 
-/** The image of a creative that has none of its own: the campaign's name and the landing page's host. */
+/** Draws a placeholder SVG for a creative, with the campaign's name and the landing page's host. */
 export function creativeImage(campaign: CampaignData, creative: CreativeData): string {
   const { width, height, creativeId } = creative
   const hue = hueOf(campaign.campaignId)

@@ -6,12 +6,12 @@ import { fileRoutes, PAGE_HEADERS, pageFile } from '../../static-files.ts'
 import type { AdHost, AdHttp, HttpAnswer } from './ad-http.ts'
 import { creativeImage } from './creative-image.ts'
 
-/** The script that publishers embed. */
+/** Serves the script that publishers embed. */
 export function tagRoute(): Hono {
   return fileRoutes({ '/v1/ad.js': pageFile('ad.js') })
 }
 
-/** What both ports serve, apart from ads and beacons. */
+/** Creates the routes that both ports serve, other than ads and beacons. */
 export function publicRoutes(node: AdHost): Hono {
   return tagRoute()
     .on('GET', ['/v1/creatives/:file', '/creatives/:file'], (c) => {
@@ -75,6 +75,6 @@ export function adListener(ads: AdHttp, routes: Hono): HttpListener {
 }
 
 const NOT_UP = 'the node is joining or leaving its cluster'
-/** More requests in one turn count as load. */
+/** Above this many requests per event loop turn, responses are batched. */
 const UNBATCHED_MAX = 4
 const BATCH_MAX = 64

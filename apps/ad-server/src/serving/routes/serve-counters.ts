@@ -10,11 +10,14 @@ const POSITIONS = new Map(NAMES.map((name, i) => [name, i]))
 
 export type CounterName = (typeof NAMES)[number]
 
-/** What one thread has served. It is in shared memory, so it outlasts the thread, and the main thread can read it. */
+/**
+ * One thread's serving counters. They are in shared memory, so they outlive the thread and the main thread can read
+ * them.
+ */
 export class ServeCounters {
   readonly memory: Float64Array
   readonly decisionMs: LatencyHistogram
-  /** Of ad requests, from the parsed request to the written response. */
+  /** The time from parsing an ad request to writing its response. */
   readonly handlingMs: LatencyHistogram
 
   constructor(memory: Float64Array = shared(Float64Array, NAMES.length + 2 * BUCKETS)) {
@@ -36,7 +39,7 @@ export class ServeCounters {
     return new ServeCounters(this.memory.map((count, i) => count + (other.memory[i] as number)))
   }
 
-  /** The counts as `GET /v1/admin/stats` has them. */
+  /** Returns the counts in the format of `GET /v1/admin/stats`. */
   counts(): Record<'requests' | 'served' | 'ads' | 'impressions' | 'clicks', number> &
     Record<'noContent' | 'httpErrors' | 'beaconsRefused', Record<string, number>> {
     const counted = (names: readonly CounterName[]): Record<string, number> =>

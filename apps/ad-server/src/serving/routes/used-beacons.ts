@@ -2,7 +2,7 @@ import { hash } from 'node:crypto'
 import { shared } from '../table/shared-memory.ts'
 import type { BeaconEvent } from './beacon-token.ts'
 
-/** For each event, the fingerprints of about the last 500,000 beacons on either thread. */
+/** The fingerprints of about the last 500,000 beacons of each kind, shared by both threads to detect replays. */
 export type UsedBeacons = Readonly<Record<BeaconEvent, Int32Array>>
 
 export function usedBeacons(): UsedBeacons {
@@ -19,7 +19,7 @@ export function usedBeacons(): UsedBeacons {
 export function isFirstUse(used: Int32Array, requestId: string): boolean {
   const digest = hash('sha256', requestId, 'buffer')
   const first = (digest.readUInt16LE(4) % BUCKETS) * WAYS
-  // 0 marks an empty place.
+  // Avoid 0, which marks an empty entry.
   const fingerprint = digest.readInt32LE(0) || 1
   let moved = fingerprint
   for (let at = first; at < first + WAYS && moved !== 0; at++) {

@@ -1,19 +1,18 @@
 import type { Random } from './random.ts'
 
 /**
- * Exact draws from Beta distributions.
+ * Samples Beta distributions exactly.
  *
- * A Beta draw is the share of one Gamma draw in the sum of two. A Gamma draw is a transformed normal
- * draw, accepted or refused (Marsaglia and Tsang 2000, "A simple method for generating gamma
- * variables"). The normal draws come from a ziggurat (Marsaglia and Tsang 2000): the bell curve is
- * covered by 128 layers of equal area, and a point in a layer lies under the curve without looking
- * 98.8 times in 100. Layer, sign and place in the layer use different bits of one draw.
+ * A Beta sample is X / (X + Y) for two Gamma samples. These come from normal samples by rejection (Marsaglia and Tsang
+ * 2000, "A simple method for generating gamma variables"). Normal samples use a ziggurat of 128 equal-area layers
+ * (Marsaglia and Tsang 2000), which rarely needs to evaluate the density. Layer, sign and position use different bits
+ * of one random number.
  */
 export class BetaSampler {
   readonly #random: Random
-  /** Right end of each layer; the first is the base layer's, tail included; the last is 0. */
+  /** Each ziggurat layer's right edge. The first includes the tail's area, and the last is 0. */
   readonly #ends = new Float64Array(LAYERS + 1)
-  /** Height of the curve at each end. */
+  /** The density at each layer's right edge. */
   readonly #heights = new Float64Array(LAYERS + 1)
   readonly #pair = new Float64Array(2)
 
@@ -28,7 +27,7 @@ export class BetaSampler {
     for (let i = 0; i <= LAYERS; i++) this.#heights[i] = bell(this.#ends[i] ?? 0)
   }
 
-  /** A number in [0, 1] with mean a / (a + b). Both parameters must be at least 1. */
+  /** Samples Beta(a, b). Both parameters must be at least 1. */
   beta(a: number, b: number): number {
     const pair = this.#pair
     pair[0] = a
@@ -37,7 +36,7 @@ export class BetaSampler {
     return pair[0] / (pair[0] + pair[1])
   }
 
-  /** Replaces each shape in `#pair` with a Gamma draw. V8 would allocate a number for each returned result. */
+  /** Replaces each shape in `#pair` with a Gamma sample. Returning them would make V8 allocate numbers. */
   #drawGammas(): void {
     for (let i = 0; i < 2; i++) {
       const d = (this.#pair[i] as number) - 1 / 3
@@ -56,7 +55,7 @@ export class BetaSampler {
     }
   }
 
-  /** Mean 0, variance 1. */
+  /** Samples the standard normal distribution. */
   normal(): number {
     const ends = this.#ends
     for (;;) {
@@ -76,7 +75,7 @@ export class BetaSampler {
     return low + this.#random.next() * (high - low) < bell(x)
   }
 
-  /** A draw from the curve beyond the base layer. */
+  /** Samples the normal tail beyond `TAIL_START`. */
   #tail(): number {
     for (;;) {
       const beyond = -Math.log(1 - this.#random.next()) / TAIL_START
@@ -90,7 +89,7 @@ function bell(x: number): number {
   return Math.exp(-0.5 * x * x)
 }
 
-/** Layers of the ziggurat; the two constants below belong to this number. */
+/** The number of ziggurat layers. `TAIL_START` and `LAYER_AREA` depend on it. */
 const LAYERS = 128
 /** Where the base layer's rectangle ends and the tail begins. */
 const TAIL_START = 3.442619855899

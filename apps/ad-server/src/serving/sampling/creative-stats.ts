@@ -1,37 +1,36 @@
 import type { CreativeCounts } from '../../shared/serve-view.ts'
 
 /**
- * How often each creative was shown and clicked in the last hour.
+ * Counts each creative's impressions and clicks over the last hour.
  *
- * Per creative a ring of 60 buckets, one per minute; a bucket whose minute is over an hour ago is
- * emptied when its place is needed again. The estimate forgets instead of decaying, so what a creative
- * earned yesterday does not hide what it earns now.
+ * Each creative has a ring of 60 one-minute buckets. Old counts drop out entirely, so past performance does not mask
+ * current performance.
  *
- * Every node counts for itself and learns the others' counts per minute. The two are kept apart:
- * own counts only grow here, the others' are replaced by whatever replication says they are.
+ * This node's counts are incremented locally. Those of other nodes are stored separately, and replaced by replicated
+ * values.
  */
 export class CreativeStats {
   readonly #windows = new Map<string, Window>()
   readonly #changed = new Set<Window>()
 
-  /** Creatives with a window, empty ones included. */
+  /** The number of tracked creatives. */
   get size(): number {
     return this.#windows.size
   }
 
-  /** Counted when the creative is chosen, not when its beacon comes: exploring must see its own choice. */
+  /** Counts an impression at selection, not at its beacon, so that sampling sees its own choices. */
   impression(creativeId: string, now: number): void {
     this.#own(creativeId, minuteOf(now), IMPRESSIONS)
   }
 
-  /** Booked in the minute of the click; the impression's minute may be gone already. */
+  /** Counts a click in the current minute, since the impression's may have expired. */
   click(creativeId: string, now: number): void {
     this.#own(creativeId, minuteOf(now), CLICKS)
   }
 
   /**
-   * Replaces what all other nodes together counted in one minute. Ignored when the minute is too old,
-   * or further ahead than clocks may differ: neither may empty the window.
+   * Replaces the other nodes' total for one minute. Ignores minutes that are too old or too far ahead, which could
+   * clear the window.
    */
   replaceOthers(creativeId: string, minute: number, counts: CreativeCounts, now: number): void {
     const window = this.#windowOf(creativeId, minuteOf(now))
@@ -42,7 +41,7 @@ export class CreativeStats {
     window.set(place + OTHERS + CLICKS, counts.clicks)
   }
 
-  /** Impressions and clicks of the last 60 minutes, all nodes. The answer is reused: read it at once. */
+  /** Returns a creative's cluster-wide counts for the last hour. The result is mutable, so read it at once. */
   countsOf(creativeId: string, now: number): CreativeCounts {
     const window = this.#windows.get(creativeId)
     if (window === undefined) return NONE
@@ -50,7 +49,7 @@ export class CreativeStats {
     return window
   }
 
-  /** This node's counts of every five minutes that changed since the last call, for the others to learn. */
+  /** Returns this node's five-minute sums that changed since the last call, for replication. */
   takeChanges(): OwnMinute[] {
     const changes: OwnMinute[] = []
     for (const window of this.#changed) window.takeChanges(changes)
@@ -58,7 +57,7 @@ export class CreativeStats {
     return changes
   }
 
-  /** Drops creatives nobody has shown for an hour, and returns their ids. */
+  /** Drops creatives without counts in the last hour, and returns their ids. */
   purge(now: number): string[] {
     const dropped: string[] = []
     for (const [creativeId, window] of this.#windows) {
@@ -88,10 +87,10 @@ export class CreativeStats {
   }
 }
 
-/** What this node counted for a creative in the five minutes from `minute` on, in all: a later report replaces an earlier one. */
+/** This node's total counts for a creative in the five minutes from `minute`. A later total replaces an earlier one. */
 export interface OwnMinute extends CreativeCounts {
   readonly creativeId: string
-  /** Minutes since 1970. */
+  /** The period's start, in minutes since 1970. */
   readonly minute: number
 }
 
@@ -99,7 +98,9 @@ export function minuteOf(at: number): number {
   return Math.floor(at / 60_000)
 }
 
-/** Invariant: `impressions` and `clicks` are the sums over the cells, and no cell is older than 60 minutes. */
+/**
+ * One creative's counts per minute. Invariant: `impressions` and `clicks` sum the cells, none older than 60 minutes.
+ */
 class Window implements CreativeCounts {
   impressions = 0
   clicks = 0
@@ -113,7 +114,7 @@ class Window implements CreativeCounts {
     this.#newest = minute
   }
 
-  /** Makes `minute` the newest if it is newer. A clock that jumped back beyond the window starts anew. */
+  /** Moves the window forward to `minute`. A jump beyond the window, in either direction, clears it. */
   advance(minute: number): void {
     if (minute === this.#newest) return
     if (minute > this.#newest + MINUTES || minute <= this.#newest - MINUTES) {
@@ -171,11 +172,11 @@ class Window implements CreativeCounts {
 }
 
 const MINUTES = 60
-/** Shared counts are summed over this time, because each sum is a replicated entry on every node. */
+/** The minutes per replicated sum. Longer periods mean fewer entries on every node. */
 const SHARED_MINUTES = 5
 /** Minutes another node's clock may be ahead. */
 const AHEAD_MAX = 2
-/** Cells of one minute: own impressions, own clicks, then the same of all others. */
+/** The cells per minute: this node's impressions and clicks, then those of the other nodes. */
 const CELLS = 4
 const OTHERS = 2
 const IMPRESSIONS = 0

@@ -1,16 +1,14 @@
-/** The part of a platform's chance this application draws from. */
+/** A source of random numbers. */
 export interface Random {
-  /** A number in [0, 1). */
+  /** Returns a number in [0, 1). */
   next(): number
-  /** A whole number in [0, bound). */
+  /** Returns an integer in [0, bound). */
   below(bound: number): number
 }
 
 /**
- * Repeatable chance: the same seed gives the same draws on every machine.
- *
- * Three words of state are mixed and a counter makes short cycles impossible (the "small fast
- * counting" design by Chris Doty-Humphrey). For traffic and tests; never for secrets.
+ * A seeded generator with the same output on every machine: Chris Doty-Humphrey's "small fast counting" design, whose
+ * counter prevents short cycles. For traffic and tests; never for secrets.
  */
 export class SeededRandom implements Random {
   #a: number
@@ -21,7 +19,7 @@ export class SeededRandom implements Random {
   constructor(seed: number) {
     this.#a = seed | 0
     this.#b = Math.floor(seed / 2 ** 32) | 0
-    // The first draws of neighbouring seeds look alike until the words have mixed.
+    // Discard the first outputs, which are similar for nearby seeds.
     for (let i = 0; i < 12; i++) this.next()
   }
 

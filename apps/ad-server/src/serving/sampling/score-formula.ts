@@ -1,24 +1,22 @@
 import { CPM_MICROS_MIN, MICROS_PER_DOLLAR } from '../../money.ts'
 
 /**
- * How much a price counts against engagement: `score = engagement * weightOf(cpm)`.
- *
- * The inverse turns a score back into the price that would just reach it, so each formula brings
- * its own second price.
+ * Weighs price against engagement: `score = engagement * weightOf(cpm)`. The inverse, `cpmMicrosAt`, gives the second
+ * price.
  */
 export interface ScoreFormula {
   weightOf(cpmMicros: number): number
-  /** The CPM whose weight is `weight`, in micros, unrounded; 0 when no price can tell. */
+  /** Inverts `weightOf`: returns the unrounded CPM in micros, or 0 if price has no weight. */
   cpmMicrosAt(weight: number): number
 }
 
 /**
- * Engagement times CPM to the power of `alpha`: 0.5 balances, 0.3 favours discovery, 0.7 revenue.
- * With `alpha` 0 or less the price does not count and the floor is paid.
+ * Scores as engagement times CPM to the power of `alpha`: 0.5 balances, 0.3 favors discovery, 0.7 revenue. With `alpha`
+ * 0 or less, price is ignored and the floor is paid.
  */
 export function powerScore(alpha: number = 0.5): ScoreFormula {
   return {
-    // Small enough for V8 to inline, since it runs for every candidate.
+    // Kept small so that V8 inlines it, since it runs for every candidate.
     weightOf:
       alpha === 0.5
         ? (cpmMicros) => Math.sqrt(dollarsOf(cpmMicros))
@@ -37,18 +35,18 @@ export interface ClearingInput {
   readonly formula: ScoreFormula
   /** Score of the strongest rival at its expected engagement; 0 when there is none. */
   readonly runnerUpMeanScore: number
-  /** Engagement the winner is expected to have. */
+  /** The winner's expected click rate. */
   readonly winnerMeanEngagement: number
   readonly floorMicros: number
-  /** At least the floor: candidates below it never get here. */
+  /** The winner's bid, which is at least the floor. */
   readonly bidMicros: number
 }
 
 /**
- * Quality-adjusted second price: the smallest CPM at which the winner still beats the runner-up.
+ * Returns the quality-adjusted second price: the lowest CPM at which the winner still beats the runner-up, between the
+ * floor and the bid.
  *
- * Computed from what is expected, never from the samples that chose the winner: a lucky draw must
- * not raise the price. The floor when there is no rival; never above the bid.
+ * It uses expected values, so that a lucky sample cannot affect the price. Without a rival, it is the floor.
  */
 export function clearingPrice(input: ClearingInput): number {
   const { formula, runnerUpMeanScore, winnerMeanEngagement, floorMicros, bidMicros } = input

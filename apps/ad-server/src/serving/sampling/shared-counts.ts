@@ -2,8 +2,8 @@ import type { CreativeCounts } from '../../shared/serve-view.ts'
 import type { OwnMinute } from './creative-stats.ts'
 
 /**
- * What these nodes together have counted at one place in `minute`. Each node keeps a ring of 60 places for a creative,
- * so its place may still hold the minute of an hour ago.
+ * Sums the nodes' counts under the key `place` for `minute`. Keys are reused hourly, so entries of other minutes are
+ * skipped.
  */
 export function sumAt(
   place: string,
@@ -21,11 +21,11 @@ export function sumAt(
 }
 
 export interface MinuteCounts extends CreativeCounts {
-  /** Minutes since 1970. */
+  /** The counted minute, since 1970. */
   readonly minute: number
 }
 
-/** The place of a minute in a creative's ring. */
+/** Returns the map key for a creative's counts in a minute. Keys repeat hourly. */
 export function placeOf(creativeId: string, minute: number): string {
   return `${creativeId}|${minute % 60}`
 }

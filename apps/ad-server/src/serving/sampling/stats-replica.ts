@@ -4,20 +4,19 @@ import { minuteOf, type CreativeStats } from './creative-stats.ts'
 import { placeOf, placesOf, sumAt, type MinuteCounts } from './shared-counts.ts'
 
 /**
- * Shares how often creatives were shown and clicked: each node writes a map of its own, and reads
- * everybody else's. An entry is replaced an hour later by the same place of the ring. The places of a creative
- * that no node has shown for an hour are removed.
+ * Replicates creatives' impression and click counts. Each node writes its own map and reads the others. Entries are
+ * overwritten after an hour, and removed when no node has shown the creative for an hour.
  */
 export class StatsReplica {
   readonly #data: DistributedData
   readonly #stats: CreativeStats
   readonly #self: string
   readonly #key: Key<LWWMap<string, MinuteCounts>, ReadonlyLWWMap<string, MinuteCounts>>
-  /** The maps of the other nodes, by key. Searching all keys of a large index would delay requests. */
+  /** The other nodes' maps by key, cached because searching all replicated keys would delay requests. */
   readonly #others = new Map<string, ReadonlyLWWMap<string, MinuteCounts>>()
   #purgedAt = -1
 
-  /** `self`: this incarnation of the node. A node that starts again counts from nothing, in a new map. */
+  /** `self` identifies this node's incarnation, so a restarted node uses a new map. */
   constructor(data: DistributedData, stats: CreativeStats, self: string) {
     this.#data = data
     this.#stats = stats
@@ -25,7 +24,7 @@ export class StatsReplica {
     this.#key = LWWMapKey.create<string, MinuteCounts>(this.#self)
   }
 
-  /** Writes what this node has counted since the last call. Once a minute forgets creatives nobody shows. */
+  /** Replicates this node's new counts. Once a minute, also removes unused creatives. */
   share(wallMs: number): void {
     const changes = this.#stats.takeChanges()
     const unshown = minuteOf(wallMs) === this.#purgedAt ? [] : this.#stats.purge(wallMs)
@@ -38,7 +37,7 @@ export class StatsReplica {
     })
   }
 
-  /** Takes in what the others write; `wallMs` tells the time. Returns how to end it. */
+  /** Feeds other nodes' counts into the local statistics. Returns a function that unsubscribes. */
   follow(wallMs: () => number): () => void {
     return this.#data.subscribePrefix<ReadonlyLWWMap<string, MinuteCounts>>(
       PREFIX,
@@ -57,7 +56,7 @@ export class StatsReplica {
     )
   }
 
-  /** Forgets maps of nodes that are gone once nothing in them counts any more. For one node to call. */
+  /** Deletes departed nodes' maps once all their counts have expired. Call it on one node only. */
   forgetGone(isMember: (nodeId: string) => boolean, wallMs: number): void {
     const oldest = Math.floor(wallMs / 60_000) - 60
     for (const name of this.#others.keys()) {

@@ -4,14 +4,13 @@ import type { ScoreFormula } from './score-formula.ts'
 import { powerScore } from './score-formula.ts'
 
 /**
- * Chooses between known earners and creatives nobody knows yet.
+ * Chooses a creative by Thompson sampling, which balances proven creatives against new ones.
  *
- * Each candidate's click rate is drawn from what its counts allow: Beta(clicks + 1, misses + 1). The
- * highest `rate * weight of the price` wins. A creative with many impressions draws close to its true
- * rate, a new one draws wide and so wins now and then, until enough is known: exploration that ends by
- * itself. A creative without any impression draws around its category score instead.
+ * Each candidate's click rate is sampled from Beta(clicks + 1, misses + 1), and the highest `rate * price weight` wins.
+ * A new creative's samples vary widely, so it sometimes wins until its rate is known. A creative without impressions
+ * samples around its category score instead.
  *
- * Positions 0 to `count` - 1 describe the candidates since `clear`. One instance serves one thread.
+ * Candidates added since `clear` have the positions 0 to `count` - 1. Use one instance per thread.
  */
 export class ThompsonSampling {
   readonly #settings: SamplingSettings
@@ -32,12 +31,11 @@ export class ThompsonSampling {
     return this.#count
   }
 
-  /** Forgets the candidates. */
   clear(): void {
     this.#count = 0
   }
 
-  /** Draws the score of one more candidate, and returns its position. */
+  /** Adds a candidate, samples its score, and returns its position. */
   draw(impressions: number, clicks: number, categoryScore: number, cpmMicros: number): number {
     if (this.#count === this.#scores.length) this.#grow()
     const position = this.#count++
@@ -48,7 +46,7 @@ export class ThompsonSampling {
     return position
   }
 
-  /** Position of the best candidate not yet excluded, or -1. */
+  /** Returns the position of the best candidate not yet excluded, or -1. */
   best(): number {
     let best = -1
     let highest = EXCLUDED
@@ -62,17 +60,17 @@ export class ThompsonSampling {
     return best
   }
 
-  /** Takes a candidate out: its campaign could not pay. */
+  /** Excludes a candidate from further selection. */
   exclude(position: number): void {
     this.#scores[position] = EXCLUDED
   }
 
-  /** The click rate expected of a candidate, from its counts alone. */
+  /** Returns a candidate's expected click rate. */
   meanEngagement(position: number): number {
     return this.#means[position] ?? 0
   }
 
-  /** The score expected of a candidate; 0 once it is excluded: who cannot pay sets no price. */
+  /** Returns a candidate's expected score, or 0 if excluded, so that it sets no price. */
   meanScore(position: number): number {
     if ((this.#scores[position] ?? EXCLUDED) === EXCLUDED) return 0
     return (this.#means[position] ?? 0) * (this.#weights[position] ?? 0)
@@ -85,7 +83,7 @@ export class ThompsonSampling {
       const guess = categoryScore + (2 * this.#random.next() - 1) * coldSpread
       return Math.max(COLD_RATE_MIN, guess) + bonus
     }
-    // A click may outlive its impression in the window: misses are never counted below zero.
+    // Clamp misses at zero, since a click can stay in the window longer than its impression.
     return this.#sampler.beta(clicks + 1, Math.max(0, impressions - clicks) + 1) + bonus
   }
 
@@ -97,16 +95,16 @@ export class ThompsonSampling {
   }
 }
 
-/** The click rate to expect: (clicks + 1) / (impressions + 2), or the category score while nothing is known. */
+/** Returns the expected click rate: (clicks + 1) / (impressions + 2), or the category score without impressions. */
 export function meanRate(impressions: number, clicks: number, categoryScore: number): number {
   return impressions === 0 ? categoryScore : (clicks + 1) / (Math.max(impressions, clicks) + 2)
 }
 
 export interface SamplingSettings {
   readonly formula: ScoreFormula
-  /** How far a creative without impressions strays from its category score. Default 0.15. */
+  /** How far samples may deviate from the category score, for a creative without impressions. Default 0.15. */
   readonly coldSpread: number
-  /** Added to the rate of newcomers, fading to nothing at `newcomerImpressions`. Default 0, off. */
+  /** Added to a new creative's click rate, fading to 0 at `newcomerImpressions`. Default 0, off. */
   readonly newcomerBonus: number
   readonly newcomerImpressions: number
 }
@@ -119,5 +117,5 @@ export const defaultSamplingSettings: SamplingSettings = {
 }
 
 const COLD_RATE_MIN = 0.001
-/** Below every score: scores are never negative. */
+/** Marks an excluded candidate. Real scores are never negative. */
 const EXCLUDED = -1

@@ -1,12 +1,12 @@
 import type { CampaignData, CreativeData, SiteData } from '../../catalog/catalog-data.ts'
 import { admits, type Place, placesOf } from '../../catalog/place.ts'
 
-/** The fields of one candidate. The candidates of a slot are one array. */
+/** The field offsets within a candidate's row. A slot's rows form one flat array. */
 export const Row = {
-  /** Its index in shared memory. */
+  /** The campaign's index in shared memory. */
   campaign: 0,
   creative: 1,
-  /** Its position in the slot's `categories`. */
+  /** An index into the slot's `categories`. */
   category: 2,
   categoryScore: 3,
   cpmMicros: 4,
@@ -14,7 +14,7 @@ export const Row = {
   epoch: 6,
   expiresAtMs: 7,
   version: 8,
-  /** The counts when the auction ran. */
+  /** The creative's counts when the auction ran. */
   impressions: 9,
   clicks: 10,
   fields: 11,
@@ -26,19 +26,19 @@ export interface Candidates {
 }
 
 export interface TableCampaign {
-  /** `advertiser|campaign`. */
+  /** The entity id, `advertiser|campaign`. */
   readonly campaignId: string
-  /** Its index in shared memory. */
+  /** The campaign's index in shared memory. */
   readonly index: number
   readonly hash: number
   readonly data: CampaignData
-  /** The numbers of its creatives. A number is never used again, so an outdated row finds no creative. */
+  /** The numbers of the campaign's creatives. Numbers are never reused, so an outdated row finds no creative. */
   readonly creatives: readonly number[]
 }
 
 export interface TableCreative {
   readonly number: number
-  /** `advertiser|campaign`. */
+  /** The entity id, `advertiser|campaign`. */
   readonly campaignId: string
   readonly creativeId: string
   readonly campaign: CampaignData
@@ -61,7 +61,7 @@ export interface TableSlot {
 
 export interface CatalogUpdate {
   readonly type: 'Catalog'
-  /** Added or changed. */
+  /** The added or changed campaigns. */
   readonly campaigns: readonly TableCampaign[]
   readonly sites: readonly TableSite[]
   readonly removedCampaigns: readonly string[]
@@ -74,14 +74,14 @@ export interface SlotsUpdate {
   readonly slots: readonly (readonly [site: string, slot: string, candidates: Candidates])[]
 }
 
-/** What one thread decides from: the catalog, and the candidates of each slot. Each thread has its own copy. */
+/** One thread's copy of the data for ad decisions: the catalog, and each slot's candidates. */
 export class ServeTable {
-  /** Grows with each change of the catalog. */
+  /** Counts catalog changes. */
   revision = 0
   trafficByHour: readonly number[] | undefined
   readonly campaigns: Map<string, TableCampaign> = new Map()
   readonly sites: Map<string, TableSite> = new Map()
-  /** By number. */
+  /** The creatives by number. */
   readonly creatives: Map<number, TableCreative> = new Map()
   readonly #creativesById = new Map<string, TableCreative>()
   readonly #slots = new Map<string, Map<string, TableSlot>>()
@@ -94,7 +94,10 @@ export class ServeTable {
     return this.#creativesById.get(creativeId)
   }
 
-  /** The takedown fence: a row that the catalog no longer allows has expired, whatever the index holds. */
+  /**
+   * Returns a slot's rows, first expiring those that the catalog disallows. This enforces takedowns even if the index
+   * lags.
+   */
   rowsOf(slot: TableSlot): Float64Array {
     const { rows, categories } = slot.candidates
     if (slot.checkedAt === this.revision) return rows
@@ -108,7 +111,7 @@ export class ServeTable {
     return rows
   }
 
-  /** Candidates are made from the current catalog, so they need no check before its next change. */
+  /** Sets a slot's candidates, which must already match the current catalog. */
   put(slot: TableSlot, candidates: Candidates): void {
     slot.candidates = candidates
     slot.checkedAt = this.revision
@@ -133,7 +136,7 @@ export class ServeTable {
     for (const site of update.sites) this.#putSite(site)
   }
 
-  /** The update that gives an empty table this catalog. */
+  /** Returns an update that copies this catalog into an empty table. */
   snapshot(): CatalogUpdate {
     return {
       type: 'Catalog',

@@ -1,29 +1,29 @@
 /**
- * What the main thread and the serving thread share. The main thread writes it, unless a field says otherwise. Campaigns
- * and creatives are found at their number modulo the capacity.
+ * The memory shared by the main and serving threads. Only the main thread writes, unless noted. Campaigns and creatives
+ * are indexed by their number modulo the capacity.
  */
 export interface SharedMemory {
-  /** By `Control`. */
+  /** Counters and flags, indexed by `Control`. */
   readonly control: Int32Array
   /** The serving thread stops at this monotonic time, unless the main thread has extended it. */
   readonly servesUntil: Float64Array
-  /** By campaign and `Campaign`. */
+  /** Each campaign's fields, at the offsets in `Campaign`. */
   readonly campaigns: Float64Array
   /** By campaign: the highest price that its ordinary leases could not pay. Both threads raise it. */
   readonly missedMicros: Int32Array
-  /** By cell. Each campaign has `CELLS` cells, and an open lease is in one of them. Both threads subtract. */
+  /** The money left in each lease cell. A campaign has `CELLS` cells. Both threads subtract. */
   readonly leftMicros: BigInt64Array
-  /** By cell, in monotonic time. 0 for an empty cell. */
+  /** Each lease cell's monotonic expiry time; 0 if empty. */
   readonly expiresAt: Float64Array
   /** By creative: its impressions and clicks of the last hour. Both threads add impressions. */
   readonly counts: Int32Array
 }
 
 export const Control = {
-  /** The messages that were sent to the serving thread, and those that it has handled. */
+  /** The numbers of updates sent to the serving thread, and handled by it. */
   sent: 0,
   handled: 1,
-  /** Both threads number their ads from this counter. */
+  /** The counter from which both threads number their ads. */
   ads: 2,
   servingNodes: 3,
   isReady: 4,
@@ -32,14 +32,14 @@ export const Control = {
 } as const
 
 export const Campaign = {
-  /** A `Status`. */
+  /** A `Status` value. */
   status: 0,
   epoch: 1,
   cpmMicros: 2,
   day: 3,
   budgetMicros: 4,
   spentMicros: 5,
-  /** This node's spend since the campaign's record. Both threads add without a lock, since only pacing reads it. */
+  /** This node's spend since the last campaign record. Both threads add without a lock, since only pacing reads it. */
   unpublishedMicros: 6,
   /** 1 if the campaign has refused the last request for a lease. */
   isRefused: 7,
@@ -48,10 +48,10 @@ export const Campaign = {
 
 export const Status = { stopped: 0, exhausted: 1, active: 2 } as const
 
-/** Several times the limits of a catalog, since a replaced item keeps its number while a decision may use it. */
+/** The capacities exceed the catalog's limits, since a replaced item keeps its number while decisions may use it. */
 export const CAMPAIGNS_MAX = 8_192
 export const CREATIVES_MAX = 524_288
-/** Two ordinary leases and a reserve are open at once. Each kind has one more cell for a lease that is being closed. */
+/** The lease cells per campaign: two ordinary leases and a reserve, plus one closing lease of each kind. */
 export const CELLS = 5
 export const FIRST_RESERVE_CELL = 3
 
@@ -67,7 +67,7 @@ export function sharedMemory(): SharedMemory {
   }
 }
 
-/** A typed array that another thread shares when it is sent there. */
+/** Creates a typed array in shared memory. */
 export function shared<T>(
   Type: { new (buffer: SharedArrayBuffer): T; readonly BYTES_PER_ELEMENT: number },
   length: number,

@@ -4,7 +4,7 @@ import type { ServeView } from '../../shared/serve-view.ts'
 import { type Candidates, type CatalogUpdate, Row, type ServeTable } from './serve-table.ts'
 import { CAMPAIGNS_MAX, CREATIVES_MAX } from './shared-memory.ts'
 
-/** On the main thread: turns the catalog and the index into the numbers and rows of a table. */
+/** Converts the catalog and the index into a `ServeTable`'s numbers and rows, on the main thread. */
 export class TableWriter {
   readonly campaigns: Numbers = new Numbers(CAMPAIGNS_MAX)
   readonly creatives: Numbers = new Numbers(CREATIVES_MAX)
@@ -12,13 +12,15 @@ export class TableWriter {
   readonly #catalog: Catalog
   readonly #table: ServeTable
 
-  /** `table` is the main thread's, and must get each update. */
+  /** `table` is the main thread's table. The caller must apply each update to it. */
   constructor(catalog: Catalog, table: ServeTable) {
     this.#catalog = catalog
     this.#table = table
   }
 
-  /** What the table lacks of the catalog. Call `free` when no decision uses the removed items any more. */
+  /**
+   * Returns the update that brings the table up to the catalog. Call `free` once no decision uses the removed items.
+   */
   changes(): { update: CatalogUpdate; free: () => void } {
     const [catalog, table] = [this.#catalog, this.#table]
     const campaigns = Array.from(catalog.campaignIds, (campaignId) => ({
@@ -60,7 +62,7 @@ export class TableWriter {
     return { update, free: () => frees.forEach((free) => free()) }
   }
 
-  /** The views of a slot that the catalog allows. */
+  /** Converts a slot's views into rows, omitting those that the catalog disallows. */
   candidatesOf(siteId: string, slotId: string, views: readonly ServeView[]): Candidates {
     const allowed = views.filter((view) => this.#catalog.allows(siteId, slotId, view))
     const rows = new Float64Array(allowed.length * Row.fields)
@@ -84,7 +86,7 @@ export class TableWriter {
   }
 }
 
-/** A creative gets a new number when its ads in the index become invalid. */
+/** Builds a creative's key from the fields whose change invalidates its index entries, and so needs a new number. */
 function keyOf(campaignId: string, creative: CreativeData): string {
   const { creativeId, assetUrl, landingUrl, width, height } = creative
   return JSON.stringify([campaignId, creativeId, assetUrl, landingUrl, width, height])
@@ -94,7 +96,7 @@ function keyOf(campaignId: string, creative: CreativeData): string {
 export class Numbers {
   readonly #capacity: number
   #byKey = new Map<string, number>()
-  /** By number modulo the capacity, including removed items that are not freed yet. */
+  /** Item ids by number modulo the capacity, including removed items not yet freed. */
   readonly #ids = new Map<number, string>()
   #next = 0
 
@@ -110,7 +112,7 @@ export class Numbers {
     return this.#ids.get(number % this.#capacity) as string
   }
 
-  /** A known key keeps its number. Returns a function that frees the numbers of the absent keys. */
+  /** Replaces the items, keeping known keys' numbers. Returns a function that frees the numbers of removed keys. */
   replace(items: readonly (readonly [key: string, id: string])[]): () => void {
     const absent = this.#byKey
     this.#byKey = new Map(items.map(([key, id]) => [key, absent.get(key) ?? this.#add(id)]))

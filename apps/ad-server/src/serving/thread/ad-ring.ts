@@ -1,14 +1,14 @@
 import { shared } from '../table/shared-memory.ts'
 
-/** One served ad: the cell of its lease, the numbers of its creative and site, and its price. */
+/** Records one served ad: its lease cell, creative and site numbers, and price. */
 export type Book = (cell: number, creative: number, site: number, micros: number) => void
 
 /**
- * Carries served ads from the serving thread to the main thread, without a lock. An ad is in the ring before its reply is
- * written, so the end of the serving thread loses no charge.
+ * A lock-free ring that carries served ads from the serving thread to the main thread. An ad enters before its reply is
+ * written, so a thread crash loses no charge.
  *
- * The serving thread increments `STEP` before and after each decision. When the main thread has changed something that
- * decisions read, the next even step tells it that no decision uses the old state.
+ * The serving thread increments `STEP` before and after each decision. After the main thread changes shared state, the
+ * next even step shows that no decision uses the old state.
  */
 export class AdRing {
   readonly memory: Int32Array
@@ -17,7 +17,7 @@ export class AdRing {
   #bookedStep = 0
   readonly #waiting: { readonly step: number; readonly action: () => void }[] = []
 
-  /** The capacity must be a power of two. */
+  /** Takes existing shared memory, or a capacity that is a power of two. */
   constructor(memory: Int32Array | number = CAPACITY) {
     this.memory = typeof memory === 'number' ? shared(Int32Array, HEADER + 4 * memory) : memory
     this.#capacity = (this.memory.length - HEADER) / 4
@@ -27,12 +27,12 @@ export class AdRing {
     return Atomics.load(this.memory, STEP)
   }
 
-  /** A thread that is being terminated can abandon a decision and begin another, so this always takes an odd step. */
+  /** Moves to the next odd step, even if a terminating thread abandoned its last decision. */
   beginDecision(): void {
     Atomics.store(this.memory, STEP, (this.step + 1) | 1)
   }
 
-  /** The main thread calls it too, when the serving thread has ended. */
+  /** Moves to an even step. The main thread also calls this after the serving thread exits. */
   endDecision(): void {
     if (this.step & 1) Atomics.add(this.memory, STEP, 1)
   }
@@ -54,7 +54,7 @@ export class AdRing {
     Atomics.add(memory, WRITTEN, 1)
   }
 
-  /** On the main thread: books the ads, and then calls the actions that have waited for them. */
+  /** Books the queued ads on the main thread, then runs the actions that waited for them. */
   drain(book: Book): void {
     const { memory, step } = this
     const written = Atomics.load(memory, WRITTEN)
@@ -69,14 +69,14 @@ export class AdRing {
       this.#waiting.shift()?.action()
   }
 
-  /** Calls `action` when each decision that has begun has ended and is booked. That can be at once. */
+  /** Calls `action`, possibly at once, when all decisions in progress have finished and been booked. */
   afterDecisions(action: () => void): void {
     const step = (this.step + 1) & ~1
     if (this.#isBooked(step)) action()
     else this.#waiting.push({ step, action })
   }
 
-  /** Counters wrap around, so they are compared by their difference. */
+  /** Returns whether all ads before `step` are booked. Compares by difference, since counters wrap. */
   #isBooked(step: number): boolean {
     return ((this.#bookedStep - step) | 0) >= 0
   }
@@ -87,5 +87,5 @@ export class AdRing {
 }
 
 const [STEP, WRITTEN, READ, HEADER] = [0, 1, 2, 4]
-/** Three seconds at full load. */
+/** The ring's default capacity in ads: three seconds at full load. */
 const CAPACITY = 262_144

@@ -12,13 +12,13 @@ import { ThreadFeed } from './thread-feed.ts'
 
 export interface ServeAddress {
   readonly host: string
-  /** 0 for any free port. */
+  /** The port to listen on; 0 picks a free one. */
   readonly port: number
   readonly keepAliveMs: number
 }
 
 export interface ThreadOptions extends ServeAddress {
-  /** Signs beacons. */
+  /** The secret that signs beacon tokens. */
   readonly secret: string
   readonly origin: ScenarioOrigin
 }
@@ -30,7 +30,7 @@ export interface ThreadData extends ThreadOptions {
   readonly counters: Float64Array
   readonly usedBeacons: UsedBeacons
   readonly updates: MessagePort
-  /** The main thread's monotonic time, less `hrtime`. */
+  /** The main thread's monotonic time minus `hrtime`. */
   readonly clockOffsetMs: number
 }
 
@@ -50,7 +50,7 @@ interface ThreadNode extends Pick<AdHost, 'usedBeacons' | 'click'> {
 export class ServingThread {
   readonly counters: ServeCounters = new ServeCounters()
   restarts = 0
-  /** A restarted thread takes the same port. */
+  /** The serving port, which a restarted thread reuses. */
   port: number
   readonly #node: ThreadNode
   readonly #options: ThreadOptions
@@ -61,7 +61,10 @@ export class ServingThread {
   #restartAt = 0
   #lastStep = 0
   #silentSeconds = 0
-  /** Node.js runs preloaded files again in each thread. A tracing agent needs that, but one that opens a port fails. */
+  /**
+   * Whether to start the thread without Node.js preload files. Tracing agents need them, but one that opens a port
+   * fails there.
+   */
   #skipsPreloads = false
 
   constructor(node: ThreadNode, options: ThreadOptions) {
@@ -70,15 +73,15 @@ export class ServingThread {
     this.port = options.port
   }
 
-  /** Resolves when the thread listens. Rejects with PORT_UNUSABLE if it cannot. */
+  /** Starts the thread, and resolves when it listens. Rejects with PORT_UNUSABLE. */
   async start(): Promise<void> {
     const shutdown = this.#node.system.coordinatedShutdown
-    // The phase lasts as long as the node's own port drains.
+    // Drain the thread's port during the phase in which the main port drains.
     shutdown.addTask('service-unbind', 'drain the serving thread', () => {
       this.#node.serving.memory.control[Control.isReady] = 0
       this.#tell('Drain')
     })
-    // The leases are returned in the next phase, with every ad booked.
+    // Stop the thread now, so that all its ads are booked before the next phase returns the leases.
     shutdown.addTask('service-requests-done', 'stop the serving thread', () => this.#stop())
     await this.#spawn().catch((error: unknown) => {
       if (!this.#skipsPreloads || this.#stage !== 'Starting') throw error
@@ -87,18 +90,20 @@ export class ServingThread {
     if (this.#stage === 'Starting') this.#stage = 'Serving'
   }
 
-  /** Call it every 50 ms. */
+  /** Feeds the thread, or restarts it if it has exited. Call it every 50 ms. */
   tick(): void {
     this.#running?.feed.tick()
     const now = this.#node.system.platform.clock.monotonicMs()
     if (this.#running !== undefined || this.#stage !== 'Serving' || now < this.#restartAt) return
     this.#restartAt = now + RESTART_MS
     this.restarts++
-    // The thread's end is logged, and a later tick tries again.
+    // A failed start is already logged, and a later tick retries.
     this.#spawn().catch(() => {})
   }
 
-  /** Call it once a second. It counts calls, not time, so that a pause of the whole process is no hang. */
+  /**
+   * Terminates a hung thread. Call it once a second: it counts calls, so a process pause is not mistaken for a hang.
+   */
   checkAlive(): void {
     const { step } = this.#node.serving.parts.ring
     this.#silentSeconds = step === this.#lastStep && this.#running ? this.#silentSeconds + 1 : 0

@@ -12,7 +12,7 @@ export type Post = (update: CatalogUpdate | SlotsUpdate, transfer: ArrayBuffer[]
 export class ThreadFeed {
   readonly #serving: NodeServing
   readonly #post: Post
-  /** By namespace, oldest first. */
+  /** The namespaces of changed slots not yet sent, oldest first. */
   readonly #changed = new Set<string>()
 
   /** Sends the whole table. The previous thread, if any, must have ended. */
@@ -27,7 +27,7 @@ export class ThreadFeed {
     this.tick()
   }
 
-  /** Call it every 50 ms. */
+  /** Extends the thread's serving deadline, and sends changed slots. Call it every 50 ms. */
   tick(): void {
     const { memory, parts } = this.#serving
     memory.servesUntil[0] = parts.moment().monotonicMs + STALL_MS
@@ -35,7 +35,7 @@ export class ThreadFeed {
     if (this.#changed.size > 0 && !isBehind) this.#sendSlots()
   }
 
-  /** The thread has ended. Books its last ads. */
+  /** Detaches from an exited thread, and books its last ads. */
   end(): void {
     const serving = this.#serving
     serving.onUpdate = serving.parts.index.onChange = undefined
@@ -45,7 +45,7 @@ export class ThreadFeed {
 
   #sendCatalog(update: CatalogUpdate): void {
     this.#send(update, [])
-    // The new catalog may allow views that the last one did not.
+    // Resend the affected slots, since the new catalog may allow views that the old one did not.
     const { table, parts } = this.#serving
     for (const { data } of update.sites)
       for (const slotId of table.slotsOf(data.siteId)?.keys() ?? [])

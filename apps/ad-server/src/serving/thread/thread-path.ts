@@ -15,7 +15,7 @@ export interface ThreadParts extends Omit<ServeParts, 'table' | 'book'> {
   receive(): CatalogUpdate | SlotsUpdate
 }
 
-/** The serving thread's side of the protocol, around the decision that both threads share. */
+/** Runs `ServePath` on the serving thread, synchronized with the main thread's updates. */
 export class ThreadPath {
   readonly #table = new ServeTable()
   readonly #parts: ThreadParts
@@ -28,7 +28,7 @@ export class ThreadPath {
     this.#path = new ServePath({ ...parts, table: this.#table, book: parts.ring.push })
   }
 
-  /** With every update that the main thread has sent so far. */
+  /** Returns the table after applying all pending updates from the main thread. */
   currentTable(): ServeTable {
     const { control } = this.#memory
     while (((Atomics.load(control, Control.sent) - (control[Control.handled] as number)) | 0) > 0)
@@ -48,7 +48,8 @@ export class ThreadPath {
   decide(request: AdRequest, at: Moment): Decision {
     const { ring } = this.#parts
     if (this.isStalled(at.monotonicMs) || !ring.hasRoom(request.slots.length)) return STALLED
-    // The step comes before the updates. So the main thread either waits for this decision, or its update is seen.
+    // Begin the decision before reading updates. Then the main thread either waits for this decision, or its update is
+    // seen.
     ring.beginDecision()
     try {
       this.currentTable()

@@ -21,7 +21,7 @@ const main = parentPort as MessagePort
 const send = (message: FromThread): void => main.postMessage(message)
 const ring = new AdRing(data.ring)
 const clock = new ScenarioClock(data.origin)
-// Lease times are those of the main thread. Only `hrtime` has one origin on all threads.
+// Convert to the main thread's monotonic clock, which leases use. Only `hrtime` has the same origin on all threads.
 const offsetMs = data.clockOffsetMs + Number(process.hrtime.bigint()) / 1e6 - performance.now()
 const path = new ThreadPath({
   ...data.settings,
@@ -62,7 +62,7 @@ const listener = adListener(new AdHttp(host, new BeaconTokens(data.secret)), pub
 let isDraining = false
 const timeouts = { requestTimeout: 60_000, keepAliveTimeout: data.keepAliveMs }
 const server = createServer(timeouts, (request, response) => {
-  // The client then opens its next connection to another node.
+  // While draining, close connections so that clients reconnect to another node.
   if (isDraining) response.setHeader('connection', 'close')
   try {
     void listener(request, response)
@@ -84,7 +84,7 @@ main.on('message', (message: ToThread) => {
   isDraining = true
   if (message === 'Stop') server.close(() => process.exit())
 })
-// An empty decision tells the main thread that this one is alive.
+// Send a heartbeat: an empty decision shows the main thread that this one is alive.
 setInterval(() => {
   ring.beginDecision()
   ring.endDecision()
@@ -96,12 +96,12 @@ async function listen(address: string): Promise<void> {
     await once(server.listen(data.port, address), 'listening')
   } catch (error) {
     const { code = '' } = error as NodeJS.ErrnoException
-    // `::` stands for all addresses, also on a machine without IPv6.
+    // Without IPv6, fall back from `::` to all IPv4 addresses.
     if (address === '::' && ['EAFNOSUPPORT', 'EADDRNOTAVAIL'].includes(code))
       return listen('0.0.0.0')
     throw error
   }
-  // A failed accept, as without file descriptors, costs only that connection.
+  // Only warn if an accept fails, as when file descriptors run out.
   server.on('error', (error) => process.emitWarning(error))
   send({ type: 'Listening', port: (server.address() as AddressInfo).port })
 }
