@@ -1,4 +1,4 @@
-/** Every failure that the application layer reports. */
+/** The codes of all failures that the application layer reports. */
 export type TroupeErrorCode =
   | 'BAD_REQUEST'
   | 'CALL_CYCLE'
@@ -54,7 +54,7 @@ export type TroupeErrorCode =
 /** A failure reported by Troupe, as opposed to one thrown by a method. */
 export class TroupeError extends Error {
   override readonly name = 'TroupeError'
-  /** Stable across releases. */
+  /** Identifies the failure. Stable across releases. */
   readonly code: TroupeErrorCode
 
   constructor(code: TroupeErrorCode, message: string, options?: { readonly cause?: unknown }) {
@@ -73,11 +73,11 @@ export class TroupeError extends Error {
  * ```
  */
 export class UserError extends Error {
-  /** A subclass may set its own; callers always see `UserError`. */
+  /** The error's name. Subclasses may override it, but callers always see `UserError`. */
   override readonly name: string = 'UserError'
-  /** Chosen by the application. */
+  /** The application's error code. */
   readonly code: string
-  /** Any value that a method could return. */
+  /** Data for the caller: any value that a method could return. */
   readonly details: unknown
 
   constructor(code: string, message: string = code, details?: unknown) {
@@ -87,7 +87,7 @@ export class UserError extends Error {
   }
 }
 
-/** The message of OVERLOADED. */
+/** Builds the OVERLOADED message. */
 export function refusalText(reason: string): string {
   return `${reason}, so this attempt was not started; retry later`
 }

@@ -75,8 +75,8 @@ export { serveLive } from './server/live/websocket-server.ts'
 export { start, type StartOptions } from './node/start.ts'
 export type { UpgradeOptions } from './server/upgrade-options.ts'
 
-// What an app of actors needs from the layers below, so that one import suffices. Classes are exported as values, or a
-// module that re-exports both this entry and a layer could no longer use them as values.
+// Re-exports from the lower layers, so that one import suffices. Classes are exported as values, or a module that
+// re-exports both this entry and a layer would lose those values.
 export {
   type ActorContext,
   type ActorRef,

@@ -1,12 +1,12 @@
 /**
- * The entities that have stopped on this node while one of their writes could still land. Pure.
+ * Tracks entities that stopped on this node with a write still in flight. Pure.
  *
- * A shard keeps its epoch when an entity is passivated, so the next load does not fence such a write.
+ * A shard keeps its epoch when an entity is passivated, so the next load would not otherwise fence that write.
  */
 export class UnconfirmedWrites {
   readonly #ids = new Set<string>()
   #characters = 0
-  /** Until this time, any entity may be among those that did not fit. */
+  /** Until this time, every entity counts as unconfirmed, because `#ids` overflowed. */
   #overflowEndsAt = -Infinity
 
   add(id: string, now: number): void {
@@ -19,7 +19,7 @@ export class UnconfirmedWrites {
     this.#overflowEndsAt = now + OVERFLOW_MS
   }
 
-  /** Whether the entity has to fence an earlier write. The caller takes over that duty. */
+  /** Removes the entity, and returns whether the caller must fence its earlier write. */
   take(id: string, now: number): boolean {
     if (!this.#ids.delete(id)) return now < this.#overflowEndsAt
     this.#characters -= id.length
@@ -28,5 +28,5 @@ export class UnconfirmedWrites {
 }
 
 const CHARACTERS_MAX = 1024 * 1024
-/** Longer than a connection keeps retransmitting a request. */
+/** The duration of an overflow; longer than a connection retransmits a write. */
 const OVERFLOW_MS = 3_600_000

@@ -1,4 +1,3 @@
-/** Brings a stored record to the version of its entity type, and fills in the defaults. */
 import type { Stored } from '@troupe/persistence'
 import type { CrashGuard } from '../crash-guard/guard.ts'
 import { hasFields } from '../api/defaults.ts'
@@ -10,8 +9,8 @@ import { decodeRecord } from '../record/record.ts'
 import type { Upgraded } from '../record/loaded-record.ts'
 
 /**
- * Returns the function that decodes `stored` and migrates its state. That function throws if the same `migrate` has
- * blocked or ended a node with this entity. Rejects if the store cannot be read.
+ * Returns a function that decodes and migrates `stored`. It throws if the same `migrate` has blocked or crashed a node
+ * with this entity. Rejects if the store cannot be read.
  */
 export async function upgraderOf(
   guard: CrashGuard,
@@ -37,7 +36,7 @@ function upgrade(definition: Definition, stored: Stored, id: string): Upgraded {
   const before = decode(record.state)
   const { state: decoded, filled, lost } = upgradeState(definition, before, stored.version)
   if (stored.version === definition.version && decoded === before) return { ...record, decoded }
-  // A state that its defaults take beyond the limit can still be loaded, so that a method can shrink it.
+  // Defaults may push a state over the size limit. It must still load, so that a method can shrink it.
   const upgraded = {
     ...record,
     state: encode(decoded, 'state', Infinity),
@@ -48,16 +47,16 @@ function upgrade(definition: Definition, stored: Stored, id: string): Upgraded {
   return { ...upgraded, lost, unmigrated: { state: record.state, version: stored.version, filled } }
 }
 
-/** Both lists are empty unless `migrate` has run. */
+/** An upgraded state. Both lists are empty unless `migrate` has run. */
 export interface UpgradedState {
   readonly state: unknown
   /** The fields that the defaults have added to the result of `migrate`. */
   readonly filled: readonly string[]
-  /** The paths of the fields that `migrate` has made `undefined` or `NaN`, most likely from a field that was not stored. */
+  /** The paths of fields that `migrate` made `undefined` or `NaN`, probably by reading a missing field. */
   readonly lost: readonly string[]
 }
 
-/** Applies `migrate` and then the defaults to a state that was stored in `version`, which is not too new. */
+/** Applies `migrate`, then the defaults, to a state stored in `version`, which must not exceed the definition's. */
 export function upgradeState(
   definition: Definition,
   state: unknown,
@@ -66,7 +65,7 @@ export function upgradeState(
   const { defaults, migrate } = definition
   if (version === definition.version) return { state: defaults.fill(state), filled: [], lost: [] }
   const initial = decode(definition.initialState)
-  // Before `migrate`, which may change its argument.
+  // Computed before `migrate`, which may mutate `state`.
   const cleared = valuelessFields(initial, state)
   const migrated = migrate?.(state, version)
   if (migrated === undefined) throw new Error(`migrate returned nothing for version ${version}`)
@@ -78,7 +77,7 @@ export function upgradeState(
   }
 }
 
-/** The paths of the fields of `initial` that `state` has as `NaN`, or as `undefined` although they start with a value. */
+/** Returns the paths of fields whose initial value has become `NaN` or `undefined` in `state`. */
 function valuelessFields(initial: unknown, state: unknown): string[] {
   if (!hasFields(initial) || !hasFields(state)) return []
   return Object.entries(initial).flatMap(([field, first]) => {
@@ -89,7 +88,7 @@ function valuelessFields(initial: unknown, state: unknown): string[] {
   })
 }
 
-/** The fields of the initial state that an upgraded state lacks. */
+/** Returns the initial state's fields that `state` lacks. */
 export function missingFields(
   { fields }: Pick<Definition, 'fields'>,
   state: unknown,

@@ -4,7 +4,7 @@ import { TroupeError } from '../errors.ts'
 type Schemas = StandardSchema | readonly StandardSchema[]
 type Result = Awaited<ReturnType<StandardSchema['~standard']['validate']>>
 
-/** The arguments as the schemas return them; a promise if a schema is asynchronous. Fails with INVALID_ARGUMENTS. */
+/** Returns the validated arguments, as a promise if a schema is asynchronous. Fails with INVALID_ARGUMENTS. */
 export function validate(
   schemas: Schemas,
   args: readonly unknown[],
@@ -27,7 +27,7 @@ export function validate(
     const result = schema['~standard'].validate(value)
     if (!('then' in result)) return use(result)
     const pending = Promise.resolve(result).then(use)
-    // A later argument may fail first, and nothing then waits for this one.
+    // Avoids an unhandled rejection if a later argument fails first.
     pending.catch(() => {})
     return pending
   }
@@ -49,7 +49,10 @@ export function validate(
 
 type Checked = { value: unknown } | Promise<{ value: unknown }>
 
-/** Throws INVALID_ARGUMENTS if a synchronous schema refuses them. An asynchronous one may accept them later. */
+/**
+ * Throws INVALID_ARGUMENTS if a synchronous schema rejects `args`. Ignores asynchronous schemas, which may accept them
+ * later.
+ */
 export function refuseInvalid(schemas: Schemas, args: readonly unknown[], method: string): void {
   try {
     const checked = validate(schemas, args, method)

@@ -12,26 +12,26 @@ import { withoutInspectFlags } from './inspect-flags.ts'
 import type { Grant } from './shared-clock.ts'
 import type { TimelineReport } from './timeline-reporter.ts'
 
-/** What a node process does for the launcher. */
+/** The launcher's requests to a node process. */
 export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 'repair'> {
   readonly call: RunningNode['callEncoded']
   load(file: string, source: string): Promise<void>
-  /** Resolves with the HTTP port when the node serves calls. */
+  /** Starts the node. Resolves with its HTTP port once it serves calls. */
   start(config: NodeConfig): Promise<number>
   metrics(): Promise<string>
-  /** For an open timeline: the messages and writes since the last call. */
+  /** Returns the messages and writes recorded for the timeline since the last call. */
   collect(): Collected | undefined
   answer(query: Query): unknown
-  /** The process of the member at `address` has ended. */
+  /** Reports that the member at `address` has exited. */
   stopped(address: string): void
   cut(ports: readonly number[] | 'all'): void
-  /** The delay of this node, and those of all nodes by cluster port. A link gets the larger one. */
+  /** Sets this node's delay, and all nodes' delays by cluster port. A link uses the larger. */
   delay(ownMs: number, msByPort: ReadonlyMap<number | undefined, number>): void
   suspendDowning(isSuspended: boolean): void
   send(message: ActorMessage): Promise<string>
-  /** Returns the port. From now on the node runs on granted time. */
+  /** Opens the inspector, switches to the launcher's shared clock, and returns the port. */
   openInspector(port: number): number
-  /** Returns whether the node has no open calls. */
+  /** Advances the shared clock. Returns whether the node has no open calls. */
   grant(grant: Grant): boolean
   pause(): void
   stop(): void
@@ -39,7 +39,7 @@ export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
 
 export interface NodeConfig {
   readonly name: string
-  /** Undefined if the launcher gives no node a role. */
+  /** The node's roles; undefined if the launcher assigns no roles. */
   readonly roles: readonly string[] | undefined
   readonly store: string
   readonly seeds: readonly string[]
@@ -64,7 +64,7 @@ export type FromNode =
       readonly failure?: Failure
     }
 
-/** One node process, as the launcher sees it. */
+/** The launcher's handle on a node process. */
 export class Child {
   /** Resolves with the exit code or signal. */
   readonly exited: Promise<string>
@@ -77,7 +77,7 @@ export class Child {
   readonly #now: () => number
   #nextId = 0
 
-  /** `now` is the clock of the requests' timeouts. */
+  /** `now` is the clock for request timeouts. */
   constructor(env: NodeJS.ProcessEnv, now: () => number, onLine: (line: string) => void) {
     this.#now = now
     const options = env['NODE_OPTIONS']
@@ -116,7 +116,7 @@ export class Child {
     return this.#process.pid
   }
 
-  /** Rejects with NODE_STOPPED when the process ends or does not reply in time. */
+  /** Calls the node over IPC. Rejects with NODE_STOPPED on exit or timeout. */
   request<Name extends keyof NodeApi>(
     timeoutMs: number,
     name: Name,
@@ -145,12 +145,12 @@ export class Child {
     })
   }
 
-  /** A request whose outcome does not matter, because it can only fail when the process ends. */
+  /** Sends a request and ignores the outcome: it fails only if the process exits. */
   tell<Name extends keyof NodeApi>(name: Name, ...args: Parameters<NodeApi[Name]>): void {
     this.request(5_000, name, ...args).catch(() => {})
   }
 
-  /** Fails the open requests, so that they are repeated through another node. */
+  /** Rejects the open requests, so that callers retry on another node. */
   abandon(reason: string): void {
     for (const settle of this.#requests.values()) settle(stopped(reason))
   }
@@ -169,7 +169,7 @@ function stopped(reason: string): TroupeError {
   return new TroupeError('NODE_STOPPED', `the node process ${reason}`)
 }
 
-/** Loaders, conditions and limits, but not `--eval`, `--test` or `--inspect`. */
+/** Returns the flags that nodes inherit: loaders, conditions and limits, but not `--eval`, `--test` or `--inspect`. */
 function inheritedFlags(): string[] {
   const isKept = (flag = ''): boolean =>
     /^(-r$|-C$|--(import|require|conditions|enable-source-maps|max-|cpu-prof))/.test(flag)

@@ -1,11 +1,11 @@
 import Module from 'node:module'
 
-/** From Node.js 22 on, the modules that load after this call reuse their compiled code from the last start. */
+/** Caches the compiled code of modules loaded after this call, on Node.js 22 or later. */
 export function useCompileCache(): void {
-  // Coverage of code from the cache is less precise.
+  // Skip the cache under coverage, which it makes less precise.
   if (process.env['NODE_V8_COVERAGE']) return
   const cache = Module as { enableCompileCache?(): void; flushCompileCache?(): void }
   cache.enableCompileCache?.()
-  // Node.js would write the cache at exit, but a reload kills the nodes.
+  // Flush early: Node.js writes the cache at exit, but a reload kills the nodes.
   setTimeout(() => cache.flushCompileCache?.(), 3_000).unref()
 }

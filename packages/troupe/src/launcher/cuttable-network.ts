@@ -3,12 +3,12 @@ import { webSocketNetwork } from '@troupe/cluster/spi'
 import { DelayedLink } from './delayed-link.ts'
 
 /**
- * The real network of one local node, with injected faults. A node sends only on links that it has
- * dialled, so a partition is a `cut` on the nodes of both sides.
+ * The real network of one local node, with injected faults. A node sends only on links that it dialed, so a partition
+ * needs a `cut` on both sides.
  */
 export class CuttableNetwork implements Network {
   readonly #network = webSocketNetwork()
-  /** With the port that each was dialled to. */
+  /** The remote port of each outbound link. */
   readonly #dialled = new Map<DelayedLink, number>()
   #isCut: (port: number) => boolean = () => false
   #delayMsTo: (port: number) => number = () => 0
@@ -43,13 +43,13 @@ export class CuttableNetwork implements Network {
     return link
   }
 
-  /** Replaces the previous cut. `cut(() => false)` heals. */
+  /** Blocks links to matching ports, replacing the previous cut. `cut(() => false)` heals. */
   cut(isCut: (port: number) => boolean): void {
     this.#isCut = isCut
     for (const [link, port] of this.#dialled) if (isCut(port)) link.abort(GOING_AWAY, 'partition')
   }
 
-  /** Replaces the previous delay, which applies in each direction of a dialled link. `delay(() => 0)` heals. */
+  /** Delays dialed links in each direction, replacing the previous delay. `delay(() => 0)` heals. */
   delay(delayMsTo: (port: number) => number): void {
     this.#delayMsTo = delayMsTo
     for (const [link, port] of this.#dialled) link.delay(delayMsTo(port))

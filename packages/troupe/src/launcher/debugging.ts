@@ -2,21 +2,21 @@ import type { Child } from './child.ts'
 import { firstGrant, type Heartbeat, nextGrant, SLICE_MS, timeOf } from './shared-clock.ts'
 
 interface Follower {
-  /** Undefined until it has replied. Until then the clock does not wait for it. */
+  /** The node's latest reply. The shared clock ignores the node while this is undefined. */
   heartbeat: Heartbeat | undefined
-  /** When the unanswered grant was sent, in host time. */
+  /** When the pending clock grant was sent, in host time. */
   waitingSince: number | undefined
   isReported: boolean
 }
 
-/** The launcher's part in debugging: the inspector ports of the nodes, and their shared clock. */
+/** Manages the nodes' inspector ports and shared clock for debugging. */
 export class Debugging {
   readonly #firstPort: number
   readonly #ports: number[] = []
   readonly #followers = new Map<Child, Follower>()
   readonly #report: (child: Child, message: string) => void
   #grant = firstGrant(hostMs())
-  /** The calls that have waited for a breakpoint start before this time. */
+  /** Until this time nodes count as busy, so that calls delayed by a breakpoint can start. */
   #busyUntil = -Infinity
   #ticking: NodeJS.Timeout | undefined
 
@@ -29,18 +29,18 @@ export class Debugging {
     return timeOf(this.#grant, hostMs())
   }
 
-  /** The port of the node with this index, once it has had one. */
+  /** Returns a node's inspector port, once assigned. */
   portOf(index: number): number | undefined {
     return this.#ports[index]
   }
 
-  /** Call it when the node's previous process has ended. A spare cannot have the port any earlier. */
+  /** Opens the node's inspector. Its previous process must have exited, freeing the port. */
   async openInspector(child: Child, index: number): Promise<void> {
     const port = this.#ports[index] ?? (this.#firstPort && this.#firstPort + index)
     this.#ports[index] = await child.request(10_000, 'openInspector', port)
   }
 
-  /** Its event loop does not turn: it is at a breakpoint, or its code is busy. */
+  /** Checks whether the node's event loop is blocked, by a breakpoint or busy code. */
   isStopped(child: Child | undefined, forMs = 250): boolean {
     const { heartbeat, waitingSince = Infinity } = (child && this.#followers.get(child)) ?? {}
     return heartbeat !== undefined && hostMs() - waitingSince > forMs
@@ -53,7 +53,7 @@ export class Debugging {
     this.#ticking ??= setInterval(() => this.#tick(), SLICE_MS / 4).unref()
   }
 
-  /** The clock goes on without it. */
+  /** Stops the shared clock from waiting for `child`. */
   remove(child: Child): void {
     this.#followers.delete(child)
   }
@@ -76,7 +76,7 @@ export class Debugging {
 
   async #send(child: Child, follower: Follower): Promise<void> {
     follower.waitingSince = hostMs()
-    // It fails when the process ends, or is paused as a fault.
+    // The request fails if the process exits or is paused by a fault.
     const isIdle = await child.request(60_000, 'grant', this.#grant).catch(() => undefined)
     follower.waitingSince = undefined
     if (isIdle === undefined) return
@@ -90,7 +90,7 @@ export class Debugging {
   }
 }
 
-/** The same in all processes of a machine. */
+/** Returns monotonic time, identical across a machine's processes. */
 export function hostMs(): number {
   return Number(process.hrtime.bigint()) / 1e6
 }

@@ -2,14 +2,13 @@ import type { Link, LinkHandlers } from '@troupe/actor'
 import { detached } from '@troupe/actor/spi'
 
 /**
- * A dialled link whose frames and close can be delayed in both directions. They keep their order.
- * Held frames count in `bufferedBytes`, so the sender's backpressure bounds them. The other end of a
- * cluster link sends only its handshake and periodic receipts.
+ * A dialed link that delays frames and its close in both directions, preserving order. Held frames count in
+ * `bufferedBytes`, so backpressure bounds them. The peer sends only its handshake and periodic receipts.
  */
 export class DelayedLink implements Link {
   readonly #link: Link
   readonly #handlers: LinkHandlers
-  /** Both directions, oldest first. */
+  /** Delayed events of both directions, oldest first. */
   readonly #held: { readonly since: number; readonly pass: () => void }[] = []
   #heldBytes = 0
   #delayMs = 0
@@ -41,7 +40,7 @@ export class DelayedLink implements Link {
     return this.#delayMs === 0 && this.#held.length === 0
   }
 
-  /** A dialled link already has its handlers. */
+  /** Does nothing: a dialed link already has handlers. */
   attach(): void {}
 
   send(frame: Uint8Array): void {
@@ -64,7 +63,7 @@ export class DelayedLink implements Link {
     this.delay(0)
   }
 
-  /** Also applies to the frames that are already held. */
+  /** Sets the delay, also for frames already held. */
   delay(delayMs: number): void {
     this.#delayMs = delayMs
     this.#passDue()

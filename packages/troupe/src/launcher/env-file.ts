@@ -5,9 +5,9 @@ import { decodeText } from './text-encoding.ts'
 import { CONTESTED } from './env-yield.ts'
 
 /**
- * The variables of a `.env` file. An app that may load a file such as `.env.local` does not get those that this file
- * also sets, because loaders do not replace a variable that is already set. Any other app gets them, and their
- * names in `CONTESTED`, under each file that sets them, except for those that `given` sets.
+ * Reads a `.env` file. If the app may itself load an overriding file such as `.env.local`, conflicting variables are
+ * omitted, because loaders never replace a set variable. Otherwise they are returned, and those absent from `given` are
+ * listed by file in `CONTESTED`.
  */
 export function readEnvFile(
   path: string | undefined,
@@ -42,7 +42,10 @@ export function readEnvFile(
   return { ...variables, [CONTESTED]: JSON.stringify(byFile) }
 }
 
-/** Also reports that the file, or one that overrides it, is created or deleted. Returns the function that stops watching. */
+/**
+ * Calls `onChange` when the file or an overriding file is changed, created or deleted. Returns a function that stops
+ * watching.
+ */
 export function watchEnvFile(path: string, onChange: () => void): () => void {
   const listener = (now: { ctimeMs: number }, before: { ctimeMs: number }): void => {
     if (now.ctimeMs !== before.ctimeMs) onChange()
@@ -52,7 +55,7 @@ export function watchEnvFile(path: string, onChange: () => void): () => void {
   return () => files.forEach((file) => unwatchFile(file, listener))
 }
 
-/** The files that override `path` by convention. Templates and the files of other modes do not. */
+/** Returns the files that conventionally override `path`, excluding templates and other modes' files. */
 function layersOf(path: string): string[] {
   const { NODE_ENV, APP_ENV } = { ...variablesIn(path, () => {}), ...process.env }
   const modes = ['development', 'dev', NODE_ENV, APP_ENV].filter(Boolean)
@@ -60,10 +63,10 @@ function layersOf(path: string): string[] {
   return Array.from(endings, (ending) => `${path}.${ending}`)
 }
 
-/** None if the file is missing or unreadable: it may belong to another tool. */
+/** Parses an env file. Ignores a missing or unreadable one, which may belong to another tool. */
 function variablesIn(path: string, warn: (message: string) => void): Record<string, string> {
   try {
-    // Python's virtual environments are often folders of this name.
+    // `.env` is often a folder: a Python virtual environment.
     if (!statSync(path, { throwIfNoEntry: false })?.isFile()) return {}
     const text = decodeText(readFileSync(path))
     if (text.includes('\0')) throw new Error('it has a NUL character; save it as UTF-8')

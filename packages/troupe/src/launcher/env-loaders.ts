@@ -1,10 +1,9 @@
-/** Tells from an app's code whether it could load an env file itself. */
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { ownEntry, packageOf, type Snapshot } from '../loader/snapshot.ts'
 
-/** Looks at the app's files, and at the packages that they import. */
+/** Checks whether the app's files or imported packages might load an env file themselves. */
 export function mayLoadEnvFile(snapshot: Snapshot): boolean {
   const entries = new Set<string>()
   for (const { format, code, imports, requires } of Object.values(snapshot)) {
@@ -25,7 +24,10 @@ function packageMayLoad(entry: string): boolean {
   }
 }
 
-/** The package of `path`, and its dependencies. A package.json without a name only sets the module format. */
+/**
+ * Returns the names of the package containing `path` and its dependencies. Skips nameless package.json files, which
+ * only set the module format.
+ */
 function namesAt(path: string): string[] {
   const folder = packageOf(dirname(path))
   const text = readFileSync(join(folder, 'package.json'), 'utf8')

@@ -1,16 +1,16 @@
-/** Lets a loader that `mayLoadEnvFile` has missed, such as one deep in a package, override `.env` in a node. */
+/** Lets an env loader that `mayLoadEnvFile` missed, perhaps deep in a package, override `.env` in a node. */
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** Tells a node which of its variables come from `.env` although a file such as `.env.local` also sets them, by file. */
+/** Names the variable that lists, by file, the `.env` variables that a file such as `.env.local` also sets. */
 export const CONTESTED: string = 'TROUPE_DEV_CONTESTED_VARIABLES'
 
 /**
- * Loaders do not replace a variable that is set. So the contested ones are removed when this process reads a file
- * that sets them, and those that are still unset when the running code has finished get their value back. The reader
- * may be no loader, so `process.env` meanwhile inherits the values. Node.js and dotenv look only at its own properties.
+ * Unsets the `CONTESTED` variables when this process reads a file that sets them, because loaders never replace a set
+ * variable. Those still unset in the next microtask are restored. Meanwhile `process.env` inherits the values, in case
+ * the reader is not a loader; Node.js and dotenv check only own properties.
  */
 export function yieldToEnvLoaders(): void {
   const { env } = process

@@ -1,4 +1,4 @@
-/** An error for a terminal: Troupe's own in one line, those of the app with its stack frames. */
+/** Formats an error for a terminal: only the message for Troupe's errors, the stack for the app's. */
 export function explain(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
   if (/^(Troupe|User|Actor|Cluster|Persistence|Replicator|Sharding)Error$/.test(error.name))
@@ -6,7 +6,7 @@ export function explain(error: unknown): string {
   return appStack(error.stack ?? error.message)
 }
 
-/** Without the frames of Node.js and of Troupe. */
+/** Removes Node.js and Troupe frames from a stack. */
 export function appStack(stack: string): string {
   return stack
     .split('\n')

@@ -18,20 +18,20 @@ import { mayLoadEnvFile } from './env-loaders.ts'
 import { setSuspended } from './hold.ts'
 import type { LaunchOptions, LocalNode } from './types.ts'
 
-/** A named node, across its processes. */
+/** A named node, which outlives its processes. */
 export interface Slot {
   readonly name: string
   state: LocalNode['state']
   child: Child | undefined
   url: string | undefined
-  /** The HTTP port of its latest process. The next one reuses it, so that a printed URL stays valid. */
+  /** The latest process's HTTP port. The next process reuses it, so that printed URLs stay valid. */
   httpPort?: number
   isIsolated: boolean
-  /** Set while the node is slow. Like isolation, it outlasts the node's process. */
+  /** The injected link delay. Like isolation, it survives restarts. */
   delayMs?: number | undefined
-  /** The processes that it joins through; none for a founder. Undefined until it has been told. */
+  /** The processes that the node joins through: empty for the founder, undefined before joining starts. */
   seeds: readonly Child[] | undefined
-  /** Consecutive processes that ended soon after their start. */
+  /** The number of consecutive processes that exited soon after starting. */
   failures: number
   restart: NodeJS.Timeout | undefined
 }
@@ -61,18 +61,18 @@ export class Fleet {
   readonly #store: string
   readonly #options: LaunchOptions
   readonly #secret = randomBytes(32).toString('hex')
-  /** Includes processes that are still loading a new version. */
+  /** All running processes, including those still loading a new version. */
   readonly #children = new Set<Child>()
-  /** The addresses of ended processes, for nodes that were starting at the time. */
+  /** Addresses of exited processes, to report to nodes that were still starting. */
   readonly #ended = new Set<string>()
   readonly #names = new MemberNames()
   readonly #spares = new Map<Slot, Child>()
   #version: string | undefined
-  /** The variables that the running version and the spares have from the `.env` file. */
+  /** The `.env` variables of the running version and the spare processes. */
   #variables: Variables = {}
   readonly #warnings = new Set<string>()
   #isStopped = false
-  /** The processes whose downing is suspended for a held partition. */
+  /** The processes whose downing is suspended by `isolate --hold`. */
   #held: Child[] = []
   #released: Promise<void> | undefined
 
@@ -88,7 +88,7 @@ export class Fleet {
     })
   }
 
-  /** The clock of timeouts. It stops while a node is at a breakpoint. */
+  /** Reads the clock for timeouts, which stops while a node is at a breakpoint. */
   now(): number {
     return this.debugging?.now() ?? performance.now()
   }
@@ -97,7 +97,7 @@ export class Fleet {
     return this.#held.length > 0
   }
 
-  /** Replaces all nodes with ones that run `version`, and ends all faults. If that fails, the previous version runs. */
+  /** Restarts all nodes on `version`, and clears all faults. On failure, the previous version runs. */
   async deploy(
     version: string,
     variables: Variables = this.#readVariables(version),
@@ -151,7 +151,7 @@ export class Fleet {
     if (!(CONTESTED in this.#variables)) this.prepareReload()
   }
 
-  /** Starts the processes of the next reload now, because loading the runtime is half of a reload's time. */
+  /** Starts spare processes for the next reload, because loading the runtime takes half of a reload. */
   prepareReload(): void {
     if (this.#isStopped) return
     for (const slot of this.slots) this.#spares.set(slot, this.#takeSpare(slot))
@@ -186,7 +186,7 @@ export class Fleet {
   async stop(): Promise<void> {
     this.#isStopped = true
     void this.#release()
-    // No node can leave gracefully while the clock waits for one.
+    // No node can leave gracefully while a breakpoint stops the shared clock.
     const isStuck = this.slots.some(({ child }) => this.debugging?.isStopped(child, 1_000))
     const leaving = this.slots.map(async (slot) => {
       if (slot.state !== 'up' || slot.isIsolated || isStuck) return this.#kill(slot)
@@ -198,7 +198,7 @@ export class Fleet {
     this.debugging?.stop()
   }
 
-  /** A held partition stays, because a slow node needs no downing. */
+  /** Delays the node's links. A held partition stays, because a slow node needs no downing. */
   #slow(delayMs: number, slot: Slot): string {
     slot.delayMs = delayMs
     this.#applyLinkFaults()
@@ -224,7 +224,7 @@ export class Fleet {
       case 'add':
       case 'restart':
         await this.#kill(slot)
-        // It cannot join during some other faults, which the next command may be about to end.
+        // Limit the wait: another fault, which the next command may end, can block the join.
         return Promise.race([
           this.#start(slot),
           sleep(slot.isIsolated ? 0 : 15_000, undefined, { ref: false }),
@@ -267,7 +267,7 @@ export class Fleet {
     }
   }
 
-  /** Heals a held partition, if there is one. Every other fault but `slow` needs downing. */
+  /** Heals any held partition and resumes downing, which every other fault except `slow` needs. */
   async #release(): Promise<void> {
     if (this.isHolding) {
       for (const slot of this.slots.filter(({ isIsolated }) => isIsolated)) {
@@ -275,21 +275,21 @@ export class Fleet {
         this.#report(slot, 'was reconnected: the held partition has ended')
       }
       this.#applyLinkFaults()
-      // A node that does not reply has ended, or gets the request later.
+      // Ignore failures: an unresponsive node has exited, or gets the request later.
       this.#released = setSuspended(this.#held, false).catch(() => {})
       this.#held = []
     }
     await this.#released
   }
 
-  /** Without a name, the last node that the fault applies to. */
+  /** Returns the named node, or else the last node that the fault applies to. */
   #find(fault: AnyFault, name: string | undefined): Slot {
     if (name !== undefined) return this.named(name)
     const state = fault === 'resume' ? 'paused' : fault === 'restart' ? 'down' : 'up'
     return this.slots.findLast((slot) => slot.state === state) ?? (this.slots.at(-1) as Slot)
   }
 
-  /** By name or number. */
+  /** Finds a node by name or number. */
   named(name: string): Slot {
     const slot = this.slots.find((each) => each.name === name || each.name === `node-${name}`)
     if (slot !== undefined) return slot
@@ -356,9 +356,9 @@ export class Fleet {
     return child
   }
 
-  /** A failure is reported, and leads to another attempt. */
+  /** Starts the node's process. A failure is reported and retried. */
   async #start(slot: Slot): Promise<void> {
-    // After a crash. The new process would not suspend downing.
+    // End any held partition, because the new process would not suspend downing.
     void this.#release()
     const child = this.#fork(slot)
     this.#adopt(slot, child)
@@ -390,7 +390,7 @@ export class Fleet {
     child.onTimeline = ({ event, dropped }): void => {
       this.timeline.add(event)
       this.timeline.dropped += dropped
-      // The last reports of a process can arrive after its exit.
+      // A report can arrive after its process's exit, so mark its open entries as interrupted.
       if (!this.#children.has(child)) this.timeline.interrupt(slot.name)
     }
     void child.exited.then((how) => {
@@ -409,7 +409,7 @@ export class Fleet {
     })
   }
 
-  /** Joins the nodes that are members. If there are none, the first node to get here founds the cluster. */
+  /** Joins the node to the cluster. Without members, the first node founds it. */
   async #join(slot: Slot, child: Child): Promise<void> {
     const seeds = this.slots.flatMap((each) =>
       each.child && (each.url !== undefined || each.seeds?.length === 0) ? each.child : [],
@@ -444,7 +444,7 @@ export class Fleet {
     for (const address of this.#ended) child.tell('stopped', address)
   }
 
-  /** The others need not wait for their failure detectors, since the process is known to be dead. */
+  /** Reports an exited process to the other nodes, which then need not wait for failure detection. */
   #announceEnd(ended: Child): void {
     if (ended.clusterPort !== undefined) this.#ended.add(addressOf(ended))
     if (this.#ended.size > NODES_MAX)
@@ -452,7 +452,7 @@ export class Fleet {
     for (const { child, url, seeds } of this.slots) {
       if (url !== undefined && ended.clusterPort !== undefined)
         child?.tell('stopped', addressOf(ended))
-      // A node whose seeds have all ended would wait for them in vain.
+      // A node whose seeds have all exited could never join, so restart it.
       const isStranded =
         url === undefined &&
         seeds?.includes(ended) &&
@@ -491,7 +491,7 @@ function heal(slot: Slot): void {
   slot.delayMs = undefined
 }
 
-/** The command and the route pass plain milliseconds as text. */
+/** Parses the delay of `slow`. A bare number, even as text, means milliseconds. */
 function delayMsOf(delay: Duration | undefined): number {
   const text = String(delay)
   const ms = parseDuration(/^[\d.]+$/.test(text) ? `${text}ms` : text)
@@ -508,7 +508,7 @@ function vacate(slot: Slot): void {
   slot.child = slot.url = slot.seeds = undefined
 }
 
-/** Otherwise 0, for any port. */
+/** Returns `port` if it is free, otherwise 0 (any port). */
 async function portIfFree(port: number | undefined): Promise<number> {
   if (port === undefined) return 0
   const probe = createServer()

@@ -13,7 +13,7 @@ import type { Child } from './child.ts'
 import type { Fleet, Slot } from './fleet.ts'
 import type { LaunchedCluster } from './types.ts'
 
-/** The one port in front of a local cluster. Requests wait during a reload; entity calls also survive the loss of a node. */
+/** Creates a local cluster's front server. Requests wait during a reload; entity calls also survive a node's loss. */
 export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Server {
   let turn = 0
   const isRunning = ({ state, child }: Slot): boolean =>
@@ -63,9 +63,9 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
         (child, timeout, isRetry) =>
           child.request(timeout + 250, 'call', {
             ...call,
-            // A function cannot go to another process.
+            // Functions cannot be sent over IPC.
             hasHungUp: undefined,
-            // A refusal would deny the attempt on the node that was lost.
+            // A refusal means "not started", but an earlier attempt may have run.
             isRefusable: !isRetry,
             options: { ...options, timeout },
             attempt: { ...attempt, isRetry: attempt.isRetry || isRetry },
@@ -84,11 +84,11 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
           const answer = isRunning(slot)
             ? await Promise.race([
                 child?.request(2_000, 'answer', query).catch(() => undefined),
-                // The request's own timeout waits at a breakpoint.
+                // Real time, because the request's own timeout stops at a breakpoint.
                 sleep(2_000, undefined, { ref: false }),
               ])
             : undefined
-          // Among other reports, a node that is up without an answer would pass for an earlier release.
+          // Mark a silent node unreachable, or it would be mistaken for an older release.
           const isSilent = state === 'up' && answer === undefined && query.type !== 'Status'
           const isHeld = isIsolated && fleet.isHolding
           return {
@@ -106,7 +106,7 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
     async send(message, node) {
       const named = node === undefined ? undefined : fleet.named(node)
       await pick()
-      // Always the same node, so that a tell and the next ask reach the same local actor.
+      // Default to a fixed node, so that a tell and the next ask reach the same local actor.
       const { name, state, child } = named ?? (usable()[0] as Slot)
       if (state !== 'up' || child === undefined)
         throw new TroupeError('NODE_STOPPED', `${name} is ${state}; choose another node`)
@@ -120,24 +120,24 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
         ),
         sleep(2_000, undefined, { ref: false }),
       ]),
-    // Local access returns errors in full, and the nodes log their own.
+    // Nothing to log: local access returns full errors, and nodes log their own.
     logError: () => {},
   }
   const ownRoutes = gateway(backend, 'local')
   const proxy = createProxyServer({ xfwd: true })
-  // The proxy passes on no trailers, and Node.js throws if a message that is not chunked announces some.
+  // The proxy drops trailers, and Node.js throws if an unchunked message announces any.
   proxy.on('proxyRes', (reply) => delete reply.headers.trailer)
-  // Node.js holds headers back until the body begins, and an event stream may be silent for long.
+  // Flush the headers: Node.js holds them until the body begins, and an event stream may stay silent.
   proxy.on('proxyRes', (_reply, _request, response) =>
     setImmediate(() => response.writableEnded || response.destroyed || response.flushHeaders()),
   )
   const server: Server = createServer({ requestTimeout: 60_000 }, (request, response) => {
     if (isGatewayPath(request)) return void ownRoutes(request, response)
     delete request.headers.trailer
-    // Node.js 20 does not close a pipelined response whose client goes before its turn.
+    // Wait for the socket: Node.js 20 never closes a queued pipelined response whose client disconnects.
     const picked = response.socket === null ? once(response, 'socket').then(() => pick()) : pick()
     picked
-      // The proxy would not notice that the client has gone, and would keep a connection to the node.
+      // The proxy would miss an earlier disconnect, and leak a connection to the node.
       .then(({ url }) =>
         request.destroyed ? undefined : proxy.web(request, response, { target: url }),
       )
@@ -163,7 +163,7 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
   return server
 }
 
-/** The last bytes from the other side may still be on their way. */
+/** Destroys the socket after a second, so that in-flight bytes can arrive. */
 function closeSoon(socket: Duplex): void {
   setTimeout(() => socket.destroy(), 1_000).unref()
 }

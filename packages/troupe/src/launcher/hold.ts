@@ -3,8 +3,8 @@ import type { NodeReport } from '../client/node-reports.ts'
 import type { Child } from './child.ts'
 
 /**
- * Suspends or resumes downing and fencing on all nodes. First it waits until they see each other, so that no
- * earlier fault is frozen, and no node is downed for a partition that has just healed.
+ * Suspends or resumes downing and fencing on all nodes. First waits for mutual reachability, so that no earlier fault
+ * is frozen, and no node is downed for a just-healed partition.
  */
 export async function setSuspended(nodes: readonly Child[], isSuspended: boolean): Promise<void> {
   const deadline = performance.now() + SETTLE_MS

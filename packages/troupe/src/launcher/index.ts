@@ -37,7 +37,7 @@ export async function launch(file: string, options: LaunchOptions = {}): Promise
   const store = storeOf(options)
   const fleet = new Fleet(file, store, options)
   try {
-    // The nodes load the runtime while this process loads its compiler and its server.
+    // Start the nodes early, to load their runtime while this process loads its compiler and server.
     fleet.prepareStart()
     return await serve(fleet, file, store, options)
   } catch (error) {
@@ -66,7 +66,7 @@ async function serve(
       ...(fleet.debugging && { inspectPort: fleet.debugging.portOf(i) }),
     }))
 
-  // Reloads and faults take turns.
+  // Serializes reloads and faults.
   let queue: Promise<unknown> = Promise.resolve()
   const inTurn = <T>(work: () => Promise<T>): Promise<T> => {
     const done = queue.then(work)
@@ -84,7 +84,7 @@ async function serve(
       unlock ??= await lockStore(store)
       await fleet.deploy(version)
     })
-    // After the requests that have been waiting.
+    // Delayed, so that requests queued during the reload run first.
     if (options.watch) setTimeout(() => fleet.prepareReload(), 800).unref()
     onEvent?.({ event: 'ready', url, nodes: nodes() })
   }

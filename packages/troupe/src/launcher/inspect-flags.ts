@@ -1,17 +1,17 @@
-/** Node.js's own `--inspect` flags reach the launcher, which runs none of the app's code. */
+/** Handles Node.js's `--inspect` flags, which reach the launcher although it runs no app code. */
 
-/** Whether this process was started with one, even if its port was taken. */
+/** Checks whether this process has an `--inspect` flag, even if its port was taken. */
 export function hasInspectFlag(): boolean {
   const flags = [...process.execArgv, process.env['NODE_OPTIONS']].join(' ')
   return /(^|\s)"?--inspect(-brk|-wait)?([=\s"]|$)/.test(flags)
 }
 
-/** With the flag, every node and spare would compete for one port. */
+/** Removes `--inspect` flags, or all node processes would compete for one port. */
 export function withoutInspectFlags(nodeOptions: string): string {
   return nodeOptions.replaceAll(/(?<=^|\s)"?--inspect(-brk|-wait)?(=\S*|")?(?=\s|$)/g, '')
 }
 
-/** Undefined while this process has no inspector. */
+/** Returns this process's inspector port, if any. */
 export function inspectorPort(): number | undefined {
   const url = process.features.inspector && process.getBuiltinModule('node:inspector').url()
   return url ? Number(new URL(url).port) : undefined

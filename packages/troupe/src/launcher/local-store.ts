@@ -4,13 +4,13 @@ import { isPostgres } from '../store/store-setting.ts'
 import { TroupeError } from '../errors.ts'
 import type { LaunchOptions } from './types.ts'
 
-/** The absolute folder or the complete URL of a local cluster's store. It never depends on the environment. */
+/** Returns a local cluster's store as an absolute folder or complete URL, independent of environment variables. */
 export function storeOf({ store, data }: LaunchOptions): string {
   if (store !== undefined && data !== undefined) throw invalid('set either store or data, not both')
   if (data?.includes('://'))
     throw invalid('data must be a folder; give a PostgreSQL URL as --store')
   if (store === undefined || !isPostgres(store)) return resolve(store ?? data ?? '.troupe')
-  // The driver would take what is missing from PGHOST, PGPORT and PGDATABASE.
+  // Require a complete URL, or the driver would use PGHOST, PGPORT and PGDATABASE.
   const spelling = [store, store.replace('@/', '@localhost/')].find((each) => URL.canParse(each))
   const url = spelling === undefined ? undefined : new URL(spelling)
   const hasHost = url?.searchParams.get('host') || (spelling === store && url?.hostname)
@@ -23,7 +23,7 @@ export function storeOf({ store, data }: LaunchOptions): string {
   return url.href
 }
 
-/** Keeps other clusters off the store. Returns the function that releases it. */
+/** Locks the store against other clusters. Returns the unlock function. */
 export async function lockStore(store: string): Promise<() => void> {
   if (!store.includes('://')) return lockFolder(store, 'launcher')
   return (await import('../store/coordination/postgres-lock.ts')).lockDatabase(store)

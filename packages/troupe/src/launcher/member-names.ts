@@ -1,6 +1,6 @@
 import type { LaunchEvent } from './types.ts'
 
-/** The node names of a local cluster by member address. Logs still name a member after its process has ended. */
+/** A local cluster's node names by member address. Keeps exited members, which logs still mention. */
 export class MemberNames {
   readonly #names = new Map<string, string>()
 
@@ -14,7 +14,7 @@ export class MemberNames {
     return this.#names.get(address) ?? address
   }
 
-  /** The event's line keeps its addresses, because programs read it. */
+  /** Creates a log event. Its line keeps raw addresses, because programs parse it. */
   logEvent(node: string, line: string): LaunchEvent {
     const event = { event: 'log', node, line } as const
     namesOf.set(event, this)

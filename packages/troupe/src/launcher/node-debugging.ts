@@ -1,4 +1,4 @@
-/** What a node process needs to be debugged: an inspector, and the clock that stops at breakpoints. */
+/** A node process's debugging support: an inspector, and a clock that stops at breakpoints. */
 import { type Clock, nodePlatform, type Platform } from '@troupe/actor'
 import { detached, TimerWheel } from '@troupe/actor/spi'
 import { expectDebugger } from '../crash-guard/watchdog.ts'
@@ -7,12 +7,12 @@ import { hostMs } from './debugging.ts'
 import { inspectorPort } from './inspect-flags.ts'
 import { firstGrant, type Grant, timeOf } from './shared-clock.ts'
 
-/** Returns the port. An inspector that an editor has opened in this process stays as it is. */
+/** Opens the inspector, unless an editor already has, and returns its port. */
 export function openInspector(port: number): number {
   const inspector = process.getBuiltinModule('node:inspector')
   expectDebugger()
   if (inspectorPort() === undefined) inspector.open(port, '127.0.0.1')
-  // Node.js waits at exit for the debugger to disconnect, which would stop the cluster's clock.
+  // Close it at exit, or Node.js would wait for the debugger, stopping the cluster's clock.
   process.on('exit', () => inspector.close())
   const opened = inspectorPort()
   if (opened !== undefined) return opened

@@ -1,4 +1,4 @@
-/** The entry of a node process. */
+/** A node process's entry point. */
 import { useCompileCache } from './compile-cache.ts'
 
 useCompileCache()

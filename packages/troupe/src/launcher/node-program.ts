@@ -1,4 +1,4 @@
-/** The program of one node of a local cluster. It does what the launcher requests over IPC. */
+/** Runs one node of a local cluster, serving the launcher's IPC requests. */
 import { nodePlatform } from '@troupe/actor'
 import { followAwaits } from '@troupe/actor/spi'
 import { localClusterSettings } from '@troupe/cluster'
@@ -41,7 +41,7 @@ const api: NodeApi = {
       gossipIntervalMs: 100,
       leaderIntervalMs: 50,
       joinRetryMs: 100,
-      // Otherwise the sides of a partition that is held overnight would down each other.
+      // Never give up, or the sides of a partition held overnight would down each other.
       watchGiveUpMs: 2 ** 31 - 1,
       ...portableCluster(app.settings),
       roles: localRoles(app, app.settings?.cluster?.roles, roles),
@@ -102,7 +102,7 @@ const api: NodeApi = {
     clock.grant = grant
     return (served as ServedNode | undefined)?.node.caller.isIdle ?? true
   },
-  // SIGSTOP could freeze the store's writer thread while it holds the lock that all nodes share.
+  // Blocks on stdin, because SIGSTOP could freeze the store's writer thread while it holds the shared lock.
   pause: () => void setImmediate(() => readSync(RESUME_FD, Buffer.alloc(1))),
   stop() {
     served.node.cluster.prepareForFullShutdown()
@@ -127,14 +127,14 @@ async function serve({ id, name, args }: ToNode): Promise<void> {
 }
 
 const RESUME_FD = 0
-/** An open timeline asks every second. */
+/** The timeline counts as closed after this long without its once-a-second poll. */
 const TIMELINE_OPEN_MS = 15_000
 
 process.on('message', (message) => void serve(message as ToNode))
 process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
-// Ctrl-C reaches the whole process group. The launcher stops the nodes.
+// Ignore Ctrl-C, which reaches the whole process group: the launcher stops the nodes.
 process.on('SIGINT', () => {})
-// In its own thread, so that even a node in an endless loop ends with the launcher.
+// Watch the launcher from a thread, so that even a node in an endless loop exits with it.
 new Worker(
   `setInterval(() => (${String(hasParent)})(${process.ppid}) || process.kill(process.pid, 'SIGKILL'), 500)`,
   { eval: true, execArgv: [], env: {} },

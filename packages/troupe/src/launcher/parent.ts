@@ -1,6 +1,6 @@
 /**
- * Whether `pid`, the parent at the start, still runs. On Windows, `process.ppid` does not change when it ends.
- * A thread runs the text of this function, so it must use only globals.
+ * Checks whether the original parent `pid` still runs; on Windows, `process.ppid` never changes. A thread evaluates
+ * this function's source, so it must use only globals.
  */
 export function hasParent(pid: number): boolean {
   try {

@@ -1,14 +1,14 @@
 /**
- * The time of a local cluster that is being debugged. The launcher grants it in short slices, and only while
- * every node's event loop turns. A breakpoint therefore stops the clock of all nodes, and no timeout, lease
- * or failure detector sees a pause. Pure.
+ * A slice of the clock shared by a local cluster under a debugger. The launcher grants slices only while every node's
+ * event loop runs. A breakpoint therefore stops all clocks, and no timeout, lease or failure detector sees a pause.
+ * Pure.
  */
 export interface Grant {
   /** How far the clock is behind the host's monotonic time. */
   readonly stoppedMs: number
   /** The clock stops at this reading. */
   readonly untilMs: number
-  /** The part of `stoppedMs` that the wall clock has made up for. */
+  /** The part of `stoppedMs` that the wall clock has recovered. */
   readonly caughtUpMs: number
 }
 
@@ -20,13 +20,13 @@ export function timeOf({ stoppedMs, untilMs }: Grant, hostMs: number): number {
   return Math.min(hostMs - stoppedMs, untilMs)
 }
 
-/** What a node has last replied, and when by the shared clock. */
+/** A node's latest reply to a grant, timed by the shared clock. */
 export interface Heartbeat {
   readonly at: number
   readonly isIdle: boolean
 }
 
-/** Calls have deadlines on the wall clock, so that clock jumps to the real time only while no call is open. */
+/** Computes the next grant. The wall clock catches up only while no call is open, because call deadlines use it. */
 export function nextGrant(last: Grant, hostMs: number, nodes: readonly Heartbeat[]): Grant {
   const now = timeOf(last, hostMs)
   const stoppedMs = hostMs - now
@@ -35,5 +35,5 @@ export function nextGrant(last: Grant, hostMs: number, nodes: readonly Heartbeat
   return { stoppedMs, untilMs, caughtUpMs: mayJump ? stoppedMs : last.caughtUpMs }
 }
 
-/** The most that a breakpoint costs. */
+/** A grant's length: how far the clock can advance after a breakpoint is hit. */
 export const SLICE_MS = 100

@@ -3,16 +3,16 @@ import { dirname } from 'node:path'
 import { isInstalled, stampOf, type Stamps } from '../loader/snapshot.ts'
 
 /**
- * Reports changes of the app's files. It polls, because a file system watcher stays with a folder that a
- * branch switch has removed.
+ * Reports changes to the app's files. It polls, because a file system watcher breaks when a branch switch removes its
+ * folder.
  */
 export class SourceWatcher {
   readonly #onChange: () => void
   readonly #onPoll: () => void
   #stamps = new Map<string, string>()
-  /** After a failed reload any new source file may be the fix. These are the folders' listings. */
+  /** Folder listings, watched after a failed reload because a new file may fix it. */
   #listings = new Map<string, string>()
-  /** The changes that the previous poll saw. They are reported once they have stopped. */
+  /** The previous poll's changes, reported once two polls agree. */
   #pending = ''
   #timer: NodeJS.Timeout
 
@@ -22,7 +22,7 @@ export class SourceWatcher {
     this.#timer = setTimeout(() => this.#poll(), POLL_MS)
   }
 
-  /** Watches these files, for a change from these stamps. */
+  /** Watches these files for changes from their stamps. */
   add(stamps: Stamps): void {
     for (const [path, stamp] of Object.entries(stamps))
       if (!isInstalled(path)) this.#stamps.set(path, stamp)

@@ -4,13 +4,13 @@ import type { TimelineEvent, TimelineSink } from '../entity/timeline/types.ts'
 export interface TimelineReport {
   readonly type: 'Timeline'
   readonly event: TimelineEvent
-  /** Entries that were left out since the last report. */
+  /** Entries dropped since the last report. */
   readonly dropped: number
 }
 
 /**
- * Sends the events of a node process to the launcher. Each leaves at once, so that it survives a method that blocks
- * or ends the process. While the launcher is far behind, new entries are dropped.
+ * Sends a node's timeline events to the launcher immediately, so that they survive a method that blocks or ends the
+ * process. Drops new entries while the launcher is far behind.
  */
 export function timelineReporter(
   send: (report: TimelineReport, sent: () => void) => void,

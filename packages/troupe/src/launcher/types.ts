@@ -3,11 +3,11 @@ import type { Duration } from '../duration.ts'
 
 /** Options of `launch`. */
 export interface LaunchOptions {
-  /** How many node processes, from 1 to 32. Default 3. */
+  /** The number of node processes, from 1 to 32. Default 3. */
   readonly nodes?: number
   /**
-   * The numbers of the nodes that have each role, such as `{ worker: [2, 3] }`. If neither this nor the app's settings
-   * give a node a role, every node has all roles that the app's lists name.
+   * The node numbers for each role, such as `{ worker: [2, 3] }`. If neither this nor the app's settings assign roles,
+   * every node has all roles that the app uses.
    */
   readonly roles?: Readonly<Record<string, readonly number[]>>
   /** The loopback port in front of all nodes; 0 for any. Default 7070. */
@@ -16,7 +16,10 @@ export interface LaunchOptions {
   readonly data?: string
   /** A PostgreSQL URL or a folder, in place of `data`. One cluster uses it at a time. */
   readonly store?: string
-  /** A `.env` file with variables for the nodes; it may be missing. The real environment wins, and variables that a file such as `.env.local` also sets are left to an app that could load it. Default: none. */
+  /**
+   * An optional `.env` file for the nodes. The real environment takes precedence. Variables that a file such as
+   * `.env.local` overrides are omitted if the app may load that file. Default: none.
+   */
   readonly envFile?: string
   /**
    * Opens an inspector on each node, on loopback ports that count up from this one; 0 for any. The cluster's
@@ -27,7 +30,7 @@ export interface LaunchOptions {
   readonly watch?: boolean
   /** Additional environment variables for the nodes. */
   readonly env?: Readonly<Record<string, string>>
-  /** The HTTP and cluster port of the node with this index, from 0. Default: any free ports. */
+  /** Returns a node's HTTP and cluster ports, by zero-based index. Default: any free ports. */
   readonly nodePorts?: (index: number) => readonly [http: number, cluster: number]
   /** Receives the nodes' output and the cluster's events. */
   readonly onEvent?: (event: LaunchEvent) => void
@@ -37,7 +40,7 @@ export interface LaunchOptions {
 
 /** What a local cluster reports. */
 export type LaunchEvent =
-  /** Calls are served: after the start, and after each reload. */
+  /** The cluster serves calls: after the start, and after each reload. */
   | { readonly event: 'ready'; readonly url: string; readonly nodes: readonly LocalNode[] }
   /** One line of a node's output, or a warning under the name `launcher`. */
   | { readonly event: 'log'; readonly node: string; readonly line: string }
@@ -48,25 +51,25 @@ export type LaunchEvent =
 
 /** One node of a local cluster. */
 export interface LocalNode {
-  /** `node-1`, `node-2` and so on. */
+  /** The node's name: `node-1`, `node-2` and so on. */
   readonly name: string
-  /** Undefined while it is down. */
+  /** The process id; undefined while the node is down. */
   readonly pid: number | undefined
-  /** A killed node stays down until `restart`. One that ends by itself is started again. */
+  /** The node's state. A killed node stays down until `restart`; a crashed node restarts automatically. */
   readonly state: 'starting' | 'up' | 'paused' | 'down'
-  /** Its own HTTP port, once it is up. */
+  /** The node's own HTTP URL, once it is up. */
   readonly url: string | undefined
-  /** The port of its inspector, if the cluster has `inspectPort`. */
+  /** The node's inspector port, if `inspectPort` was set. */
   readonly inspectPort?: number | undefined
 }
 
 /** A running cluster of local processes. */
 export interface LocalCluster extends AsyncDisposable {
-  /** The app's routes and `/_troupe/`, served by any node that is up. */
+  /** The base URL of the app's routes and `/_troupe/`, served by any running node. */
   readonly url: string
-  /** The nodes as they are now. */
+  /** The current nodes. */
   readonly nodes: readonly LocalNode[]
-  /** Does what `troupe node` does. Resolves with the name of the node. */
+  /** Injects a fault, like `troupe node`. Resolves with the node's name. */
   fault(
     fault: Fault,
     node?: string,
@@ -81,7 +84,7 @@ export interface LocalCluster extends AsyncDisposable {
 
 /** What `launch` returns: a local cluster that also has the fault `slow`. */
 export interface LaunchedCluster extends LocalCluster {
-  /** Does what `troupe node` does. Resolves with the name of the node. */
+  /** Injects a fault, like `troupe node`. Resolves with the node's name. */
   fault(
     fault: Fault | 'slow',
     node?: string,

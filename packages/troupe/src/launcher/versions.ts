@@ -11,7 +11,7 @@ export class Versions {
   readonly #onChange: (() => void) | undefined
   readonly #watcher: SourceWatcher | undefined
   readonly #folder = mkdtempSync(join(tmpdir(), 'troupe-'))
-  /** Two files take turns: the last good version, and the next one. The values are the bytes already read. */
+  /** The bytes read so far from the two alternating version files: last good and next. */
   readonly #contents = new Map<string, Buffer>()
   readonly #poller: NodeJS.Timeout | undefined
   #count = 0
@@ -65,7 +65,7 @@ export class Versions {
     return compile(this.#entry, others, stamps, cache)
   }
 
-  /** A missing import may appear anywhere: in a new folder, behind an alias, or in node_modules. */
+  /** Recompiles periodically until the error changes: a missing import may appear anywhere, even in node_modules. */
   #retryUntilChanged(failure: string): void {
     if (this.#onChange === undefined) return
     const timer = setTimeout(() => {
@@ -97,7 +97,7 @@ export class Versions {
   #readAdditions(): void {
     for (const [file, known] of this.#contents) {
       const size = statSync(file, { throwIfNoEntry: false })?.size ?? 0
-      // Systems remove old temporary files, and a node needs this one to restart.
+      // Restore the file if a temp cleaner removed it: nodes need it to restart.
       if (size < known.length) this.#write(file, known)
       if (size <= known.length) continue
       const lines = [known]

@@ -7,7 +7,7 @@ import { conditions } from './conditions.ts'
 
 let thread: { port: MessagePort; signal: Int32Array; idle: NodeJS.Timeout } | undefined
 
-/** Blocks, because `require` is synchronous. The compiler runs only while it is in use. */
+/** Compiles on an on-demand thread, blocking because `require` is synchronous. */
 export function compileNow(request: CompileRequest): CompileReply {
   const { port, signal, idle } = (thread ??= startThread())
   Atomics.store(signal, 0, 0)
@@ -27,7 +27,8 @@ function startThread(): NonNullable<typeof thread> {
   const { port1, port2: port } = new MessageChannel()
   const signal = new Int32Array(new SharedArrayBuffer(4))
   const extension = extname(import.meta.url)
-  // A preloaded agent would start again in the thread, and fail if it opens a port. The sources need their hook.
+  // Drop preloads: a monitoring agent would restart in the thread, and fail to open its port. TypeScript sources need
+  // their preloaded hook.
   new Worker(new URL(`compiler-thread${extension}`, import.meta.url), {
     ...(extension !== '.ts' && {
       execArgv: conditions().map((name) => `--conditions=${name}`),

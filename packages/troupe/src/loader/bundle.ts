@@ -1,4 +1,4 @@
-/** Release 0.2 bundled every app. An app that Node.js cannot load as separate modules is still bundled. */
+/** Bundles apps that Node.js cannot load as separate modules. Release 0.2 bundled every app. */
 import {
   build,
   type BuildFailure,
@@ -27,7 +27,7 @@ import {
 type Files = ReadonlyMap<string, Scanned>
 type Packages = Pick<Source, 'imports' | 'requires'>
 
-/** Decides from the sources alone, so no module runs before the decision. */
+/** Decides whether to bundle the app, from its sources alone, without running any module. */
 export async function needsBundle(main: string, files: Files): Promise<boolean> {
   const fileAt = (url = ''): Scanned | undefined =>
     url.startsWith('file:') ? files.get(fileURLToPath(url)) : undefined
@@ -42,7 +42,7 @@ export async function needsBundle(main: string, files: Files): Promise<boolean> 
 
   const packages = new Set<string>()
   for (const file of app) {
-    // Node.js has to know the names of an `export *` before the CommonJS file has run.
+    // Bundle if a CommonJS file is re-exported with `export *`: Node.js needs its names before running it.
     const reexported = (code: string): Scanned[] =>
       Array.from(code.matchAll(EXPORT_ALL))
         .flatMap(([, specifier = '']) => fileAt(file.imports[specifier]) ?? [])
@@ -63,7 +63,7 @@ export async function needsBundle(main: string, files: Files): Promise<boolean> 
 
 const EXPORT_ALL = /\bexport\s*\*\s*from\s*["']([^"']+)/g
 
-/** Also without types. `export =` becomes `module.exports =`. */
+/** Strips comments and types. `export =` becomes `module.exports =`. */
 async function withoutComments({ contents, loader }: Scanned): Promise<string> {
   const { code } = await transform(contents, {
     loader,
@@ -74,7 +74,7 @@ async function withoutComments({ contents, loader }: Scanned): Promise<string> {
   return code
 }
 
-/** Includes the files that `paths` import, except through `import()`. */
+/** Checks `paths` and their static imports for top-level await. */
 async function hasTopLevelAwait(paths: string[]): Promise<boolean> {
   const isFound = async (plugins: Plugin[]): Promise<boolean> => {
     const { errors = [] } = await build({
@@ -86,7 +86,7 @@ async function hasTopLevelAwait(paths: string[]): Promise<boolean> {
     }).catch((error: Partial<BuildFailure>) => error)
     return errors.some(({ text }) => text.startsWith('Top-level await'))
   }
-  // The plugin costs a round trip for each import, so it only confirms a result.
+  // The plugin costs a round trip per import, so it runs only to confirm a match.
   return paths.length > 0 && (await isFound([])) && isFound([SKIP_DYNAMIC_IMPORTS])
 }
 
@@ -98,7 +98,7 @@ const SKIP_DYNAMIC_IMPORTS: Plugin = {
     ),
 }
 
-/** The app's own files as one ES module that takes the place of `main`. Packages stay where they are. */
+/** Bundles the app's own files into one ES module that replaces `main`. Packages stay external. */
 export async function bundle(main: string, files: Files, stamps: Stamps): Promise<Source> {
   const packages: Packages = { imports: {}, requires: {} }
   const { outputFiles = [] } = await build({
@@ -143,7 +143,7 @@ function externalizePackages(bundler: PluginBuild, folder: string, packages: Pac
     const isAlias = !isInstalled(found) && packageOf(dirname(found)) === packageOf(resolveDir)
     if (!own && (isAlias || isTypeScript(found) || found.endsWith('.json'))) return undefined
     const [url, isRequired] = [pathToFileURL(found).href, kind.startsWith('require')]
-    // Monitoring agents need the name. In the bundle it stands for the copy that the entry's folder has.
+    // Monitoring agents hook packages by name, so keep the name if it resolves identically from the entry's folder.
     const atEntry = await bundler.resolve(path, { kind, resolveDir: folder, pluginData: true })
     if (atEntry.path !== found) return { path: isRequired ? found : url, external: true }
     packages[isRequired ? 'requires' : 'imports'][path] = url
@@ -155,7 +155,7 @@ function externalizePackages(bundler: PluginBuild, folder: string, packages: Pac
 function readFiles(bundler: PluginBuild, files: Files, stamps: Stamps): void {
   bundler.onLoad({ filter: /./, namespace: 'file' }, ({ path, with: { type } }) => {
     stamps[path] ??= stampOf(path)
-    // The scan has not read the files that match a computed path.
+    // Fall back for files matching a computed path, which the scan did not read.
     const loader = files.get(path)?.loader ?? LOADERS[extname(path)]
     if (loader === undefined || type !== undefined) return undefined
     const text = files.get(path)?.contents ?? readFileSync(path, 'utf8')
@@ -165,7 +165,7 @@ function readFiles(bundler: PluginBuild, files: Files, stamps: Stamps): void {
     const prefix = Object.entries({ __troupeMeta: meta, __filename: path, __dirname: meta.dirname })
       .filter(([name]) => !new RegExp(`(const|let|var|import)\\s+(\\{[^}]*)?${name}\\b`).test(text))
       .map(([name, value]) => `const ${name} = ${JSON.stringify(value)};`)
-    // On the first line, so that line numbers stay.
+    // The prefix shares the first line, to preserve line numbers.
     return { loader, contents: prefix.join('') + text.replace(/^#!/, '//') }
   })
 }

@@ -10,36 +10,36 @@ import { Linker } from './link.ts'
 import { ROOT, scan, type Scanned } from './scan.ts'
 import { type Kind, REQUIRE_FOR, type Snapshot, type Source, type Stamps } from './snapshot.ts'
 
-/** A specifier that a running app has computed. */
+/** A request to compile a specifier computed at run time. */
 export interface CompileRequest {
   readonly specifier: string
   readonly folder: string
   readonly kind: Kind
-  /** The files that need no compiling. */
+  /** The files that are already compiled. */
   readonly known: readonly string[]
-  /** Converts ES modules, for versions of Node.js whose `require` does not apply module hooks to them. */
+  /** Whether to convert ES modules to CommonJS, for Node.js versions whose `require` skips their module hooks. */
   readonly asCommonJs: boolean
 }
 
 interface Output {
   readonly code: string
-  /** In base64. */
+  /** The base64 source map. */
   readonly map: string
 }
 
-/** What earlier compilations made of each path, and from which input. */
+/** Earlier compiler outputs and their inputs, by path. */
 export class OutputCache {
-  /** The stamps of the tsconfig and package files that the outputs were made with. */
+  /** The stamps of the tsconfig and package files used for the outputs. */
   configs = ''
   readonly outputs: Map<string, Output & { readonly input: string }> = new Map()
 }
 
-/** Lasts as long as the compiler's thread. */
+/** The cache for `compileComputed`, kept while the compiler thread lives. */
 const COMPUTED_OUTPUTS: OutputCache = new OutputCache()
 
 /**
- * Compiles each file that `entry` and the `others` name, directly or not, into a module of its own.
- * The result is a snapshot, so a node can restart on the last good version while the sources are broken.
+ * Compiles `entry`, `others` and their transitive imports into separate modules. Returns a snapshot, so a node can
+ * restart on the last good version while the sources are broken.
  */
 export async function compile(
   entry: string,
@@ -68,7 +68,7 @@ export async function compile(
   return { [main]: snapshot[main] as Source, ...snapshot }
 }
 
-/** The URL is undefined if nothing has that name. */
+/** Compiles a specifier computed at run time. `url` is undefined if it resolves to no file. */
 export async function compileComputed(
   { specifier, folder, kind, known, asCommonJs }: CompileRequest,
   stamps: Stamps,
@@ -98,7 +98,7 @@ function convert(file: Scanned): void {
   Object.assign(file.requires, file.imports)
 }
 
-/** Brings `cache` up to date with the scripts among `files`. */
+/** Compiles changed scripts into `cache`. */
 async function emitChanged(
   files: Map<string, Scanned>,
   cache: OutputCache,
@@ -142,7 +142,7 @@ function link(
     const linked = linker.link(source, (specifier) => unwrapsDefault(path, specifier))
     const map = outputs.get(path)?.map
     const { code } = linked
-    // Files that were written as CommonJS keep their own rules.
+    // Files written as CommonJS get no hoisting.
     const isHoisted =
       files.get(path)?.isInCycle && (source.format === 'module' || source.isConverted)
     const hoisted = {
@@ -154,7 +154,7 @@ function link(
   return snapshot
 }
 
-/** Without `bundle`, esbuild transforms each entry point by itself, under its nearest tsconfig. */
+/** Compiles the files of one format, each separately under its nearest tsconfig. */
 async function emit(
   files: Map<string, Scanned>,
   format: 'module' | 'commonjs',
@@ -171,7 +171,7 @@ async function emit(
     target: `node${process.versions.node}`,
     sourcemap: 'external',
     keepNames: true,
-    // The linker compares names as they are printed.
+    // No escapes, because the linker compares names as printed.
     charset: 'utf8',
     ignoreAnnotations: true,
     logLevel: 'silent',
@@ -198,7 +198,7 @@ async function emit(
   })
 }
 
-/** Reserves the first line, so that the source map allows for it. */
+/** Reserves the first output line for a prologue, keeping the source map valid. */
 const PROLOGUE = '//'
 
 const DECLARES_REQUIRE = /\b(const|let|var|function|import)\b[^;=]*\brequire\b|\brequire =/
@@ -220,11 +220,11 @@ function finish(
     prologue = body.includes('__troupeRequire')
       ? `export {}; var __troupeRequire = ${REQUIRE_FOR}(import.meta.filename);`
       : 'export {};'
-    // Code that hides a `require` from bundlers.
+    // Some code hides `require` from bundlers in an `eval`.
     if (/\beval\(/.test(body) && !DECLARES_REQUIRE.test(body))
       prologue += ` var require = ${REQUIRE_FOR}(import.meta.filename);`
   } else {
-    // In a package of type module, esbuild assumes that no required file is an ES module.
+    // Fix the interop: in a `"type": "module"` package, esbuild assumes that no required file is an ES module.
     body = body.replace(
       /__toESM\((require\("(.*?)"\))(, 1)?\)/g,
       (call, load, specifier: string) => {
@@ -236,18 +236,21 @@ function finish(
     )
     const directive = isConverted || body.startsWith('\n"use strict"') ? '"use strict"; ' : ''
     prologue = `${directive}require = ${REQUIRE_FOR}(__filename, require);`
-    // A converted file sees a package as `import` would show it.
+    // A file converted to CommonJS must see packages as `import` would.
     if (body.includes('__troupeImport'))
       prologue += ` var __troupeImport = (m) => m?.[Symbol.toStringTag] === 'Module' && !Object.isExtensible(m) ? m : __toESM(m, 1);`
     if (body.includes('__troupeMeta'))
       prologue += ` var __troupeMeta = { url: require('node:url').pathToFileURL(__filename).href, filename: __filename, dirname: __dirname };`
-    // In a block, the file's own declarations do not collide with the parameters of CommonJS.
+    // A block keeps the file's own `__dirname` or `__filename` from colliding with the CommonJS parameters.
     if (/^(const|let)\b.*\b__(dir|file)name\b/m.test(body)) body = `{${body}}\n`
   }
   return `${prologue}${body}//# sourceMappingURL=data:application/json;base64,${map}\n`
 }
 
-/** As in TypeScript: except in a file that Node.js itself takes for an ES module, and for packages. */
+/**
+ * Decides whether a default import yields `exports.default`. As in TypeScript, it does, except in native ES modules and
+ * for packages.
+ */
 function unwrapsDefault(path: string, specifier: string): boolean {
   if (/\.m[jt]s$/.test(path)) return false
   const name = /^(@[^/]+\/)?[^/.#][^/]*/.exec(specifier)?.[0]

@@ -1,4 +1,4 @@
-/** The program of the thread that compiles for `Sources`, which has to wait without an event loop. */
+/** The entry point of the compiler thread. `Sources` blocks while it waits for each reply. */
 import { stop as stopEsbuild } from 'esbuild'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type MessagePort, workerData } from 'node:worker_threads'
@@ -26,7 +26,7 @@ port.on('message', (request: CompileRequest | 'stop') => {
 
 async function stop(): Promise<void> {
   await stopEsbuild()
-  // Only this thread can reap the process, and esbuild does not wait for its exit.
+  // Give the esbuild process time to exit, because only this thread can reap it.
   await sleep(1_000)
   port.close()
 }

@@ -1,4 +1,4 @@
-/** The conditions under which this process resolves the `exports` and `imports` of packages, beyond the standard ones. */
+/** Returns this process's extra conditions for resolving package `exports` and `imports`. */
 export function conditions(): string[] {
   const flags = `${process.execArgv.join(' ')} ${process.env['NODE_OPTIONS'] ?? ''}`
   const given = flags.matchAll(/(?:^| )(?:--conditions[= ]|-C )(\S+)/g)

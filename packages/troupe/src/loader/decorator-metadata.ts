@@ -4,8 +4,8 @@ import { TroupeError } from '../errors.ts'
 import { applyEdits, type Edit, importStatements, printImport } from './import-statements.ts'
 
 /**
- * esbuild has no `emitDecoratorMetadata`, so Oxc compiles the files that need it. Resolves with
- * JavaScript, or with undefined for any other file.
+ * Compiles a file that needs `emitDecoratorMetadata` with Oxc, because esbuild lacks that option. Resolves with
+ * JavaScript, or undefined for other files.
  */
 export async function withDecoratorMetadata(
   path: string,
@@ -43,14 +43,14 @@ export async function withDecoratorMetadata(
     process.emitWarning(`emitDecoratorMetadata is ignored in ${path}: ${errors[0].message}`)
     return undefined
   }
-  // The lexer does not read JSX.
+  // Blank all lines but imports, because the lexer cannot read JSX.
   const importsOf = (js: string): ReturnType<typeof importStatements> =>
     importStatements(js.replace(/^(?!import .* from ").+/gm, (line) => ' '.repeat(line.length)))
   const used = new Set(
     importsOf(transform(false).code).flatMap((each) => [...each.bindings.keys()]),
   )
 
-  // A name that only the metadata mentions may be a type, a class in an import cycle, or from a file of types.
+  // Guard imports used only by metadata: they may be types, or classes in an import cycle.
   const edits: Edit[] = []
   for (const { specifier, bindings, start, end } of importsOf(code)) {
     const kept = [...bindings].filter(([local]) => used.has(local))
@@ -76,7 +76,7 @@ function compilerOptions(
   try {
     return getTsconfig(path, 'tsconfig.json', configs)?.config.compilerOptions
   } catch {
-    // esbuild accepts a tsconfig whose base is missing, as in an install without dev dependencies.
+    // Like esbuild, tolerate a missing base tsconfig, as in an install without dev dependencies.
     return undefined
   }
 }

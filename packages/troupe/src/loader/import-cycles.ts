@@ -1,9 +1,9 @@
-/** Import cycles that a bundler and the CommonJS output of `tsc` accept, and ES modules do not. */
+/** Supports import cycles that work with bundlers and `tsc`'s CommonJS output, but not as ES modules. */
 import { initSync, parse } from 'es-module-lexer'
 import type { Edit } from './import-statements.ts'
 import type { Scanned } from './scan.ts'
 
-/** The groups of files that load each other (Tarjan's strongly connected components). */
+/** Finds the import cycles (Tarjan's strongly connected components). */
 export function cyclesOf(files: ReadonlyMap<string, Scanned>): Set<string>[] {
   const cycles: Set<string>[] = []
   const stack: string[] = []
@@ -25,8 +25,8 @@ export function cyclesOf(files: ReadonlyMap<string, Scanned>): Set<string>[] {
 }
 
 /**
- * Node.js refuses a cycle through a `require` unless all of its files are CommonJS. With an exported variable
- * that refusal stays, because the importers of a CommonJS file would silently miss later assignments.
+ * Decides whether to convert a cycle to CommonJS, which Node.js demands if it contains a `require`. Cycles that export
+ * a mutable variable are not converted, because importers would silently miss later assignments.
  */
 export function needsCommonJs(cycle: Set<string>, files: ReadonlyMap<string, Scanned>): boolean {
   const members = Array.from(cycle, (path) => files.get(path) as Scanned)
@@ -39,7 +39,7 @@ export function needsCommonJs(cycle: Set<string>, files: ReadonlyMap<string, Sca
 
 const EXPORTS_VARIABLE = /\bexport\s+(?:let|var)\s|^(?:let|var) (\w+)[^]*\bexport\s*\{[^}]*\b\1\b/m
 
-/** Turns top-level declarations into `var`, so that one that is read too early is undefined. */
+/** Turns top-level declarations into `var`, so that an early read yields undefined instead of throwing. */
 export function hoistDeclarations(code: string): Edit[] {
   const edits: Edit[] = []
   let isInClass = false
@@ -53,7 +53,10 @@ export function hoistDeclarations(code: string): Edit[] {
   return edits
 }
 
-/** The compiler indents all other code. The lexer finds a marker only outside template literals and comments. */
+/**
+ * Finds top-level declarations and closing braces, which the compiler leaves unindented. Lexing inserted markers
+ * excludes matches in template literals and comments.
+ */
 function topLevel(code: string): RegExpExecArray[] {
   const pattern = /^(?:(const|let|class) (\S+)|\}$)/gm
   const marked = code.replace(pattern, (text, _keyword, _name, at) => `import('@${at}');${text}`)

@@ -18,7 +18,7 @@ export interface Edit {
   readonly text: string
 }
 
-/** `code` has been printed by a compiler, so its import clauses have no comments. */
+/** Parses the imports of `code`, which must be compiler output without comments in import clauses. */
 export function importStatements(code: string): ImportStatement[] {
   initSync()
   return parse(code)[0].flatMap((found) => (found.n === undefined ? [] : describe(code, found)))
@@ -44,7 +44,7 @@ export function printImport(bindings: Iterable<readonly [string, string]>, from:
   return `import { ${list.join(', ')} } from ${JSON.stringify(from)}`
 }
 
-/** Every line keeps its number, so the source map stays valid. */
+/** Applies edits while preserving line numbers, so the source map stays valid. */
 export function applyEdits(code: string, edits: readonly Edit[]): string {
   return edits
     .toSorted((a, b) => b.start - a.start)

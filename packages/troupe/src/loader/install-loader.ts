@@ -24,7 +24,7 @@ export async function installLoader(version: Version): Promise<string> {
   return sources.entry
 }
 
-/** Starts the thread of the hooks, if one is needed, so that `installLoader` is faster. */
+/** Starts the module hooks' thread early, if needed, to speed up `installLoader`. */
 export function prepareLoader(): void {
   if (HAS_SYNC_HOOKS) return
   register(`data:text/javascript,${encodeURIComponent(`import ${JSON.stringify(HOOKS)}`)}`)
@@ -37,11 +37,11 @@ async function registerThreadHooks(sources: Sources, version: Version): Promise<
   addHook((code, path) => sources.get(path, 'require')?.code ?? code, {
     extensions: ['.js', '.cjs', '.mjs', '.jsx', '.ts', '.cts', '.mts', '.tsx', '.json'],
     ignoreNodeModules: false,
-    // JSON is looked up too, so that it is watched.
+    // Looking up JSON files too gets them watched.
     matcher: (path) => (sources.get(path, 'require')?.format ?? 'json') !== 'json',
   })
-  // Here `require` does not apply the hooks to the imports of an ES module. So these modules are linked
-  // now, behind an import that throws and keeps them from running until they are required.
+  // With thread hooks, `require` bypasses the hooks for an ES module's imports. So link required modules now, behind an
+  // import that throws so that they do not run yet.
   for (const url of sources.requiredModules) {
     const first = typeof version === 'string' ? writeStandIn(url, dirname(version)) : url
     const code = `import 'data:text/javascript,throw 0'; import ${JSON.stringify(first)}`
@@ -49,11 +49,13 @@ async function registerThreadHooks(sources: Sources, version: Version): Promise<
   }
 }
 
-/** Without sync hooks `require` needs a file. These re-export the modules of the last good version, by path. */
+/**
+ * By module path, a file that re-exports its last good version. Without sync hooks, `require` needs an existing file.
+ */
 const standIns = new Map<string, string>()
 
 function writeStandIn(url: string, scratch: string): string {
-  // In node_modules, it is neither compiled nor watched.
+  // Files in node_modules are neither compiled nor watched.
   const file = join(scratch, 'node_modules', `${process.pid}-${standIns.size}.mjs`)
   mkdirSync(dirname(file), { recursive: true })
   writeFileSync(file, `export * as namespace from ${JSON.stringify(url)}`)
@@ -61,14 +63,14 @@ function writeStandIn(url: string, scratch: string): string {
   return pathToFileURL(file).href
 }
 
-/** Earlier versions of `registerHooks` change how CommonJS packages load. */
+/** Whether `registerHooks` is usable. In earlier Node.js versions it changes how CommonJS packages load. */
 const HAS_SYNC_HOOKS = ((): boolean => {
   const [major = 0, minor = 0, patch = 0] = process.versions.node.split('.').map(Number)
   const since = ({ 22: 22_003, 24: 11_001, 25: 1_000 } as Record<number, number>)[major]
   return major > 25 || minor * 1_000 + patch >= (since ?? Infinity)
 })()
 
-/** The types of Node.js 20 lack `registerHooks`. */
+/** The argument of `registerHooks`, which the Node.js 20 types lack. */
 interface SyncHooks {
   resolve(
     specifier: string,
@@ -113,7 +115,7 @@ function registerSyncHooks(sources: Sources): void {
   })
 }
 
-/** The `require` of a compiled file. It resolves as the compiler does, and reads from the snapshot. */
+/** Creates a compiled file's `require`, which resolves like the compiler and reads from the snapshot. */
 function requireFor(sources: Sources, from: string, native: NodeJS.Require): NodeJS.Require {
   const parent = pathToFileURL(from).href
   sources.addRequirer(from)
@@ -135,7 +137,7 @@ function requireFor(sources: Sources, from: string, native: NodeJS.Require): Nod
     if (cached && isGone) return cached.exports
     const standIn = isGone ? standIns.get(path) : undefined
     if (standIn !== undefined) return (native(standIn) as { namespace: unknown }).namespace
-    // Monitoring agents that wrap `require` pick packages by name.
+    // Require packages by name, because monitoring agents hook them by name.
     if (source === undefined && isInstalled(path) && resolvesTo(native, specifier, path))
       return native(specifier)
     if (source === undefined || source.format === 'module') return native(path)

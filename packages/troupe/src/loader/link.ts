@@ -16,8 +16,8 @@ interface Lexed {
 }
 
 /**
- * Rewrites the imports that TypeScript accepts and Node.js would refuse: a type that is re-exported
- * without `type`, and any property of a CommonJS or JSON file.
+ * Rewrites imports that TypeScript accepts but Node.js rejects: types re-exported without `type`, and arbitrary
+ * properties of CommonJS or JSON files.
  */
 export class Linker {
   readonly #snapshot: Snapshot
@@ -32,7 +32,7 @@ export class Linker {
         for (const name of statement.bindings.values()) this.#isValue(source, statement, name)
   }
 
-  /** `unwrapsDefault` says whether the default import of a specifier follows `__esModule`. */
+  /** Rewrites one file. `unwrapsDefault` decides whether a specifier's default import honors `__esModule`. */
   link(source: Source, unwrapsDefault: (specifier: string) => boolean): Source {
     const { imports, exports } = this.#lex(source)
     const edits = imports.flatMap(
@@ -79,7 +79,9 @@ export class Linker {
     return { start, end, text }
   }
 
-  /** The compiler has refused every missing name that is used as a value, so the others are types. */
+  /**
+   * Distinguishes imported values from types. A missing export is a type, because the compiler rejects missing values.
+   */
   #isValue(
     source: Source,
     statement: ImportStatement,
@@ -106,7 +108,7 @@ export class Linker {
     return opaque.length > 0
   }
 
-  /** A name that two `export *` offer is ambiguous, so only the file that defines it may. */
+  /** Finds the `export *` whose file defines `name`. Exporting it from two would make it ambiguous. */
   #providerOf(
     name: string,
     barrel: Source,

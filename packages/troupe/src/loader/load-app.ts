@@ -5,7 +5,7 @@ import { type App, checkApp } from '../api/app.ts'
 import { TroupeError } from '../errors.ts'
 import type { Version } from './sources.ts'
 
-/** JavaScript is imported as it is. TypeScript is compiled in memory. */
+/** Loads the app in `file`, importing JavaScript directly and compiling TypeScript in memory. */
 export async function compileAndLoad(file: string): Promise<App> {
   if (/\.m?js$/.test(file) && existsSync(file)) return loadApp(undefined, file)
   const { compile } = await import('./compile.ts')
@@ -16,7 +16,7 @@ export async function compileAndLoad(file: string): Promise<App> {
   }
 }
 
-/** The default export of `source`. Without a compiled `version`, Node.js loads the files as they are. */
+/** Imports the app that `source` exports by default. Without a compiled `version`, Node.js loads the files directly. */
 export async function loadApp(version: Version | undefined, source: string): Promise<App> {
   process.setSourceMapsEnabled(true)
   const file =

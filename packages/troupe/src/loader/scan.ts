@@ -21,18 +21,17 @@ export interface Scanned extends Pick<Source, 'imports' | 'requires'> {
   format: Source['format']
   isConverted?: true
   isInCycle?: true
-  /** The paths that it loads while it is being loaded. */
+  /** The paths that the file loads at top level, and how. */
   readonly loads: Map<string, Kind>
-  /** The URLs that its `import` and `export` statements name. */
+  /** The URLs in the file's `import` and `export` statements. */
   readonly statements: string[]
   readonly contents: string
   readonly loader: Loader
 }
 
 /**
- * Finds and reads the files that `statements` in `folder` load, directly or not, and checks their
- * imports. Installed JavaScript is left to Node.js. The importer itself is under the key `ROOT`.
- * `stamps` is also filled when the scan fails.
+ * Reads the files that `statements` in `folder` transitively load, and checks their imports. Installed JavaScript is
+ * left to Node.js. `statements` itself has the key `ROOT`. Fills `stamps` even if the scan fails.
  */
 export async function scan(
   statements: string,
@@ -42,7 +41,7 @@ export async function scan(
   try {
     return await scanExcept([], statements, folder, stamps)
   } catch (error) {
-    // The JavaScript of a linked package may have code that Node.js accepts and esbuild does not.
+    // Retry without linked packages whose JavaScript esbuild rejects, since Node.js may accept it.
     const refused = ((error as Partial<BuildFailure>).errors ?? []).flatMap(({ location, text }) =>
       location &&
       /\.[cm]?js$/.test(location.file) &&
@@ -66,7 +65,7 @@ async function scanExcept(
   const { metafile } = await build({
     stdin: { contents: statements, resolveDir: folder },
     absWorkingDir: cwd,
-    // Only the metafile is used: esbuild resolves imports when it bundles.
+    // Bundle only for the metafile: esbuild resolves imports only when bundling.
     bundle: true,
     write: false,
     metafile: true,
@@ -86,7 +85,7 @@ async function scanExcept(
       },
     ],
   })
-  // The keys are relative to `cwd`, which on Windows may spell a file's drive or folders in another case.
+  // Metafile keys are relative to `cwd`, whose letter case may differ from the files' on Windows.
   const spellings = new Map(Array.from(files.keys(), (path) => [relative(cwd, path), path]))
   const find = (path: string): string | undefined =>
     files.has(path) ? path : spellings.get(relative(cwd, path))
@@ -129,7 +128,7 @@ function scanned(contents: string, loader: Loader): Scanned {
   return { contents, loader, format, imports: {}, requires: {}, loads: new Map(), statements: [] }
 }
 
-/** Judged by indentation. A wrong guess matters only inside a cycle. */
+/** Guesses from indentation whether `specifier` is required at top level. Mistakes matter only in cycles. */
 function requiresAtTopLevel(code: string, specifier: string): boolean {
   const lines = code.match(/^\S.*\brequire\(.*/gm) ?? []
   return lines.some((line) =>
@@ -140,10 +139,13 @@ function requiresAtTopLevel(code: string, specifier: string): boolean {
   )
 }
 
-/** Neither a path nor `node:`. Each match costs a round trip, and esbuild's filters have no lookahead. */
+/**
+ * Matches specifiers that are neither paths nor `node:`. Each match costs a round trip, and esbuild's filters lack
+ * lookahead.
+ */
 const BARE = /^([^./n]|n([^o]|$)|no([^d]|$)|nod([^e]|$)|node([^:]|$))/
 
-/** Marks the calls of `resolve` that this file makes. */
+/** Marks this plugin's own `resolve` calls, to prevent recursion. */
 const NESTED = 'nested'
 
 function externalizePackages(bundler: PluginBuild, linked: readonly string[]): void {
@@ -165,7 +167,7 @@ function externalizePackages(bundler: PluginBuild, linked: readonly string[]): v
     if (pluginData === NESTED) return undefined
     if (isBuiltin(path) || /^(data|file):/.test(path)) return { external: true }
     const found = await find(path, kind, resolveDir)
-    // An optional package fails when it is loaded, as in Node.js.
+    // A missing optional package fails only when loaded, as in Node.js.
     if (found === '') return kind === 'import-statement' ? undefined : { external: true }
     const isLinked = linked.some(
       (folder) => isInPackage(dirname(found), folder) && !isInPackage(resolveDir, folder),
@@ -173,13 +175,13 @@ function externalizePackages(bundler: PluginBuild, linked: readonly string[]): v
     const isPackage =
       (isInstalled(found) || isLinked) && !isTypeScript(found) && !found.endsWith('.json')
     if (!isPackage && ownEntry(path) === undefined) return undefined
-    // The metafile does not record the specifier of an external import.
+    // Encode the specifier in the path, because the metafile omits it for external imports.
     return { path: JSON.stringify([path, pathToFileURL(found).href]), external: true }
   })
   bundler.onResolve({ filter: /^\.?\.?\/.*\.node$/ }, () => ({ external: true }))
 }
 
-/** Unlike `===`, `relative` ignores case on Windows. */
+/** Checks whether `folder` belongs to package `root`. Unlike `===`, `relative` ignores case on Windows. */
 function isInPackage(folder: string, root: string): boolean {
   return relative(root, packageOf(folder)) === ''
 }
@@ -192,7 +194,7 @@ function readFiles(bundler: PluginBuild, files: Map<string, Scanned>, stamps: St
     const isRaw = type === 'text' || type === 'bytes'
     const loader = LOADERS[extname(path)] ?? (isRaw ? 'text' : undefined)
     if (loader === undefined && path.endsWith('.css')) {
-      // A component that is also rendered on the server may import its styles.
+      // Stub CSS, which server-rendered components may import.
       files.set(path, scanned('{}', 'json'))
       return { contents: '{}', loader: 'json' }
     }
@@ -213,7 +215,10 @@ function readFiles(bundler: PluginBuild, files: Map<string, Scanned>, stamps: St
   })
 }
 
-/** esbuild would read every file that such a path can match. Without the dot it leaves the call alone. */
+/**
+ * Matches the leading dot of a computed import path. Replacing it stops esbuild from reading every file that could
+ * match.
+ */
 const COMPUTED_PATH = /\b((?:import|require)\s*\(\s*)(["'`])\.(?!(?:(?!\$\{)[^"'`])*\2\s*[,)])/g
 
 export const LOADERS: Record<string, Loader> = {
@@ -230,7 +235,7 @@ export const LOADERS: Record<string, Loader> = {
   '.txt': 'text',
 }
 
-/** Includes the files that do not exist, since creating one changes the app too. */
+/** Stamps the config files in `folder` and above, even missing ones, whose creation changes the app. */
 function stampConfigs(folder: string, stamps: Stamps): void {
   if (join(folder, 'jsconfig.json') in stamps) return
   for (const name of ['jsconfig.json', 'tsconfig.json', 'package.json'])
@@ -250,6 +255,6 @@ function stampConfig(path: string, stamps: Stamps): void {
       else stampConfig(existsSync(file) || base.endsWith('.json') ? file : `${file}.json`, stamps)
     }
   } catch {
-    // esbuild reports a config that it needs and cannot read.
+    // Ignore unreadable configs: esbuild reports those that it needs.
   }
 }

@@ -11,29 +11,29 @@ export interface Source {
   readonly imports: Record<string, string>
   /** The URL for each specifier that the file requires. */
   readonly requires: Record<string, string>
-  /** The names that Node.js would offer to importers, unless the file is an ES module. */
+  /** The export names that Node.js would detect; empty for an ES module. */
   readonly names: string[]
-  /** It was written as an ES module, and has been compiled to CommonJS. */
+  /** Set for an ES module that was compiled to CommonJS. */
   readonly isConverted?: true | undefined
 }
 
 /** Compiled files by their path. The app's entry is the first. */
 export type Snapshot = Record<string, Source>
 
-/** The state of each file when the compiler read it, by path. */
+/** Each file's inode, size and modification time when compiled, by path. */
 export type Stamps = Record<string, string>
 
-/** What a node compiled while it ran, because the path was computed. */
+/** Files that a node compiled at run time for a computed import path. */
 export interface Addition {
   readonly snapshot: Snapshot
   readonly stamps: Stamps
-  /** The file that the path named, and how it was loaded. */
+  /** The requested file, and how it was loaded. */
   readonly root?: readonly [path: string, kind: Kind]
 }
 
 export type Kind = 'import' | 'require'
 
-/** What an ES module asks of a file that is not one. It travels in the query of the file's URL. */
+/** What an ES module imports from a non-ES file. Encoded in the query of that file's URL. */
 export interface Interop {
   readonly names: readonly string[]
   /** If the file sets `__esModule`, its `default` property is the default export. */
@@ -45,7 +45,7 @@ export interface Interop {
 
 export const INTEROP = '?troupe-interop='
 export const NAMESPACE = '__troupeNamespace'
-/** The key of the global function that makes the `require` of a compiled file. */
+/** The symbol key of the global function that creates a compiled file's `require`. */
 export const REQUIRE_KEY = 'troupe.require'
 export const REQUIRE_FOR: string = `globalThis[Symbol.for('${REQUIRE_KEY}')]`
 
@@ -62,7 +62,7 @@ export function isInstalled(path: string): boolean {
   return /[\\/]node_modules[\\/]/.test(path)
 }
 
-/** The nearest folder with a package.json, or the root of the file system. */
+/** Returns the nearest folder with a package.json, or the file system root. */
 export function packageOf(folder: string): string {
   const isTop = folder === dirname(folder) || existsSync(join(folder, 'package.json'))
   return isTop ? folder : packageOf(dirname(folder))
@@ -72,7 +72,7 @@ export function isTypeScript(path: string): boolean {
   return /\.([cm]?ts|[jt]sx)$/.test(path)
 }
 
-/** The app uses the copy of Troupe that runs it, and that copy's helpers for decorators. */
+/** Resolves Troupe's packages and decorator helpers to the running copy; undefined for other specifiers. */
 export function ownEntry(specifier: string): string | undefined {
   try {
     return /^(@?troupe(\/|$)|@oxc-project\/runtime\/helpers\/decorate)/.test(specifier)
@@ -83,9 +83,9 @@ export function ownEntry(specifier: string): string | undefined {
   }
 }
 
-/** Under `troupe dev`, the launcher and the nodes share a version as a file with one addition per line. */
+/** Reads the version file that the launcher and nodes of `troupe dev` share, one addition per line. */
 export function readAdditions(file: string, fromByte = 0): Addition[] {
   const lines = readFileSync(file).toString('utf8', fromByte).split('\n')
-  // The last line is empty, or still being written.
+  // Skip the last line, which is empty or still being written.
   return lines.slice(0, -1).map((line) => JSON.parse(line) as Addition)
 }

@@ -22,16 +22,16 @@ import {
 /** The compiled app, or under `troupe dev` the file that holds it. */
 export type Version = Snapshot | string
 
-/** The app's files as one thread sees them: the snapshot, and what has been compiled since. */
+/** One thread's view of the app's files: the snapshot, plus files compiled since. */
 export class Sources {
   readonly #files = new Map<string, Source>()
-  /** What the `require` of a file has resolved, if the thread of the hooks has compiled that file. */
+  /** Resolved `require` specifiers, for files that the hooks' thread compiled. */
   readonly #requires = new Map<string, Record<string, string>>()
   readonly #dataFiles = new Set<string>()
   readonly #shared: string | undefined
   readonly #convertsRequired: boolean
 
-  /** With `convertsRequired`, an ES module that is first named by a computed `require` becomes CommonJS. */
+  /** With `convertsRequired`, an ES module first loaded by a computed `require` becomes CommonJS. */
   constructor(version: Version, convertsRequired = false) {
     this.#convertsRequired = convertsRequired
     if (typeof version !== 'string') this.#add(version)
@@ -45,13 +45,13 @@ export class Sources {
     return this.#files.keys().next().value as string
   }
 
-  /** The URLs of the ES modules that `require` calls name. */
+  /** The URLs of the ES modules loaded with `require`. */
   get requiredModules(): string[] {
     const urls = [...this.#files.values()].flatMap(({ requires }) => Object.values(requires))
     return [...new Set(urls)].filter((url) => this.#files.get(pathOf(url))?.format === 'module')
   }
 
-  /** The URL, if the snapshot determines it. The file itself may be gone. */
+  /** Resolves a specifier from the snapshot, if possible. The file may have been deleted. */
   lookUp(specifier: string, parent: string | undefined, kind: Kind): string | undefined {
     const table = this.#tableOf(parent, kind)
     const url = table && Object.hasOwn(table, specifier) ? table[specifier] : undefined
@@ -67,12 +67,12 @@ export class Sources {
     return url.includes(INTEROP) || this.#files.has(pathOf(url))
   }
 
-  /** Makes `lookUp` and `search` serve the `require` of this file. */
+  /** Enables `lookUp` and `search` for this file's `require` calls. */
   addRequirer(path: string): void {
     if (!this.#files.has(path) && !this.#requires.has(path)) this.#requires.set(path, {})
   }
 
-  /** For a specifier that Node.js has failed to resolve with `error`, which is thrown if nothing is found. */
+  /** Resolves a specifier that Node.js could not, compiling if needed. Rethrows `error` if nothing is found. */
   search(specifier: string, parent: string | undefined, kind: Kind, error: unknown): string {
     const table = this.#tableOf(parent, kind)
     if (table === undefined || Object.hasOwn(table, specifier)) throw error
@@ -82,7 +82,7 @@ export class Sources {
     return (table[specifier] = url)
   }
 
-  /** Compiles the file if needed. Undefined for a file that Node.js loads by itself. */
+  /** Returns a file's source, compiling if needed, or undefined if Node.js should load it. */
   get(path: string, kind: Kind): Source | undefined {
     if (this.#files.has(path)) return this.#files.get(path)
     if (path.startsWith(TROUPE) || isInstalled(path) || !existsSync(path)) return undefined
@@ -91,13 +91,13 @@ export class Sources {
     try {
       this.#compile(path, dirname(path), kind)
     } catch (error) {
-      // Node.js decides about JavaScript.
+      // Leave JavaScript that failed to compile to Node.js.
       if (isTypeScript(path)) throw error
     }
     return this.#files.get(path)
   }
 
-  /** The ES module for a URL, or undefined if Node.js loads it by itself. */
+  /** Returns a URL's ES module code, or undefined if Node.js should load it. */
   moduleAt(url: string): string | undefined {
     const path = pathOf(url)
     const query = url.split(INTEROP)[1]
@@ -116,7 +116,7 @@ export class Sources {
     return facade(`${REQUIRE_FOR}(${file})(${file})`, { ...interop, names, unwrapsDefault })
   }
 
-  /** Finds a path without its extension among the compiled files. */
+  /** Resolves an extensionless path among the compiled files. */
   #complete(specifier: string, folder: string): string | undefined {
     if (!specifier.startsWith('.') && !isAbsolute(specifier)) return undefined
     const base = resolve(folder, specifier)
@@ -133,7 +133,7 @@ export class Sources {
     return kind === 'import' ? source?.imports : (source?.requires ?? this.#requires.get(path))
   }
 
-  /** A data file that only a computed path names is read each time, since the app may write it. */
+  /** Reads a data file with a computed path, uncached because the app may write it. */
   #readData(path: string): Source {
     if (!this.#dataFiles.has(path)) this.#share({ snapshot: {}, stamps: { [path]: stampOf(path) } })
     this.#dataFiles.add(path)
@@ -164,7 +164,7 @@ export class Sources {
       if (!this.#files.has(path)) this.#files.set(path, source)
   }
 
-  /** The launcher watches these files, and a node that starts later gets this version of them. */
+  /** Appends to the version file, so that the launcher watches these files and later nodes get the same code. */
   #share(addition: Addition): void {
     if (this.#shared !== undefined) appendFileSync(this.#shared, `${JSON.stringify(addition)}\n`)
   }
@@ -178,20 +178,20 @@ export function parseJson(path: string, text: string): unknown {
   }
 }
 
-/** Empty for any URL but a file's. */
+/** Converts a file URL to a path; returns '' otherwise. */
 export function pathOf(url: string | undefined): string {
   return url?.startsWith('file:') ? fileURLToPath(url) : ''
 }
 
 /**
- * Monitoring agents pick packages by name, so the other hooks resolve the name first. Their `url` is used unless
- * it is another file than the compiler has `found`, as for an alias or a second copy of Troupe.
+ * Checks whether to accept the `url` from other hooks, which resolve first because monitoring agents hook packages by
+ * name. Rejects a file other than the compiler's `found`, such as an alias or a second copy of Troupe.
  */
 export function agreesWith(found: string, url: string): boolean {
   return !url.startsWith('file:') || pathOf(url) === pathOf(found)
 }
 
-/** An ES module whose exports are the properties of `expression`. */
+/** Generates an ES module that exports the properties of `expression`. */
 function facade(expression: string, { names, unwrapsDefault, hasNamespace }: Interop): string {
   const named = [...new Set(names)].filter((name) => name !== 'default')
   return [

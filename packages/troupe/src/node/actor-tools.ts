@@ -1,4 +1,7 @@
-/** Finds the app's actors by name. It reads their cells, so it starts none and works for one that is stuck. */
+/**
+ * Inspects and messages the app's actors by name. Inspection reads their cells directly, so it starts no actor and
+ * works for a stuck one.
+ */
 import { ActorError, type ActorRef, reasonOf } from '@troupe/actor'
 import {
   type ActorCell,
@@ -30,9 +33,9 @@ import { shownJson } from './shown-json.ts'
 export interface ActorMessage {
   /** `TYPE/ID`, or the name of a top-level actor. */
   readonly target: string
-  /** The encoded message. A deeply nested object would overflow the stack between the processes. */
+  /** The message as JSON, because a deeply nested object would overflow the stack during IPC. */
   readonly json: string
-  /** Undefined for a tell. */
+  /** The ask timeout; undefined for a tell. */
   readonly timeoutMs: number | undefined
 }
 
@@ -45,7 +48,7 @@ interface Target extends Pick<ActorGroup, 'name' | 'kind'> {
   ref(id: string): Pick<ActorRef<unknown>, 'tell' | 'ask'>
 }
 
-/** The requested group in detail. Without a name, or if this node does not know it, all groups. */
+/** Describes the named actor group, or lists all groups if the name is missing or unknown. */
 export function actorGroups(node: RunningNode, { name, id }: ActorQuery): ActorGroup[] {
   const targets = targetsOf(node)
   const groupOf = (each: Target): ActorGroup => ({
@@ -116,7 +119,7 @@ function targetsOf({ system, shards, caller }: RunningNode): Target[] {
   const actors = (top.children as readonly ActorCell[]).flatMap((cell): Target | [] => {
     const ref = (): ActorCell => cell
     const [, name] = /^singleton-proxy-(.+)$/.exec(cell.name) ?? []
-    // The singleton that keeps the workers of a daemon process running belongs to the runtime.
+    // Hide a daemon process's keep-alive singleton, which belongs to the runtime.
     if (name?.startsWith('daemon-') && top.child(`sharding-${name}`)) return []
     if (name !== undefined)
       return { name, kind: 'singleton', running: childrenOf(`singleton-${name}`), ref }
@@ -178,7 +181,7 @@ function summaryOf(cell: ActorCell): Omit<InspectedChild, 'name' | 'children'> {
   }
 }
 
-/** Level by level, so that the descendants of one child do not displace its siblings. */
+/** Lists descendants breadth-first, so that one child's subtree cannot crowd out its siblings. */
 function treeBelow(root: ActorCell): InspectedChild[] {
   const tree: InspectedChild[] = []
   const queue = [{ parent: root, listed: tree, level: 1 }]
@@ -203,7 +206,7 @@ function unknown(
   return new TroupeError('UNKNOWN_ENTITY', [message, ...problems].join('. '))
 }
 
-/** These keep a report within the size and depth of one message. */
+/** These limits keep a report within one message's size and depth. */
 const DESCENDANTS_MAX = 100
 const LEVELS_MAX = 10
 const GROUPS_MAX = 500

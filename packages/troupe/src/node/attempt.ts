@@ -1,4 +1,4 @@
-/** The rules for a call that a client outside the cluster may repeat through any node. Pure. */
+/** Rules for calls that an external client may retry through any node. Pure. */
 import {
   CLIENT_KEY,
   KEY_RETENTION_MS,
@@ -11,7 +11,7 @@ import type { EntityCall } from '../client/handles.ts'
 
 /** One attempt of a client's call. */
 export interface Attempt {
-  /** The same in all attempts. */
+  /** The id shared by all attempts of the call. */
   readonly callId: string
   readonly isRetry: boolean
   /** When the client stops retrying, on the cluster's wall clock. Clients of release 0.2.0 send none. */
@@ -30,10 +30,10 @@ export function checkDeadline(deadline: number, timeoutMs: number, now: number):
 }
 
 /**
- * Adds the key by which the entity recognizes other attempts. Throws CALL_EXPIRED.
+ * Adds the key by which the entity deduplicates attempts. Throws CALL_EXPIRED.
  *
- * An attempt ends by `deadline + SKEW_MS` on its node's clock, and an entity accepts it for another
- * `SKEW_MS`. The key outlives that by a third `SKEW_MS`, for the differences between the nodes' clocks.
+ * An attempt ends by `deadline + SKEW_MS` on its node's clock, and an entity accepts it for another `SKEW_MS`. The key
+ * lasts a third `SKEW_MS`, for clock skew between nodes.
  */
 export function withAttempt(request: Request, attempt: Attempt, now: number): Request {
   const { callId, isRetry, deadline } = attempt
@@ -44,7 +44,7 @@ export function withAttempt(request: Request, attempt: Attempt, now: number): Re
     if (timeoutMs < 1) throw expired(`was ${now - deadline} ms ago`)
     until = Math.max(until, deadline + 3 * SKEW_MS)
   }
-  // An earlier attempt may still be on its way, without a deadline or with one from a wrong clock.
+  // Keep the key longer: an earlier attempt may still be in flight, with a missing or wrong deadline.
   if (isRetry) until = Math.max(until, now + KEY_RETENTION_MS)
   const key = { id: CLIENT_KEY + (request.user?.scope ?? '') + callId, until }
   const lostMs = deadline === undefined ? 0 : Math.max(now + timeoutMs - deadline, 0)

@@ -10,8 +10,8 @@ interface Node {
 }
 
 /**
- * Why a node is not ready, if it waits for an `EntityType` that only nodes of another role coordinate.
- * Undefined while the network, the store or a missing role could be the cause.
+ * Explains why a node is not ready, if it awaits an `EntityType` coordinated by another role. Returns undefined if the
+ * network, the store or a missing role could be the cause.
  */
 export function awaitedTypesProblem({ app, cluster, shards }: Node): string | undefined {
   if (cluster.selfMember?.status !== 'Up' || cluster.isFenced) return undefined

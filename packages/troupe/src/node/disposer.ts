@@ -1,7 +1,7 @@
 import type { NodeContext } from '../api/app.ts'
 import type { Timers } from '../timers.ts'
 
-/** A disposable dependency that its factory has returned for a node. */
+/** A disposable dependency that a factory created for a node. */
 export interface CreatedDep {
   readonly name: string
   readonly dep: object

@@ -3,10 +3,10 @@ import type { Cluster } from '@troupe/cluster'
 import { type App, rolesOf } from '../api/app.ts'
 import type { Timers } from '../timers.ts'
 
-/** Knows which of the app's roles no member has, and names them in the log and the metrics. */
+/** Tracks the app's roles that no member has, and reports them in logs and metrics. */
 export class MissingRoles {
   readonly #cluster: Cluster
-  /** By role: the entity types and actors that need it. Without the roles of this node. */
+  /** The entity types and actors that need each role, excluding this node's roles. */
   readonly #needs: ReadonlyMap<string, readonly string[]>
 
   constructor(app: App, cluster: Cluster, timers: Timers) {
@@ -18,7 +18,7 @@ export class MissingRoles {
     void this.#logChanges(timers)
   }
 
-  /** Empty until the node has joined, because it does not know the other members before. */
+  /** The missing roles; empty until this node has joined and knows the members. */
   get all(): readonly string[] {
     if (this.#needs.size === 0 || this.#cluster.selfMember === undefined) return []
     const members = this.#cluster.state.members.filter(({ status }) => status !== 'Down')
@@ -27,7 +27,7 @@ export class MissingRoles {
     )
   }
 
-  /** Why the entity type or actor with this name cannot run, or without a name, why any of them cannot. */
+  /** Explains which missing role blocks the named entity type or actor, or any without `name`. */
   problemOf(name?: string): string | undefined {
     const role = this.all.find(
       (each) => name === undefined || this.#needs.get(each)?.includes(name),
@@ -35,7 +35,7 @@ export class MissingRoles {
     return role && `no member has the role ${role}; give it to a node`
   }
 
-  /** A role is reported when two looks in a row have missed it, because nodes start in any order. */
+  /** Logs a role after two consecutive checks find it missing, because nodes start in any order. */
   async #logChanges(timers: Timers): Promise<void> {
     const { log, coordinatedShutdown } = this.#cluster.system
     const reported = new Set<string>()

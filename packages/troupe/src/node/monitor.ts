@@ -39,10 +39,10 @@ export class Monitor {
       replyTo.tell({ name, address: cluster.self.address, state: 'up', answer: this.answer(query) })
       return Behaviors.same
     })
-    // A custom CRDT's `toJSON` may throw.
+    // Resume on failure, because a custom CRDT's `toJSON` may throw.
     const resumed = Behaviors.supervise(behavior).onFailure(SupervisorStrategy.resume)
     Receptionist.get(system).register(MONITORS, system.systemActorOf(resumed, 'troupe-monitor'))
-    // Recorded in the filter, so that a flood of dead letters fills no mailbox.
+    // Record in the subscription's filter, so that a flood of dead letters fills no mailbox.
     system.eventStream.subscribe(
       DeadLetterEvents,
       system.ignoreRef,
@@ -149,7 +149,7 @@ export class Monitor {
 
   #value(name: string): Crdt | undefined {
     let value: Crdt | undefined
-    // A subscription reports the current values at once, needs no typed key, and does not delay expiry.
+    // Read by subscribing, which reports current values synchronously, needs no typed key, and does not delay expiry.
     const unsubscribe = this.#node.data.subscribePrefix<Crdt>(name, (change) => {
       if (change.name === name) value = change.value
     })
@@ -164,7 +164,7 @@ function textOf(value: Crdt | undefined): string {
 }
 
 function replicaOf(value: Crdt | undefined): Replica {
-  // A value without updates has the digest zero, and is not replicated.
+  // A missing value gets digest zero, like a never-updated value, which is not replicated.
   const { high = 0, low = 0 } = value?.digest ?? {}
   return {
     json: value && shownCrdt(value),

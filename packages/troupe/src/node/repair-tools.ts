@@ -63,7 +63,7 @@ export class RepairTools {
     }
   }
 
-  /** The store may hold types that the app no longer has. */
+  /** Resolves a type's name. Unknown names pass through, because the store may hold removed types. */
   #nameOf(type: string): string {
     return this.#environment.caller.types.get(type)?.definition.name ?? type
   }
@@ -71,7 +71,7 @@ export class RepairTools {
   async #list(query: WorkQuery): Promise<WorkPage> {
     const { persistence, caller } = this.#environment
     const type = query.type && this.#nameOf(query.type)
-    // A mistyped name must not look like a type without work.
+    // Throw for a mistyped type name, rather than list no work.
     if (type !== undefined && (await persistence.ids({ tag: type, limit: 1 })).length === 0)
       caller.type(type)
     return await listWork(this.#environment, { ...query, type })
@@ -128,7 +128,7 @@ export class RepairTools {
   async #edit(entity: Target, action: 'Retry' | 'Drop', workId: string): Promise<Repaired> {
     const first = await this.#firstSend(entity, workId)
     if (action === 'Retry' && first !== undefined) {
-      // It is the target that postpones a send that has ended nodes.
+      // A send that crashed nodes is postponed by its target, so retry there too.
       const slash = first.key.indexOf('/')
       const target = { type: first.key.slice(0, slash), id: first.key.slice(slash + 1) }
       if (await this.#postpones(target, first.workId))
@@ -137,12 +137,15 @@ export class RepairTools {
     return await this.#askOwner(entity, { action, workId })
   }
 
-  /** The first send to the target of this work; undefined for a reminder or task. Rejects if there is no such work. */
+  /**
+   * Returns the first queued send with the same target as `workId`; undefined for a reminder or task. Rejects for
+   * unknown work.
+   */
   async #firstSend(entity: Target, workId: string): Promise<WorkItem | undefined> {
     const { type, id } = entity
     await this.#peek(entity)
     let damage: string | undefined
-    // Work can move between the record and its rows during a read.
+    // Read twice, because work can move between the record and its rows during a read.
     for (let reads = 0; reads < 2; reads++) {
       const found = await readWork(this.#environment, { id: qualified(type, id), dueAt: 0 })
       const item = found.items.find((each) => each.workId === workId)
@@ -175,7 +178,7 @@ export class RepairTools {
       throw new TroupeError('UNKNOWN_ENTITY', message)
     }
     const startedAt = timers.elapsed()
-    // An owner on 0.2.0 would not reply. A member that has just joined is asked for its release first.
+    // Wait until all members' releases are known, because an owner on 0.2.0 would not reply.
     while (!cluster.allReadRows && !timers.isStopped) {
       if (timers.elapsed() - startedAt >= RELEASES_MS)
         throw refused(
@@ -187,7 +190,7 @@ export class RepairTools {
     return JSON.parse(await this.#repeat({ type, id }, create, startedAt)) as Repaired
   }
 
-  /** Every repair is idempotent, so it is repeated until the owner has replied. Resolves with the encoded result. */
+  /** Retries a repair, which is idempotent, until the owner replies. Resolves with the encoded result. */
   async #repeat(
     { type, id }: Target,
     create: (replyTo: ActorRef<Reply>) => Command,

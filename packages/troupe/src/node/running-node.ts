@@ -91,7 +91,9 @@ export const LINK_SETTINGS: Partial<ClusterSettings> = {
   linkBytesMax: 16 * VALUE_BYTES_MAX,
 }
 
-/** Lets a method that starts at the last moment of a leave use the default `methodTimeout` and its jitter. */
+/**
+ * Extends a graceful leave, so that a method started at the last moment gets the default `methodTimeout` plus jitter.
+ */
 const FINISHING = {
   extraMs: 34_000,
   isNested(message: unknown): boolean {
@@ -101,36 +103,36 @@ const FINISHING = {
 }
 
 const DRAIN_MS = 5_000
-/** The default time of a shutdown phase. */
+/** A shutdown phase's default timeout. */
 const PHASE_MS = 5_000
 
 export interface NodeOptions {
   readonly name: string
-  /** Its `close` must be idempotent. */
+  /** The entity store. Its `close` must be idempotent. */
   readonly store: ProbedStore
-  /** Required if `durableKeysOf(app)` has any. */
+  /** The store for durable keys; required if the app has any. */
   readonly keyStore: DurableStore | undefined
-  /** Used in place of the app's factories. */
+  /** Dependencies that replace the app's factories. */
   readonly deps?: object | undefined
-  /** Lets a test run the factories, and choose what the app gets in place of each dependency. */
+  /** Lets a test run the factories, and substitute the dependencies that the app sees. */
   readonly depViews?: ((node: RunningNode) => DepViews) | undefined
-  /** Lets a test own each disposable dependency. Returns the function that the node calls in place of the disposer. */
+  /** Lets a test own each disposable dependency. Returns a replacement disposer. */
   readonly ownDep?: ((created: CreatedDep) => () => unknown) | undefined
   readonly sharding?: Partial<ShardingSettings> | undefined
-  /** Default: the heap of this process, and 10 connections. */
+  /** The resources to budget. Default: this process's heap, and 10 connections. */
   readonly resources?: Partial<Resources> | undefined
-  /** The caller has more to set up after the app's `setup`, and calls `open` itself. */
+  /** If true, the caller calls `open` itself, after further setup. */
   readonly opensLater?: boolean
-  /** Default `NO_GUARD`. */
+  /** Detects code that crashes nodes. Default `NO_GUARD`. */
   readonly guard?: CrashGuard | undefined
   readonly timeline?: TimelineSink | undefined
-  /** Only under `troupe dev`. */
+  /** Records messages under `troupe dev`. */
   readonly messages?: MessageRecorder | undefined
-  /** The launcher of `troupe dev` starts a node only after the last process with its name has exited. */
+  /** Whether the previous process with this name has certainly exited, as under `troupe dev`. */
   readonly isPredecessorGone?: boolean
   /** How long running tasks may go on after SIGTERM. Default 5 s. */
   readonly drainMs?: number | undefined
-  /** For the types that have none of their own. Default `leastShards`. */
+  /** The strategy for types without their own. Default `leastShards`. */
   readonly allocation?: AllocationStrategy | undefined
   /** Receives the warnings about stored data that does not fit the app. Default: the node's log. */
   readonly mismatchLog?: Pick<Logger, 'warn'> | undefined
@@ -180,7 +182,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly hub: Hub = new Hub(this)
   readonly resultBytesMax: number = oldGenerationLimit() / 8 + 6 * 1024 * 1024
 
-  /** Resolves after the app's `setup`. The node may not have joined its cluster yet: see `isReady`. */
+  /** Starts the node and runs the app's `setup`. It may not have joined its cluster yet: see `isReady`. */
   static async start(app: App, cluster: Cluster, options: NodeOptions): Promise<RunningNode> {
     checkStore(app, options.store, options.mismatchLog ?? cluster.system.log)
     const node = new RunningNode(app, cluster, options)
@@ -191,9 +193,9 @@ export class RunningNode implements AppNode, Environment, Transport {
     const directory = directoryOf(node, app, node.actors)
     directories.set(node.system, directory).set(node.deps, directory)
     node.#drainTasks(options.drainMs ?? DRAIN_MS)
-    // Only a warning depends on it, so its failure must not count against the health of the store.
+    // Bypasses `persistence`: this check only warns, so its failure must not affect the store's health.
     node.mismatches.checkTypes(options.store, new Set(definitionsOf(app).keys())).catch(() => {})
-    // The first read starts asking the other members, so that the answer is there for the first entity.
+    // Reading `mayUseRows` starts querying the members' releases, in time for the first entity.
     if (node.caller.types.size > 0) void node.mayUseRows
     await app.setup?.(node)
     if (options.opensLater !== true) node.open()
@@ -244,18 +246,18 @@ export class RunningNode implements AppNode, Environment, Transport {
     explainTimeouts(cluster, this.missingRoles)
   }
 
-  /** Ends the setup: from now on the node takes its share of the shards. */
+  /** Ends the setup, so that the node takes its share of shards. */
   open(): void {
     this.caller.isInSetup = false
     if (this.caller.types.size > 0) new Scheduler(this).start()
     this.filler.start()
     appSetups.set(this.system, 'Ended')
     ClusterSharding.get(this.system).endStandby()
-    // A node without singletons also has to tell other releases that it lacks theirs.
+    // Start this even without singletons, to tell other releases that this node lacks theirs.
     ClusterSingleton.get(this.system)
   }
 
-  /** Until `open`. Meanwhile the node gets shards only if no other node is ready. */
+  /** True until `open`. Meanwhile the node gets shards only if no other node is ready. */
   get isInSetup(): boolean {
     return this.caller.isInSetup
   }
@@ -264,14 +266,16 @@ export class RunningNode implements AppNode, Environment, Transport {
     return this.keepsRows && this.cluster.allReadRows
   }
 
-  /** A node that stops may be replaced by one of an earlier release. */
+  /**
+   * Whether all members support client sessions. False during shutdown, because an older release may replace this node.
+   */
   get mayUseClientSessions(): boolean {
     return (
       this.cluster.allReadClientSessions && this.system.coordinatedShutdown.reason === undefined
     )
   }
 
-  /** Whether calls through this node are served. */
+  /** Whether this node serves calls. */
   get isReady(): boolean {
     const status = this.cluster.selfMember?.status
     return (
@@ -288,12 +292,12 @@ export class RunningNode implements AppNode, Environment, Transport {
     return this.#call(call, false)
   }
 
-  /** For a client outside the cluster. Resolves with the result as the entity has encoded it. */
+  /** Makes an external client's call. Resolves with the still-encoded result. */
   callEncoded(call: NodeCall): Promise<string> {
     return this.#call(call, true) as Promise<string>
   }
 
-  /** Why a client's call is refused at the port, if it is. Cheap, because most requests end here under overload. */
+  /** Returns the reason to shed a client's call, if any. Must be cheap: under overload, most requests end here. */
   refusalOf(
     { type, id, method }: Pick<EntityCall, 'type' | 'id' | 'method'>,
     timeoutMs: number = CALL_TIMEOUT_MS,
@@ -303,7 +307,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     if (!budget.isFull && !budget.backlog.isShedding(now)) return undefined
     const { share, isBacklog } = caller.loadOf(type, id, now)
     if (budget.refuses(share >= 1 && isBacklog)) return (budget.shed.budget++, NODE_FULL)
-    // A call to an entity with few others waits only for its turn on the node, and a query not even for that.
+    // A call to a lightly loaded entity waits only behind each entity's first call. Queries never wait.
     const ahead = share >= 0.5 ? budget.waiting.calls : budget.waiting.firsts
     if (
       caller.types.get(type)?.definition.queries.has(method) ||
@@ -414,7 +418,7 @@ export class RunningNode implements AppNode, Environment, Transport {
       const owned =
         disposerOf(dep) && ownDep?.({ name, dep: dep as object, factory: create, node: this })
       const { coordinatedShutdown: shutdown } = this.system
-      // A dependency may use the earlier ones as it closes. Each step has its own timeout.
+      // Dispose in reverse order, since a dependency may use earlier ones. Each step has its own timeout.
       const step = disposesInReverse ? Object.keys(factories).length - index : 0
       addShutdownStep(
         shutdown,
@@ -425,7 +429,7 @@ export class RunningNode implements AppNode, Environment, Transport {
           const dispose = owned ?? disposerOf(dep)
           if (dispose === undefined) return
           await (tasksEnded ??= this.taskRuns.whenAbortedHaveReturned())
-          // With tasks, the phase's timeout includes that wait, which only the first step needs.
+          // With tasks, the phase's timeout includes a grace period for them, which disposers must not use.
           const limitMs =
             disposesInReverse && this.#hasTasks ? timeoutMs - STOP_GRACE_MS : undefined
           await disposeWithin(dispose, limitMs, this.timers)
@@ -440,7 +444,9 @@ export class RunningNode implements AppNode, Environment, Transport {
     return [...this.taskSlots.values()].some(({ size }) => size > 0)
   }
 
-  /** After SIGTERM the shards stay until the running tasks have finished, or for `drainMs`. No further task starts. */
+  /**
+   * Makes shutdown after SIGTERM keep the shards until running tasks finish, for up to `drainMs`. No new task starts.
+   */
   #drainTasks(drainMs: number): void {
     if (!this.#hasTasks) return
     const { coordinatedShutdown: shutdown } = this.system
@@ -492,7 +498,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     const capacity = entry.mailboxCapacity ?? settings?.mailboxCapacity ?? 10_000
     const shards = sharding.start(entityType(this, entry, capacity), {
       ...common,
-      // The entity counts its waiting calls itself.
+      // The entity limits its own waiting calls.
       settings: { ...settings, mailboxCapacity: 0 },
       standby: true,
       mayHost,
@@ -506,7 +512,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   }
 }
 
-/** Rows that could not be checked are used only by an app that cannot run without them. */
+/** Decides from the store's probe whether to use rows. If it was inconclusive, only apps that need rows do. */
 function trustsRows(app: App, { rowProbe }: ProbedStore): boolean {
   if (rowProbe?.type !== 'Inconclusive') return rowProbe?.type !== 'Failed'
   return [...definitionsOf(app).values()].some(({ rowFeatures }) => rowFeatures.length > 0)
@@ -538,7 +544,7 @@ function checkStore(app: App, store: ProbedStore, log: Pick<Logger, 'warn'>): vo
   }
 }
 
-/** The app's own, those that edge clients write, and those of remembered entities. */
+/** Returns all durable keys: the app's own, those that edge clients write, and those of remembered entities. */
 export function durableKeysOf({ durableKeys = [], entities, edge }: App): readonly string[] {
   const remembers = Object.values(entities).some((each) => 'type' in each && each.rememberEntities)
   const written = edge?.write?.map(({ name }) => name) ?? []

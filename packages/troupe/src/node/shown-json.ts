@@ -3,7 +3,7 @@ import { inspect } from 'node:util'
 import { shortened } from '../terminal.ts'
 import { encode } from '../values.ts'
 
-/** Like `encode`, but for any value, such as a reply with a ref or a CRDT. A large one becomes a truncated string. */
+/** Encodes any value for display, even refs and CRDTs. Large values become truncated strings. */
 export function shownJson(value: unknown): string {
   const text =
     encoded(() => value) ??
@@ -14,7 +14,7 @@ export function shownJson(value: unknown): string {
 
 /** Like `shownJson(crdt.toJSON())`, but reads a large collection only until the text is certain to be truncated. */
 export function shownCrdt(crdt: Crdt): string {
-  // A lower bound of the length of the text so far.
+  // A lower bound on the output's length so far.
   let length = 0
   const counted = <T>(value: T): T => {
     length += shownJson(value).length

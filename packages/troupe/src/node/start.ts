@@ -22,11 +22,14 @@ export interface StartOptions<Deps = unknown> extends Pick<
   ActorSystemOptions,
   'logger' | 'observer' | 'platform'
 > {
-  /** A folder (LMDB), a PostgreSQL URL, or your own store. All nodes share it. Default `.troupe`. */
+  /** The store that all nodes share: a folder (LMDB), a PostgreSQL URL, or your own. Default `.troupe`. */
   readonly store?: string | PersistenceStore | undefined
-  /** A file with the password for a PostgreSQL URL. It overrides the URL's, and is read for each new connection. */
+  /** A file with the PostgreSQL password. It overrides the URL's password, and is reread for each new connection. */
   readonly storePasswordFile?: string | undefined
-  /** Default `node-1`, `node-2` and so on. With `seeds` it identifies the node's durable keys: keep it unique and stable. */
+  /**
+   * The node's name. Default `node-1`, `node-2` and so on. With `seeds` it identifies the node's durable keys: keep it
+   * unique and stable.
+   */
   readonly name?: string | undefined
   /** Address, secret and other cluster settings. Without `seeds`, nodes find each other through the folder or database. */
   readonly cluster?: Partial<ClusterSettings> | undefined
@@ -55,7 +58,7 @@ interface Internals extends Pick<
   readonly onSetUp?: (node: RunningNode) => void
 }
 
-/** `start` for the command and the gateway, which need the node's internals. */
+/** Like `start`, but exposes the node's internals to the CLI and gateway. */
 export async function startNode(
   app: unknown,
   options: StartOptions,
@@ -69,7 +72,7 @@ export async function startNode(
   const cluster = { ...app.settings?.cluster, ...options.cluster }
   const hasKeys = durableKeysOf(app).length > 0
   const total = app.settings?.databaseConnections
-  // Coordination has two connections, and durable keys have one.
+  // Reserve two connections for coordination, and one for durable keys.
   const connections = total === undefined ? 10 : total - 2 - Number(hasKeys)
   if (hasKeys && name === undefined && cluster.seeds?.length) {
     const message =
@@ -91,7 +94,7 @@ export async function startNode(
     ...cluster,
     ...(isArbitrated && { arbiter: cluster.arbiter ?? arbiter }),
   }
-  // A wrong setting must fail before the store is changed.
+  // Validate the settings before changing the store.
   clusterSettings(settings)
   signal?.throwIfAborted()
   const system = ActorSystem.create(Behaviors.empty, app.name, {
@@ -128,7 +131,7 @@ export async function startNode(
     watch =
       records &&
       new StoreWatch(system, records, { isArbiter: settings.arbiter === arbiter, isFolder })
-    // An imported copy has a new identity, and no other store will do for `entity()` types.
+    // With `entity()` types all members must share one store, so ignore its identity, which an import changes.
     const isOneStore = definitionsOf(app).size > 0
     if (watch !== undefined) await step(watch.start(isOneStore ? 'any' : opened.store.identity))
     const store = watch?.guardStore(opened.store) ?? opened.store

@@ -1,4 +1,4 @@
-/** Compares an app with the items of a store, for `troupe check`. Its memory does not grow with the store. */
+/** Checks a store's items against an app, for `troupe check`. Memory use is independent of the store's size. */
 import { reasonOf } from '@troupe/actor'
 import { type App, definitionsOf, listingsOf } from '../api/app.ts'
 import { Definition } from '../api/entity.ts'
@@ -22,7 +22,7 @@ import { WorkItems } from '../record/work/work-items.ts'
 import { APP } from '../store/coordination/records.ts'
 import type { Entity, Item, Row } from '../store/transfer/items.ts'
 
-/** The last five are notes, which do not fail the check. */
+/** A finding's kind. The last five are notes, which do not fail the check. */
 export type FindingCode =
   | 'TYPE_MISSING'
   | 'ROWS_UNDECLARED'
@@ -43,24 +43,24 @@ export interface Finding {
   readonly type: string
   /** The field, collection, stream, handler or index. Null if the finding concerns the whole state. */
   readonly name: string | null
-  /** The number of entities. */
+  /** The number of affected entities. */
   count: number
-  /** The ids of the first five. */
+  /** The first five affected ids. */
   readonly examples: string[]
-  /** What was seen in the first example, such as an error message. */
+  /** Details of the first example, such as an error message. */
   readonly detail: string | undefined
 }
 
 export class StoreCheck {
-  /** By type: the entities that were checked. */
+  /** The number of checked entities, by type. */
   readonly counts: Map<string, number> = new Map()
   readonly #app: App
   readonly #definitions: ReadonlyMap<string, Definition>
   readonly #limit: number
   readonly #findings = new Map<string, Finding & { lastId?: string }>()
-  /** Under a limit: the checked entities that have rows. */
+  /** The checked entities that have rows; tracked only with a limit. */
   readonly #sampled = new Set<string>()
-  /** The current era of each entity whose rows from before a deletion are still being erased. */
+  /** The current era (row key prefix) of each entity whose deleted rows are still being erased. */
   readonly #eras = new Map<string, string | undefined>()
   /** The id prefixes of persistent behaviors. */
   readonly #prefixes = new Set<string>()
@@ -72,12 +72,12 @@ export class StoreCheck {
     this.#limit = limit
   }
 
-  /** Sorted by type, code and name. */
+  /** The findings, sorted by type, code and name. */
   get findings(): readonly Finding[] {
     return [...this.#findings].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, finding]) => finding)
   }
 
-  /** The rows of an entity come together, at some time after the entity. Throws for the store of another app. */
+  /** Checks one item. An entity's rows must come together, after the entity. Throws for another app's store. */
   add(item: Item): void {
     if (item.kind === 'setting' && item.name === APP && item.value !== this.#app.name)
       throw new Error(
@@ -102,13 +102,15 @@ export class StoreCheck {
     }
   }
 
-  /** Persistent behaviors share the store. One that has only events has no bytes. */
+  /** Checks whether the item belongs to a persistent behavior. Those with only events have no `bytes`. */
   #isOfBehavior({ id, bytes }: Entity): boolean {
     if (bytes === undefined || !id.includes('|')) return true
     return !this.#definitions.has(unqualified(id).type) && !isEntityRecord(bytes)
   }
 
-  /** A behavior chooses its ids freely, so only the first prefixes get a note of their own. */
+  /**
+   * Notes a skipped behavior by id prefix. Ids are arbitrary, so only `PREFIXES_MAX` prefixes are listed separately.
+   */
   #noteUnchecked({ id, deleted, revision }: Entity): void {
     if (deleted || revision === 0) return
     const target = unqualified(id)
@@ -117,7 +119,7 @@ export class StoreCheck {
     this.#report('BEHAVIOR_UNCHECKED', isListed ? target : { type: 'other ids', id })
   }
 
-  /** Throws where a node would fail to load the entity. */
+  /** Checks an entity's record. Throws if a node could not load it. */
   #checkEntity(definition: Definition | undefined, entity: Target, item: Entity): void {
     const { id, bytes, version = 1 } = item
     const count = this.counts.get(entity.type) ?? 0
@@ -127,10 +129,10 @@ export class StoreCheck {
     this.counts.set(entity.type, count + 1)
     const stored = decodeRecordAndState(bytes, id)
     const { record } = stored
-    // The record of a deleted entity stays for a while.
+    // Do not count a deleted entity, whose record lingers.
     if (!('value' in stored)) this.counts.set(entity.type, count)
     if (definition === undefined) {
-      // A deleted entity still delivers its sends.
+      // Report a deleted entity too if it has undelivered sends.
       if ('value' in stored || record.outbox || record.sendRows)
         this.#report('TYPE_MISSING', entity)
       return

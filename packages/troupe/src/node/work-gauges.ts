@@ -8,16 +8,16 @@ import { dueEntities, readWork } from './work-reader.ts'
 interface Census {
   due: number
   failing: number
-  /** When the oldest of the due work fell due; Infinity without any. */
+  /** The oldest due time; Infinity if nothing is due. */
   since: number
 }
 
 /**
- * The depth and age of the stored work of the whole cluster. The store is read only while the metrics are scraped,
- * and for at most a twentieth of the time.
+ * Gauges for the amount and age of the cluster's stored work. Reads the store only while metrics are scraped, and at
+ * most 5% of the time.
  *
- * A count lists the entities that are due or marked as failing, and reads only the first few. Each of the others counts
- * as one piece of work, so large values are lower bounds.
+ * A count lists the due or failing entities, but reads only the first few. Each unread entity counts as one item, so
+ * large values are lower bounds.
  */
 export class WorkGauges {
   readonly #environment: Environment
@@ -43,7 +43,7 @@ export class WorkGauges {
     const startedAt = timers.elapsed()
     if (startedAt < this.#notBefore || !persistence.canPeek || caller.types.size === 0)
       return undefined
-    // Persistence reports a failing store. The last count stands meanwhile.
+    // Ignore failures, which Persistence reports, and keep the last count.
     return (this.#counting ??= detached(() => this.#count())
       .catch(() => {})
       .then(() => {
@@ -57,7 +57,7 @@ export class WorkGauges {
     const at = environment.timers.now()
     const marked = await environment.persistence.ids({ tag: FAILING_TAG, limit: LISTED_MAX })
     const due = await dueEntities(environment, { until: at, limit: LISTED_MAX })
-    // Sends that are under way are listed for later, and so is failing work that 0.3.0 has stored without the mark.
+    // Also sample later entries: they include in-flight sends, and failing work that 0.3.0 stored untagged.
     const after = { dueAt: at, id: '' }
     const later = environment.hasDueIndex
       ? await dueEntities(environment, { until: at + PAUSE_MS_MAX, after, limit: READS_MAX })
@@ -78,7 +78,7 @@ export class WorkGauges {
         if (item.attempts > 0) census.failing++
       }
     }
-    // A mark can be out of date, so the sample has to confirm it. Without a due index, the list has no times.
+    // The failing tag may be stale, so the sample must confirm it. Without a due index, `dueAt` is 0.
     const failing = census.failing > 0 ? marked.filter((id) => !sample.has(id)) : []
     const overdue = due.filter(({ id, dueAt }) => dueAt > 0 && !sample.has(id)).map(({ id }) => id)
     census.failing += failing.length
@@ -110,5 +110,5 @@ const FIGURES: readonly Figure<Counted>[] = [
 const EVERY_MS = 5_000
 const WAIT_MS = 1_000
 const LISTED_MAX = 10_000
-/** Of each of the three lists. */
+/** Entities read from each list: failing, due and later. */
 const READS_MAX = 8

@@ -1,4 +1,4 @@
-/** Reads stored work from the store. It activates no entity and moves no fence. */
+/** Reads stored work directly from the store, without activating entities or moving their fences. */
 import { reasonOf } from '@troupe/actor'
 import type { Due, DueQuery, Persistence, Stored } from '@troupe/persistence'
 import type { Environment } from '../entity/environment.ts'
@@ -15,17 +15,17 @@ import { DUE_TAG } from '../record/tags.ts'
 
 export interface EntityWork {
   readonly items: readonly WorkItem[]
-  /** Why some or all are missing. */
+  /** Why items are missing, if any are unreadable. */
   readonly damage: string | undefined
 }
 
 export interface StoredWork extends EntityWork, Pick<WorkItems, 'repeating'> {}
 
-/** Entities in the order of their next work, each with all of its work. A page is bounded in size and time. */
+/** Lists one page of work, grouped by entity in due order. Pages are bounded in size and time. */
 export async function listWork(
   environment: Environment,
   query: WorkQuery,
-  // No attempt is postponed for longer. The rest allows for clock skew.
+  // Failing work is due within `PAUSE_MS_MAX`; the extra minute covers clock skew.
   until: number = query.isFailing
     ? environment.timers.now() + PAUSE_MS_MAX + 60_000
     : Number.MAX_SAFE_INTEGER,
@@ -54,7 +54,7 @@ export async function listWork(
   return { work, unreadable, next: index[INDEX_PAGE - 1] ?? null }
 }
 
-/** Rejects only if the store fails. */
+/** Reads one entity's work. Rejects only if the store fails. */
 export async function readWork(environment: Environment, due: Due): Promise<EntityWork> {
   const { id } = due
   const { persistence, timers } = environment
@@ -62,7 +62,7 @@ export async function readWork(environment: Environment, due: Due): Promise<Enti
   if (state === undefined) return { items: [], damage: undefined }
   const now = timers.now()
   const { items, damage } = await storedWork(persistence, due, state, now)
-  // A failed load counts as an attempt, but the entity cannot store that.
+  // Add a failed load as an attempt here, because the entity cannot store it.
   const isDue = (item: WorkItem): boolean => item.dueAt <= now
   const lastError = items.some(isDue) ? await whyNotLoaded(environment, id, state) : undefined
   if (lastError === undefined) return { items, damage }
@@ -75,7 +75,7 @@ export async function readWork(environment: Environment, due: Due): Promise<Enti
   return { items: items.map((item) => (isDue(item) ? failed(item) : item)), damage }
 }
 
-/** The work in a record and its rows. */
+/** Collects the work in a record and its rows. */
 export async function storedWork(
   persistence: Pick<Persistence, 'rowRange'>,
   { id, dueAt }: Due,
@@ -121,7 +121,7 @@ export async function dueEntities(
   return (await persistence.ids(query)).map((id) => ({ id, dueAt: 0 }))
 }
 
-/** Undefined if this node could load the state. */
+/** Returns why this node cannot load the state, or undefined if it can. */
 export async function whyNotLoaded(
   { caller, guard }: Environment,
   id: string,
@@ -141,7 +141,7 @@ export async function whyNotLoaded(
 }
 
 const INDEX_PAGE = 1_000
-/** Leaves most connections of a pool to calls. */
+/** Concurrent reads. Few, to leave most pool connections to calls. */
 const READS_MAX = 4
 const PAGE_ITEMS = 500
 const PAGE_MS = 2_000

@@ -1,14 +1,15 @@
 import type { Batch } from '../../record/work/outbox.ts'
 
 /**
- * Bounds the memory of the batches of sends that one node has in flight. Pure. Times are monotonic.
+ * Bounds the memory of one node's in-flight batches of sends. Pure. Times are monotonic.
  *
- * A batch may start while its target and the target's type together hold less than is free. So a stalled type takes
- * half of the limit and a stalled entity a third, and sends to others go on. A type with no batch may always start one.
+ * A batch may start while the bytes of its target entity plus those of its type are below the free bytes. So a stalled
+ * type takes half the limit, a stalled entity a third, and other sends continue. A type may always start its first
+ * batch.
  */
 export class DeliveryLimit {
   bytes = 0
-  /** How often a batch has had to wait in the store. */
+  /** How often a batch was postponed. */
   postponed = 0
   readonly #bytesMax: number
   readonly #types = new Map<string, InFlight>()
@@ -17,7 +18,7 @@ export class DeliveryLimit {
     this.#bytesMax = bytesMax
   }
 
-  /** Returns 0 if the batch may start; call `release` when it has ended. Otherwise returns the pause before its next try. */
+  /** Returns 0 if the batch may start; call `release` afterward. Otherwise returns the retry delay in ms. */
   acquire(batch: Batch, now: number): number {
     let type = this.#types.get(batch.type)
     if (type === undefined)
@@ -28,7 +29,7 @@ export class DeliveryLimit {
     const held = type.bytes + (type.targets.get(batch.id) ?? 0)
     if (held > 0 && held >= this.#bytesMax - this.bytes) {
       this.postponed++
-      // The mean age tells how fast batches end. The oldest may wait for one busy entity among many idle ones.
+      // The mean age estimates how fast batches finish. The oldest batch could be an outlier with a busy target.
       const ageMs = now - type.startsSum / type.startedAt.size
       return Math.min(Math.max(ageMs, PAUSE_MS_MIN), PAUSE_MS_MAX)
     }
@@ -54,21 +55,21 @@ export class DeliveryLimit {
   }
 }
 
-/** The batches for one entity type. */
+/** One entity type's in-flight batches. */
 interface InFlight {
   bytes: number
-  /** The bytes by entity id. */
+  /** Bytes by entity id. */
   readonly targets: Map<string, number>
   readonly startedAt: Map<Batch, number>
   startsSum: number
 }
 
-/** At least what the batch adds to the waiting calls of its sender and its target. */
+/** Returns an upper bound on the memory that the batch adds to its sender and target. */
 function bytesOf({ sends }: Batch): number {
   return sends.reduce((sum, { args }) => sum + args.length, 2 * sends[0].args.length + BATCH_BYTES)
 }
 
-/** Includes the two entities that a batch keeps in memory. */
+/** A batch's overhead, including the two entities that it keeps loaded. */
 const BATCH_BYTES = 12 * 1_024
 const PAUSE_MS_MIN = 1_000
 const PAUSE_MS_MAX = 120_000

@@ -1,11 +1,11 @@
-/** Erases the receipts that no retry needs any more. Runs in the entity's turn. */
+/** Erases receipts that no retry needs. Runs in the entity's turn. */
 import { detached } from '@troupe/actor/spi'
 import { EXPIRIES } from '../../record/history/receipt-rows.ts'
 import type { Receipt } from '../../record/history/receipt.ts'
 import { unqualified } from '../../record/record.ts'
 import type { StoredEntity } from '../stored-entity.ts'
 
-/** No further attempt will be made under these ids. */
+/** Releases the receipts of calls that will not be retried. */
 export async function releaseReceipts(entity: StoredEntity, ids: readonly string[]): Promise<void> {
   const { history } = entity.record
   for (let i = 0; i < ids.length && entity.failure === undefined; i += LOOKUP_MAX) {
@@ -15,13 +15,16 @@ export async function releaseReceipts(entity: StoredEntity, ids: readonly string
       if (history.release(id, entity.now())) entity.record.isUntidy = true
       history.rows.forget(id)
     }
-    // A lost release is made up for when the holder is asked, so it need not cost a write of its own.
+    // A lost release is recovered by asking the entity that holds the receipt, so it need not cause its own write.
     if (entity.record.isUntidy && (history.hasRows || entity.record.state === undefined))
       entity.changed()
   }
 }
 
-/** Erases a page of expired receipts. `asking` asks the holders of the others, and passes the ids of finished work to `release`. */
+/**
+ * Erases a page of expired receipts. `asking` queries the holders of held receipts, and calls `release` for finished
+ * work.
+ */
 export async function sweepReceipts(
   entity: StoredEntity,
   release: (ids: readonly string[]) => void,
@@ -62,5 +65,5 @@ async function askHolders(
 }
 
 const PAGE = 1_000
-/** The receipt of a nested call may have a result of 1 MiB. */
+/** The most receipts per lookup. Few, because each may hold a 1 MiB result. */
 const LOOKUP_MAX = 64

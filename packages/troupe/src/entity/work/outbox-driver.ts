@@ -3,9 +3,9 @@ import { qualified } from '../../record/record.ts'
 import type { Batch } from '../../record/work/outbox.ts'
 import type { StoredEntity } from '../stored-entity.ts'
 
-/** Delivers the sends of one entity beside its mailbox. `Outbox` decides which batches start, and when. */
+/** Delivers one entity's sends, outside its mailbox. `Outbox` decides which batches start, and when. */
 export class OutboxDriver {
-  /** The batches in flight, each with the load of the entity that it belongs to. */
+  /** The batches in flight, each with the entity instance that sent it. */
   readonly #deliveries = new Map<AbortController, StoredEntity>()
 
   /** Starts the sends that are due. For a discarded entity, aborts those in flight. */
@@ -13,14 +13,14 @@ export class OutboxDriver {
     if (entity.failure !== undefined) return this.#abort(entity)
     if (entity.record.sendAt > entity.now()) return
     const { outbox } = entity.record
-    // A batch belongs to the traces of its sends, not to that of the caller.
+    // Detached, so that a batch joins its sends' traces, not the caller's.
     detached(() => {
       if (outbox.unreadRows !== undefined) void entity.readOutbox()
       for (const batch of outbox.start(entity.now())) this.#start(entity, batch)
     })
   }
 
-  /** A postponed batch gets a due time in the store, so its sender can be passivated meanwhile. */
+  /** Starts a batch, or postpones it with a stored due time, so that its sender can be passivated. */
   #start(entity: StoredEntity, batch: Batch): void {
     const { budget, system, timers } = entity.owner.environment
     const pauseMs = budget.deliveries.acquire(batch, timers.elapsed())
@@ -30,7 +30,10 @@ export class OutboxDriver {
     entity.changed()
   }
 
-  /** The next owner may finish these sends and have their receipts erased. No repeat must follow that. */
+  /**
+   * Aborts a discarded entity's deliveries. Otherwise a retry could be applied twice, after the next owner has released
+   * its receipt.
+   */
   #abort(entity: StoredEntity): void {
     for (const [delivery, sender] of this.#deliveries) if (sender === entity) delivery.abort()
   }

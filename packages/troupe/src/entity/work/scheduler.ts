@@ -8,20 +8,20 @@ import { backoffMs } from '../../record/work/attempts.ts'
 import { DUE_TAG } from '../../record/tags.ts'
 
 /**
- * Wakes entities whose reminders or sends are due, or whose receipts have expired, from the store's indexes. Work
- * that is not due costs no memory. Only the entity's own write removes an entry, so a lost or repeated wake is harmless.
+ * Polls the store's indexes, and wakes entities with due reminders, due sends or expired receipts. Work that is not due
+ * costs no memory. Only the entity's own write removes an entry, so a lost or repeated wake is harmless.
  *
- * The cluster's leader polls. The other nodes look for long overdue entries now and then, because the
- * leader may not reach the store, or may not know a new entity type during a rolling deploy.
+ * The cluster's leader polls. Other nodes occasionally look for long overdue entries, because the leader may not reach
+ * the store, or may not know a new entity type during a rolling deploy.
  *
- * Beside a long transaction, PostgreSQL keeps the entries of finished work in the index, and a scan from its start reads
- * them all. So most scans resume where the last one ended. An entry can be written with an earlier time, but then its
- * owner is active and runs it. In case that owner ends, a change of the members and every half minute bring a full scan.
+ * During a long transaction, PostgreSQL keeps dead index entries, and a full scan reads them all. So most scans resume
+ * where the last ended. An entry written with an earlier time is run by its active owner. In case that owner crashes, a
+ * full scan follows each membership change, and runs every 30 seconds.
  */
 export class Scheduler {
   readonly #environment: Environment
   readonly #log: SparingLog
-  /** Until when a type's nodes have asked for no further wakes. */
+  /** By entity type, when wakes resume after a busy reply. */
   readonly #pausedTypes = new Map<string, number>()
   #waking = 0
 
@@ -40,7 +40,7 @@ export class Scheduler {
     if (hasDueIndex) void this.#poll((query) => persistence.due(query), POLL_MS, 'Work')
     else void this.#poll(tagged, 1_000, 'Work')
     if (!persistence.hasRows) return
-    // An owner on 0.2.0 would leave its entry in the index.
+    // An owner running 0.2.0 would never remove its entry from the expiry index.
     const expiring = async (query: DueQuery): Promise<readonly Due[]> =>
       this.#environment.mayUseRows ? await persistence.expiring(query) : []
     void this.#poll(expiring, EXPIRY_POLL_MS, 'Expiry')
@@ -57,7 +57,7 @@ export class Scheduler {
       members = cluster.state.members.map(({ node }) => node.uid).join()
       if (members !== before) {
         fullScanAt = 0
-        // A new member may run a release that can load what failed.
+        // Retry failed wakes at once: a new member's release may load those entities.
         for (const entry of scan.entries.values()) entry.notBefore = 0
       }
       if (isLeader || (round % 10 === 0 && cluster.selfMember)) {
@@ -65,7 +65,7 @@ export class Scheduler {
         const isFull = timers.elapsed() >= fullScanAt || !hasDueIndex
         if (isFull) fullScanAt = timers.elapsed() + FULL_SCAN_MS
         const from = isFull ? -Infinity : startOf(scan, until, timers.elapsed())
-        // Persistence logs and counts the failures of its store. The next round tries again.
+        // Ignore a failed scan: Persistence logs and counts it, and the next round retries.
         const failed = { entries: scan.entries, resumeAt: -Infinity }
         scan = await this.#scan(index, { from, until }, scan.entries, purpose).catch(() => failed)
       }
@@ -96,7 +96,7 @@ export class Scheduler {
         while (this.#waking >= wakingMax && !timers.isStopped) await timers.sleep(5)
         if (timers.isStopped) return { entries: listed, resumeAt }
         const now = timers.elapsed()
-        // Wakes that no node can serve would time out slowly, and keep those of other types waiting.
+        // Skip types that no node can serve: their wakes would time out slowly and delay other types.
         const isPaused =
           (this.#pausedTypes.get(type) ?? 0) > now ||
           caller.types.get(type)?.roleProblem() !== undefined
@@ -130,11 +130,11 @@ export class Scheduler {
     }
     this.#waking--
     const now = timers.elapsed()
-    // The entry stays listed while its work runs or waits, and is woken again in case that node ends.
+    // The entry stays indexed until its work finishes. Wake it again in case its node crashes.
     entry.notBefore = now + Math.min(REPEAT_MS * entry.wakes, REPEAT_MS_MAX)
     entry.silentSince = isUnanswered ? (entry.silentSince ?? now) : undefined
     if (reason === undefined) entry.failures = 0
-    // A shard that is moving may wait for a slow method.
+    // Tolerate brief silence: a moving shard may be waiting for a slow method.
     if (reason === undefined || now - (entry.silentSince ?? -Infinity) < SILENCE_MS) return
     if (!isUnanswered)
       entry.notBefore = now + backoffMs(++entry.failures, system.platform.random.next())
@@ -146,15 +146,15 @@ export class Scheduler {
   }
 }
 
-/** What a scan leaves for the next one. */
+/** The state carried between scans. */
 interface Scan {
-  /** Those that were woken and may still be listed. */
+  /** Woken entries that may still be indexed. */
   readonly entries: ReadonlyMap<string, Entry>
-  /** No other entry is due before this time. */
+  /** Apart from `entries`, nothing is due before this time. */
   readonly resumeAt: number
 }
 
-/** The earliest due time of any entry that may have to be woken now. */
+/** Returns the earliest due time that the next scan must cover. */
 function startOf({ entries, resumeAt }: Scan, until: number, now: number): number {
   let from = Math.min(resumeAt, until - OVERLAP_MS)
   for (const { dueAt, notBefore } of entries.values())
@@ -162,17 +162,17 @@ function startOf({ entries, resumeAt }: Scan, until: number, now: number): numbe
   return from
 }
 
-/** A late expiry delays nothing that the application waits for, so it is not reported. */
+/** The reason for a wake. Failed expiries are not reported, because the application never waits for them. */
 type Purpose = 'Work' | 'Expiry'
 
 type Index = (query: DueQuery) => Promise<readonly Due[]>
 
-/** What this node has done about an entry of an index. Times are monotonic. */
+/** This node's wake attempts for one index entry. Times are monotonic. */
 interface Entry {
   readonly dueAt: number
   notBefore: number
   wakes: number
-  /** Loads that have failed in a row. */
+  /** Consecutive failed loads. */
   failures: number
   silentSince?: number | undefined
 }
@@ -180,7 +180,7 @@ interface Entry {
 export const POLL_MS = 250
 const EXPIRY_POLL_MS = 10_000
 const FULL_SCAN_MS = 30_000
-/** Scans overlap by this much, for writes that were under way. */
+/** Scans overlap by this much, to catch in-flight writes. */
 const OVERLAP_MS = 2_000
 const REPEAT_MS = 1_000
 const REPEAT_MS_MAX = 4_000
@@ -189,6 +189,6 @@ const WAKE_MS = 5_000
 const SILENCE_MS = 45_000
 const PAGE = 500
 const WAKING_MAX = 2_000
-/** Expiry is not urgent, and leaves most wakes to due work. */
+/** Limits concurrent wakes for expiry, which is less urgent than due work. */
 const EXPIRING_MAX = 100
 const ENTRIES_MAX = 200_000

@@ -22,41 +22,41 @@ import type { WorkLimit } from './work-limit.ts'
 import { CallCause } from '../causes/call-cause.ts'
 import { ReminderCause } from '../causes/reminder-cause.ts'
 
-/** The actor whose work is driven. */
+/** The entity actor that a `WorkDriver` serves. */
 export interface Worker extends Owner {
   readonly inbox: Inbox
-  /** Undefined after a failure, until the next load. */
+  /** The loaded entity; undefined between a failure and the next load. */
   readonly loaded: StoredEntity | undefined
-  /** The entity, once the store has caught up with it. */
+  /** Resolves with the entity once the store has caught up. */
   ready(): Promise<StoredEntity>
-  /** Restarts the time that the actor's current message may take. */
+  /** Restarts the timeout of the actor's current message. */
   keepAlive(): void
 }
 
 /**
- * Runs the stored work of one entity: its reminders, the sends that it receives, and the expiry of its receipts.
+ * Runs one entity's stored work: reminders, incoming sends and receipt expiry.
  *
- * Work takes its turn in the mailbox, one reminder or batch at a time, so it cannot shut out calls. It needs a permit
- * of the node, and calls go ahead while it waits for one. The exception is `runBefore`.
+ * Work goes through the mailbox, one reminder or batch at a time, so it cannot starve calls. Except in `runBefore`, it
+ * needs a `WorkLimit` permit, and calls proceed while it waits for one.
  */
 export class WorkDriver {
   readonly #actor: Worker
-  /** A `Work` message is in the mailbox or being handled. */
+  /** Whether a `Work` message is in the mailbox or being handled. */
   #hasTurn = false
   #timerAt = Infinity
   #cancelTimer: (() => void) | undefined
   #waitsFor: WorkLimit | undefined
   #granted: WorkLimit | undefined
   #cancelGrantTimer: (() => void) | undefined
-  /** It had to return a permit because its turn was too far off, and is first in line for the next. */
+  /** Whether the entity lost a permit while busy with calls, and so gets the next one first. */
   #isOwed = false
   #onGrant: (() => void) | undefined
   /** Batches that wait for a permit. */
   readonly #parked: Arrival[] = []
   #releases: string[] = []
-  /** Sweeps that wait for the replies of holders. */
+  /** Sweeps awaiting replies from receipt holders. */
   #askingCount = 0
-  /** Reminders whose change the store has refused, with the reason. Their next turn records that failure. */
+  /** The store's reason for each reminder whose write it refused. The reminder's next turn records the failure. */
   readonly #refused = new Map<string, string>()
   #prefersBatch = false
   #lastReminderEndedAt = 0
@@ -72,7 +72,7 @@ export class WorkDriver {
     return !this.#hasTurn && this.#askingCount === 0
   }
 
-  /** Asks for a turn if work is due, and sets a timer for work that is due soon. Later work is left to the scheduler. */
+  /** Requests a turn for due work, and sets a timer for work due soon. The scheduler handles later work. */
   plan(entity: StoredEntity | undefined): void {
     const needsPermit = this.#waitsFor === undefined
     if (this.#releases.length > 0 || (this.#parked.length > 0 && needsPermit)) this.#askForTurn()
@@ -92,13 +92,12 @@ export class WorkDriver {
     })
   }
 
-  /** A dropped id is released when its holder is asked. */
+  /** Queues receipts for release. Ids beyond the limit are dropped; a later sweep releases them. */
   release(ids: readonly string[]): void {
     if (this.#releases.length < RELEASES_MAX) this.#releases = this.#releases.concat(ids)
     this.#askForTurn()
   }
 
-  /** Handles the `Work` message. */
   async turn(): Promise<void> {
     const releases = this.#releases.splice(0)
     let entity: StoredEntity | undefined
@@ -109,7 +108,7 @@ export class WorkDriver {
       if (this.#isLeaving) this.#refuseParked(busy(LEAVING))
       await this.#runNext(entity)
     } catch (error) {
-      // Otherwise the same turn would be planned again at once.
+      // Discard the entity, or the failed turn would repeat at once.
       entity?.discard(storeFailure(error))
       this.#refuseParked(storeFailure(error))
     } finally {
@@ -120,8 +119,8 @@ export class WorkDriver {
   }
 
   /**
-   * Runs the reminders that precede a call: the first attempts that were due when it arrived. Later occurrences do so
-   * only briefly, and not for a call that has waited for a reminder already. False if the call has to go elsewhere.
+   * Runs the reminders whose first attempt was due when the call arrived. Repeats run only briefly, and not if the call
+   * already waited for a reminder. Returns false if the call must move to another node.
    */
   async runBefore(entity: StoredEntity, { arrivedAt, call }: Waiting): Promise<boolean> {
     if (entity.record.freshAt > arrivedAt) return true
@@ -182,7 +181,7 @@ export class WorkDriver {
     return this.#mayStart || this.#servesSetup
   }
 
-  /** Stands in for the scheduler, which starts after the setup: plans later reminders, and reloads after a failure. */
+  /** Replaces the scheduler during the app's setup: plans later reminders, and reloads after a failure. */
   async #wakeDuringSetup(): Promise<void> {
     if (this.#isWaking) return
     this.#isWaking = true
@@ -223,11 +222,11 @@ export class WorkDriver {
     const reminder = mayRemind ? entity.record.reminders.next(now) : undefined
     const batch = reminder === undefined || this.#prefersBatch ? this.#parked[0] : undefined
     const callId = batch?.call.key?.id ?? reminder?.callId
-    // The rows may have shown that the index is out of date.
+    // Nothing was due, so the due index may be stale; a write corrects it.
     if (callId === undefined) return mayRemind ? entity.changed() : undefined
     let permit = this.#acquire(entity, callId)
     if (permit === undefined && this.#isOwed) {
-      // A busy entity is never idle when a permit is free, so it holds its turn briefly for one.
+      // A busy entity would miss every free permit, so it briefly blocks its mailbox to get one.
       await new Promise<void>((resolve) => {
         this.#onGrant = resolve
         this.#actor.environment.timers.after(BRIEF_MS, resolve, resolve)
@@ -255,7 +254,7 @@ export class WorkDriver {
     this.#actor.keepAlive()
     if (!entity.record.reminders.isDurable(reminder)) await entity.durable()
     const isOverdue = reminder.dueAt < entity.record.loadedAt - OVERDUE_MS
-    // Stored first, so that the next owner can count a crash.
+    // The attempt is stored before it runs, so that the next owner can count a crash.
     const storesAttempt = entity.record.attempts.mustStore(callId, isOverdue, !this.#hasRunOverdue)
     this.#hasRunOverdue ||= isOverdue
     const run = new MethodRun(
@@ -294,7 +293,7 @@ export class WorkDriver {
     entity.log.warn(fields, 'reminder failed; it will be retried')
   }
 
-  /** Applies the sends in order, up to the first that fails. It ends early to let waiting calls have their turn. */
+  /** Applies the sends in order, until one fails. Stops early rather than delay waiting calls. */
   async #runBatch(entity: StoredEntity, arrival: Arrival): Promise<void> {
     const { inbox, environment } = this.#actor
     const { history, attempts } = entity.record
@@ -357,7 +356,10 @@ export class WorkDriver {
     this.#actor.plan()
   }
 
-  /** Stores that the attempt begins, unless earlier crashes postpone it. Incidents before `since` belong to other work. */
+  /**
+   * Stores the attempt's start, unless earlier crashes postpone it. Ignores incidents before `since`, which concern
+   * other work.
+   */
   async #storeAttempt(
     entity: StoredEntity,
     run: MethodRun,
@@ -383,7 +385,7 @@ export class WorkDriver {
     return undefined
   }
 
-  /** Undefined if the work has to wait. It then gets a turn when a permit is free. */
+  /** Takes a permit and returns its limit. If none is free, returns undefined and queues for one. */
   #acquire({ record }: StoredEntity, callId: string): WorkLimit | undefined {
     const { workLimit, suspectLimit } = this.#actor.environment
     const limit = record.attempts.mustRunAlone(callId) ? suspectLimit : workLimit
@@ -418,7 +420,7 @@ export class WorkDriver {
     granted?.release(this.#typeIn(granted))
   }
 
-  /** Suspects of all types share one permit. */
+  /** Returns the key in `limit`. Work suspected of crashing nodes shares one permit across types. */
   #typeIn(limit: WorkLimit): string {
     return limit === this.#actor.environment.workLimit ? this.#actor.definition.name : ''
   }
@@ -431,7 +433,7 @@ export class WorkDriver {
   }
 }
 
-/** A call, a batch of sends, or a task's commit. */
+/** Work that due reminders must precede: a call, a batch of sends, or a task's commit. */
 interface Waiting extends Pick<Arrival, 'arrivedAt'> {
   readonly call: Pick<Call, 'chain'>
 }
@@ -449,7 +451,7 @@ function asCall(first: Call, send: Send | undefined): Call {
   const { callId: id, method, args, trace } = send as Send
   const { type, caller, sequence, floor, isRetry, deadline, chain, replyTo, isSetup } = first
   const { until, holder, checkAt } = first.key as CallKey
-  // Listed by hand, because a spread costs a tenth of a send.
+  // Fields are listed, because a spread makes a send 10% slower.
   const key = { id, until, holder, checkAt }
   return {
     type,
@@ -474,11 +476,11 @@ function isBriefSince(startedAt: number, entity: StoredEntity): boolean {
 
 const WORK = { type: 'Work' } as const
 const LEAVING = 'the node is leaving'
-/** Work within this time gets a timer. */
+/** Work due this soon gets a timer. */
 const SOON_MS = 10_000
 /** How long a permit is reserved for an entity whose turn waits behind calls. */
 const GRANT_MS = 20
 const BRIEF_MS = 1_000
-/** A reminder that was due this long before its entity was loaded may have ended the previous owner. */
+/** A reminder this overdue when its entity loaded may have crashed the previous owner. */
 const OVERDUE_MS = 1_000
 const RELEASES_MAX = 10_000

@@ -1,8 +1,8 @@
 /**
  * Bounds the reminders and sends that one node runs at once, fairly across entity types. Pure.
  *
- * A freed permit goes to the waiting type that has the fewest. A type that has none may exceed the limit by one, so
- * that the hanging work of other types cannot stop it.
+ * A freed permit goes to the waiting type with the fewest. A type with none may exceed the limit by one, so other
+ * types' hanging work cannot block it.
  */
 export class WorkLimit {
   running = 0
@@ -14,7 +14,7 @@ export class WorkLimit {
     this.#limit = limit
   }
 
-  /** If true, call `release` later. */
+  /** Returns whether a permit was taken; if so, `release` it later. */
   tryAcquire(type: string): boolean {
     const share = this.#shareOf(type)
     if (share.waiters.size > 0 || !this.#hasRoom(share)) return false
@@ -23,7 +23,7 @@ export class WorkLimit {
     return true
   }
 
-  /** After `tryAcquire` has failed. `grant` then holds a permit. `goesFirst`: it has waited its turn before. */
+  /** Queues `grant`, which is called holding a permit. Use after `tryAcquire` fails. `goesFirst` skips the queue. */
   wait(type: string, grant: () => void, goesFirst = false): void {
     const share = this.#shareOf(type)
     if (goesFirst) share.waiters = new Set([grant, ...share.waiters])
@@ -74,6 +74,5 @@ export class WorkLimit {
 
 interface Share {
   running: number
-  /** Oldest first. */
   waiters: Set<() => void>
 }

@@ -24,9 +24,9 @@ export interface DataChange {
   readonly streams: ReadonlyMap<string, Bounds>
 }
 
-/** Hidden rows that have yet to be erased. */
+/** A range of deleted or trimmed rows that await erasure. */
 export interface Garbage extends KeyRange {
-  /** Undefined for the rows of earlier eras. */
+  /** The trimmed stream; undefined for rows from before the entity's deletion. */
   readonly stream: string | undefined
   readonly deletions: number
 }
@@ -34,10 +34,10 @@ export interface Garbage extends KeyRange {
 /**
  * The collections and streams of one entity. Pure.
  *
- * It holds only the changes that are not durable yet. All other rows are in its cache or read from the store.
+ * Holds only changes that are not yet durable. Other rows come from its cache or the store.
  */
 export class EntityData {
-  /** Undefined until the first row, and after a deletion. */
+  /** The id that prefixes live row keys. Undefined until the first row, and after a deletion. */
   era: string | undefined
   readonly #streams = new Map<string, Stream>()
   #erasing: string | undefined
@@ -46,7 +46,7 @@ export class EntityData {
   #next = new Map<string, string | undefined>()
   #nextBytes = 0
   #writing: Changes = NO_CHANGES
-  /** The keys of hidden rows that the next write deletes. */
+  /** The keys of garbage rows that the next write deletes. */
   #erased: string[] = []
 
   constructor({ era, streams = [], erasing }: DataSummary, memory: Memory) {
@@ -57,7 +57,7 @@ export class EntityData {
       this.#streams.set(name, { erased, trimmed, last })
   }
 
-  /** Whether a further transaction has to wait for the store. */
+  /** Whether the next transaction must wait for unwritten changes to be stored. */
   get isSaturated(): boolean {
     return this.#next.size >= TRANSACTION_ROWS_MAX || this.#nextBytes >= TRANSACTION_BYTES_MAX
   }
@@ -85,13 +85,13 @@ export class EntityData {
     return undefined
   }
 
-  /** The value of a collection's row; null if there is none, and undefined if the store has to be read. */
+  /** Returns a collection row's value: null if absent, undefined if the store must be read. */
   value(path: string): string | null | undefined {
     const changes = this.#next.has(path) ? this.#next : this.#writing
     return changes.has(path) ? (changes.get(path) ?? null) : this.cache.get(path)
   }
 
-  /** The store has returned this value, and no transaction has committed since the read began. */
+  /** Caches a row's value. No transaction may have committed since it was read. */
   found(path: string, text: string | null): void {
     this.cache.set(path, text)
   }
@@ -100,7 +100,7 @@ export class EntityData {
     return this.#streams.get(name) ?? EMPTY_STREAM
   }
 
-  /** `newEra` is called for the entity's first rows. */
+  /** Applies a transaction's changes. Calls `newEra` for the entity's first rows. */
   apply({ rows, bytes, streams }: DataChange, newEra: () => string): void {
     this.era ??= newEra()
     for (const [path, value] of rows) {
@@ -110,14 +110,14 @@ export class EntityData {
     this.#nextBytes += bytes
     for (const [name, { trimmed, last }] of streams) {
       let erased = this.#streams.get(name)?.erased ?? 0
-      // A stream that keeps its newest entries trims a few at a time, which needs no further write.
+      // Delete a few trimmed entries in this write, which saves a capped stream a separate write.
       if (trimmed - erased <= ERASED_AT_ONCE_MAX)
         while (erased < trimmed) this.#next.set(entryPath(name, ++erased), undefined)
       this.#streams.set(name, { erased, trimmed, last })
     }
   }
 
-  /** Hides all rows. */
+  /** Logically deletes all rows; they are erased later. */
   clear(): void {
     if (this.era === undefined) return
     this.era = undefined
@@ -130,9 +130,9 @@ export class EntityData {
     this.cache.release()
   }
 
-  /** `keys` are the first rows of `garbage`, read after the change that hid them was durable. */
+  /** Queues `keys`, the first rows of `garbage`, for deletion. Read them only once their removal is durable. */
   erase(garbage: Garbage, keys: readonly string[], isLastPage: boolean): void {
-    // An era that began during the read can lie within the range.
+    // Skip live rows: an era that began during the read can lie within the range.
     const live = garbage.stream === undefined && this.era !== undefined && eraPrefix(this.era)
     for (const key of keys) if (live === false || !key.startsWith(live)) this.#erased.push(key)
     if (garbage.deletions !== this.#deletions) return
@@ -146,7 +146,7 @@ export class EntityData {
     this.#streams.set(garbage.stream, { ...stream, erased: Math.max(erased, stream.erased) })
   }
 
-  /** Adds the changes to `changes`, and returns the part of the record. */
+  /** Appends the pending row changes to `changes`, and returns the summary for the entity's record. */
   write(changes: RowChange[]): DataSummary | undefined {
     const { era } = this
     for (const key of this.#erased.splice(0)) changes.push({ type: 'Delete', key })
@@ -169,7 +169,7 @@ export class EntityData {
     return { era, streams: streams.length > 0 ? streams : undefined, erasing: this.#erasing }
   }
 
-  /** Returns the rows of that write, unless a deletion has hidden them since. */
+  /** Completes the write, and returns its rows unless the entity was deleted since. */
   written(): Changes {
     const rows = this.#writing
     this.#writing = NO_CHANGES
