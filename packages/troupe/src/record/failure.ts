@@ -1,4 +1,4 @@
-/** Errors as plain data, for the way from an entity to its caller. */
+/** Converts errors to and from plain data, to send them from an entity to its caller. */
 import { inspect } from 'node:util'
 import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
 import { decode, encode } from '../values.ts'
@@ -21,7 +21,7 @@ export function toFailure(error: unknown): Failure {
   if (error instanceof TroupeError) return { ...failure, kind: 'Troupe', code: error.code }
   if (error instanceof UserError) {
     try {
-      // One encoded value, so that it arrives whole or is refused as too large.
+      // Encode all fields together, so that an oversized error is rejected rather than truncated.
       const { code, message } = error
       const details = encode({ code, message, details: error.details }, 'UserError')
       return { ...failure, kind: 'User', details }
@@ -45,7 +45,9 @@ export function toFailure(error: unknown): Failure {
   }
 }
 
-/** For `lastError`, which keeps 300 characters: adds the innermost cause of `error`, such as that of "fetch failed". */
+/**
+ * Appends the innermost cause of `error`, as "fetch failed" needs, within the 300 characters that `lastError` keeps.
+ */
 export function withCause(failure: Failure, error: unknown): Failure {
   let cause = error
   for (let depth = 0; depth < 8; depth++) {
@@ -65,7 +67,7 @@ export function withCause(failure: Failure, error: unknown): Failure {
   }
 }
 
-/** The error gets the stack of the code that calls this. The method's stack becomes its cause. */
+/** Rebuilds the error with the caller's stack. The method's stack becomes its cause. */
 export function toError({ kind, message, code, details, name, stack }: Failure): Error {
   if (kind === 'Troupe') return new TroupeError(code as TroupeErrorCode, message)
   if (kind === 'User') {
@@ -76,7 +78,7 @@ export function toError({ kind, message, code, details, name, stack }: Failure):
   return Object.assign(new Error(message, { cause }), { name }, code === undefined ? {} : { code })
 }
 
-/** Bounded and well-formed, so that a failure always fits into a reply. */
+/** Returns bounded, well-formed text, so that a failure always fits in a reply. */
 function text(value: unknown): string {
   return (typeof value === 'string' ? value : inspect(value))
     .slice(0, 8_192)

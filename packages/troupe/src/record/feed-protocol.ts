@@ -1,32 +1,32 @@
 /**
- * Messages between an entity and a node whose clients subscribe to it. The node has one *feed* for all of them.
+ * Messages between an entity and a node whose clients subscribe to it. They all share one *feed*.
  *
- * Both directions are numbered. After a gap or a silence, the node starts a new feed with all its subscribers. The
- * entity sends one update with content at a time, so a slow node gets fewer and larger ones.
+ * Both directions are numbered. After a gap or timeout, the node starts a new feed with all its subscribers. Only one
+ * update with content is in flight, so a slow node gets fewer, larger updates.
  */
 import type { ActorRef } from '@troupe/actor'
 import type { Failure } from './failure.ts'
 
 export interface Subscriber {
-  /** Unique on its node. */
+  /** The subscriber's id on its node. */
   readonly number: number
   readonly kind: 'Watch' | 'Follow'
   readonly name: string
   readonly args: string
   /** The encoded caller; undefined for a service. */
   readonly user: string | undefined
-  /** Its query or rule may have run on a node that has ended. */
+  /** Whether its query or access rule may have run on a node that has stopped. */
   readonly isRetry: boolean
 }
 
-/** 0.2.0 does not reply. */
+/** Opens, changes or closes a node's feed. Release 0.2.0 does not reply. */
 export interface FeedRequest {
   readonly type: 'Feed'
-  /** The uid of the member. */
+  /** The subscribing member's uid. */
   readonly node: string
-  /** A higher one replaces the node's earlier feed. */
+  /** The feed's id. A higher id replaces the node's earlier feed. */
   readonly feed: number
-  /** From 1. 0 closes the feed. */
+  /** The request's sequence number, from 1. 0 closes the feed. */
   readonly number: number
   /** The last update that the node has handled. */
   readonly ack: number
@@ -38,18 +38,18 @@ export interface FeedRequest {
 
 export interface Update extends Partial<News> {
   readonly type: 'Update'
-  /** `TYPE|ID`. */
+  /** The entity, as `TYPE|ID`. */
   readonly entity: string
-  /** The uid of the member that runs it. */
+  /** The uid of the entity's node. */
   readonly owner: string
   readonly feed: number
-  /** From 1. 0 says that the entity does not have this feed. */
+  /** The update's sequence number, from 1. 0 means an unknown feed. */
   readonly number: number
   /** The last request that the entity has handled. */
   readonly seen: number
 }
 
-/** To be applied in this order, so that a revoked follower does not see the tail. */
+/** An update's content. Apply the fields in order, so that a revoked follower sees no new entries. */
 export interface News {
   readonly ended: readonly (readonly [subscriber: number, failure: Failure])[]
   readonly admitted: readonly number[]
@@ -70,12 +70,12 @@ export interface Tail extends StreamEnd {
   readonly entries: readonly string[]
 }
 
-/** Called every `TICK_MS`, until it returns false. */
+/** An object whose `tick` runs every `TICK_MS`, until it returns false. */
 export interface Ticked {
   tick(now: number, isMember: (uid: string) => boolean): boolean
 }
 
-/** The name under which a user asks for the `StreamEnd`, as if it were a query. */
+/** Returns the pseudo-query name by which a user requests a `StreamEnd`. */
 export function endQueryOf(stream: string): string {
   return END_QUERY + stream
 }

@@ -1,4 +1,3 @@
-/** Applies the index functions of a type to a state. */
 import { reasonOf } from '@troupe/actor'
 import type { IndexEntry } from '@troupe/persistence'
 import type { Definition } from '../api/entity.ts'
@@ -7,20 +6,20 @@ import { decode } from '../values.ts'
 import { keyOf } from '../client/tuple.ts'
 import type { InspectedIndex } from '../api/index-types.ts'
 
-/** One index of one entity. */
+/** An entity's entry in one index. */
 export interface Entry extends IndexEntry {
   readonly name: string
   readonly parts?: InspectedIndex['parts']
-  /** The index function has failed, so the entity is missing from the index. */
+  /** The index function's failure, which leaves the entity unindexed. */
   readonly error?: TroupeError
 }
 
-/** The name in the store. `migrate` may change any entry, so by default each version of a type has its own indexes. */
+/** Returns an index's stored name. It is versioned by default, because `migrate` may change any entry. */
 export function storedName({ name: type, indexVersion }: Definition, name: string): string {
   return `${type}|${name}@${indexVersion}`
 }
 
-/** Undefined without indexes or state. The functions get a copy, so the entries follow from what is stored. */
+/** Computes the index entries, if any, from a decoded copy, so that they match the stored state. */
 export function entriesOf(
   definition: Definition,
   encoded: string | undefined,
@@ -45,7 +44,7 @@ export function entriesOfState(definition: Definition, state: unknown): readonly
       if (parts === undefined) return { name, index }
       return { name, index, parts, key: keyOf(parts, `the entry in ${subject}`) }
     } catch (error) {
-      // An async function is refused, and its rejection must not end the process.
+      // Async index functions are invalid, but their rejections must not crash the process.
       void Promise.resolve(parts).catch(() => {})
       const mayLackField =
         Array.isArray(parts) && parts.some((part) => part === undefined || Number.isNaN(part))
@@ -56,7 +55,7 @@ export function entriesOfState(definition: Definition, state: unknown): readonly
   })
 }
 
-/** The entries of a state that a transaction commits. Throws INVALID_KEY. */
+/** Computes the index entries for a commit. Throws INVALID_KEY. */
 export function checkedEntries(
   definition: Definition,
   encoded: string | undefined,

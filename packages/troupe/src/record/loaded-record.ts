@@ -14,17 +14,17 @@ import { type NewSend, Outbox, type Release } from './work/outbox.ts'
 import { checkReminderCount, type ReminderChanges, Reminders } from './work/reminders.ts'
 import { checkRunCounts, type TaskChanges, Tasks } from './work/tasks.ts'
 
-/** What the records of one node share. */
+/** The environment shared by a node's records. */
 export interface RecordEnvironment extends Capacity {
   readonly hasDueIndex: boolean
   readonly memory: Memory
 }
 
-/** A record at the version of its entity type. */
+/** A record upgraded to its entity type's version. */
 export interface Upgraded extends EntityRecord {
-  /** `state` as a value, if the load has decoded it. */
+  /** The decoded `state`, if already available. */
   readonly decoded?: unknown
-  /** `migrate` or the defaults have made `state` differ from the stored state. */
+  /** Whether `migrate` or the defaults changed `state`. */
   readonly isUpgraded?: boolean
   /** The stored state, if `state` is the result of `migrate`. */
   readonly unmigrated?: {
@@ -37,36 +37,36 @@ export interface Upgraded extends EntityRecord {
   readonly lost?: readonly string[]
 }
 
-/** What a load has found. */
+/** The result of loading an entity. */
 export interface Load {
   readonly record: Upgraded
   readonly events: readonly Stored[]
   readonly revision: number
-  /** The previous owner was this same actor, so it has not crashed. */
+  /** Whether this same actor was the previous owner, which rules out a crash. */
   readonly isReload: boolean
 }
 
 /** What one transaction changes. */
 export interface Change {
-  /** Encoded. Undefined if the entity has no state afterwards. */
+  /** The new encoded state; undefined if none remains. */
   readonly state: string | undefined
-  /** Returns the decoded `state`. It is called only if the tags may have changed. */
+  /** Returns the decoded `state`. Called only if the tags may have changed. */
   readonly decoded: () => unknown
-  /** The stored rows, reminders and tasks are removed before the other changes apply. */
+  /** Whether to remove rows, reminders and tasks before applying the other changes. */
   readonly isDeleted?: boolean
   readonly rows?: DataChange | undefined
   readonly reminders?: ReminderChanges | undefined
   readonly tasks?: TaskChanges | undefined
   readonly sends?: readonly NewSend[] | undefined
-  /** The app's `setup` may be waiting for the sends. */
+  /** Whether the app's `setup` may be waiting for the sends. */
   readonly isSetup?: boolean
 }
 
-/** What the store holds. */
+/** The entity's durable content. */
 export interface Committed {
   readonly state: string | undefined
   readonly data: DataSummary | undefined
-  /** Differs after each write. */
+  /** A number that changes with each write. */
   readonly revision: number
 }
 
@@ -77,27 +77,30 @@ export interface Written {
 }
 
 /**
- * The record of one entity in memory: its state and tags, and six parts (call history, collections and streams,
- * reminders, outbox, attempts, tasks). It decides what each write holds. Pure.
+ * One entity's record in memory: state, tags and six parts (call history, collections and streams, reminders, outbox,
+ * attempts, tasks). Builds each write. Pure.
  *
- * The driver calls `nextWrite`, sends the result to the store, and calls `written` when that has succeeded. Changes
- * may be applied in between, and enter the following write. After a failed write, the record must be loaded again.
+ * The driver calls `nextWrite`, stores the result, and calls `written` on success. Changes applied in between enter the
+ * following write. After a failed write, the record must be reloaded.
  */
 export class LoadedRecord {
   readonly storeId: string
   readonly loadedAt: number
   readonly history: CallHistory
-  /** Has changes that can wait for the next write. */
+  /** Whether there are changes that can wait for the next write. */
   isUntidy = false
   readonly #environment: RecordEnvironment
   readonly #definition: Definition
   #state: string | undefined
   #tags: readonly string[] = []
   #indexEntries: readonly Entry[] | undefined
-  /** Written in place of the migrated state until a method commits a change, so that a rollback can still read it. */
+  /**
+   * The old state, written instead of the migrated one until a method commits, so that a rolled-back release can read
+   * it.
+   */
   #unmigrated: Upgraded['unmigrated']
   #isUpgraded: boolean
-  // Most entities use few parts, so each is created when it is first needed.
+  // Parts are created lazily, because most entities use few.
   #data: EntityData | undefined
   #reminders: Reminders | undefined
   #outbox: Outbox | undefined
@@ -105,12 +108,12 @@ export class LoadedRecord {
   #tasks: Tasks | undefined
   #revision: number
   #committed: Committed
-  /** These become `#revision` and `#committed` when the write in flight succeeds. */
+  /** The next `#revision` and `#committed`, once the write in flight succeeds. */
   #writingRevision: number
   #committing: Committed
-  /** When the results from before a deletion expire. They are erased then, even if the entity has a state again. */
+  /** When to erase results from before a deletion, even if the entity has state again. */
   #scrubAt = 0
-  /** When the store's indexes list this entity. Unknown before the first write. */
+  /** The entity's earliest time in the store's indexes; 0 before the first write. */
   #listedAt = 0
 
   constructor(
@@ -139,22 +142,22 @@ export class LoadedRecord {
     if (record.running ?? record.suspects) this.#attempts = new Attempts(record, isReload, now)
   }
 
-  /** Encoded. Undefined when the entity has no stored state. */
+  /** The encoded state, if any. */
   get state(): string | undefined {
     return this.#state
   }
 
-  /** The state was migrated or filled with defaults at the load, and no change has stored it since. */
+  /** Whether `migrate` or the defaults changed the state since it was stored. */
   get isUpgraded(): boolean {
     return this.#isUpgraded
   }
 
-  /** Set while the store holds the state of an earlier version. */
+  /** The stored state, while it is of an earlier version. */
   get unmigrated(): Upgraded['unmigrated'] {
     return this.#unmigrated
   }
 
-  /** About the memory that the record takes, without its caches. */
+  /** The record's estimated memory, excluding caches. */
   get bytes(): number {
     const state = this.#state
     const older = this.#unmigrated?.state
@@ -173,17 +176,17 @@ export class LoadedRecord {
     return this.#committed
   }
 
-  /** Those of `state`. After a load they are computed when they are first needed. */
+  /** The index entries of `state`, computed lazily. */
   get indexEntries(): readonly Entry[] | undefined {
     return (this.#indexEntries ??= entriesOf(this.#definition, this.#state))
   }
 
-  /** Undefined until the entity has had rows of collections or streams. */
+  /** The collections and streams, if ever used. */
   get data(): EntityData | undefined {
     return this.#data
   }
 
-  /** Undefined until the entity has had tasks. */
+  /** The tasks, if ever used. */
   get tasks(): Tasks | undefined {
     return this.#tasks
   }
@@ -209,12 +212,12 @@ export class LoadedRecord {
     return this.#reminders?.dueAt ?? Infinity
   }
 
-  /** No reminder has to run before a call that arrived before this time. */
+  /** A call arriving before this time waits for no reminder. */
   get freshAt(): number {
     return this.#reminders?.freshAt ?? Infinity
   }
 
-  /** No send has to be attempted before this time. */
+  /** No send is due before this time. */
   get sendAt(): number {
     return this.#outbox?.dueAt ?? Infinity
   }
@@ -226,12 +229,12 @@ export class LoadedRecord {
     return Math.ceil(earliest) + (this.#state === undefined ? 60_000 : 600_000)
   }
 
-  /** When the entity has to be active again for a reminder or send. */
+  /** Returns when a reminder or send next needs the entity. */
   wakeAt(now: number): number {
     return Math.min(this.remindAt, this.#outbox?.wakeAt(now) ?? Infinity)
   }
 
-  /** Whether the store may list the entity as due, although it has no work that would correct this with a write. */
+  /** Whether the store may list the entity as due, with no work whose write would correct that. */
   hasStaleListing(now: number): boolean {
     const workAt = Math.min(this.remindAt, this.sweepAt, this.#tasks?.dueAt ?? Infinity)
     const hasWork = workAt <= now || this.isDelivering
@@ -251,7 +254,7 @@ export class LoadedRecord {
     if (tasks) checkRunCounts(isDeleted ? undefined : this.#tasks, tasks, entity)
     // This is the last step that can throw, and the first that changes the record.
     const sendIds = sends && this.outbox.add(sends, { entity, mayUseRows, isSetup, newId })
-    // An equal string keeps its identity, by which queries recognize the state.
+    // Keep an equal string, because queries recognize the state by identity.
     if (isNewState) this.#state = state
     this.#tags = tags
     this.#indexEntries = entries
@@ -264,13 +267,13 @@ export class LoadedRecord {
     return sendIds
   }
 
-  /** From now on, writes hold the state at the current version, which an older release of the app cannot read. */
+  /** Makes later writes store the migrated state, which older app releases cannot read. */
   storeMigratedState(): void {
     this.#unmigrated = undefined
     this.#isUpgraded = false
   }
 
-  /** The write of everything that is in memory. `fence` is undefined for a store without rows. */
+  /** Builds the write of all pending changes. `fence` is undefined for a store without rows. */
   nextWrite(epoch: number, fence: Write['fence'], now: number): Write {
     const { mayUseRows, hasDueIndex } = this.#environment
     const { storeId: id } = this
@@ -296,7 +299,7 @@ export class LoadedRecord {
     const rows = changes.length > 0 ? changes : undefined
     let dueAt = Math.min(this.wakeAt(now), this.#tasks?.wakeAt(now) ?? Infinity)
     if (state === undefined && dueAt === Infinity) {
-      // A deleted entity keeps its call ids until no retry can come, and is then woken to remove them.
+      // A deleted entity keeps its receipts until no retry can come, and is then woken to remove them.
       const endAt = Math.max(this.history.sessionsEndAt, this.#attempts?.lastExpiry(now) ?? 0)
       if (endAt < now && !record.hasReceipts && !hasRows(record))
         return this.#removal({ id, epoch, after, fence }, rows, now)
@@ -306,7 +309,7 @@ export class LoadedRecord {
     const expiresAt = fence === undefined ? Infinity : this.#expiresAt(now)
     this.#listedAt = Math.min(dueAt, expiresAt)
     this.#writingRevision = after + Math.max(history.events.length, 1)
-    // Any release can read an entity without state.
+    // Without state, use version 1, which any release can read.
     const version = state === undefined ? 1 : (this.#unmigrated ?? this.#definition).version
     const mayFail =
       record.suspects !== undefined ||
@@ -334,7 +337,7 @@ export class LoadedRecord {
     }
   }
 
-  /** The store has confirmed the last result of `nextWrite`. */
+  /** Records that the last `nextWrite` was stored. */
   written(now: number): Written {
     this.#revision = this.#writingRevision
     this.#committed = this.#committing
@@ -349,7 +352,7 @@ export class LoadedRecord {
     return hasOnlyTypeTag ? this.#tags : tagsOf(this.#definition, decoded())
   }
 
-  /** A deletion keeps the call history and the outbox: retries can still come, and sends are still delivered. */
+  /** Deletes all but the call history and outbox: retries can still come, and sends are still delivered. */
   #clear(): void {
     this.#planScrub()
     this.#data?.clear()
@@ -361,7 +364,7 @@ export class LoadedRecord {
     this.#scrubAt = Math.ceil(this.history.sessionsEndAt) + 1
   }
 
-  /** When the entity has to be woken to erase receipts, results or hidden rows. */
+  /** Returns when to wake the entity to erase receipts, results or deleted rows. */
   #expiresAt(now: number): number {
     const scrubAt = this.#scrubAt > now ? this.#scrubAt : Infinity
     const eraseAt = this.#data?.garbage === undefined ? Infinity : Math.floor(this.loadedAt)
@@ -369,12 +372,12 @@ export class LoadedRecord {
     return Math.min(this.sweepAt, scrubAt, eraseAt, resultsAt)
   }
 
-  /** The write of a deleted entity of which nothing has to be remembered. */
+  /** Builds the final write of a deleted entity. */
   #removal(head: WriteHead, rows: Write['rows'], now: number): Write {
     const { after, fence } = head
     const emptied = { ...head, events: [], state: null, forgetUpTo: after, tags: [] }
     const removes = this.#environment.mayUseRows && fence !== undefined
-    // A record that has to stay for a member without rows is listed, to be removed when that has gone.
+    // While a member lacks row support the record must stay, so give it an expiry for later removal.
     const expiresAt = removes || fence === undefined ? undefined : now
     this.#listedAt = expiresAt ?? Infinity
     this.#writingRevision = removes ? 0 : after + 1
@@ -388,9 +391,9 @@ function roundUp(time: number, step: number): number {
   return Math.ceil(time / step) * step
 }
 
-/** A reminder, task or tag, besides its texts. */
+/** The memory overhead of a reminder, task or tag. */
 const ENTRY_BYTES = 400
-/** The expiry of clients' results is rounded to this, so that most writes leave the store's index as it is. */
+/** Rounds the expiry of client results, so that most writes leave the store's index unchanged. */
 const RESULTS_STEP_MS = 300_000
-/** Removals are due in bursts, because each makes the pending creations of its shard repeat their write. */
+/** Removals are batched at this interval, because each makes its shard's pending creations repeat their write. */
 const REMOVAL_BATCH_MS = 5_000

@@ -1,17 +1,17 @@
-/** What holds memory on a node: an entity, or one of its caches. */
+/** A memory consumer: an entity, or one of its caches. */
 export interface Holder {
-  /** Gives the memory up. False if that is not possible now. */
+  /** Frees the memory, or returns false if it is still needed. */
   release(): boolean
 }
 
-/** `Empty` is an entity without a stored state. */
+/** A holder's category. `Empty` is an entity without stored state. */
 export type Kind = 'Cache' | 'Empty' | 'Stored'
 
 /** The entry of one holder in `Memory`. */
 export class Holding<H extends Holder = Holder> {
   readonly holder: H
   bytes = 0
-  /** Undefined while it holds nothing. */
+  /** The list containing this entry; undefined while it holds nothing. */
   list: RecencyList | undefined
   older: Holding | undefined
   newer: Holding | undefined
@@ -22,16 +22,16 @@ export class Holding<H extends Holder = Holder> {
 }
 
 /**
- * Keeps the entities and caches of a node within one number of bytes. Pure.
+ * Keeps a node's entities and caches within a memory limit. Pure.
  *
- * Beyond it, holders are released, least recently used first: entities without a state, then the other entities, and
- * then caches. Caches never take more than a quarter, so that reading one large collection passivates few entities.
+ * Over the limit, holders are released, least recently used first: entities without stored state, then other entities,
+ * then caches. Caches take at most a quarter, so reading one large collection passivates few entities.
  */
 export class Memory {
   readonly bytesMax: number
-  /** Entities that were released to make room. */
+  /** The number of entities evicted. */
   evictions = 0
-  /** The part of `bytesMax` that waiting calls have taken, beyond their own limit. */
+  /** The part of `bytesMax` lent to waiting calls that exceed their own limit. */
   lent = 0
   readonly #lists: Readonly<Record<Kind, RecencyList>> = {
     Cache: new RecencyList(),
@@ -43,7 +43,7 @@ export class Memory {
     this.bytesMax = bytesMax
   }
 
-  /** Exceeds `bytesMax` while the entities that hold it have work. */
+  /** The bytes in use. Busy entities can push this over `bytesMax`. */
   get bytes(): number {
     const { Cache, Empty, Stored } = this.#lists
     return Cache.bytes + Empty.bytes + Stored.bytes
@@ -53,7 +53,7 @@ export class Memory {
     return this.bytes > Math.max(this.bytesMax - this.lent, this.bytesMax / 4)
   }
 
-  /** Records a use and the size after it. This can release any holder, including this one. */
+  /** Records a use and the new size. May release any holder, including this one. */
   use(holding: Holding, kind: Kind, bytes: number): void {
     const { Cache, Empty, Stored } = this.#lists
     holding.list?.remove(holding)
@@ -69,12 +69,12 @@ export class Memory {
     holding.list?.remove(holding)
   }
 
-  /** Most recently used first. */
+  /** Yields the holders, most recently used first. */
   *holders(kind: Kind): Iterable<Holder> {
     for (let each = this.#lists[kind].newest; each; each = each.older) yield each.holder
   }
 
-  /** Returns the number of released holders. */
+  /** Releases holders while over the limit, and returns their number. */
   #trim(list: RecencyList): number {
     let [released, kept] = [0, 0]
     while (this.#isOverLimit && list.oldest !== undefined && kept < KEPT_MAX) {
@@ -84,7 +84,7 @@ export class Memory {
     return released
   }
 
-  /** A holder that is still needed counts as used, so that the next search starts behind it. */
+  /** Tries to release the oldest holder. A busy one becomes the newest, so the next search skips it. */
   #releaseOldest(list: RecencyList): boolean {
     const oldest = list.oldest as Holding
     list.remove(oldest)
@@ -94,7 +94,7 @@ export class Memory {
   }
 }
 
-/** The bytes that V8 takes for a string: one for each character, or two if any is outside Latin-1. */
+/** Returns a string's size in V8: one byte per character, or two if any is outside Latin-1. */
 export function heapBytesOf(text: string): number {
   return BEYOND_LATIN_1.test(text) ? 2 * text.length : text.length
 }
@@ -124,7 +124,7 @@ class RecencyList {
   }
 }
 
-/** V8 rejects a one-byte string without reading it. */
+/** This test is fast: V8 rejects one-byte strings without scanning them. */
 const BEYOND_LATIN_1 = /[\u0100-\uFFFF]/
-/** Bounds the cost of one use while most entities have work. */
+/** `#trim` gives up after this many busy holders, to bound its cost. */
 const KEPT_MAX = 8

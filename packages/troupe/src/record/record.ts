@@ -23,16 +23,19 @@ import { revived } from '../values.ts'
 import { digest, type Send, type StoredOutcome, type Trace } from './protocol.ts'
 
 export interface EntityRecord {
-  /** Comes first in the stored text, where the SQL views look for it. */
+  /** The collections and streams. Stored first, where the SQL views expect it. */
   readonly data?: DataSummary | undefined
-  /** Encoded. Undefined before the first change and after `delete`. */
+  /** The encoded state; undefined before the first change and after `delete`. */
   readonly state?: string | undefined
   readonly reminders?: readonly Reminder[] | undefined
   readonly outbox?: readonly StoredSend[] | undefined
   readonly sessions?: readonly StoredSession[] | undefined
   /** The latest deadline of any session that was dropped. */
   readonly forgotten?: number | undefined
-  /** Releases up to 0.3.0 drop this field. While it is set, `forgotten` is the value for them, and this has the true one. */
+  /**
+   * The client sessions, which releases up to 0.3.0 drop. While set, it holds the true `forgotten`, and the record's
+   * own `forgotten` is meant for those releases.
+   */
   readonly clients?: StoredClients | undefined
   readonly hasReceipts?: true | undefined
   /** The call id of stored work whose attempt has begun. 0.2.0 drops this field and the next. */
@@ -45,15 +48,15 @@ export interface EntityRecord {
   readonly receiptRows?: number | undefined
 }
 
-/** Of collections and streams: see `data/layout.ts`. */
+/** Summarizes collections and streams: see `data/layout.ts`. */
 export interface DataSummary {
   readonly era?: string | undefined
   readonly streams?: readonly StreamSummary[] | undefined
-  /** Rows of earlier eras may remain from this key on. */
+  /** The key where erasing deleted rows resumes. */
   readonly erasing?: string | undefined
 }
 
-/** The entries after `trimmed` are visible, and those after `erased` are still stored. */
+/** A stream's bounds. Entries after `trimmed` are visible; those after `erased` are still stored. */
 type StreamSummary = readonly [name: string, erased: number, trimmed: number, last: number]
 
 /** Work that is repeated until it succeeds. */
@@ -62,7 +65,7 @@ export interface Retried {
   readonly dueAt: number
   readonly failures?: number | undefined
   readonly lastError?: string | undefined
-  /** Of a send: when its first attempt failed. 0.2.0 does not set it. */
+  /** For a send, when its first attempt failed. 0.2.0 does not set it. */
   readonly since?: number | undefined
 }
 
@@ -74,7 +77,7 @@ export interface Reminder extends Retried {
   /** When this run was first due. */
   readonly at: number
   readonly everyMs?: number | undefined
-  /** A later occurrence of a repeating reminder. */
+  /** Marks a later occurrence of a repeating reminder. */
   readonly isRepeat?: true | undefined
   readonly trace?: Trace | undefined
 }
@@ -95,29 +98,29 @@ export interface StoredParcel extends Target, Retried {
   ])[]
 }
 
-/** Stored work that was running when its node ended. */
+/** Stored work that was running when its node crashed. */
 export interface Suspect {
   readonly callId: string
   readonly crashes: number
   readonly notBefore: number
-  /** The time of the last report of the crash guard that was counted. */
+  /** The time of the last counted crash guard report. */
   readonly blamedAt?: number | undefined
-  /** Its latest attempt has failed without ending its node. */
+  /** Set if the latest attempt failed without crashing its node. */
   readonly hasSurvived?: true | undefined
 }
 
 export interface ReminderSummary {
-  /** The number of index entries, and so at least that of the reminders. */
+  /** The number of index entries, an upper bound on the reminders. */
   readonly count: number
-  /** No first attempt, later occurrence or retry is due before these times; null if there is none. */
+  /** The earliest possible due times of first attempts, repeats and retries; null for none. */
   readonly dueAts: readonly (number | null)[]
   readonly nextOrder: number
 }
 
 export interface TaskSummary {
-  /** By task: when one of its runs last committed. */
+  /** When a run last committed, by task name. */
   readonly committedAt?: Readonly<Record<string, number>> | undefined
-  /** Until then a run may be failing, so writes mark the entity without reading its runs. */
+  /** Until this time, writes tag the entity as failing without reading its runs. */
   readonly failingUntil?: number | undefined
   /** When the owner of the running tasks last wrote. */
   readonly aliveAt: number
@@ -131,7 +134,7 @@ export interface OutboxSummary {
   readonly nextParcel: number
 }
 
-/** A result of null is a receipt in the rows. */
+/** A calling node's stored session. A null result is stored as a receipt row. */
 export type StoredSession = readonly [
   caller: string,
   floor: number,
@@ -154,7 +157,7 @@ export type StoredClient = readonly [
 
 export type StoredResult = readonly [sequence: number, floor: number, value: StoredOutcome]
 
-/** The id of an entity in the store, and the form of its tags. Type names contain no `|`. */
+/** Builds an entity's store id or tag. Type names contain no `|`. */
 export function qualified(type: string, name: string): string {
   return `${type}|${name}`
 }
@@ -169,17 +172,17 @@ export interface KeyRange {
   readonly to: string
 }
 
-/** All rows whose key starts with `letter/`. */
+/** Returns the range of keys starting with `letter/`. */
 export function rowsOf(letter: string): KeyRange {
   return { from: `${letter}/`, to: `${letter}0` }
 }
 
-/** A short, well-formed stand-in for any id, for use in a row key. */
+/** Makes any id short and well-formed enough for a row key. */
 export function rowId(id: string): string {
   return /^[ -}]{1,100}$/.test(id) ? id : `~${digest(JSON.stringify(id))}`
 }
 
-/** Sorts as the number does. */
+/** Pads a number so that it sorts numerically. */
 export function sortable(number: number): string {
   return String(number).padStart(16, '0')
 }
@@ -191,7 +194,7 @@ export function hasRows(record: EntityRecord): boolean {
 
 export function encodeRecord(record: EntityRecord, version: number): Encoded {
   const { data, state } = record
-  // Joined by hand, because the state is JSON already.
+  // Concatenated, because the state is already JSON.
   let text = `{"troupe":${hasRows(record) ? 2 : 1}`
   if (data !== undefined) text += `,"data":${JSON.stringify(data)}`
   for (const name in record) {
@@ -203,7 +206,7 @@ export function encodeRecord(record: EntityRecord, version: number): Encoded {
   return { bytes: joined(parts), version }
 }
 
-/** Copies a large text only once, and ASCII without a conversion. */
+/** Encodes the parts, copying a large text only once, and ASCII without conversion. */
 function joined(parts: readonly string[]): Buffer {
   if ((parts[1]?.length ?? 0) < 4_096) return Buffer.from(parts.join(''))
   const lengths = parts.map((part) => Buffer.byteLength(part))
@@ -220,7 +223,7 @@ export function decodeRecord({ bytes }: Encoded, id: string): EntityRecord {
   return { ...record, state: JSON.stringify(record.state) }
 }
 
-/** Like `decodeRecord`, and faster for a reader that needs the state as a value. `value` is absent without a state. */
+/** Like `decodeRecord`, but faster if the state is needed as a value. `value` is absent without state. */
 export function decodeRecordAndState(
   bytes: Uint8Array,
   id: string,
@@ -230,7 +233,7 @@ export function decodeRecordAndState(
   return record.state === undefined ? { record } : { record, value: revived(record.state, text) }
 }
 
-/** Whether `entity()` has written these bytes, and not a persistent behavior. The first ten decide. */
+/** Distinguishes records of `entity()` from those of persistent behaviors, by their first ten bytes. */
 export function isEntityRecord(bytes: Uint8Array): boolean {
   return RECORD_START.every((byte, i) => bytes[i] === byte)
 }
@@ -247,7 +250,7 @@ function parseRecord(text: string, id: string): ParsedRecord {
   return json
 }
 
-/** The summary of collections and streams, from the first bytes of a record. Undefined if those do not say. */
+/** Reads `data` from a record's first bytes. Returns undefined if they do not suffice. */
 export function dataIn({ bytes }: Encoded): Pick<EntityRecord, 'data'> | undefined {
   const head = Buffer.from(bytes.subarray(0, 4_096)).toString()
   const [found, data] =
@@ -267,7 +270,7 @@ export function readable<T>(id: string, read: () => T): T {
   }
 }
 
-/** The state of a record, parsed only once. Undefined if it needs `decodeRecord` and `decode`. */
+/** Returns a record's state in one parse, or undefined if it needs `decodeRecord` and `decode`. */
 export function plainStateOf({ bytes }: Encoded): unknown {
   try {
     const text = (Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes)).toString()

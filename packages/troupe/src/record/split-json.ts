@@ -1,12 +1,12 @@
 /**
- * A large JSON text in parts of a few kilobytes, each kept as text and as values. Pure.
+ * A large JSON text split into parts of a few kilobytes, each kept as text and as values. Pure.
  *
- * Copying values is several times faster than parsing them, and comparing them is faster than serializing them. The
- * values come only from `JSON.parse` and are never handed out, so they cannot differ from the text.
+ * Copying values is several times faster than parsing, and comparing is faster than serializing. The values come only
+ * from `JSON.parse` and are never exposed, so they cannot differ from the text.
  */
 export class SplitJson {
   readonly text: string
-  /** Those of an array that holds the value. */
+  /** The parts of `[value]`, a wrapper array. */
   readonly #parts: readonly Part[]
 
   constructor(text: string, parts: readonly Part[] = [{ text, count: 1 }]) {
@@ -14,21 +14,22 @@ export class SplitJson {
     this.#parts = parts
   }
 
-  /** What `JSON.parse(text)` returns. */
+  /** Returns the equivalent of `JSON.parse(text)`. */
   copy(): unknown {
     return copyChildren(this.#parts, true)[0]
   }
 
-  /** The split of `JSON.stringify(json)`; this one if nothing differs. `json` holds only JSON values. */
+  /** Returns the split of `JSON.stringify(json)`, or `this` if unchanged. `json` must hold only JSON values. */
   next(json: unknown): SplitJson {
     const parts = nextParts([json], true, this.#parts)
     if (parts === this.#parts) return this
     const text = textOf(parts)
-    // Parts are never joined, so a large item that moves through a list of small ones leaves a part for each.
+    // Reset an overly fragmented split. Parts never merge, so a large item moving through a list leaves many tiny
+    // parts.
     return new SplitJson(text, partCount(parts) * PART_LENGTH_MIN > text.length ? undefined : parts)
   }
 
-  /** Whether the next call would cost more with it than with `JSON.parse` and `JSON.stringify`. */
+  /** Whether using this split would be slower than `JSON.parse` and `JSON.stringify`. */
   get isCostly(): boolean {
     return 2 * costlyLength(this.#parts, true) > this.text.length
   }
@@ -36,19 +37,19 @@ export class SplitJson {
 
 /** Consecutive children of an array or object. The children of an object are its entries. */
 interface Part {
-  /** With commas and keys, without the container's brackets. */
+  /** The children's JSON, without the container's brackets. */
   readonly text: string
   readonly count: number
-  /** Parsed when they are first needed. */
+  /** The children's values, parsed lazily. */
   children?: readonly unknown[]
-  /** The number of its own entries and of those in large dictionaries within it, once it is known. */
+  /** The cached count of its entries, including those of nested large dictionaries. */
   entries?: number
   /** Set if the part is one large container, which has parts of its own. */
   readonly inner?: Inner
 }
 
 interface Inner {
-  /** Undefined in an array. */
+  /** The key in the parent object; undefined in an array. */
   readonly key: string | undefined
   readonly isArray: boolean
   readonly parts: readonly Part[]
@@ -60,7 +61,7 @@ function partCount(parts: readonly Part[]): number {
   return parts.reduce((sum, { inner }) => sum + (inner ? partCount(inner.parts) : 0), parts.length)
 }
 
-/** Of the parts that have yet to be parsed, and of those with many small entries, which are slow to copy. */
+/** Sums the lengths of slow parts: unparsed ones, and those with many small entries. */
 function costlyLength(parts: readonly Part[], isArray: boolean): number {
   let length = 0
   for (const part of parts) {
@@ -97,7 +98,7 @@ function copyChildren(parts: readonly Part[], isArray: boolean): unknown[] {
   return children
 }
 
-/** Returns `before` if nothing differs. */
+/** Returns the parts for `children`, or `before` itself if unchanged. */
 function nextParts(
   children: readonly unknown[],
   isArray: boolean,
@@ -106,7 +107,7 @@ function nextParts(
   const parts: Part[] = []
   let from = 0
   for (const [i, part] of before.entries()) {
-    // Appended children join the last run.
+    // Appended children join the last part.
     const isOpen = i === before.length - 1 && part.inner === undefined
     const run = children.slice(from, isOpen ? undefined : from + part.count)
     if (run.length === 0) break
@@ -120,7 +121,7 @@ function nextParts(
   return isSame ? before : parts
 }
 
-/** Divides a changed run by its earlier size, so that no byte is serialized twice in one change. */
+/** Splits changed children by their earlier size, so that nothing is serialized twice. */
 function divided(run: readonly unknown[], isArray: boolean, before: Part): Part[] {
   if (before.text.length < 2 * PART_LENGTH) return [flat(run, isArray)]
   if (run.length === 1) return [nested(run[0], isArray, before)]
@@ -131,7 +132,7 @@ function divided(run: readonly unknown[], isArray: boolean, before: Part): Part[
   return parts
 }
 
-/** The part for one child that was large. */
+/** Builds the nested part for one large child. */
 function nested(child: unknown, isInArray: boolean, before: Part): Part {
   const [key, value] = isInArray ? [undefined, child] : (child as Entry)
   if (typeof value !== 'object' || value === null || 'toJSON' in value)
@@ -155,9 +156,9 @@ function flat(run: readonly unknown[], isArray: boolean): Part {
   return { text: JSON.stringify(containerOf(run, isArray)).slice(1, -1), count: run.length }
 }
 
-/** Unlike `join`, concatenation does not copy the text for each level of nesting. */
+/** Concatenates the parts; `join` would copy the text at each nesting level. */
 function textOf(parts: readonly Part[]): string {
-  // A part is empty if a getter has returned undefined since the check.
+  // Skip empty parts, left by a getter that returned undefined after validation.
   return parts.reduce((all, { text }) => (all && text ? `${all},${text}` : all || text), '')
 }
 
@@ -183,7 +184,7 @@ function copyOf(json: unknown): unknown {
   return copy
 }
 
-/** Whether both have the same text, so the order of keys counts. */
+/** Checks whether both serialize identically, including key order. */
 function isEqual(json: unknown, parsed: unknown): boolean {
   if (typeof json !== 'object' || json === null) return json === parsed
   if (typeof parsed !== 'object' || parsed === null) return false
@@ -204,7 +205,7 @@ function isEqual(json: unknown, parsed: unknown): boolean {
 }
 
 const PART_LENGTH = 4_096
-/** On average. A part takes about as many bytes besides its content. */
+/** The minimum average part length, about equal to a part's overhead. */
 const PART_LENGTH_MIN = 128
 const ENTRY_LENGTH_MIN = 128
 /** From this number of keys, V8 parses an object into a hash table. */

@@ -3,17 +3,16 @@ import { type Holder, Holding, type Memory } from './memory.ts'
 import { SplitJson } from './split-json.ts'
 
 /**
- * Decodes and encodes the state of one entity. It keeps a `SplitJson` of a large state until its node needs the
- * memory. Pure.
+ * Decodes and encodes one entity's state, caching a large state as a `SplitJson` until the node needs the memory. Pure.
  *
- * A split slows down calls that move most of the state, such as a queue's `shift`, and calls on a large dictionary.
- * An entity with many such calls goes without one for a while.
+ * A split slows calls that move most of the state, such as a queue's `shift`, and calls on a large dictionary. Many
+ * such calls suspend the caching.
  */
 export class StateCache implements Holder {
   readonly #memory: Memory
   #holding: Holding | undefined
   #split: SplitJson | undefined
-  /** The recent costly calls, or, if negative, the calls that the entity has yet to make without a split. */
+  /** Counts recent calls slowed by the split; if negative, the remaining calls without one. */
   #score = 0
 
   constructor(memory: Memory) {
@@ -25,7 +24,7 @@ export class StateCache implements Holder {
     return split === undefined ? decode(text) : revived(split.copy(), text)
   }
 
-  /** `base` is the encoded state that `state` replaces. */
+  /** Encodes `state`, which replaces the encoded `base`. */
   encode(state: unknown, base: string): string {
     const before = this.#find(base)
     let next: SplitJson | undefined
@@ -58,9 +57,9 @@ function nextScore(score: number, isCostly: boolean): number {
   return score < COSTLY_CALLS_MAX ? score + 1 : -PAUSE_CALLS
 }
 
-/** A usual split takes four times its length in bytes, and one of empty containers 30 times. */
+/** Estimated bytes per character of a split: typically 4, but 30 for empty containers. */
 const SPLIT_FACTOR = 8
 const LENGTH_MIN = 16_384
-/** A new split needs about one costly call for each level of nesting that it divides. */
+/** Slow calls tolerated before the split is suspended. A new split needs about one per nesting level. */
 const COSTLY_CALLS_MAX = 8
 const PAUSE_CALLS = 256

@@ -1,4 +1,3 @@
-/** The tags under which the store lists an entity. */
 import type { Write } from '@troupe/persistence'
 import type { Definition } from '../api/entity.ts'
 import { TroupeError } from '../errors.ts'
@@ -8,10 +7,10 @@ import { qualified } from './record.ts'
 /** Marks entities with pending work in a store that has no due-time index. */
 export const DUE_TAG = '|due'
 
-/** Marks entities whose stored work may have failed, so that the metrics need not read all others. */
+/** Marks entities whose stored work may have failed, so that the metrics can skip the rest. */
 export const FAILING_TAG = '|failing'
 
-/** The tags of a decoded state: one for the type, and the application's own. */
+/** Returns a state's tags: the type's name, and the application's own. */
 export function tagsOf({ name, tags }: Definition, state: unknown): readonly string[] {
   if (tags === undefined) return [name]
   const own = tags(state)
@@ -34,7 +33,7 @@ export function isTag(tag: unknown): tag is string {
   return typeof tag === 'string' && tag.length <= 200 && !/[\p{Cc}\p{Cs}]/u.test(tag)
 }
 
-/** The fields of a write by which the scheduler finds work that is due at `dueAt`. `tags` must not hold `DUE_TAG`. */
+/** Returns the write fields that make the scheduler wake the entity at `dueAt`. `tags` must exclude `DUE_TAG`. */
 export function dueListing(
   dueAt: number,
   tags: readonly string[],

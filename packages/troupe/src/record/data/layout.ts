@@ -23,10 +23,10 @@ export interface Bounds {
 
 export const EMPTY_STREAM: Bounds = { trimmed: 0, last: 0 }
 export const ERA_LENGTH = 12
-/** With the era and the longest name, a row key stays within the stores' 1,024 bytes. */
+/** Limits a collection key, so that the full row key fits the stores' 1,024 bytes. */
 export const KEY_BYTES_MAX = 900
 
-/** A path is the key of a row without this prefix. */
+/** Returns an era's row key prefix. The rest of a key is its path. */
 export function eraPrefix(era: string): string {
   return `d/${era}/`
 }
@@ -39,7 +39,7 @@ export function isCollectionPath(path: string): boolean {
   return path.startsWith('c/')
 }
 
-/** The era and collection of a stored row. Undefined for a row of another kind. */
+/** Parses a collection row's key; undefined for other rows. */
 export function collectionOf(
   key: string,
 ): { readonly era: string; readonly name: string } | undefined {
@@ -51,7 +51,7 @@ export function entryPath(name: string, seq: number): string {
   return `s/${name}/${sortable(seq)}`
 }
 
-/** The entries with `after < seq < before`. */
+/** Returns the path range of entries with `after < seq < before`. */
 export function entryPaths(name: string, { after, before }: Window): KeyRange {
   return { from: entryPath(name, after + 1), to: entryPath(name, before) }
 }
@@ -60,7 +60,7 @@ export function inEra(era: string, { from, to }: KeyRange): KeyRange {
   return { from: eraPrefix(era) + from, to: eraPrefix(era) + to }
 }
 
-/** All keys that start with `prefix`, which has a character below U+10FFFF. */
+/** Returns the key range for `prefix`, which needs a character below U+10FFFF. */
 export function startingWith(prefix: string): KeyRange {
   const points = Array.from(prefix, (character) => character.codePointAt(0) as number)
   while (points.at(-1) === 0x10ffff) points.pop()
@@ -77,7 +77,7 @@ export function decodeEntry(seq: number, text: string, defaults: Defaults): Stre
   return { seq, at, entry: defaults.fill(entry) }
 }
 
-/** Fills an entry that stays encoded. */
+/** Applies defaults to an encoded stream entry. */
 export function fillEntry(text: string, defaults: Defaults): string {
   if (defaults.fields.length === 0) return text
   const [at, entry] = decode(text) as [number, unknown]
@@ -89,13 +89,13 @@ export function seqOf(key: string): number {
   return Number(key.slice(key.lastIndexOf('/') + 1))
 }
 
-/** The sequence numbers between these two. */
+/** An exclusive range of sequence numbers. */
 export interface Window {
   readonly after: number
   readonly before: number
 }
 
-/** The entries that `options` select. Throws if the reader would miss one. `label` names the stream. */
+/** Returns the range that `options` select. Throws if the reader would miss an entry. `label` names the stream. */
 export function windowOf({ trimmed, last }: Bounds, options: StreamOptions, label: string): Window {
   const { after: asked, last: count = Infinity } = options
   if (asked !== undefined && asked > last) {

@@ -1,4 +1,4 @@
-/** Iterates over stored rows as they are after changes that the store lacks. Pure, given `read`. */
+/** Overlays stored rows with changes that are not written yet. Pure, given `read`. */
 import { isKeyBefore, type Row, type RowRange } from '@troupe/persistence'
 import type { KeyRange } from '../record.ts'
 import type { Changes } from './entity-data.ts'
@@ -6,13 +6,16 @@ import { textOf } from './layout.ts'
 
 export interface Scan extends KeyRange {
   readonly reverse: boolean
-  /** May be Infinity. */
+  /** Maximum rows; may be Infinity. */
   readonly limit: number
 }
 
 export type ReadRange = (range: RowRange) => Promise<readonly Row[]>
 
-/** `layers` are copied now, later ones overriding earlier ones, so that changes during the iteration are not seen. */
+/**
+ * Iterates over the rows in `scan`. `layers` are copied first, later ones overriding earlier ones, so changes during
+ * the iteration are not seen.
+ */
 export function mergedRows(
   scan: Scan,
   layers: readonly Changes[],
@@ -35,7 +38,7 @@ async function* merge(
   const precedes = (a: string, b: string): boolean =>
     reverse ? isKeyBefore(b, a) : isKeyBefore(a, b)
   const puts = [...changes].filter((change): change is [string, string] => change[1] !== undefined)
-  // The next one is last.
+  // Sort backward, so that `pop` returns the next row.
   puts.sort(([a], [b]) => (precedes(a, b) ? 1 : -1))
   let { from, to, limit: left } = scan
   for (let size = FIRST_PAGE; left > 0 && isKeyBefore(from, to); size = PAGE_ROWS) {
@@ -71,5 +74,5 @@ export function isLastPage(page: readonly Row[], { limit, bytesMax }: RowRange):
 
 export const PAGE_ROWS = 1_000
 export const PAGE_BYTES: number = 1024 * 1024
-/** Many loops end early. */
+/** The rows in the first page. Few, because many loops end early. */
 const FIRST_PAGE = 100

@@ -1,6 +1,6 @@
 import { heapBytesOf, type Holder, Holding, type Memory } from '../memory.ts'
 
-/** The values of one entity's collections that were used since its node last needed the memory. Pure. */
+/** Caches one entity's collection values until the node needs the memory. Pure. */
 export class RowCache implements Holder {
   readonly #memory: Memory
   readonly #holding = new Holding(this)
@@ -11,7 +11,7 @@ export class RowCache implements Holder {
     this.#memory = memory
   }
 
-  /** Null if the row is known to be absent. */
+  /** Returns null for a row known to be absent, undefined on a miss. */
   get(path: string): string | null | undefined {
     const text = this.#values.get(path)
     if (text !== undefined) this.#memory.use(this.#holding, 'Cache', this.#bytes)
@@ -33,7 +33,7 @@ export class RowCache implements Holder {
   }
 }
 
-/** An entry of a map takes about 100 bytes besides its texts. */
+/** Estimates an entry's bytes, including about 100 of overhead. */
 function sizeOf(path: string, text: string | null): number {
   return 2 * path.length + heapBytesOf(text ?? '') + 100
 }

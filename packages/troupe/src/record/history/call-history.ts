@@ -27,13 +27,13 @@ import { ReceiptRows } from './receipt-rows.ts'
 import { isLive, type Receipt, receiptOf } from './receipt.ts'
 import { isOverdue, Sessions } from './sessions.ts'
 
-/** What a node allows its entities. */
+/** The storage features and limits of a node's entities. */
 export interface Capacity {
-  /** The store has rows, and every member reads them. */
+  /** Whether the store and all members support rows. */
   readonly mayUseRows: boolean
-  /** The next owner of an entity is expected to read the sessions of clients. */
+  /** Whether an entity's next owner should support client sessions. */
   readonly mayUseClientSessions?: boolean
-  /** The memory for the remembered results of an entity that cannot use rows. */
+  /** The memory limit for the receipts of an entity that cannot use rows. */
   readonly resultBytesMax: number
 }
 
@@ -45,10 +45,10 @@ export interface Run {
 }
 
 export interface Verdict {
-  /** To be sent once the entity is durable. */
+  /** The reply, sent once the entity is durable. */
   readonly reply: Reply
   readonly needsWrite: boolean
-  /** A user's new call has repeated an idempotency key. It gets the reply only if its access rule allows it. */
+  /** A user's new call reused an idempotency key, so the reply needs an access check. */
   readonly needsAccess?: true
 }
 
@@ -56,11 +56,10 @@ export type HistoryWrite = Pick<Write, 'events' | 'forgetUpTo'> &
   Pick<EntityRecord, 'sessions' | 'forgotten' | 'clients' | 'hasReceipts' | 'receiptRows'>
 
 /**
- * Owns the rule that a call changes its entity at most once: decides whether a call runs, and what is
- * remembered of it. Pure.
+ * Ensures that a call changes its entity at most once: decides whether it runs, and which receipt is kept. Pure.
  *
- * For each call, in this order and one call at a time: look up its ids unless `knows`, `decide`, run the
- * method if there is no verdict, `conclude`, `forget`. A conclusion must enter the same write as its change.
+ * For each call, one at a time: look up its ids unless `knows`, `decide`, run the method if there is no verdict,
+ * `conclude`, `forget`. A conclusion must be in the same write as its change.
  */
 export class CallHistory {
   readonly #entity: string
@@ -99,7 +98,7 @@ export class CallHistory {
     return Math.min(this.#log?.earliest ?? Infinity, this.#rows?.earliest ?? Infinity)
   }
 
-  /** About the memory of the receipts and results. A receipt takes some 250 bytes besides its texts. */
+  /** Estimated memory of the receipts and results. Each receipt has about 250 bytes of overhead. */
   get bytes(): number {
     const log = this.#log
     const others = 8 * (this.#clients?.bytes ?? 0) + (this.#rows?.bytes ?? 0)
@@ -110,18 +109,18 @@ export class CallHistory {
     return Math.max(this.#sessions.lastExpiry(), this.#clients?.lastExpiry ?? -Infinity)
   }
 
-  /** When the first result in the sessions of clients expires. Any later write erases it. */
+  /** When the first result in a client session expires. Any later write erases it. */
   get clientResultsEndAt(): number {
     return this.#clients?.firstResultExpiry ?? Infinity
   }
 
-  /** The next owner may not read some of the receipts. The next write moves them to the log. */
+  /** Checks whether client receipts must move to the log, because the next owner might not read them. */
   needsDowngrade(now: number): boolean {
     if (!this.#clients?.bytes || this.#capacity.mayUseClientSessions) return false
     return this.#clients.lastExpiry >= now
   }
 
-  /** The ids of the receipts that the verdict on `call` depends on. */
+  /** Returns the ids of the receipts that `decide` needs for `call`. */
   idsOf(call: Call, now: number): string[] {
     const { key, attemptKey } = call
     const ids = key === undefined ? [] : [seriesOf(key.id) ?? key.id]
@@ -136,12 +135,12 @@ export class CallHistory {
     return !this.hasRows || this.idsOf(call, now).every((id) => this.rows.knows(id))
   }
 
-  /** Frees what was looked up for `call`. */
+  /** Frees the receipts looked up for `call`. */
   forget(call: Call, now: number): void {
     if (this.#rows !== undefined) for (const id of this.idsOf(call, now)) this.#rows.forget(id)
   }
 
-  /** Undefined if the method has to run. */
+  /** Returns the verdict on a duplicate or refused call, or undefined if the method must run. */
   decide(call: Call, now: number): Verdict | undefined {
     const { key, attemptKey } = call
     const isSend = kindOf(call) === 'Send'
@@ -162,16 +161,16 @@ export class CallHistory {
     }
     if (!this.#hasRoom(call, now)) {
       const message = `${this.#entity} remembers too many call ids and results, so the call was not run; retry later, return smaller results, or use a store with rows`
-      // An earlier attempt may still arrive, so a retry cannot be told that the call is not applied.
+      // Reply `Retry` rather than "not run", because an earlier attempt may still arrive.
       if (call.isRetry) return { reply: { type: 'Retry', reason: message }, needsWrite: false }
-      // A retry that is under way may find room.
+      // Mark the failure as volatile (not final), because an in-flight retry may find room.
       const failure = toFailure(new TroupeError('TOO_MANY_CALL_IDS', message))
       return { reply: { ...failure, isVolatile: true }, needsWrite: false }
     }
     return known?.reply && this.conclude(call, { reply: known.reply, hasChanged: false }, now)
   }
 
-  /** Remembers the outcome of a run. */
+  /** Records a run's outcome, for retries. */
   conclude(call: Call, { reply, hasChanged, reach }: Run, now: number): Verdict {
     if (reply.type === 'Retry') return { reply, needsWrite: false }
     if (kindOf(call) === 'Send') return this.#concludeSend(call.key as CallKey, reply, now)
@@ -202,29 +201,30 @@ export class CallHistory {
   }
 
   /**
-   * For a call that has to run: when the kept failure of its key ended, if stored work still holds that receipt. The
-   * work then also holds the receipts of the failed run's nested calls, so this run needs other ids for its own.
+   * Returns when the stored failure under this call's key expired, if stored work still holds its receipt. That work
+   * also holds the receipts of the failed run's nested calls, so the new run must use different ids for its nested
+   * calls.
    */
   failureEndedAt(call: Call, now: number): number | undefined {
     const receipt = isKeyed(call) ? this.#find((call.key as CallKey).id, now) : undefined
     return receipt !== undefined && isKeptFailure(receipt) ? receipt.until : undefined
   }
 
-  /** No further attempt will be made under this id, which has been looked up. False if nothing changes. */
+  /** Lets a receipt expire, once its call will not be retried. Look it up first. Returns whether anything changed. */
   release(id: string, now: number): boolean {
     const receipt = this.#find(id, now)
     if (receipt === undefined) return false
     const { until, fingerprint, value, holder } = receipt
     if (holder === undefined && until !== UNTIL_RELEASED) return false
-    // Attempts that are under way must still be recognized, and an idempotency key has its own lifetime.
+    // Keep the receipt briefly for in-flight attempts, and for an idempotency key's own lifetime.
     const ownUntil = kindOf({ key: receipt }) === 'Idempotent' ? until : 0
     this.#put({ id, until: Math.max(ownUntil, now + RELEASED_MS), fingerprint, value }, now)
     return true
   }
 
   /**
-   * Erases the expired receipts of the log. Returns the receipts whose holders are to be asked now: those of the
-   * log, and `heldRows`, which `ReceiptRows.sweep` has named and which have been looked up.
+   * Erases the log's expired receipts. Returns those whose holders must be queried, from the log and from `heldRows`,
+   * the looked-up result of `ReceiptRows.sweep`.
    */
   sweep(heldRows: readonly string[], now: number): Receipt[] {
     const held: Receipt[] = []
@@ -237,7 +237,7 @@ export class CallHistory {
     return held
   }
 
-  /** The history's part of the write that follows `revision`. */
+  /** Returns the history's part of the write after `revision`. */
   write(revision: number, now: number, rows: RowChange[]): HistoryWrite {
     if (this.needsDowngrade(now)) this.#downgrade(now)
     const clients = this.#clients?.stored(now) ?? []
@@ -260,7 +260,10 @@ export class CallHistory {
     this.#rows?.written()
   }
 
-  /** Only for first attempts with an ordinary timeout: a session holds its place until its last receipt expires. */
+  /**
+   * Tries to store the receipt in a client session. Only first attempts with ordinary timeouts qualify, because
+   * sessions are few and each lasts until its last receipt expires.
+   */
   #addToClient(call: Call, receipt: Receipt, now: number): boolean {
     if (receipt.until > now + CLIENT_SESSION_MS) return false
     if (call.isRetry || kindOf(call) !== 'Client' || !this.#capacity.mayUseClientSessions)
@@ -268,14 +271,17 @@ export class CallHistory {
     return (this.#clients ??= new ClientSessions()).add(receipt)
   }
 
-  /** They go to the log even if it is full, because a change of the rows must not overlap a lookup. */
+  /** Moves client receipts to the log, even a full one, because row changes must not overlap a lookup. */
   #downgrade(now: number): void {
     const log = (this.#log ??= new ReceiptLog([], now))
     for (const receipt of this.#clients?.takeReceipts() ?? [])
       if (log.find(receipt.id, now) === undefined) log.add(receipt)
   }
 
-  /** An owner on 0.3.0 or earlier does not see the receipts of clients. With this value it refuses their retries. */
+  /**
+   * Returns the `forgotten` value for releases up to 0.3.0. They cannot see client receipts, so this value makes them
+   * refuse those clients' retries.
+   */
   #forgottenByReleased(): number | undefined {
     const { forgotten } = this.#sessions
     if (!this.#clients?.bytes) return forgotten
@@ -295,13 +301,13 @@ export class CallHistory {
       const message = `this idempotency key was already used on ${this.#entity} with another method or other arguments; use a new key for a new call`
       return refusal('IDEMPOTENCY_KEY_REUSED', message)
     }
-    // This attempt may show that the call can be repeated for longer than the first one said.
+    // Extend the receipt if this attempt can be retried for longer than the first.
     const outlives =
       receipt.holder === undefined &&
       !isKeptFailure(receipt) &&
       kindOf({ key }) !== 'Idempotent' &&
       (key.holder !== undefined || key.until > receipt.until + SKEW_MS)
-    // The holder is not asked while a copy of this attempt can still be accepted.
+    // Postpone asking the holder whether its work has finished, while a copy of this attempt can still be accepted.
     const isCheckedEarly =
       (key.checkAt ?? 0) - HOLDER_CHECK_MS + SKEW_MS > (receipt.checkAt ?? Infinity)
     if (outlives) this.#put(receiptOf(key, receipt.value), now)
@@ -309,7 +315,7 @@ export class CallHistory {
     return { reply: fromStored(receipt.value), needsWrite: outlives || isCheckedEarly }
   }
 
-  /** A send counts even without a change: repeated after later sends, it might change something. */
+  /** Stores a send's receipt even without a change: repeated after later sends, it might change something. */
   #concludeSend(key: CallKey, reply: Outcome, now: number): Verdict {
     if (reply.type === 'Failure') return { reply, needsWrite: false }
     const series = seriesOf(key.id)
@@ -335,7 +341,7 @@ export class CallHistory {
     return isLive(receipt, now) ? receipt : undefined
   }
 
-  /** A receipt stays where it is. A new one goes to the log while that has room. */
+  /** Stores a receipt. Existing ones stay in place; new ones use the log until it is full. */
   #put(receipt: Receipt, now: number): void {
     const log = this.#log
     const isRow =
@@ -376,7 +382,7 @@ function isKeptFailure({ fingerprint, value }: Receipt): boolean {
 function asVolatile(call: Call, reply: Outcome, reach: Reach | undefined): Reply {
   if (call.chain && (reach?.hasNestedChange || (call.isForUser && reach?.hasReadCallId)))
     return { ...reply, isVolatile: true, hasNestedChange: true }
-  // A spread would take an eighth of the time of a read.
+  // Avoids a spread, which would cost an eighth of a read's time.
   if (reply.type === 'Result') return { type: 'Result', value: reply.value, isVolatile: true }
   return { ...reply, isVolatile: true }
 }
@@ -385,18 +391,18 @@ function refusal(code: TroupeErrorCode, message: string): Verdict {
   return { reply: toFailure(new TroupeError(code, message)), needsWrite: false }
 }
 
-/** The receipt of a result that is too large for its session. */
+/** Returns the receipt id for a result too large for its session. */
 function resultId({ caller, sequence }: Call): string {
   return `result:${caller}.${sequence}`
 }
 
-/** Beyond this, the receipt log and the sessions each overflow into rows. */
+/** The size beyond which the receipt log and the sessions each overflow into rows. */
 export const INLINE_BYTES_MAX: number = 256 * 1024
-/** A result of this length always stays in its session. */
+/** Results up to this length stay in their session. */
 const SESSION_RESULT_LENGTH = 256
-/** For a log that cannot overflow into rows. */
+/** The most receipts in a log that cannot overflow into rows. */
 const RECEIPTS_MAX = 1_000_000
-/** The lifetime of a receipt with the default timeout, from a client whose clock is ahead. */
+/** A receipt's lifetime with the default timeout, allowing for a fast client clock. */
 const CLIENT_SESSION_MS = CALL_TIMEOUT_MS + 4 * SKEW_MS
-/** A released send can still be accepted until its deadline, on a clock that is behind. */
+/** How long a released receipt stays: a slow clock may still accept a copy of its send. */
 const RELEASED_MS = CALL_TIMEOUT_MS + 2 * SKEW_MS

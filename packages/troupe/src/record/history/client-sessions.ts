@@ -4,11 +4,11 @@ import type { StoredClient, StoredResult } from '../record.ts'
 import type { Receipt } from './receipt.ts'
 
 /**
- * The receipts of clients that number their calls. They are part of the record, and are dropped as soon as their client
- * acknowledges them, so they cost no event and no row. Pure.
+ * The receipts of clients that number their calls. They live in the record and are dropped once acknowledged, so they
+ * cost no event or row. Pure.
  */
 export class ClientSessions {
-  /** About the characters of the stored results. */
+  /** Approximate characters of the stored results. */
   bytes = 0
   readonly #sessions = new Map<string, Session>()
 
@@ -27,7 +27,7 @@ export class ClientSessions {
     return last
   }
 
-  /** When the first session expires that holds more than empty results; Infinity if there is none. */
+  /** The earliest expiry of a session with a nonempty result, or Infinity. */
   get firstResultExpiry(): number {
     let first = Infinity
     for (const { until, results } of this.#sessions.values())
@@ -43,7 +43,7 @@ export class ClientSessions {
     return session && result && { id, until: session.until, value: result[2] }
   }
 
-  /** Whether the client has had its reply, so that a request with this id is a late copy. */
+  /** Whether the client has acknowledged this id, making a request with it a late duplicate. */
   isAcknowledged(id: string): boolean {
     const number = numberIn(id)
     return (
@@ -51,7 +51,7 @@ export class ClientSessions {
     )
   }
 
-  /** False if the receipt has to be stored elsewhere: its id has no number, or there is no room. */
+  /** Adds a receipt, or returns false if its id has no number or there is no room. */
   add({ id, until, value }: Receipt): boolean {
     const number = numberIn(id)
     if (number === undefined || sizeOf(value) > RESULT_LENGTH_MAX) return false
@@ -66,7 +66,7 @@ export class ClientSessions {
     return true
   }
 
-  /** Removes the receipts and returns them. The acknowledgements stay. */
+  /** Removes and returns the receipts, keeping the acknowledgments. */
   takeReceipts(): Receipt[] {
     const receipts: Receipt[] = []
     for (const [session, { until, results }] of this.#sessions) {
@@ -78,7 +78,7 @@ export class ClientSessions {
     return receipts
   }
 
-  /** Drops the expired sessions, and returns what the next write has to store. */
+  /** Drops expired sessions, and returns the rest for storage. */
   stored(now: number): StoredClient[] {
     const stored: StoredClient[] = []
     for (const [id, session] of this.#sessions) {
@@ -110,13 +110,13 @@ export class ClientSessions {
 
 interface Session {
   floor: number
-  /** No attempt of any of its calls is accepted after this time. */
+  /** After this time, no attempt of the session's calls is accepted. */
   until: number
-  /** By sequence number. */
+  /** Results by sequence number. */
   readonly results: Map<number, StoredResult>
 }
 
-/** The key of a user's call has the user's scope before the id, so it never has a number. */
+/** Parses a client key's call number. Users' keys start with a scope, so they have none. */
 function numberIn(keyId: string): CallNumber | undefined {
   return keyId.startsWith(CLIENT_KEY) ? parseCallId(keyId.slice(CLIENT_KEY.length)) : undefined
 }
@@ -125,7 +125,7 @@ function bytesOf([, , value]: StoredResult): number {
   return sizeOf(value) + 16
 }
 
-// Every write of the entity repeats its sessions, so they have to stay small.
+// Small limits, because every write of the entity includes its sessions.
 const SESSIONS_MAX = 8
 const RESULT_LENGTH_MAX = 512
 const BYTES_MAX = 8 * 1024

@@ -1,4 +1,4 @@
-/** Decides what an entity remembers of a call that has run. Pure. Sends have rules of their own. */
+/** Decides what an entity keeps of a finished call. Pure. Sends follow other rules. */
 import {
   type Call,
   type CallKey,
@@ -12,25 +12,25 @@ import {
   toStored,
 } from '../protocol.ts'
 
-/** How a run may have had effects outside its entity. */
+/** A method run's possible effects outside its entity. */
 export interface Reach {
-  /** It may have passed `self.callId` to another service. */
+  /** The method read `self.callId`, and may have passed it to another service. */
   readonly hasReadCallId: boolean
-  /** It used `self.call`. */
+  /** The method used `self.call`. */
   readonly hasCalled: boolean
-  /** One of those calls may have changed an entity. */
+  /** A nested call may have changed an entity. */
   readonly hasNestedChange: boolean
-  /** The option of the entity's type. */
+  /** Whether the entity type stores failures of keyed calls. */
   readonly keepsFailures: boolean
 }
 
-/** What the session of the calling node holds for a retry of the call. */
+/** What the calling node's session keeps for a retry. */
 export type SessionEntry =
-  /** Nothing: the reply is a large read, which a retry runs again. */
+  /** The session keeps nothing: the reply is a large read, which a retry runs again. */
   | 'Forgotten'
   /** The reply, in memory only. */
   | 'Volatile'
-  /** Nothing: a stored receipt outlives every retry. */
+  /** The session keeps nothing: a stored receipt outlives every retry. */
   | 'CoveredByReceipt'
   | 'StoredReply'
 
@@ -38,7 +38,7 @@ export interface Conclusion {
   readonly session: SessionEntry
   /** The key under which the outcome is stored. */
   readonly receipt: CallKey | undefined
-  /** A second receipt, which tells a user's retry from a new call with the same idempotency key. */
+  /** A second receipt's key, to distinguish a user's retry from a new call with the same idempotency key. */
   readonly attemptReceipt: CallKey | undefined
 }
 
@@ -52,7 +52,7 @@ export function conclusionOf(
   const isApplied = hasChanged || (reach !== undefined && hasLastingEffect(call, reply, reach))
   if (!isApplied) {
     const isSmall = sizeOf(toStored(reply)) <= READ_LENGTH_MIN
-    // Another attempt of a retried call may still arrive. It must not succeed after the caller was refused.
+    // Store a retry's outcome: another attempt may still arrive, and must not succeed after the caller was refused.
     const isStored = call.isRetry && (reply.type === 'Failure' || isSmall)
     if (!isStored) return isSmall ? VOLATILE : FORGOTTEN
   }
@@ -82,7 +82,7 @@ function hasLastingEffect(call: Call, reply: Outcome, reach: Reach): boolean {
     return call.user !== undefined && (reach.hasNestedChange || reach.hasReadCallId)
   if (call.user !== undefined && isResult && reach.hasReadCallId)
     return kindOf(call) === 'Idempotent'
-  // Nested calls may have changed other entities, and a second run could choose different ones.
+  // A run with nested calls may have changed other entities, and a second run could choose different ones.
   return (
     reach.hasCalled &&
     (isResult ? kindOf(call) === 'Idempotent' : reach.keepsFailures && isKeyed(call))
@@ -90,9 +90,8 @@ function hasLastingEffect(call: Call, reply: Outcome, reach: Reach): boolean {
 }
 
 /**
- * A user can send a call id again on purpose, so one that the application has used is remembered for a day. The
- * receipt of a user's own call, and a kept failure, outlive those of their nested calls, which a second run would
- * otherwise skip.
+ * Returns a receipt's expiry. A user can deliberately resend a call id, so a used id is kept for a day. Receipts of a
+ * user's own calls, and stored failures, outlive those of their nested calls, which a second run would otherwise skip.
  */
 function retainedUntil(call: Call, reply: Outcome, reach: Reach, now: number): number {
   const { until } = call.key as CallKey
@@ -113,7 +112,10 @@ const STORED_REPLY: Conclusion = {
   receipt: undefined,
   attemptReceipt: undefined,
 }
-/** With default timeouts, each level of nested calls is remembered about two minutes longer than its caller. */
+/**
+ * The extra retention for nested calls. With default timeouts, each level's receipts outlive its caller's by about two
+ * minutes.
+ */
 const NESTED_MARGIN_MS = 15 * 60_000
-/** A longer result without a change is taken for a read, which is not worth storing. */
+/** A longer result without a change counts as a read, and is not stored. */
 const READ_LENGTH_MIN = 4_096

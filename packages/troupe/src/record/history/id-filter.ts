@@ -1,7 +1,4 @@
-/**
- * A Bloom filter of ids that grows in layers. It may report an id that was never added, and never misses one that was.
- * Pure.
- */
+/** A Bloom filter of ids that grows in layers. It has false positives, but no false negatives. Pure. */
 export class IdFilter {
   /** The number of additions. */
   size = 0
@@ -9,7 +6,7 @@ export class IdFilter {
   readonly #layers: Int32Array[] = []
 
   add(id: string): void {
-    // At its largest size the last layer fills up, which only causes more false reports.
+    // At `LAYERS_MAX` the last layer overfills, which only adds false positives.
     if (BYTES_PER_ID * this.size++ >= this.bytes && this.#layers.length < LAYERS_MAX) {
       const added = new Int32Array(FIRST_WORDS << this.#layers.length)
       this.#layers.push(added)
@@ -35,7 +32,7 @@ export class IdFilter {
   }
 }
 
-/** Two independent hashes. The second is odd, so that its multiples reach every bit of a layer. */
+/** Computes two independent hashes. The second is odd, so its multiples reach every bit of a layer. */
 function hashesOf(id: string): [start: number, step: number] {
   let [a, b] = [1, 2]
   for (let i = 0; i < id.length; i++) {
@@ -50,5 +47,5 @@ function hashesOf(id: string): [start: number, step: number] {
 const BYTES_PER_ID = 3
 const PROBES = 8
 const FIRST_WORDS = 512
-/** Together they take 8 MiB, and hold 2.8 million ids. */
+/** All layers together take 8 MiB and hold 2.8 million ids. */
 const LAYERS_MAX = 12

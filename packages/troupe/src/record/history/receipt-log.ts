@@ -4,22 +4,22 @@ import { parseBytes, toBytes } from '../record.ts'
 import { expiryOf, isLive, type Receipt } from './receipt.ts'
 
 /**
- * Receipts that are stored as events and all held in memory (format 1). Pure.
+ * Receipts stored as events, and all held in memory (format 1). Pure.
  *
- * A write appends its new receipts as events and drops expired events from the front, so its cost does
- * not depend on how many are remembered. A long-lived receipt would block the front. So each time the
- * log has doubled, the following writes copy the live receipts to the end, a few at a time.
+ * A write appends new receipts and drops expired events from the front, so its cost is independent of the log's size. A
+ * long-lived receipt would block the front, so whenever the log doubles, later writes gradually copy the live receipts
+ * to the end.
  */
 export class ReceiptLog {
-  /** About the memory that the receipts take. */
+  /** The receipts' estimated memory. */
   bytes = 0
   /** No stored receipt expires before this time. */
   earliest: number = Infinity
   readonly #receipts = new Map<string, Receipt>()
-  /** By revision, oldest first. */
+  /** Each event's receipts, by revision, oldest first. */
   readonly #events = new Map<number, readonly Receipt[]>()
   readonly #unwritten = new Map<string, Receipt>()
-  /** Receipts in `#events`, including expired and replaced ones. */
+  /** The number of receipts in `#events`, including expired and replaced ones. */
   #length = 0
   #compactedLength: number
   #compactUpTo = 0
@@ -56,12 +56,12 @@ export class ReceiptLog {
     this.earliest = Math.min(this.earliest, expiryOf(receipt))
   }
 
-  /** Frees memory only. */
+  /** Drops expired receipts from memory, not from the store. */
   dropExpired(now: number): void {
     for (const receipt of this.#receipts.values()) this.#keep(receipt, now)
   }
 
-  /** Has the next write erase what has expired. Receipts whose holder is to be asked go through `renew`. */
+  /** Makes the next write erase expired receipts. Passes receipts due for a holder check through `renew`. */
   sweep(now: number, renew: (held: Receipt) => Receipt): void {
     this.dropExpired(now)
     for (const receipt of this.#receipts.values()) {
@@ -71,7 +71,7 @@ export class ReceiptLog {
     this.#isSwept = true
   }
 
-  /** The log's part of the write that follows `revision`. */
+  /** Returns the log's part of the write after `revision`. */
   write(revision: number, now: number): Pick<Write, 'events' | 'forgetUpTo'> {
     const appended = [...this.#unwritten.values()].filter((each) => this.#keep(each, now))
     this.#unwritten.clear()
@@ -138,7 +138,7 @@ export function bytesOf({ id, value }: Receipt): number {
 }
 
 const EVENT_RECEIPTS = 32
-/** A sweep erases only the front of a larger log. */
+/** A sweep rewrites a log up to this size, and only trims a larger one's front. */
 const REWRITE_BYTES_MAX = 1024 * 1024
-/** More than a log of `REWRITE_BYTES_MAX` can hold. */
+/** Limits receipts copied per write. Exceeds what `REWRITE_BYTES_MAX` can hold. */
 const COPIES_MAX = 30_000

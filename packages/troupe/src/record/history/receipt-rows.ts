@@ -4,25 +4,25 @@ import { IdFilter } from './id-filter.ts'
 import { expiryOf, type Receipt } from './receipt.ts'
 
 /**
- * Receipts that are stored as rows (format 2). Memory holds only unwritten changes, and the receipts that
- * were looked up for the calls at the front of the mailbox. Pure.
+ * Receipts stored as rows (format 2). Memory holds only unwritten changes, and receipts looked up for the next calls.
+ * Pure.
  *
- * A filter of the stored ids spares the lookup for most new calls. If rows exist at the load, the filter is incomplete
- * and unused until they have been scanned, which takes one page for every few lookups.
+ * A Bloom filter of stored ids spares most new calls the lookup. After a load, it is unused until the existing rows are
+ * scanned, one page every few lookups.
  *
  * Lookups and sweeps must not overlap each other or a change.
  */
 export class ReceiptRows {
   /** No receipt expires before this time. Undefined when there are no rows. */
   earliest: number | undefined
-  /** By row id, like the maps below. An undefined value means that there is no such receipt. */
+  /** Looked-up receipts by row id; undefined marks an absent one. */
   readonly #known = new Map<string, Receipt | undefined>()
   #unwritten = new Map<string, Change>()
   #writing: ReadonlyMap<string, Change> | undefined
   #filter = new IdFilter()
-  /** The expiry rows from this key on may be missing in the filter. Undefined when it is complete. */
+  /** The key at which scanning rows into the filter resumes; undefined once the filter is complete. */
   #unscanned: string | undefined
-  /** The receipts that were erased or replaced since the filter was created. */
+  /** Receipts erased or replaced since the filter was created. */
   #outdated = 0
   #lookups = 0
 
@@ -35,7 +35,7 @@ export class ReceiptRows {
     return this.#filter.bytes
   }
 
-  /** Counts a lookup that has read the store. Returns the rows of which to pass a page to `scanned`, if one is due. */
+  /** Counts a store lookup. If a scan is due, returns the range to read for `scanned`. */
   nextScan(): KeyRange | undefined {
     if (this.#unscanned === undefined || ++this.#lookups % LOOKUPS_PER_SCAN !== 0) return undefined
     return { from: this.#unscanned, to: EXPIRIES.to }
@@ -72,7 +72,7 @@ export class ReceiptRows {
     }
   }
 
-  /** After a lookup. The receipt may have expired. */
+  /** Returns a looked-up receipt, which may have expired. */
   get(id: string): Receipt | undefined {
     return this.#known.size === 0 ? undefined : this.#known.get(rowId(id))
   }
@@ -82,7 +82,7 @@ export class ReceiptRows {
     if (this.#known.size > 0) this.#known.delete(rowId(id))
   }
 
-  /** An id that may have a row must have been looked up. */
+  /** Stores a receipt. If its id may have a row, look it up first. */
   put(receipt: Receipt): void {
     const row = rowId(receipt.id)
     const before = this.#known.get(row)
@@ -92,11 +92,11 @@ export class ReceiptRows {
   }
 
   /**
-   * Erases the expired receipts of the first `page` of `EXPIRIES`, read while no change was unwritten.
-   * Returns the ids of those whose holder is to be asked: look them up, and `put` each again.
+   * Erases the expired receipts in `page`, the first page of `EXPIRIES`, read with no unwritten changes. Returns the
+   * ids due for a holder check: look them up, and `put` each again.
    */
   sweep(page: readonly Row[], isLastPage: boolean, now: number): string[] {
-    // A filter cannot forget. A scan finds all ids only if it begins while no change is unwritten.
+    // Rebuild the Bloom filter, which cannot remove ids. Its scan must begin with no unwritten changes, as here.
     if (this.#outdated > this.#filter.size / 2) this.#resetFilter()
     const held: string[] = []
     for (const { key, bytes } of page) {
@@ -161,8 +161,10 @@ function expiryKey(row: string, receipt: Receipt): string {
 
 export const EXPIRIES: KeyRange = rowsOf('x')
 const RECEIPTS = rowsOf('c')
-/** Each may have a result of 1 MiB. */
+/** The most held receipts per sweep. Few, because each may have a 1 MiB result. */
 const HELD_MAX = 32
-/** An entity with few calls reads no page, and a busy one scans its rows faster than it adds to them. */
+/**
+ * Lookups per page scanned into the filter. A quiet entity never scans, and a busy one scans faster than it adds rows.
+ */
 const LOOKUPS_PER_SCAN = 8
 const EMPTY = new Uint8Array(0)

@@ -5,12 +5,12 @@ export interface Receipt extends CallKey {
   readonly value: StoredOutcome
 }
 
-/** A receipt with a holder does not expire by itself. */
+/** Checks that a receipt is unexpired. Held receipts never expire by themselves. */
 export function isLive(receipt: Receipt | undefined, now: number): receipt is Receipt {
   return receipt !== undefined && (receipt.until >= now || receipt.holder !== undefined)
 }
 
-/** When the receipt is to be erased, or its holder asked. */
+/** Returns when to erase the receipt, or query its holder. */
 export function expiryOf({ checkAt, until }: Receipt): number {
   return checkAt ?? until
 }

@@ -10,11 +10,11 @@ import {
 import type { EntityRecord, StoredSession } from '../record.ts'
 
 /**
- * Recognizes the retries of calling nodes. Each call says which earlier calls its node has finished
- * with, so an entity keeps replies only for calls in flight, however many it has served. Pure.
+ * Deduplicates the retries of calling nodes. Each call acknowledges its node's finished calls, so an entity keeps
+ * replies only for calls in flight. Pure.
  */
 export class Sessions {
-  /** About the characters of the replies. */
+  /** Approximate characters of the replies. */
   bytes = 0
   readonly #sessions = new Map<string, Session>()
   #forgotten: number | undefined
@@ -36,7 +36,7 @@ export class Sessions {
     return this.#forgotten
   }
 
-  /** The earlier reply to `call`; `Expired` if one may have been dropped; undefined for a new call. */
+  /** Returns the earlier reply to `call`; `Expired` if it may have been dropped; undefined for a new call. */
   find(call: Call, now: number): Known | 'Expired' | undefined {
     const session = this.#sessions.get(call.caller)
     const known = session?.replies.get(call.sequence)
@@ -44,12 +44,12 @@ export class Sessions {
     const isExpired =
       call.sequence < (session?.floor ?? 0) ||
       isOverdue(call, now) ||
-      // Holds even if the node that dropped the session had a wrong clock.
+      // This check works even if a node with a wrong clock dropped the session.
       (call.isRetry && call.deadline <= (this.#forgotten ?? -Infinity))
     return isExpired ? 'Expired' : undefined
   }
 
-  /** Notes that `call` has ended. Without `known` its reply is kept elsewhere, or not at all. */
+  /** Records a finished call. Without `known`, its reply is kept elsewhere or not at all. */
   add(call: Call, known: Known | undefined, now: number): void {
     let session = this.#sessions.get(call.caller)
     if (session === undefined) {
@@ -71,7 +71,7 @@ export class Sessions {
     session.replies.set(call.sequence, known)
   }
 
-  /** What the next write has to store. */
+  /** Returns the unexpired sessions for storage. */
   stored(now: number, hasRows: boolean): StoredSession[] {
     this.expire(now)
     const stored: StoredSession[] = []
@@ -110,9 +110,9 @@ interface Session {
 }
 
 export interface Known {
-  /** Undefined if it is a receipt in the rows. */
+  /** The reply; undefined if stored as a receipt row. */
   readonly reply: Outcome | undefined
-  /** Otherwise it is in memory only. */
+  /** False if the reply is only in memory. */
   readonly isStored: boolean
 }
 

@@ -1,36 +1,36 @@
 import type { EntityRecord, Retried, Suspect } from '../record.ts'
 
-/** Exponential backoff from 1 second to 5 minutes. `jitter`, from 0 to 1, takes up to a quarter off. */
+/** Returns an exponential backoff from 1 second to 5 minutes. `jitter`, from 0 to 1, subtracts up to a quarter. */
 export function backoffMs(failures: number, jitter: number): number {
   return Math.round(Math.min(500 * 2 ** failures, BACKOFF_MS_MAX) * (1 - jitter / 4))
 }
 
-/** `work` after a failed attempt. */
+/** Returns the retry state after a failed attempt. */
 export function afterFailure(work: Retried, reason: string, now: number, jitter: number): Retried {
   const failures = (work.failures ?? 0) + 1
   return { dueAt: now + backoffMs(failures, jitter), failures, lastError: reason.slice(0, 300) }
 }
 
-/** How long work waits after it was running during this many crashes. */
+/** Returns how long to postpone work that was running during `crashes` crashes. */
 export function crashPauseMs(crashes: number): number {
   return crashes < 2 ? 0 : Math.min(10_000 * 5 ** (crashes - 2), PAUSE_MS_MAX)
 }
 
 /**
- * Keeps the stored work of one entity from ending node after node. Pure.
+ * Stops one entity's stored work from crashing node after node. Pure.
  *
- * Work that is on time just runs. Work that a new owner finds overdue may have ended the previous owner, so its
- * attempt is stored before it runs. An owner that finds a stored attempt counts a crash for that work, which makes
- * it a suspect. From its second crash a suspect is postponed, each time for longer, and a node runs such suspects one
- * at a time, so that a further crash has one cause.
+ * Work that is on time just runs. Work that a new owner finds overdue may have crashed the previous owner, so its
+ * attempt is stored before it runs. An owner that finds a stored attempt counts a crash, making that work a suspect.
+ * From the second crash, a suspect is postponed increasingly, and a node runs such suspects one at a time, to identify
+ * the culprit.
  */
 export class Attempts {
   #running: string | undefined
   #suspects: Suspect[]
-  /** A crash was found, so every overdue attempt is stored and not only the first. */
+  /** Set after a crash: every overdue attempt is then stored, not only the first. */
   #isCareful = false
 
-  /** `isReload`: the previous owner was this same actor, so it has not crashed. */
+  /** `isReload` means that this actor was the previous owner, which rules out a crash. */
   constructor({ running, suspects = [] }: EntityRecord, isReload: boolean, now: number) {
     this.#suspects = [...suspects]
     if (running === undefined || isReload) return
@@ -38,28 +38,28 @@ export class Attempts {
     this.#count(running, (this.#find(running)?.crashes ?? 0) + 1, now)
   }
 
-  /** A single crash most likely had another cause. */
+  /** Checks whether a suspect must run alone. A single crash probably had another cause. */
   mustRunAlone(callId: string): boolean {
     const suspect = this.#find(callId)
     return suspect !== undefined && suspect.crashes >= 2 && suspect.hasSurvived !== true
   }
 
   /**
-   * Whether the attempt has to be stored before it runs. Of a run of overdue work, storing the first is enough: if
-   * a later one ends the node, the next owner finds either that attempt or the culprit in first place.
+   * Checks whether to store the attempt before it runs. Storing the first overdue attempt suffices: if a later one
+   * crashes the node, the next owner finds the stored attempt, or runs the culprit first.
    */
   mustStore(callId: string, isOverdue: boolean, isFirst: boolean): boolean {
     return this.#find(callId) !== undefined || (isOverdue && (isFirst || this.#isCareful))
   }
 
-  /** The crash guard has named this work as the cause of an incident at `at`. */
+  /** Records that the crash guard blamed this work for an incident at `at`. */
   blamed(callId: string, at: number, now: number): void {
     const suspect = this.#find(callId)
     if (suspect?.blamedAt === at) return
     this.#count(callId, Math.max(suspect?.crashes ?? 0, BLAMED_CRASHES), now, at)
   }
 
-  /** Undefined if the work may run now. */
+  /** Returns the suspect if the work is still postponed. */
   postponed(callId: string, now: number): Suspect | undefined {
     const suspect = this.#find(callId)
     return suspect !== undefined && suspect.notBefore > now ? suspect : undefined
@@ -70,8 +70,8 @@ export class Attempts {
   }
 
   /**
-   * The attempt has ended, and the node is still there. Work that has failed need not run alone, but keeps its
-   * count of crashes: it may have failed before it reached the harmful code.
+   * Records that the attempt ended without a crash. Failed work need not run alone, but keeps its crash count: it may
+   * not have reached the harmful code.
    */
   end(callId: string, hasSucceeded: boolean): void {
     this.#running = undefined
@@ -81,7 +81,7 @@ export class Attempts {
     })
   }
 
-  /** When an entity without state may forget all of this; -Infinity if there is nothing. */
+  /** Returns when an entity without state may drop its attempts and suspects; -Infinity if it has none. */
   lastExpiry(now: number): number {
     const times = this.#suspects.map(({ notBefore }) => notBefore + KEPT_MS)
     return Math.max(this.#running === undefined ? -Infinity : now + KEPT_MS, ...times)
@@ -107,9 +107,9 @@ export class Attempts {
 }
 
 export const BACKOFF_MS_MAX = 300_000
-/** What a first report of the crash guard counts as: a pause of about four minutes. */
+/** The crashes counted for a first crash guard report: a pause of about four minutes. */
 export const BLAMED_CRASHES = 4
 export const PAUSE_MS_MAX: number = 6 * 3_600_000
-/** A suspect that does not come up for this long was cancelled. */
+/** A suspect overdue by this long is presumed canceled. */
 const KEPT_MS = 24 * 3_600_000
 const SUSPECTS_MAX = 64

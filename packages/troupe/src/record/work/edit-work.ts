@@ -17,9 +17,9 @@ import { workIdOf } from './work-items.ts'
 /** All stored work of an entity. */
 export interface StoredWork {
   readonly record: EntityRecord
-  /** Of `record`, with all rows read. The edit changes it. */
+  /** The record's reminders, fully read. The edit mutates them. */
   readonly reminders: Reminders
-  /** The same for its tasks. */
+  /** The record's tasks, fully read. The edit mutates them. */
   readonly tasks: Tasks
   readonly sendRows: readonly Row[]
 }
@@ -29,11 +29,11 @@ export interface Edit {
   readonly rows: readonly RowChange[]
   /** When the remaining work is due; Infinity without any. */
   readonly dueAt: number
-  /** Undefined if the entity has only counted crashes of this work, as the target of a send does. */
+  /** The edited work; undefined if the entity only counted its crashes, as a send's target does. */
   readonly work: Reminder | StoredSend | StoredTask | undefined
 }
 
-/** Undefined if the entity has no such work. */
+/** Applies the edit, or returns undefined for unknown work. */
 export function editWork(
   { record, reminders, tasks, sendRows }: StoredWork,
   action: 'Retry' | 'Drop',
@@ -85,7 +85,7 @@ interface EditedSends {
   readonly parts: Pick<EntityRecord, 'outbox' | 'sendRows'>
 }
 
-/** A send never overtakes another, so a retry applies to the first send to its target. */
+/** Edits a send stored in the record. Sends keep their order, so a retry applies to the target's first send. */
 function editInline(
   { outbox = [] }: EntityRecord,
   isIt: (callId: string) => boolean,
@@ -123,7 +123,7 @@ function editParcels(
       rows.push({ type: 'Put', key: first.key, bytes: toBytes({ ...first.parcel, dueAt: 0 }) })
       return { send, parts: { sendRows: { ...summary, dueAt: now } } }
     }
-    // The failures of a parcel are those of its first send.
+    // A parcel's retry state belongs to its first send.
     const left = {
       type,
       id,

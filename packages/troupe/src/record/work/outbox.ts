@@ -18,46 +18,45 @@ import {
 } from '../record.ts'
 import { afterFailure } from './attempts.ts'
 
-/** A send of a transaction. It gets its id when that commits. */
+/** An uncommitted send. It gets its id at commit. */
 export interface NewSend extends Target, Omit<Send, 'callId'> {}
 
-/** Sends to one target that travel together. Report it back to `finished`. */
+/** Sends to one target that travel together. Report the outcome to `finished`. */
 export interface Batch extends Target {
   readonly sends: readonly [Send, ...Send[]]
-  /** An earlier owner of the sender may have attempted it. */
+  /** Whether the sender's previous owner may have attempted the batch. */
   readonly isInherited: boolean
-  /** The app's `setup` may be waiting for these sends or later ones. This can become true while it is in flight. */
+  /** Whether the app's `setup` may await these or later sends. Can become true in flight. */
   readonly isSetup: boolean
 }
 
-/** Ids that a target may forget. */
+/** Receipts that a target may erase. */
 export interface Release extends Target {
   readonly keys: readonly string[]
 }
 
 /**
- * The sends of one entity that are not confirmed yet: a queue for each target, and one batch in flight in each.
- * Pure.
+ * One entity's unconfirmed sends: a queue per target, each with at most one batch in flight. Pure.
  *
- * A few are part of the record, and each has its own receipt at the target, as 0.2.0 expects. More are rows, with one
- * parcel in each. Sends that are added then are numbered, so that their target stores one receipt for all of them.
+ * A few sends are stored in the record, each with its own receipt at the target, as 0.2.0 expects. More become rows,
+ * one per parcel. Sends added after that are numbered, so their target stores one receipt for all.
  */
 export class Outbox {
-  /** Sends that are not confirmed. */
+  /** The number of unconfirmed sends. */
   count = 0
   #characters = 0
   readonly #queues = new Map<string, Queue>()
-  /** Queues with a stored parcel in front and no batch in flight, by the time of their turn. */
+  /** Idle queues whose first parcel is durable, by due time. */
   readonly #waiting = new Heap<Queue>()
   #inFlight = 0
-  /** Batches in flight that no longer count toward the limit. */
+  /** Slow batches, which do not count toward `IN_FLIGHT_MAX`. */
   readonly #slow = new Set<Batch>()
-  /** Set while the rows have not been read. They precede all parcels in memory. */
+  /** Summarizes the rows until they are read. They precede all parcels in memory. */
   #unread: OutboxSummary | undefined
-  /** Set while the sends are rows: the parcels that the next write changes. */
+  /** The parcels that the next write changes; undefined unless sends are stored as rows. */
   #dirty: Set<Parcel> | undefined
   #nextParcel = 0
-  /** Parcels below these numbers are in a write, and are durable. */
+  /** Parcels numbered below `#closedBelow` are in a write; those below `#storedBelow` are durable. */
   #closedBelow = 0
   #storedBelow = 0
   /** Queues whose first parcel is not durable yet. */
@@ -88,13 +87,13 @@ export class Outbox {
     return this.#unread && { from: SEND_ROWS.from, to: parcelKey(this.#unread.nextParcel) }
   }
 
-  /** About the memory of the sends that have been read. */
+  /** The estimated memory of the loaded sends. */
   get bytes(): number {
     const { count = 0, characters = 0 } = this.#unread ?? {}
     return this.#characters - characters + 300 * (this.count - count)
   }
 
-  /** True also while the rows have not been read. */
+  /** Whether a send has failed, or the rows are unread. */
   get mayHaveFailed(): boolean {
     if (this.#unread !== undefined) return true
     for (const { parcels } of this.#queues.values()) if (parcels[0]?.retry.failures) return true
@@ -105,14 +104,17 @@ export class Outbox {
     return this.#inFlight > 0
   }
 
-  /** When `start` has something to do, or the rows have to be read. */
+  /** When a batch is next due, or the rows must be read. */
   get dueAt(): number {
     if (this.#unread !== undefined) return this.#queues.size > 0 ? 0 : this.#unread.dueAt
     if (this.#inFlight - this.#slow.size >= IN_FLIGHT_MAX) return Infinity
     return this.#waiting.first?.parcels[0]?.retry.dueAt ?? Infinity
   }
 
-  /** A write stores all sends of the record, so a long list is written only after a fifth of it was delivered. */
+  /**
+   * Whether deliveries warrant a write. Each write repeats all sends in the record, so a long list waits until a fifth
+   * is delivered.
+   */
   get needsWrite(): boolean {
     const delivered = this.#deliveredSinceWrite
     return (
@@ -121,7 +123,7 @@ export class Outbox {
     )
   }
 
-  /** By target, and in order for each. */
+  /** Returns the loaded sends, in order per target. */
   all(): StoredSend[] {
     return [...this.#queues.values()].flatMap(({ type, id, parcels }) =>
       parcels.flatMap(({ sends, retry }) =>
@@ -130,13 +132,13 @@ export class Outbox {
     )
   }
 
-  /** The ids of all sends and their series, including delivered ones that no write has removed yet. */
+  /** Returns the ids of all sends and series, including delivered ones not yet removed by a write. */
   ids(): string[] {
     const waiting = this.all().flatMap(({ callId }) => [callId, seriesOf(callId) ?? callId])
     return [...waiting, ...this.#releases.flatMap(({ keys }) => keys)]
   }
 
-  /** Adds all of them, or throws OUTBOX_FULL. They start after the write that stores them. Returns their ids. */
+  /** Adds all sends and returns their ids, or throws OUTBOX_FULL. Delivery starts once they are stored. */
   add(sends: readonly NewSend[], options: AddOptions): string[] {
     const characters = sends.reduce((sum, { args }) => sum + args.length, this.#characters)
     checkBacklog(this.count + sends.length, characters, options.entity)
@@ -172,7 +174,7 @@ export class Outbox {
     this.#offerStored(now)
   }
 
-  /** The batches to attempt now. */
+  /** Starts and returns the due batches. */
   start(now: number): Batch[] {
     const batches: Batch[] = []
     while (this.#unread === undefined && this.dueAt <= now) {
@@ -188,7 +190,7 @@ export class Outbox {
         if (sends.length > 0 && !(fits && parcel.series === series)) break
         sends.push(...parcel.sends)
       }
-      // After a failure, the rest would most likely travel in vain.
+      // After a failure, retry one send only: the rest would probably be wasted.
       sends.length = retry.failures ? 1 : Math.min(sends.length, queue.sendsMax)
       this.#inFlight++
       batches.push({
@@ -204,7 +206,7 @@ export class Outbox {
     return batches
   }
 
-  /** The node has no room for a batch that `start` has returned. Its sends wait until `dueAt`, and have not failed. */
+  /** Defers a started batch until `dueAt` without counting a failure, when the node has no room. */
   postpone(batch: Batch, dueAt: number): void {
     const queue = this.#queueOf(batch)
     const first = queue.parcels[0] as Parcel
@@ -214,12 +216,12 @@ export class Outbox {
     this.#offer(queue, dueAt)
   }
 
-  /** A batch in flight waits for a busy target, which must not hold up the others. */
+  /** Exempts a slow batch from `IN_FLIGHT_MAX`, so that it cannot delay other targets. */
   markSlow(batch: Batch): void {
     this.#slow.add(batch)
   }
 
-  /** The first `delivered` sends of the batch were applied. With a `failure`, the next one is postponed. */
+  /** Records that the batch's first `delivered` sends were applied. A `failure` postpones the next send. */
   finished(batch: Batch, delivered: number, failure: Failed | undefined, now: number): Retried {
     const queue = this.#queueOf(batch)
     this.#inFlight--
@@ -241,15 +243,15 @@ export class Outbox {
     return first.retry
   }
 
-  /** When to wake the entity: for a retry, or in case its node stops during an attempt. */
+  /** Returns when to wake the entity: for a retry, or in case its node stops mid-attempt. */
   wakeAt(now: number): number {
-    // Whole seconds, so that most writes leave the store's index as it is.
+    // Round to seconds, so that most writes leave the store's index unchanged.
     const recoveryAt = Math.ceil(now / RECOVERY_MS + 1) * RECOVERY_MS
     const dueAt = this.dueAt > now ? this.dueAt : recoveryAt
     return this.#inFlight > 0 || this.#unstored.length > 0 ? Math.min(dueAt, recoveryAt) : dueAt
   }
 
-  /** The outbox's part of the next write. */
+  /** Returns the outbox's part of the next write. */
   write(
     mayUseRows: boolean,
     now: number,
@@ -269,7 +271,7 @@ export class Outbox {
     return { sendRows: { count, characters, dueAt: this.wakeAt(now), nextParcel } }
   }
 
-  /** That write is durable. Returns the ids that will not be sent again. */
+  /** Marks the last write durable. Returns the receipts to release. */
   written(now: number): Release[] {
     this.#storedBelow = this.#closedBelow
     if (this.#unread === undefined) this.#offerStored(now)
@@ -338,7 +340,7 @@ export class Outbox {
       if (parcel.sends.length === 0) parcels.shift()
     }
     if (series !== undefined && !parcels.some((parcel) => parcel.series === series)) {
-      // A series that was released is never continued: its receipt is about to expire.
+      // Never continue a released series: its receipt is about to expire.
       if (queue.series === series) queue.series = undefined
       keys.push(series)
     }
@@ -351,7 +353,7 @@ export class Outbox {
     for (const queue of this.#unstored.splice(0)) this.#offer(queue, now)
   }
 
-  /** A queue goes behind those that are due already, so that busy targets do not starve the others. */
+  /** Schedules a queue behind those already due, so that busy targets cannot starve others. */
   #offer(queue: Queue, now: number): void {
     const { number, retry } = queue.parcels[0] as Parcel
     if (number < this.#storedBelow) this.#waiting.push(queue, Math.max(retry.dueAt, now))
@@ -360,7 +362,7 @@ export class Outbox {
 }
 
 export interface AddOptions {
-  /** For errors. */
+  /** The sender, for error messages. */
   readonly entity: string
   readonly mayUseRows: boolean
   readonly isSetup: boolean
@@ -376,9 +378,9 @@ interface Queue extends Target {
   parcels: Parcel[]
   series: string | undefined
   lastNumber: number
-  /** Limits the next batch for a target that took only a part of the last: a slow one, or one on 0.2.0. */
+  /** Limits the next batch after a partial delivery, to a slow target or one on 0.2.0. */
   sendsMax: number
-  /** The app's `setup` has added to it. Not stored. */
+  /** Whether the app's `setup` added sends. Not stored. */
   hasSetup: boolean
 }
 
@@ -389,7 +391,7 @@ interface Parcel {
   readonly series: string | undefined
   readonly sends: Send[]
   size: number
-  /** Of the first send. */
+  /** The first send's retry state. */
   retry: Retried
   isInherited: boolean
 }
@@ -416,7 +418,7 @@ function parcelKey(number: number): string {
   return SEND_ROWS.from + sortable(number)
 }
 
-/** About the characters that a send takes in a message. */
+/** Estimates a send's characters in a message. */
 function sizeOf({ method, args, trace }: Send): number {
   return (
     method.length + args.length + (trace === undefined ? 80 : 80 + JSON.stringify(trace).length)
@@ -427,7 +429,7 @@ function sizeOfAll(sends: readonly Send[]): number {
   return sends.reduce((sum, send) => sum + sizeOf(send), 0)
 }
 
-/** For the sends of one transaction. If they alone exceed the limit, so would those of a retry. */
+/** Throws OUTBOX_FULL if one transaction's sends alone exceed the limit, so retrying cannot help. */
 export function checkOutboxSize(count: number, characters: number, entity: string): void {
   if (count <= SENDS_MAX && characters <= CHARACTERS_MAX) return
   throw new TroupeError(
@@ -436,7 +438,7 @@ export function checkOutboxSize(count: number, characters: number, entity: strin
   )
 }
 
-/** For the sends of a transaction together with those that are still undelivered. */
+/** Throws OUTBOX_FULL if new plus undelivered sends exceed the limit. */
 function checkBacklog(count: number, characters: number, entity: string): void {
   if (count <= SENDS_MAX && characters <= CHARACTERS_MAX) return
   throw new TroupeError(
@@ -445,14 +447,14 @@ function checkBacklog(count: number, characters: number, entity: string): void {
   )
 }
 
-/** More sends than these become rows. */
+/** Beyond this many, sends are stored as rows. */
 export const INLINE_SENDS_MAX = 64
 const INLINE_CHARACTERS_MAX = 64 * 1024
 export const SEND_ROWS: KeyRange = rowsOf('s')
 const SENDS_MAX = 10_000
 const CHARACTERS_MAX = 8 * 1024 * 1024
 const PARCEL_SIZE_MAX = 32 * 1024
-/** At three bytes for a character, a batch still fits into one message. */
+/** A batch's limit in characters. Even at three bytes each, it fits in one message. */
 const BATCH_SIZE_MAX = 300 * 1024
 const IN_FLIGHT_MAX = 128
 const RECOVERY_MS = 1_000

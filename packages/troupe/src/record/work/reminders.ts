@@ -16,29 +16,28 @@ import {
 export type ReminderChanges = ReadonlyMap<string, Reminder | undefined>
 
 /**
- * The reminders of one entity, and the order in which they run. Pure.
+ * One entity's reminders, in the order in which they run. Pure.
  *
- * A few are part of the record. More are rows, each with an entry in an index by queue and due time. They are read
- * a page at a time as they fall due. A reminder is changed without reading what it replaces, which leaves a stale
- * index entry; the page that meets such an entry deletes it.
+ * A few are stored in the record. More become rows, indexed by queue and due time, and read by page as they fall due. A
+ * change does not read the reminder that it replaces, so it leaves a stale index entry, deleted when its page is read.
  *
- * With another `Layout`, it holds the runs of one task.
+ * With another `Layout`, this holds one task's runs.
  */
 export class Reminders {
   readonly #layout: Layout
   readonly #entries = new Map<string, Entry>()
-  /** First attempts, later occurrences of repeating reminders, and retries. */
+  /** The queues of first attempts, repeats and retries. */
   readonly #queues: readonly [Queue, Queue, Queue]
-  /** Index entries that have not been read, stale ones included. */
+  /** The number of unread index entries, including stale ones. */
   #unreadCount = 0
-  /** Until all rows are read: the ids that they must not overwrite. */
+  /** Changed ids, which unread rows must not overwrite. */
   readonly #changed = new Set<string>()
-  /** Set while the reminders are rows: the ids that the next write changes. */
+  /** The ids that the next write changes; undefined unless reminders are stored as rows. */
   #dirty: Set<string> | undefined
   /** Index entries that the next write deletes. */
   #stale: string[] = []
   #erasesRows = false
-  /** Reminders from this order on were scheduled since the record was read. */
+  /** The first `order` assigned since the record was read. */
   readonly #ownOrder: number = 0
   #nextOrder = 0
   #writes = 0
@@ -59,7 +58,7 @@ export class Reminders {
     return this.#queues.every(({ unreadAt }) => unreadAt === Infinity)
   }
 
-  /** An upper bound until the rows are read. */
+  /** The number of reminders; an upper bound while rows are unread. */
   get count(): number {
     return this.#entries.size + this.#unreadCount
   }
@@ -68,7 +67,7 @@ export class Reminders {
     return this.#entries.size
   }
 
-  /** Can be true because of a stale index entry that has not been read. */
+  /** Whether a retry is pending. Unread stale index entries cause false positives. */
   get mayHaveFailed(): boolean {
     return this.#queues[RETRIES].dueAt < Infinity
   }
@@ -78,18 +77,18 @@ export class Reminders {
     return Math.min(this.freshAt, this.#queues[RETRIES].dueAt)
   }
 
-  /** The same for reminders that have not failed. */
+  /** The earliest due time, excluding retries. */
   get freshAt(): number {
     return Math.min(this.#queues[FIRSTS].dueAt, this.#queues[REPEATS].dueAt)
   }
 
-  /** Those that are in memory, in the order of scheduling. */
+  /** Returns the loaded reminders, in scheduling order. */
   all(): Reminder[] {
     const entries = [...this.#entries.values()].sort((a, b) => a.order - b.order)
     return entries.map(({ reminder }) => reminder)
   }
 
-  /** False once it was replaced or cancelled. */
+  /** Checks that `reminder` was not replaced or canceled. */
   has(reminder: Reminder): boolean {
     return this.#entries.get(reminderId(reminder))?.reminder === reminder
   }
@@ -98,7 +97,7 @@ export class Reminders {
     return this.#entries.has(id) || (!this.isRead && !this.#changed.has(id))
   }
 
-  /** Whether all rows have to be read before `changes` are applied, to keep within the limit. */
+  /** Whether all rows must be read to check `changes` against `REMINDERS_MAX`. */
   mustRead(changes: ReminderChanges): boolean {
     if (this.isRead) return false
     let { count } = this
@@ -106,7 +105,7 @@ export class Reminders {
     return Math.max(count, this.#changed.size) > REMINDERS_MAX
   }
 
-  /** Undefined while rows are unread. `mustRead` says whether the limit can be reached then. */
+  /** Returns the count after `changes`, or undefined while rows are unread (see `mustRead`). */
   countAfter(changes: ReminderChanges): number | undefined {
     if (!this.isRead) return undefined
     let { count } = this
@@ -115,20 +114,20 @@ export class Reminders {
     return count
   }
 
-  /** The reminder whose turn is next, if it is due. Read `pageFor(now, 'All')` first. */
+  /** Returns the next due reminder, if any. Read `pageFor(now, 'All')` first. */
   next(now: number): Reminder | undefined {
     const dueAt = this.dueAt
     return dueAt > now ? undefined : this.#queues.find((queue) => queue.dueAt === dueAt)?.first
   }
 
-  /** The next reminder that runs before a call that arrived at `arrivedAt`. A retry never does. */
+  /** Returns the next reminder to run before a call that arrived at `arrivedAt`; never a retry. */
   before(arrivedAt: number, withRepeats: boolean): Reminder | undefined {
     const [firsts, repeats] = this.#queues
     const queue = withRepeats && repeats.dueAt < firsts.dueAt ? repeats : firsts
     return queue.dueAt <= arrivedAt ? queue.first : undefined
   }
 
-  /** The index entries to read before the next reminder that is due at `time` is known. */
+  /** Returns the index page, if any, needed to find the next reminder due by `time`. */
   pageFor(time: number, kinds: Kinds): Page | undefined {
     const queue = this.#queues.find(
       (each) => each.number <= LAST_QUEUE[kinds] && each.unreadAt <= time && !each.first,
@@ -136,23 +135,23 @@ export class Reminders {
     return queue?.page(DUE_PAGE)
   }
 
-  /** The next page on the way to `isRead`. */
+  /** Returns the next unread index page. */
   nextPage(): Page | undefined {
     return this.#queues.find(({ unreadAt }) => unreadAt < Infinity)?.page(FULL_PAGE)
   }
 
-  /** The next page of one queue, due or not. */
+  /** Returns one queue's next unread page, due or not. */
   pageOf(number: QueueNumber): Page | undefined {
     const queue = this.#queues[number]
     return queue.unreadAt < Infinity ? queue.page(FULL_PAGE) : undefined
   }
 
-  /** A reminder must not run before it is stored: its call id could still be lost. */
+  /** Checks that a reminder is stored. It must not run earlier, or its call id could be lost. */
   isDurable(reminder: Reminder): boolean {
     return (this.#entries.get(reminderId(reminder))?.write ?? 0) <= this.#durableWrites
   }
 
-  /** Undefined cancels the reminder. */
+  /** Schedules a reminder; undefined cancels it. */
   set(id: string, reminder: Reminder | undefined): void {
     const old = this.#entries.get(id)
     if (old !== undefined) {
@@ -171,7 +170,7 @@ export class Reminders {
     this.#leaveRows()
   }
 
-  /** Takes the index entries of a page and the values at their `reminderKeys`, read at any time since the record. */
+  /** Loads a page's index entries and the `values` at their `reminderKeys`, read any time after the record. */
   read(page: Page, index: readonly Row[], values: readonly (Uint8Array | undefined)[]): void {
     const queue = this.#queues.find((each) => each.number === page.queue)
     if (queue === undefined || queue.unreadAt === Infinity || queue.from !== page.from) return
@@ -191,7 +190,7 @@ export class Reminders {
     if (this.isRead) this.#forgetUnread()
   }
 
-  /** The reminders' part of the next write. */
+  /** Returns the reminders' part of the next write. */
   write(mayUseRows: boolean, rows: RowChange[]): Pick<EntityRecord, 'reminders' | 'reminderRows'> {
     const { count } = this
     const { index, rows: own, inlineMax } = this.#layout
@@ -252,21 +251,21 @@ export class Reminders {
 export interface Layout {
   readonly rows: KeyRange
   readonly index: KeyRange
-  /** More entries than this become rows. */
+  /** Beyond this many, entries are stored as rows. */
   readonly inlineMax: number
   readonly queueOf: (entry: Reminder) => QueueNumber
 }
 
 type QueueNumber = 0 | 1 | 2
 
-/** The reminders of one kind by due time: those in memory, and how far their index has been read. */
+/** One kind of reminders by due time: the loaded ones, and the index's read position. */
 class Queue {
   readonly number: number
   readonly #index: KeyRange
   readonly heap: Heap<Entry> = new Heap(moved)
   /** No unread entry is due before this time. Infinity if there is none. */
   unreadAt = Infinity
-  /** No unread entry has a lower key. */
+  /** The index key where reading resumes. */
   from = ''
 
   constructor(number: number, index: KeyRange) {
@@ -278,7 +277,7 @@ class Queue {
     return Math.min(this.heap.first?.reminder.dueAt ?? Infinity, this.unreadAt)
   }
 
-  /** Undefined if an unread one may be earlier. */
+  /** The earliest reminder; undefined if an unread one may precede it. */
   get first(): Reminder | undefined {
     const entry = this.heap.first
     if (entry === undefined) return undefined
@@ -301,16 +300,16 @@ export interface Page extends KeyRange {
   readonly limit: number
 }
 
-/** First attempts; those and later occurrences; retries too. */
+/** Selects queues: `Firsts` has first attempts, `Fresh` adds repeats, `All` adds retries. */
 export type Kinds = keyof typeof LAST_QUEUE
 
 const LAST_QUEUE = { Firsts: 0, Fresh: 1, All: 2 } as const
 
 interface Entry {
   readonly reminder: Reminder
-  /** Reminders with one due time run in the order in which they were scheduled. */
+  /** The scheduling order, which breaks ties in due time. */
   readonly order: number
-  /** The number of the write that stores it. */
+  /** The number of the write that stores the reminder. */
   readonly write: number
   index: number
 }
@@ -319,7 +318,7 @@ function moved(entry: Entry, index: number): void {
   entry.index = index
 }
 
-/** The keys of the rows that index entries point to. */
+/** Returns the row keys that index entries point to. */
 export function reminderKeys(index: readonly Row[]): string[] {
   return index.map(({ bytes }) => parseBytes(bytes) as string)
 }
@@ -338,9 +337,9 @@ export const REMINDER_ROWS: KeyRange = rowsOf('r')
 const DUE_PAGE = 32
 const FULL_PAGE = 1_000
 export const REMINDERS_MAX = 10_000
-/** More reminders than this become rows. */
+/** Beyond this many, reminders are stored as rows. */
 export const INLINE_REMINDERS_MAX = 64
-// The numbers of the queues are part of the stored keys.
+// Do not renumber the queues: their numbers are part of stored keys.
 const [FIRSTS, REPEATS, RETRIES] = [0, 1, 2] as const
 const LAYOUT: Layout = {
   rows: REMINDER_ROWS,
