@@ -1,19 +1,22 @@
-/** Who may use the gateway, over HTTP or a WebSocket. */
+/** Gateway access control, for HTTP and WebSockets. */
 import { timingSafeEqual } from 'node:crypto'
 
-/** `'local'`: no token, loopback requests only, errors in full. Without a token only probes and metrics exist. */
+/**
+ * The access policy. `'local'` needs no token, allows only loopback requests, and returns full errors. An undefined
+ * `token` leaves only probes and metrics.
+ */
 export type Access = 'local' | { readonly token: string | undefined }
 
 export function isLoopbackHost(host: string): boolean {
   return /^(localhost|127\.0\.0\.1|\[::1\])(:\d+)?$/i.test(host)
 }
 
-/** Keeps the pages of other sites out, including those that use DNS rebinding. */
+/** Checks Host and Origin, to block other sites' pages and DNS rebinding. */
 export function isLocalRequest(host: string | undefined, origin: string | undefined): boolean {
   return isLoopbackHost(host ?? '') && (origin === undefined || origin === `http://${host}`)
 }
 
-/** Compares as many bytes as the token has, whatever is given, so the time does not depend on a match. */
+/** Compares tokens in constant time, even if their lengths differ. */
 export function isSameToken(given: string | undefined, token: string): boolean {
   if (given === undefined) return false
   const [actual, expected] = [Buffer.from(given), Buffer.from(token)]
@@ -24,7 +27,7 @@ export function isSameToken(given: string | undefined, token: string): boolean {
 export const FOREIGN_REQUEST =
   'a local cluster refuses a foreign Host or Origin; use localhost or 127.0.0.1'
 
-/** `header` is that of `Authorization`. False if the node has no token. */
+/** Checks an `Authorization` header. Returns false if the node has no token. */
 export function hasToken(header: string | undefined, token: string | undefined): boolean {
   return token !== undefined && isSameToken(/^Bearer +(.+)$/i.exec(header ?? '')?.[1], token)
 }

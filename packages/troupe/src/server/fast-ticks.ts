@@ -3,8 +3,8 @@ import { executionAsyncResource } from 'node:async_hooks'
 const kept: object[] = []
 
 /**
- * Keeps one task of `process.nextTick` alive. If none survives a few garbage collections, as while an app loads, V8
- * discards their hidden class. `nextTick` then stays several times slower, and `node:http` calls it often for each request.
+ * Keeps one `process.nextTick` task alive. Otherwise garbage collection, as during app loading, makes V8 discard their
+ * hidden class. `nextTick`, which `node:http` calls often, then stays several times slower.
  */
 export function keepTicksFast(): void {
   process.nextTick(() => (kept[0] = executionAsyncResource()))

@@ -3,13 +3,13 @@ import type { ServerResponse } from 'node:http'
 import type { AddressInfo, Server } from 'node:net'
 import { TroupeError, type TroupeErrorCode } from '../errors.ts'
 
-/** Resolves with the port. Rejects with START_FAILED. */
+/** Starts listening, and resolves with the port. Rejects with START_FAILED. */
 export async function listen(server: Server, host: string, port: number): Promise<number> {
   try {
     await once(server.listen(port, host), 'listening')
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException
-    // `::` stands for all addresses, also on a machine without IPv6.
+    // Fall back to IPv4, so that `::` works without IPv6.
     if (host === '::' && (code === 'EAFNOSUPPORT' || code === 'EADDRNOTAVAIL'))
       return listen(server, '0.0.0.0', port)
     const problem =
@@ -18,7 +18,7 @@ export async function listen(server: Server, host: string, port: number): Promis
         : `cannot listen on ${host}:${port}: ${message}`
     throw new TroupeError('START_FAILED', problem, { cause })
   }
-  // A failed accept (no file descriptors) costs that connection, not the process.
+  // A failed accept (no file descriptors) must not crash the process.
   server.on('error', (error) => process.emitWarning(error))
   return (server.address() as AddressInfo).port
 }

@@ -40,7 +40,7 @@ export async function serveNode(
   options: StartOptions & { readonly logger: Logger },
   http: HttpOptions,
 ): Promise<ServedNode> {
-  // Calls and reminders are retried on other nodes, so one missing `await` would end each node in turn.
+  // Only log unhandled rejections: with retries on other nodes, one missing `await` would crash every node.
   const { logger } = options
   process.on('unhandledRejection', (err) =>
     logger.error({ err }, 'unhandled promise rejection; look for a missing await'),
@@ -80,7 +80,7 @@ export async function serveNode(
   }
 }
 
-/** The server that `troupe start` runs without a token, for tests. It does not listen. */
+/** Creates, for tests, the server that `troupe start` runs without a token. It does not listen. */
 export async function unboundServer(
   node: RunningNode,
   onError: (error: unknown) => void,
@@ -96,12 +96,12 @@ export async function unboundServer(
 }
 
 interface ServerHooks {
-  /** The node, also before it is ready. */
+  /** Returns the node, even before it is ready. */
   readonly starting?: () => RunningNode | undefined
   readonly onError?: (error: unknown) => void
 }
 
-/** `current` returns undefined while the node starts. */
+/** Creates a node's HTTP server. `current` returns undefined during startup. */
 function serverOf(
   current: () => Served | undefined,
   appRoutes: () => HttpListener,
@@ -145,5 +145,5 @@ const noRoutes: HttpListener = ({ url }, response) => {
   else refuse(response, 404, 'NOT_FOUND', 'this app has no routes; add http(node) to defineApp')
 }
 
-/** Load balancers commonly reuse an idle connection for 60 s, and return 502 if it closes meanwhile. */
+/** Keep-alive exceeds 60 s, for which load balancers commonly reuse idle connections; closing earlier causes 502s. */
 const TIMEOUTS = { requestTimeout: 60_000, keepAliveTimeout: 75_000 }

@@ -1,11 +1,13 @@
-/** Takes requests from a server of the app. A listener could not keep them from the other listeners. */
+/**
+ * Intercepts requests to an app's server by replacing `emit`, because a listener cannot hide them from other listeners.
+ */
 import type { Server } from 'node:http'
 
 interface Emitter {
   readonly emit: (event: string, ...args: unknown[]) => boolean
 }
 
-/** The server's listeners get only the events for which `handle` returns false. */
+/** Passes `name` events to `handle` first. The server's listeners get them only if it returns false. */
 export function intercept<Args extends unknown[]>(
   server: Server,
   name: 'request' | 'upgrade',
@@ -17,7 +19,7 @@ export function intercept<Args extends unknown[]>(
     (own ?? inheritedEmit(server)).call(server, event, ...args)
 }
 
-/** Tracing agents replace this method, and continue the caller's trace in it. */
+/** Returns the prototype's `emit`, which tracing agents replace to continue traces. */
 export function inheritedEmit(server: Server): Emitter['emit'] {
   return (Object.getPrototypeOf(server) as Emitter).emit
 }

@@ -1,10 +1,10 @@
-// This type has a file of its own, so that the public declarations do not import `ws`, which ships no types.
+// A separate file keeps the public declarations from importing `ws`, which ships no types.
 
 /** Options of `serveLive`, `serveEdge` and `serveGateway`. */
 export interface UpgradeOptions {
   /**
-   * Hides all of Troupe's WebSockets on this server from its `upgrade` listeners. Set it if one of them refuses unknown
-   * paths, as `@fastify/websocket` does. Default false.
+   * Hides Troupe's WebSockets from this server's `upgrade` listeners. Set it if a listener refuses unknown paths, as
+   * `@fastify/websocket` does. Default false.
    */
   readonly exclusive?: boolean | undefined
 }

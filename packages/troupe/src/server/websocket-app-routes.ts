@@ -1,4 +1,4 @@
-/** Hands upgrade requests to the WebSocket library of the app, and keeps its failures to one connection. */
+/** Hands upgrade requests to the app's WebSocket library, and confines each failure to its connection. */
 import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { TroupeErrorCode } from '../errors.ts'
@@ -7,14 +7,14 @@ import { isGatewayPath } from './gateway/http-gateway.ts'
 import { watchUpgrade } from './websocket-unanswered.ts'
 
 export class AppSockets {
-  /** The app gets a server of its own, since libraries refuse every path that they do not know. It never listens. */
+  /** A separate, non-listening server for the app, because libraries refuse unknown paths. */
   readonly server: Server = createServer()
   readonly #node: RunningNode
   readonly #open = new Set<Duplex>()
 
   constructor(node: RunningNode) {
     this.#node = node
-    // By this phase the clients have been sent a close frame.
+    // By this shutdown phase the clients have been sent a close frame, so remaining sockets can be destroyed.
     node.system.coordinatedShutdown.addTask(
       'service-requests-done',
       "close the app's WebSockets",
@@ -29,8 +29,8 @@ export class AppSockets {
   }
 
   /**
-   * `ws` closes the connection and then throws if its socket has no `error` listener, so any client could end
-   * the node. The handler exists only for this one exception; all others keep their default effect.
+   * Keeps an invalid frame from crashing the node: `ws` closes the connection, then throws if the socket has no `error`
+   * listener. All other exceptions keep their default effect.
    */
   readonly #surviveInvalidFrame = (error: unknown, origin: string): void => {
     const { code, message } = Object(error) as NodeJS.ErrnoException
@@ -69,7 +69,7 @@ export class AppSockets {
     const results = this.server.rawListeners('upgrade').map(async (listener) => {
       await listener.call(this.server, request, socket, head)
     })
-    // A handler that goes on in callbacks shows it by listening for the socket's errors.
+    // A new `error` listener suggests that a handler is continuing in callbacks.
     const isClaimed = socket.listenerCount('error') > errorListeners
     Promise.all(results).then(
       () => isClaimed || this.#node.timers.after(UNCLAIMED_MS, ignored),
@@ -78,7 +78,7 @@ export class AppSockets {
   }
 }
 
-/** Libraries call the app's `message` handlers from the socket's events, where a throw would end the process. */
+/** Catches exceptions from socket listeners, such as the app's `message` handlers, which would crash the process. */
 function catchListenerErrors(socket: Duplex, onError: (error: unknown) => void): void {
   const emit = socket.emit.bind(socket)
   socket.emit = (event: string, ...args: unknown[]): boolean => {

@@ -1,14 +1,14 @@
-/** Finds the upgrades that the app has ignored. Node.js applies none of its timeouts to their connections. */
+/** Closes upgrades that the app ignores, since Node.js applies no timeout to them. */
 import { subscribe } from 'node:diagnostics_channel'
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 
-/** Call it before the app gets an upgrade. The result tells whether the connection has been written to since. */
+/** Returns a function that checks whether the upgrade got a response. Call before passing the upgrade to the app. */
 export function watchUpgrade(request: IncomingMessage, socket: Duplex): () => boolean {
   // The request of a test helper, such as Fastify's `injectWS`, has no socket.
   const connection = (request.socket ?? socket) as Socket
-  // Earlier requests may have used this connection.
+  // Take a baseline, because earlier requests may have used this connection.
   const { bytesWritten } = connection
   socket.on('error', () => socket.destroy())
   if (!isSubscribed) subscribe('http.server.response.finish', afterReply)
@@ -22,7 +22,7 @@ export function closeIfUnanswered(request: IncomingMessage, socket: Duplex): voi
   closeUnless(isAnswered, socket, ANSWER_MS)
 }
 
-/** The late reply to a pipelined request looks like an answer. If the app has accepted the upgrade, it also reads. */
+/** Closes an upgrade that the app is not reading, because a late pipelined reply looks like its response. */
 function afterReply(message: unknown): void {
   const socket = upgraded.get((message as { socket: Socket }).socket)
   if (socket !== undefined) closeUnless(() => socket.readableFlowing !== null, socket, READ_MS)
@@ -32,7 +32,7 @@ function closeUnless(isInUse: () => boolean, socket: Duplex, delayMs: number): v
   setTimeout(() => isInUse() || socket.destroy(), delayMs).unref()
 }
 
-/** By connection. */
+/** Upgrade sockets by connection. */
 const upgraded = new WeakMap<Socket, Duplex>()
 let isSubscribed = false
 

@@ -1,4 +1,4 @@
-/** Accepts WebSockets at Troupe's paths of an HTTP server, and leaves other requests to their owners. */
+/** Accepts WebSockets at Troupe's paths on an HTTP server, and leaves other requests to the app. */
 import type { ActorSystem } from '@troupe/actor'
 import type { IncomingMessage, Server } from 'node:http'
 import type { Duplex } from 'node:stream'
@@ -12,13 +12,13 @@ import { closeIfUnanswered } from './websocket-unanswered.ts'
 export interface SocketRoute {
   readonly path: string
   readonly frameBytesMax: number
-  /** Pings are not answered by default. */
+  /** Handles a new socket, including replying to its pings. */
   accept(socket: WebSocket, request: IncomingMessage): void
-  /** The node is stopping. Further upgrades get a 503. */
+  /** Closes the connections at shutdown. Further upgrades get a 503. */
   close(): void
 }
 
-/** Until the system terminates. False if the server has this path already. */
+/** Serves `route` until the system terminates. Returns false if the server already has this path. */
 export function addSocketRoute(system: ActorSystem, server: Server, route: SocketRoute): boolean {
   const routes = routesOf.get(server) ?? routesOn(server)
   if (routes.open.has(route.path)) return false
@@ -26,7 +26,7 @@ export function addSocketRoute(system: ActorSystem, server: Server, route: Socke
   routes.open.add(route.path)
   const sockets = new WebSocketServer(optionsOf(route.frameBytesMax))
   routes.upgrades.set(route.path, (request, socket, head) => {
-    // A session reads the connection itself, which Node.js 26 still parses while a body is to come.
+    // Reject an upgrade with a pending body: Node.js 26 still parses the connection, which a session reads directly.
     if (socket !== request.socket && !request.complete) return void socket.destroy()
     const { headers } = request
     request.headers = { ...headers, [KEY]: request.headersDistinct[KEY]?.join() }
@@ -48,20 +48,23 @@ export function addSocketRoute(system: ActorSystem, server: Server, route: Socke
   return true
 }
 
-/** On a node's own port, `app` gets the upgrades for other paths. Those that it does not want are served as plain requests. */
+/** Marks a node's own server: `app` gets upgrades for other paths, and unwanted ones are served as plain requests. */
 export function markOwnServer(server: Server, app: OtherUpgrades): void {
   ownServers.set(server, app)
   if (!routesOf.has(server)) server.on('upgrade', routesOn(server).listener)
 }
 
-/** `name` is the public function that was given `server`. */
+/** Throws unless `server` is an HTTP server. `name` is the calling API function. */
 export function checkServer(server: Server, name: string): void {
   if (typeof server?.closeAllConnections === 'function') return
   const message = `${name} needs a node:http server: the result of app.listen() in Express, or fastify.server`
   throw new TroupeError('INVALID_SETTING', message)
 }
 
-/** Ignores other names, because released programs pass the options of `serveGateway` or the index of `forEach`. */
+/**
+ * Applies `exclusive`. Ignores unknown options, because existing programs pass `serveGateway` options or a `forEach`
+ * index.
+ */
 export function applyUpgradeOptions(server: Server, options: UpgradeOptions | undefined): void {
   const exclusive = options?.exclusive ?? false
   if (typeof exclusive !== 'boolean')
@@ -69,7 +72,7 @@ export function applyUpgradeOptions(server: Server, options: UpgradeOptions | un
   if (exclusive) exclusiveServers.add(server)
 }
 
-/** In Node.js 26, `socket` is no `net.Socket` if the request has a body that is still to come. */
+/** An upgrade handler. In Node.js 26, `socket` is not a `net.Socket` while a body is pending. */
 type Upgrade<Result = void> = (request: IncomingMessage, socket: Duplex, head: Buffer) => Result
 
 interface OtherUpgrades {
@@ -78,9 +81,11 @@ interface OtherUpgrades {
 }
 
 interface Routes {
-  /** The path of a stopped node stays, or its clients would send their tokens to a WebSocket of the app. */
+  /**
+   * Handlers by path. A stopped node's handler stays, or its clients would send their tokens to the app's WebSocket.
+   */
   readonly upgrades: Map<string, Upgrade>
-  /** The paths whose node runs. */
+  /** The paths of running nodes. */
   readonly open: Set<string>
   readonly listener: Upgrade
 }
@@ -97,13 +102,13 @@ function routesOn(server: Server): Routes {
     const upgrade = upgrades.get(pathOf(request))
     const app = ownServers.get(server)
     if (upgrade !== undefined) upgrade(request, socket, head)
-    // On a server of the app, `claim` has dealt with all other requests.
+    // On an app's own server, `claim` has handled all other requests.
     else if (app === undefined) return
     else if (isForApp(request)) app.upgrade(request, socket, head)
     else serveWithoutUpgrade(server, request, socket, head)
   }
   declineUpgrades(server, (request) => upgrades.has(pathOf(request)) || isForApp(request))
-  /** Runs before the listeners of a server of the app. Returns true if they must not see the request. */
+  /** Runs before an app server's listeners. Returns true to hide the request from them. */
   const claim: Upgrade<boolean> = (request, socket, head) => {
     const path = pathOf(request)
     if (open.has(path) && !exclusiveServers.has(server)) {
@@ -126,11 +131,11 @@ function routesOn(server: Server): Routes {
 }
 
 /**
- * Lets the app's listeners log or refuse an upgrade, but not accept it. A `ws` server answers every upgrade that it
- * sees. It checks the key before its path and its hooks, so without the key it only sends a 400, which is dropped.
+ * Lets the app's listeners log or refuse an upgrade, but not accept it. A `ws` server responds to every upgrade, but
+ * checks the key first. So without the key it only sends a 400, which is dropped.
  */
 function hideHandshake(request: IncomingMessage, socket: Duplex): void {
-  // An invalid key has to get that same reply.
+  // A truly invalid key must still get its 400.
   if (!/^[+/\dA-Za-z]{22}==$/.test(request.headers[KEY] ?? '')) return
   delete request.headers[KEY]
   const end = socket.end.bind(socket) as (...args: unknown[]) => Duplex
@@ -139,8 +144,8 @@ function hideHandshake(request: IncomingMessage, socket: Duplex): void {
 }
 
 /**
- * Has Node.js serve an unwanted upgrade as a plain request, in the versions that can. Node.js 26 needs this: it takes
- * the body of an upgrade request from the socket, so `serveWithoutUpgrade` would wait for it forever.
+ * Makes Node.js serve unwanted upgrades as plain requests, where supported. Node.js 26 needs this: it consumes an
+ * upgrade request's body, so `serveWithoutUpgrade` would wait forever.
  */
 export function declineUpgrades(
   server: Server & { shouldUpgradeCallback?: (request: IncomingMessage) => boolean },
@@ -156,14 +161,14 @@ export function declineUpgrades(
   }
 }
 
-/** Gives routes the same headers as `serveWithoutUpgrade` does, so that they can pass them to `fetch`. */
+/** Removes the upgrade headers, as `serveWithoutUpgrade` does, so that routes can pass the headers to `fetch`. */
 function hideOffer(server: Server, request: IncomingMessage): void {
   const { headers, headersDistinct } = request
   delete headers.upgrade
   delete headersDistinct['upgrade']
   headers.connection = 'close'
   headersDistinct['connection'] = ['close']
-  // Until it emits the request, Node.js reads `rawHeaders` up to their original length, and throws if they are shorter.
+  // Replace `rawHeaders` late: until it emits the request, Node.js throws if they get shorter.
   const replaceRawHeaders = (emitted: IncomingMessage): void => {
     if (emitted !== request) return
     request.rawHeaders = Object.entries(headersDistinct).flatMap(([name, values = []]) =>
@@ -175,8 +180,8 @@ function hideOffer(server: Server, request: IncomingMessage): void {
 }
 
 /**
- * A server with an upgrade listener no longer answers requests that merely offer an upgrade, as Java's
- * HttpClient and `curl --http2` do. This hands such a request back to it without the offer.
+ * Replays a request without its upgrade offer. Java's HttpClient and `curl --http2` make such offers, which a server
+ * with an upgrade listener would not serve.
  */
 export function serveWithoutUpgrade(
   server: Server,
@@ -199,7 +204,7 @@ export function serveWithoutUpgrade(
 function optionsOf(
   maxPayload: number,
 ): ServerOptions & { closeTimeout: number; maxFragments: number } {
-  /** Adds a reason where `ws` closes with a bare code, and keeps each within the 123 bytes of a close frame. */
+  /** Adds a reason where `ws` closes with a bare code, and limits reasons to a close frame's 123 bytes. */
   class ExplainingSocket extends WebSocket {
     override close(code?: number, reason?: string | Buffer): void {
       if (code === undefined || Buffer.isBuffer(reason)) return super.close(code, reason)

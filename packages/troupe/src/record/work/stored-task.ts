@@ -1,37 +1,37 @@
-/** One run of a task as it is stored, and its transitions. Pure. */
+/** The stored form of a task run, and its transitions. Pure. */
 import type { Blame } from '../../crash-guard/guard.ts'
 import type { Failure } from '../failure.ts'
 import type { Reminder } from '../record.ts'
 import { afterFailure, BLAMED_CRASHES, crashPauseMs, PAUSE_MS_MAX } from './attempts.ts'
 
 /**
- * `callId` is the `taskId`, and `at` the time of `self.start`. `failures` counts every kind of failure, and `since` is
- * when it began to wait or to fail.
+ * A stored task run. `callId` is the `taskId`, and `at` the time of `self.start`. `failures` counts all kinds of
+ * failure; `since` is when the run began to wait or fail.
  */
 export interface StoredTask extends Reminder {
-  /** The number of the latest attempt. It is stored before that attempt runs. */
+  /** The latest attempt's number, stored before it runs. */
   readonly attempt?: number | undefined
-  /** The failures of `run`, which count toward `attempts`. */
+  /** The number of failures of `run`, which count toward `attempts`. */
   readonly spent?: number | undefined
-  /** The latest of them, for `failed`. */
+  /** The latest failure of `run`, passed to the `failed` handler. */
   readonly error?: Failure | undefined
-  /** No attempts are left and there is no `failed`, so it waits for an operator. */
+  /** Set when attempts are exhausted without a `failed` handler; the run awaits an operator. */
   readonly isFailed?: true | undefined
-  /** Set while an attempt or `failed` runs. */
+  /** When the running attempt or `failed` handler started. */
   readonly startedAt?: number | undefined
   /** The incarnation of the node that made the latest attempt. */
   readonly node?: string | undefined
-  /** How often it was running when its node ended. */
+  /** The number of node crashes during this run. */
   readonly crashes?: number | undefined
-  /** Like `crashes`, but only an attempt that lasts an hour lowers it. Read it with `streakOf`. */
+  /** Like `crashes`, but reset only by an attempt lasting an hour. Read it with `streakOf`. */
   readonly streak?: number | undefined
-  /** The crashes of `streak`, of which those after commits count a quarter. */
+  /** The crashes in `streak`, weighted: a crash after the attempt has committed counts a quarter. */
   readonly suspicion?: number | undefined
-  /** The time of the last report of the crash guard that was counted. */
+  /** The time of the last counted crash guard report. */
   readonly blamedAt?: number | undefined
 }
 
-/** The time, and a random number from 0 to 1. */
+/** The current time, and a random jitter from 0 to 1. */
 export interface Moment {
   readonly now: number
   readonly jitter: number
@@ -46,7 +46,7 @@ export function begun(task: StoredTask, attempts: number, node: string, now: num
   return { ...task, attempt, node, startedAt: now, dueAt: RUNNING, isFailed: undefined }
 }
 
-/** After `run` or `failed` has thrown. `failed` is due at once after the last attempt. */
+/** Records that `run` or the `failed` handler threw. After the last attempt, the handler is due immediately. */
 export function failed(
   task: StoredTask,
   attempts: number,
@@ -61,17 +61,17 @@ export function failed(
   return { ...next, spent, dueAt, error: bounded(failure) }
 }
 
-/** After a failure that uses no attempt. */
+/** Schedules a retry without using up an attempt. */
 export function postponed(task: StoredTask, reason: string, { now, jitter }: Moment): StoredTask {
   return { ...stopped(task, now), ...afterFailure(task, reason, now, jitter) }
 }
 
-/** It is looked at again now and then, which keeps it listed, and lets a later release handle it. */
+/** Marks the run as failed. It is revisited hourly, so it stays listed and a later release can handle it. */
 export function givenUp(task: StoredTask, now: number): StoredTask {
   return { ...task, isFailed: true, dueAt: now + REVISIT_MS }
 }
 
-/** Troupe has ended the attempt, and the node has not crashed. */
+/** Records that Troupe aborted the attempt without a crash. */
 export function interrupted(task: StoredTask, now: number): StoredTask {
   const { startedAt = now } = task
   const crashes = now - startedAt >= LONG_MS ? undefined : task.crashes
@@ -79,11 +79,11 @@ export function interrupted(task: StoredTask, now: number): StoredTask {
 }
 
 /**
- * Its node has ended, and was last known to run at `aliveAt`. That uses no attempt. Repeated crashes postpone the run,
- * but the longer an attempt has lasted, the less likely it is the cause. Jitter separates runs that crashed together.
+ * Records a crash of the run's node, last alive at `aliveAt`, without using up an attempt. Repeated crashes postpone
+ * the run, but long attempts are less suspect. Jitter separates runs that crashed together.
  *
- * A run that exhausts memory slowly looks like a healthy one on failing nodes, so the time between its starts grows only
- * quadratically. If it was committing, it is probably nearer its end, but may only have been reporting its progress.
+ * A run that slowly exhausts memory resembles a healthy run on failing nodes, so the time between starts grows only
+ * quadratically. A committing run is probably nearer completion, but may only be reporting progress.
  */
 export function crashed(
   task: StoredTask,
@@ -105,27 +105,27 @@ export function crashed(
   const dueAt = pauseMs > 0 ? now + pauseMs : Math.min(task.at, now)
   const next = { ...stopped(task, now), crashes, streak, suspicion, dueAt }
   if (!keepsCrashing(next)) return next
-  // An earlier error is no longer why it fails.
+  // Repeated crashes replace any earlier error as the cause of failure.
   return { ...next, lastError: undefined, since: (keepsCrashing(task) && task.since) || now }
 }
 
-/** Release 0.4.0 counts and clears only `crashes`. */
+/** Returns the crash streak, allowing for release 0.4.0, which maintains only `crashes`. */
 export function streakOf({ crashes, streak }: StoredTask): number {
   return crashes === undefined ? 0 : (streak ?? crashes)
 }
 
-/** The first crashes most likely had another cause. */
+/** Checks for repeated crashes; the first few probably had another cause. */
 export function keepsCrashing(task: StoredTask): boolean {
   return streakOf(task) >= FAILING_STREAK
 }
 
-/** Until when the run has to be found among the failing work, if nothing changes it. 0 for a healthy one. */
+/** Returns until when the run counts as failing; 0 if it is healthy. */
 export function failingUntil(task: StoredTask): number {
   if (task.failures === undefined && !keepsCrashing(task)) return 0
   return (task.startedAt ?? task.dueAt) + recoveryMs(keepsCrashing(task))
 }
 
-/** The crash guard has named this run as the cause of a crash, which is a failure. */
+/** Records a failed attempt for a run that the crash guard blamed for a crash. */
 export function blamed(
   task: StoredTask,
   attempts: number,
@@ -141,19 +141,19 @@ export function blamed(
   return { ...next, crashes, blamedAt: at, dueAt }
 }
 
-/** An operator wants it to run now. A run that was given up gets all its attempts again. */
+/** Makes the run due now, for an operator. A permanently failed run regains all its attempts. */
 export function retried(task: StoredTask, now: number): StoredTask {
   if (task.startedAt !== undefined) return task
   const spent = task.isFailed ? undefined : task.spent
   return { ...task, spent, isFailed: undefined, dueAt: Math.min(task.dueAt, now) }
 }
 
-/** Whether an earlier attempt may have ended its node, also from a callback after it had failed. */
+/** Whether an earlier attempt may have crashed its node, even from a callback after failing. */
 export function isSuspect(task: StoredTask, node: string): boolean {
   return task.crashes !== undefined || (task.failures !== undefined && task.node !== node)
 }
 
-/** How long an attempt has to last for earlier failures to be of no concern. */
+/** Returns how long an attempt must last to count as recovered. */
 export function recoveryMs(isAfterCrashes: boolean): number {
   return isAfterCrashes ? LONG_MS : RECOVERED_MS
 }
@@ -179,7 +179,7 @@ const REVISIT_MS = 3_600_000
 const RECOVERED_MS = 60_000
 const BRIEF_MS = 10_000
 const LONG_MS = 600_000
-/** An earlier commit may only say that the attempt has begun. */
+/** Commits this early in an attempt may only announce its start, so they are ignored. */
 const OPENING_MS = 5_000
 const HEALTHY_MS = 3_600_000
 const FAILING_STREAK = 3

@@ -8,16 +8,16 @@ import { failingUntil, type StoredTask } from './stored-task.ts'
 export type TaskChanges = ReadonlyMap<string, ReadonlyMap<string, StoredTask | undefined>>
 
 /**
- * The tasks of one entity. Pure.
+ * One entity's tasks. Pure.
  *
- * While a run is active or waits for a slot, the entity holds a lease: it is listed as due a little later, and moves
- * that time with a write. So the scheduler leaves a healthy owner alone, and wakes the successor of one that has ended.
+ * While a run is active or awaits a task slot, the entity holds a task lease: it is listed as due shortly, and writes
+ * postpone that time. So the scheduler ignores a healthy owner, and wakes a crashed owner's successor.
  */
 export class Tasks {
   readonly lanes: Map<string, Lane> = new Map()
   /** When the previous owner last wrote. */
   readonly aliveAt: number
-  /** The writes that have begun. */
+  /** The number of writes begun. */
   writes = 0
   #isAnswered = true
   #leaseEndsAt = 0
@@ -32,7 +32,7 @@ export class Tasks {
       this.lane(name).committedAt = at
   }
 
-  /** An upper bound until the rows are read. */
+  /** The number of runs; an upper bound while rows are unread. */
   get count(): number {
     return [...this.lanes.values()].reduce((sum, { runs }) => sum + runs.count, 0)
   }
@@ -41,7 +41,7 @@ export class Tasks {
     return [...this.lanes.values()].reduce((sum, { runs }) => sum + runs.loadedCount, 0)
   }
 
-  /** As of the last `write`. It can stay true for a while after the failing run has ended. */
+  /** Whether a run was failing at the last `write`. May stay true after that run ends. */
   get mayHaveFailed(): boolean {
     return this.#failingUntil > 0
   }
@@ -50,22 +50,22 @@ export class Tasks {
     return [...this.lanes.values()].some((lane) => lane.active.size > 0 || lane.isWaiting)
   }
 
-  /** When a write has to extend the lease. */
+  /** When a write must renew the task lease. */
   get renewAt(): number {
     return this.needsLease ? this.#leaseEndsAt - RENEWAL_MS : Infinity
   }
 
-  /** When there is something to read or start. */
+  /** When a run must next be read or started. */
   get dueAt(): number {
     return Math.min(...Array.from(this.lanes.values(), ({ dueAt }) => dueAt))
   }
 
-  /** When the entity has to be active again, as of the last `write`. */
+  /** Returns when to wake the entity, as of the last `write`. */
   wakeAt(now: number): number {
     return Math.min(this.dueAt || now, this.needsLease ? this.#leaseEndsAt : Infinity)
   }
 
-  /** Those that are in memory. */
+  /** Returns the loaded runs. */
   all(): StoredTask[] {
     return [...this.lanes.values()].flatMap(({ runs }) => runs.all())
   }
@@ -76,7 +76,7 @@ export class Tasks {
     return lane
   }
 
-  /** Stores a run in place of the one with its name and key. */
+  /** Stores a run, replacing any with its name and key. */
   put(task: StoredTask): void {
     this.#failingUntil = Math.max(this.#failingUntil, failingUntil(task))
     this.lane(task.name).set(reminderId(task), task)
@@ -94,11 +94,11 @@ export class Tasks {
     for (const lane of this.lanes.values()) lane.clear()
   }
 
-  /** The tasks' part of the next write. */
+  /** Returns the tasks' part of the next write. */
   write(now: number, rows: RowChange[]): TaskSummary | undefined {
     this.writes++
     this.#isAnswered = false
-    // Most writes leave the store's index as it is.
+    // Renew only after half the task lease, so that most writes leave the store's index unchanged.
     if (this.needsLease && this.#leaseEndsAt - now < LEASE_MS / 2)
       this.#leaseEndsAt = now + LEASE_MS
     const names: [string, ReminderSummary][] = []
@@ -120,33 +120,33 @@ export class Tasks {
     }
   }
 
-  /** The store has said whether it stored the last write. */
+  /** Records that the last write's outcome is known. */
   answered(): void {
     this.#isAnswered = true
   }
 
-  /** Whether a change that was made after `writes` writes, and was not confirmed, may still be stored. */
+  /** Whether an unconfirmed change, made at write count `writes`, may still be stored. */
   isInDoubt(writes: number): boolean {
     return this.writes > writes && !this.#isAnswered
   }
 }
 
-/** The runs of one task. Each task has its own queue, so that one without a free slot holds up no other. */
+/** The runs of one task. Separate queues keep a task without free slots from delaying others. */
 export class Lane {
   readonly name: string
-  /** Holds `StoredTask`s. */
+  /** The task's `StoredTask`s, queued like reminders. */
   readonly runs: Reminders
-  /** The attempts of this owner that have begun and not ended, by `reminderId`. */
+  /** This owner's running attempts, by `reminderId`. */
   readonly active: Map<string, StoredTask> = new Map()
-  /** The rows have attempts of an earlier owner. Nothing begins until `takeInherited`. */
+  /** Whether the rows hold an earlier owner's attempts. Nothing starts until `takeInherited`. */
   isInherited: boolean
-  /** A due run is in the node's queue for a slot. */
+  /** Whether a due run is queued for a task slot. */
   isWaiting = false
-  /** That queue was full, so nothing is tried before this time. */
+  /** No run starts before this time, because the task slot queue was full. */
   deferredUntil = 0
-  /** When one of its runs last committed, also under an earlier owner. */
+  /** When a run last committed, under any owner. */
   committedAt = 0
-  /** The attempts that a change has ended, until the driver takes them. */
+  /** Attempts ended by a change, kept until the driver takes them. */
   readonly ended: StoredTask[] = []
 
   constructor(name: string, reminderRows: ReminderSummary | undefined) {
@@ -158,7 +158,7 @@ export class Lane {
     this.isInherited = this.runs.pageOf(RUNNING_QUEUE) !== undefined
   }
 
-  /** 0 while attempts of an earlier owner have to be read. */
+  /** When the next run is due; 0 while an earlier owner's attempts are unread. */
   get dueAt(): number {
     if (this.isInherited) return 0
     const { dueAt } = this.runs
@@ -166,12 +166,12 @@ export class Lane {
     return Math.max(dueAt, this.deferredUntil)
   }
 
-  /** What has to be read before `takeInherited` or `next`. */
+  /** Returns the page to read before `takeInherited` or `next`. */
   pageFor(now: number): Page | undefined {
     return this.isInherited ? this.runs.pageOf(RUNNING_QUEUE) : this.runs.pageFor(now, 'All')
   }
 
-  /** The attempts of an earlier owner. The caller stores what becomes of each. */
+  /** Returns an earlier owner's attempts. The caller must store each one's outcome. */
   takeInherited(): StoredTask[] {
     this.isInherited = false
     return this.runs.all().filter((task) => queueOf(task) === RUNNING_QUEUE)
@@ -219,9 +219,9 @@ function queueOf({ startedAt }: StoredTask): 0 | 1 {
 }
 
 export const TASK_ROWS: KeyRange = rowsOf('t')
-/** `Reminders.mustRead` applies the same limit. */
+/** Limits one task's runs. Must match the limit in `Reminders.mustRead`. */
 export const TASKS_MAX: number = REMINDERS_MAX
 const RUNNING_QUEUE = 1
 const LEASE_MS = 15_000
-/** The time that the write of a renewal may take before the scheduler wakes the entity. */
+/** A renewal starts this long before the task lease expires. */
 const RENEWAL_MS = 3_000

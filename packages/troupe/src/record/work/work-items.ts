@@ -1,4 +1,4 @@
-/** Describes the work in a stored record, without its entity. Pure. */
+/** Describes a stored record's work without loading its entity. Pure. */
 import type { Row } from '@troupe/persistence'
 import { createHash } from 'node:crypto'
 import {
@@ -13,28 +13,28 @@ import {
 import { keepsCrashing, recoveryMs, type StoredTask, streakOf } from './stored-task.ts'
 import type { WorkItem } from '../../client/repair-reports.ts'
 
-/** A call id may start with `-`, which a command would take for an option. */
+/** Derives an id for the CLI, which would parse a call id starting with `-` as an option. */
 export function workIdOf(callId: string): string {
   return `w${createHash('sha256').update(callId).digest('hex').slice(0, 15)}`
 }
 
-/** A task whose retry has been running for a while is healthy again. */
+/** Checks for failed attempts, except on a task whose retry has run long enough to recover. */
 export function isFailing({ attempts, status, dueAt, lastError }: WorkItem, now: number): boolean {
   return attempts > 0 && !(status === 'running' && now - dueAt >= recoveryMs(lastError === CRASHED))
 }
 
-/** Collects the items of one entity. Each `add` throws if its value is damaged. */
+/** Collects one entity's work items. Each `add` method throws on damaged data. */
 export class WorkItems {
   readonly all: WorkItem[] = []
   /** The `workId` of each repeating reminder. */
   readonly repeating: Set<string> = new Set()
   readonly #entity: Target
   readonly #record: EntityRecord
-  /** When the sends to each target are attempted next. */
+  /** The next attempt's time, by send target. */
   readonly #turns = new Map<string, number>()
   readonly #sendAt: number
 
-  /** `sendAt` is the time of sends that have not failed, which store none. */
+  /** `sendAt` is the due time reported for untried sends, which store none. */
   constructor(entity: Target, record: EntityRecord, sendAt: number) {
     this.#entity = entity
     this.#record = record
@@ -56,7 +56,7 @@ export class WorkItems {
     if (reminder.everyMs !== undefined) this.repeating.add(workIdOf(callId))
   }
 
-  /** In the order of the outbox. */
+  /** Adds a send. Call in outbox order. */
   addSend(send: Omit<StoredSend, 'args'>): void {
     const { type, id, method, since = this.#sendAt } = send
     const dueAt = this.#turns.get(qualified(type, id)) ?? (send.dueAt || this.#sendAt)

@@ -2,7 +2,7 @@ import { type Crdt, formatDigest } from '@troupe/crdt'
 import { LayoutWriter } from '@troupe/crdt/wire'
 import { checkOf, type Cursor, type Delta } from '../../edge/protocol.ts'
 
-/** One client's position in one value. Deltas come from the value's change index, so nothing is queued. */
+/** A client's position in one CRDT. Deltas come from the CRDT's change index, so nothing is queued. */
 export class Feed {
   readonly #isDerived: boolean
   #cursor: Cursor | undefined
@@ -12,21 +12,21 @@ export class Feed {
     this.#isDerived = isDerived
   }
 
-  /** The client was told to drop its copy. */
+  /** Restarts the feed after the client was told to drop its copy. */
   reset(): void {
     this.#cursor = undefined
   }
 
   next(value: Crdt, epoch: string): Pick<Delta, 'isReset' | 'state' | 'end'> {
-    // Each node numbers the elements of a derived set by itself, so equal digests prove nothing.
+    // No digest for a derived set: each node numbers its elements independently, so equal digests prove nothing.
     const digest = this.#isDerived ? '' : formatDigest(value.digest)
     const since = this.#resumeAt(value, epoch, digest)
     writer.reset()
     const changes =
       since === value.changes ? since : value.writeChanges(writer, since ?? 0, DELTA_BYTES)
-    // The layout follows the state. A client that does not know it ignores those bytes.
+    // Append the layout after the state, where clients without layout support ignore it.
     writer.raw(writer.layout())
-    // The change index ends early when its last entries were forgotten.
+    // The delta is also the last if no changes were written: the index's last entries may have been pruned.
     const isLast = changes >= value.changes || changes === (since ?? 0)
     this.#cursor = isLast
       ? { epoch, changes: value.changes, digest }
@@ -46,5 +46,5 @@ export class Feed {
 }
 
 const DELTA_BYTES = 32_768
-// Scratch space, not state.
+// A shared scratch buffer.
 const writer = new LayoutWriter()

@@ -15,7 +15,7 @@ import { exceeds, ZERO } from '../../edge/protocol.ts'
 import { type EdgeMetrics, edgeMetrics } from './metrics.ts'
 import { type EdgeOptions, type Exposed, exposedBy } from '../../edge/options.ts'
 
-/** This node cannot serve a request now. The client retries, possibly on another node. */
+/** Thrown when this node temporarily cannot serve a request. The client retries, possibly on another node. */
 export class Unavailable extends Error {}
 
 interface SlotWrite {
@@ -23,7 +23,7 @@ interface SlotWrite {
   readonly total: Counts
 }
 
-/** The replicated data as the sessions of one node use it. Concurrent requests for a key share a quorum round. */
+/** Gives a node's edge sessions access to replicated data. Concurrent requests for a key share a quorum round. */
 export class Hub {
   readonly data: DistributedData
   readonly timers: Timers
@@ -51,19 +51,22 @@ export class Hub {
     this.#newEpoch = () => `${id}.${epochs++}`
   }
 
-  /** See `Cursor.epoch`. A key that is deleted and used again has a new value, and so a new epoch. */
+  /** Returns the value's `Cursor.epoch`. A deleted and recreated key gets a new epoch. */
   epochOf(value: Crdt): string {
     const epoch = this.#epochs.get(value) ?? this.#newEpoch()
     this.#epochs.set(value, epoch)
     return epoch
   }
 
-  /** Reads from a majority, so that a node that lags does not replace a client's copy with an older one. */
+  /** Reads from a majority, so that a lagging node cannot roll back a client's copy. */
   async refresh({ key, from }: Exposed): Promise<void> {
     await Promise.all((from?.keys ?? [key]).map((each) => this.#readMajority(each)))
   }
 
-  /** Resolves with the slot once a majority has stored `total`; undefined if the cluster has forgotten the slot. */
+  /**
+   * Writes a client's counts to a majority. Resolves with the stored counts, or undefined if the cluster has dropped
+   * that client's entry.
+   */
   async write(key: AnyKey, write: SlotWrite, wasStored: boolean): Promise<Counts | undefined> {
     const held = (): Counts => this.data.read<GCounter>(key)?.countsOf(write.replica) ?? ZERO
     if (wasStored && !exceeds(held(), ZERO)) {
@@ -94,8 +97,8 @@ export class Hub {
     if (reply.type === 'ModifyFailure') throw reply.cause
     if (reply.type !== 'UpdateSuccess')
       throw new Unavailable(`too few nodes stored a write (${reply.type})`)
-    // An update confirms only its own changes, and a repeated write may still be on this node alone.
-    // An update without changes confirms the whole value.
+    // If only some writes changed the counter, confirm the rest with an empty update, which replicates the whole value.
+    // A repeated write may exist only on this node.
     if (changed > 0 && changed < writes.length) await this.#store(key, [])
   }
 }

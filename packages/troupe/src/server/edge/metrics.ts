@@ -10,7 +10,7 @@ export class EdgeMetrics {
   dropped = 0
 }
 
-/** One for each node, however many HTTP servers it has. */
+/** The edge metrics, shared by all of a node's HTTP servers. */
 export const edgeMetrics: Extension<EdgeMetrics> = {
   name: 'edge-metrics',
   create(system: ActorSystem) {

@@ -22,7 +22,7 @@ import { Feed } from './feed.ts'
 import { type Hub, Unavailable } from './hub.ts'
 import type { EdgeAccess, Exposed } from '../../edge/options.ts'
 
-/** The connection under a session. */
+/** A session's underlying connection. */
 export interface Peer {
   authorize(token: string | undefined): EdgeAccess | Promise<EdgeAccess>
   /** Calls `onSent` in a later turn, once the frame has left this process. */
@@ -41,7 +41,7 @@ export class Session {
   readonly #hub: Hub
   readonly #peer: Peer
   readonly #channels = new Map<number, Channel>()
-  /** Replies are built when there is room to send them, so they carry the latest state. */
+  /** Pending replies, built only when sent so that they carry the latest state. */
   readonly #due = new Map<Channel | 'control', () => ToClient>()
   #state: 'new' | 'authorizing' | 'open' | 'closed' = 'new'
   #access: EdgeAccess = false
@@ -62,7 +62,7 @@ export class Session {
     hub.metrics.clients++
   }
 
-  /** Counts a frame against the rate limit. False if the session is closed. */
+  /** Counts a frame against the rate limit. Returns false if the session is closed. */
   admit(): boolean {
     const now = this.#hub.timers.elapsed()
     const earned = ((now - this.#heardAt) * FRAMES_PER_SECOND) / 1_000
@@ -91,7 +91,7 @@ export class Session {
     this.#peer.close(code, reason)
   }
 
-  /** The connection has ended. */
+  /** Cleans up after the connection ends. */
   release(): void {
     if (this.#state === 'closed') return
     this.#state = 'closed'
@@ -191,7 +191,7 @@ export class Session {
 
   async #write(channel: Channel, message: Extract<ToNode, { type: 'Write' }>): Promise<void> {
     const { id, writer } = channel
-    // The client sent this before it saw the refusal of the channel.
+    // Ignore a write sent before the client saw the channel's refusal.
     if (writer === undefined) return
     const { exposed, replica } = writer
     const { total, wasStored } = message
@@ -290,9 +290,9 @@ function unexpected({ type }: ToNode): EdgeError {
 }
 
 const HANDSHAKE_MS = 10_000
-/** Browsers run the heartbeat timer of a background tab only once a minute. */
+/** The idle timeout. Long, because background tabs send a heartbeat only once a minute. */
 const SILENCE_MS = 150_000
 const COALESCE_MS = 20
 const WINDOW_BYTES = 65_536
-/** Roughly the memory that a queued frame takes beyond its payload. */
+/** A queued frame's approximate memory overhead. */
 const FRAME_OVERHEAD_BYTES = 256

@@ -18,8 +18,8 @@ export function serveEdge(
   options: UpgradeOptions | undefined,
 ): void
 /**
- * Accepts `troupe/edge` clients at `/_troupe/edge` of your own HTTP or HTTPS server, until the node stops.
- * `troupe dev` and `troupe start` do this by themselves.
+ * Accepts `troupe/edge` clients at `/_troupe/edge` on your own HTTP or HTTPS server, until the node stops. `troupe dev`
+ * and `troupe start` do this automatically.
  */
 export function serveEdge(node: NodeContext, server: Server): void
 export function serveEdge(node: NodeContext, server: Server, options?: UpgradeOptions): void {
@@ -33,7 +33,7 @@ export function serveEdge(node: NodeContext, server: Server, options?: UpgradeOp
   acceptClients(node, server, false)
 }
 
-/** `isLocal`: accepts only loopback names as Host, against DNS rebinding. */
+/** Accepts edge clients. `isLocal` requires a loopback Host, against DNS rebinding. */
 export function acceptClients(node: RunningNode, server: Server, isLocal: boolean): void {
   const { edge } = node.app
   if (edge === undefined) return
@@ -62,7 +62,7 @@ export function acceptClients(node: RunningNode, server: Server, isLocal: boolea
       sessions.delete(session)
       session.release()
     })
-    // Refused after the upgrade, because a page cannot see the status of a failed one.
+    // Refuse after the upgrade, because browsers hide a failed upgrade's status.
     const { host = '', origin } = request.headers
     if (isLocal && !isLoopbackHost(host))
       session.close(

@@ -1,4 +1,4 @@
-/** The routes for an app's actors and its replicated data. */
+/** The gateway's routes for an app's actors and replicated data. */
 import type { Context, Hono } from 'hono'
 import type { IncomingMessage } from 'node:http'
 import { type KeyReport, problemOf } from '../../client/actor-reports.ts'
@@ -16,7 +16,7 @@ export function addActorRoutes(
 ): void {
   routes.get('/actors', async (c) => {
     const query = { type: 'Actors', name: c.req.query('name'), id: c.req.query('id') } as const
-    // The launcher serves this route too, and starts sooner without the actor runtime.
+    // Imported lazily, so that the launcher starts without loading the actor runtime.
     const { actorsReport } = await import('../../node/actor-tools.ts')
     return reply(c, actorsReport(await backend.gather(query), query))
   })
@@ -47,7 +47,7 @@ export function addActorRoutes(
 
 const MAY_FOLLOW_THROW = ['CALL_TIMED_OUT', 'ASK_TIMED_OUT', 'HANDLER_FAILED', 'NOT_DELIVERED']
 
-/** The error of an ask lacks the text of the actor's exception, but the timeline has it. */
+/** Finds the actor's exception in the timeline, because an ask's error lacks its text. */
 async function failureSince(since: number, target: string, backend: Backend): Promise<string> {
   await backend.collectMessages?.()
   const { name, error } =
@@ -80,7 +80,7 @@ function isDeeperThan(levels: number, value: unknown): boolean {
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null
 
-/** Only an actor on the sending node can get so deep a message, because links have a lower limit. */
+/** Limits message nesting. Messages to other nodes have a lower limit. */
 const DEPTH_MAX = 5_000
 
 export async function keyReport(
@@ -99,7 +99,7 @@ export async function keyReport(
       `no node has the key "${shortened(name)}"; the keys are: ${keys}`,
     )
   }
-  // A node that joined after a change in place has the changed object, and finds nothing wrong with it.
+  // Compare contents too: a node that joined after a value was mutated in place cannot detect the mutation itself.
   const contents = new Set(replicas.flatMap((each) => each?.content ?? []))
   return {
     agree:

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises'
 
-/** A file of the prebuilt dashboard, or undefined for any other name. */
+/** Reads a prebuilt dashboard file; undefined for unknown names. */
 export async function dashboardFile(
   name: string,
 ): Promise<{ readonly text: string; readonly type: string } | undefined> {
@@ -10,7 +10,7 @@ export async function dashboardFile(
   return { text, type: `${type}; charset=utf-8` }
 }
 
-/** `troupe/client` as one module, for a page without a bundler. */
+/** Returns `troupe/client` as one module, for pages without a bundler. */
 export async function browserClient(): Promise<{ readonly text: string; readonly type: string }> {
   client ??= await readFile(new URL('../../../dist/dashboard/client.js', import.meta.url), 'utf8')
   return { text: client, type: 'text/javascript; charset=utf-8' }

@@ -3,7 +3,7 @@ import { TroupeError } from '../../errors.ts'
 import { decode } from '../../values.ts'
 import { boundsOf, type FindRequest } from '../../client/find-client.ts'
 
-/** Reads `GET /_troupe/find/TYPE?index=NAME`. The other parameters are JSON, except `after`. */
+/** Parses `GET /_troupe/find/TYPE?index=NAME`. The other parameters are JSON, except `after`. */
 export function findRequestOf({ req }: Context): FindRequest {
   const { index = '', after, ...others } = req.query()
   const [prefix = [], from, to, reverse, limit] = JSON_PARAMETERS.map((name) => {
@@ -29,7 +29,7 @@ export function findRequestOf({ req }: Context): FindRequest {
     limit,
     after,
   } as FindRequest
-  // Before the request is passed to another process.
+  // Validate before the request is passed to another process.
   boundsOf(request)
   return request
 }

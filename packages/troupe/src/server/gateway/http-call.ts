@@ -19,8 +19,8 @@ import {
 } from './http-replies.ts'
 
 /**
- * Serves an authorized call whose path needs no decoding, without the router, whose request and response objects
- * take a third of a call's time. Undefined for any other request.
+ * Serves an authorized call with a plain path, bypassing the router, which takes a third of a call's time. Returns
+ * undefined for other requests.
  */
 export function serveCall(
   backend: Backend,
@@ -46,7 +46,7 @@ export function serveCall(
   )
 }
 
-/** `id` is called once the headers have been checked. */
+/** Makes the call and builds its reply. Calls `id` after checking the headers. */
 export async function callReply(
   backend: Backend,
   request: IncomingMessage,
@@ -111,7 +111,7 @@ function attemptOf(headers: IncomingHttpHeaders): Attempt | undefined {
   return { callId: callId ?? randomUUID(), isRetry, deadline }
 }
 
-/** The body counts in the node's budget while it arrives. */
+/** Reads the body, counting it toward the node's memory budget meanwhile. */
 export async function bodyOf(request: IncomingMessage, backend: Backend): Promise<Buffer> {
   const chunks: Buffer[] = []
   let length = 0
@@ -164,7 +164,7 @@ function numberHeader(
   return text === undefined ? undefined : wholeNumber(String(text), name, max)
 }
 
-/** Headers hold only ASCII, so other characters of a key are percent-encoded. */
+/** Decodes an idempotency key, percent-encoded because headers hold only ASCII. */
 function percentDecoded(text: string): string {
   try {
     return decodeURIComponent(text)
@@ -174,6 +174,6 @@ function percentDecoded(text: string): string {
 }
 
 const PLAIN_CALL = /^\/_troupe\/entities\/([\w-]+)\/([\w:-][\w.:-]*)\/(\w+)$/
-/** The ids of `connect` up to 0.3.0, which gives up on any error code, but repeats a 503 without one. */
+/** Matches call ids from `connect` up to 0.3.0, which retries a 503 only if it has no error code. */
 const RELEASED_CALL_ID = /^[0-9a-z]{28}$/
 const UTF_8 = new TextDecoder('utf-8', { fatal: true })

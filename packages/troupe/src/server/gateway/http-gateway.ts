@@ -40,7 +40,7 @@ export function gateway(backend: Backend, access: Access): HttpListener {
     const message = `no route for ${c.req.method} ${c.req.path}; call an entity with POST /_troupe/entities/TYPE/ID/METHOD`
     return refuse(new TroupeError('NOT_FOUND', message), c)
   })
-  // The page that imports it may have any origin, and needs no token.
+  // Any page may import the client, without a token.
   routes.get('/client.js', async (c) => {
     const { text, type } = await browserClient()
     return c.body(text, 200, {
@@ -78,9 +78,9 @@ export function gateway(backend: Backend, access: Access): HttpListener {
   }
   const isAuthorized = (c: Context): boolean =>
     access === 'local' || hasToken(c.req.header('authorization'), access.token)
-  // The page holds no data. Without the token it is the body of a 401, and asks for one.
+  // The dashboard's files hold no data. Without a token, its page is served as a 401, and prompts for one.
   routes.get('*', async (c, next) => {
-    // Relative, so that it keeps the path prefix of a proxy.
+    // A relative redirect keeps a proxy's path prefix.
     if (c.req.path === '/_troupe') return c.redirect('_troupe/')
     const name = c.req.path.slice('/_troupe/'.length) || 'index.html'
     const file = await dashboardFile(name)

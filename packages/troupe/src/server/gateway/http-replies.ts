@@ -1,4 +1,4 @@
-/** What the routes of the gateway share: their backend, and the status and body of each error. */
+/** Shared by the gateway's routes: their backend and error replies. */
 import { randomUUID } from 'node:crypto'
 import type { Timeline } from '../../entity/timeline/timeline.ts'
 import { TroupeError, type TroupeErrorCode, UserError } from '../../errors.ts'
@@ -9,34 +9,34 @@ import type { Access } from '../access.ts'
 import type { AnyFault, NodeAnswer, Query } from '../../client/node-reports.ts'
 import type { Duration } from '../../duration.ts'
 
-/** What the routes serve: one node, or the launcher in front of several. */
+/** The gateway's backend: one node, or the launcher in front of several. */
 export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 'repair'> {
   call: RunningNode['callEncoded']
-  /** Only a node has these two. */
+  /** Returns the reason to shed a call. The launcher has neither this nor `count`. */
   refusalOf?: RunningNode['refusalOf']
-  /** Adds to the bytes that wait in the node. */
+  /** Adds to the node's count of waiting bytes. */
   count?(bytes: number): void
-  /** A failure, such as an eviction, has stopped the node. */
+  /** Whether a failure, such as an eviction, stopped the node. */
   hasFailed?(): boolean
   isReady(): boolean
   isCutOff?(): boolean
   /** The roles that the app needs and no member has. */
   missingRoles?(): readonly string[]
-  /** Why the node is not ready, if the order of a deploy may be the cause. */
+  /** Explains why the node is not ready, if the deploy order may be the cause. */
   deployProblem?(): string | undefined
-  /** The wall clock that deadlines refer to. */
+  /** Reads the wall clock used for deadlines. */
   now(): number
   metrics(): Promise<string>
   gather(query: Query): Promise<readonly NodeAnswer[]>
-  /** Resolves with the name of the node. */
+  /** Injects a fault, and resolves with the node's name. */
   fault?: (
     fault: AnyFault,
     node: string | undefined,
     options: { hold: boolean; delay: Duration | undefined },
   ) => Promise<string | undefined>
-  /** Only under `troupe dev`. Resolves with the encoded reply. */
+  /** Messages an actor, under `troupe dev` only. Resolves with the encoded reply. */
   send?(message: ActorMessage, node: string | undefined): Promise<string>
-  /** Only under `troupe dev`. */
+  /** The call timeline, under `troupe dev` only. */
   readonly timeline?: Timeline
   /** Brings the timeline's messages and writes up to date. */
   readonly collectMessages?: () => Promise<unknown>
@@ -49,9 +49,9 @@ export interface HttpReply {
   readonly body: string
 }
 
-/** `Troupe-Time` also tells a client that an error comes from a gateway, and not from a proxy. */
+/** Returns JSON reply headers. `Troupe-Time` also lets clients distinguish gateway errors from a proxy's. */
 export function timedHeaders(backend: Backend): Record<string, string> {
-  // Repeats `JSON_HEADERS`, because a spread that gains properties is slow in Node.js 20.
+  // Repeats `JSON_HEADERS`, because extending a spread is slow in Node.js 20.
   return {
     'content-type': 'application/json',
     'cache-control': 'no-store',
@@ -137,7 +137,7 @@ const STATUS: Partial<Record<TroupeErrorCode, number>> = {
   CALL_TIMED_OUT: 504,
   METHOD_TIMED_OUT: 504,
 }
-/** In seconds. */
+/** The `Retry-After` value, in seconds. */
 export const RETRY_AFTER = '1'
 export const CHALLENGE: Readonly<Record<string, string>> = { 'www-authenticate': 'Bearer' }
 export const JSON_HEADERS: Readonly<Record<string, string>> = {

@@ -2,7 +2,10 @@ import { createRequire } from 'node:module'
 import type { Metric, Registry } from 'prom-client'
 import type { RunningNode } from '../../node/running-node.ts'
 
-/** Loads prom-client at the first scrape. Includes the default registries, where apps add their own series. */
+/**
+ * Returns the metrics page renderer, which loads prom-client lazily. Includes the default registries, where apps add
+ * series.
+ */
 export function metricsOf({
   system,
   name,
@@ -36,7 +39,7 @@ export function metricsOf({
         for (const metric of await successorInTime())
           if (!registries.some((each) => each.getSingleMetric(metric.name)))
             copied.registerMetric(metric as unknown as Metric)
-        // An app that uses exemplars has switched to OpenMetrics, which allows one `# EOF` and no empty line.
+        // Match the app's format: exemplars need OpenMetrics, which allows one `# EOF` and no empty line.
         for (const each of [register, copied]) each.setContentType(shared.contentType)
         const texts = await Promise.all(registries.map((each) => each.metrics()))
         return texts.reduce((page, text) => page.replace(/# EOF\n$/, '') + text.trimStart())
@@ -51,8 +54,8 @@ export function metricsOf({
 }
 
 /**
- * Reads the default registry of `@prometheus-io/client`, the successor of prom-client, if the app has loaded it. Troupe
- * does not depend on that package, so it cannot import it.
+ * Reads the default registry of `@prometheus-io/client`, prom-client's successor, if the app has loaded it. Troupe does
+ * not depend on that package, so it cannot import it.
  */
 async function successorMetrics(): Promise<Copy[]> {
   const { cache } = createRequire(import.meta.url)
@@ -64,7 +67,7 @@ async function successorMetrics(): Promise<Copy[]> {
 }
 
 async function copiesOf(registry: Registry): Promise<Copy[]> {
-  // A registry that serves OpenMetrics removes this suffix from the names of its counters.
+  // Restore the suffix that OpenMetrics registries strip from counter names.
   const suffix = registry.contentType.includes('openmetrics') ? '_total' : ''
   return (await registry.getMetricsAsJSON()).map((reading) => ({
     ...reading,
@@ -88,6 +91,6 @@ interface Client {
   readonly register?: Registry
 }
 
-/** Well below the default timeout of a scrape, which is 10 s. */
+/** Limits metric collection, well below the default 10 s scrape timeout. */
 const COLLECT_MS = 3_000
 const SUCCESSOR = /[\\/]@prometheus-io[\\/]client[\\/]index\.js$/

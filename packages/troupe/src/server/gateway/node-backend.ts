@@ -11,19 +11,19 @@ import { metricsOf } from './metrics-page.ts'
 
 export interface Served {
   readonly node: RunningNode
-  /** A node in a test has none. */
+  /** Reports on the cluster; absent in tests. */
   readonly monitor?: Monitor
   metrics(): Promise<string>
 }
 
-/** The same for all servers of a node. */
+/** Returns the node's `Served`, shared by all its servers. */
 export function servedOf(node: RunningNode): Required<Served> {
   const served = byNode.get(node) ?? { node, monitor: new Monitor(node), metrics: metricsOf(node) }
   byNode.set(node, served)
   return served
 }
 
-/** `current` returns undefined while the node starts. */
+/** Creates a node's gateway backend. `current` returns undefined during startup. */
 export function backendOf(
   current: () => Served | undefined,
   starting: () => RunningNode | undefined = () => current()?.node,
@@ -66,7 +66,7 @@ export function backendOf(
   }
 }
 
-/** Refuses a request for the app's own routes if the node has no room for more calls. */
+/** Sheds a request to the app's routes if the node is full. Returns whether it did. */
 export function shedsRequest({ budget }: RunningNode, response: ServerResponse): boolean {
   if (!budget.refuses(false)) return false
   budget.shed.budget++

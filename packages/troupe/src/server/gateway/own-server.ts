@@ -12,13 +12,13 @@ import { backendOf, servedOf, shedsRequest } from './node-backend.ts'
 
 /** Options of `serveGateway`. */
 export interface GatewayOptions extends UpgradeOptions {
-  /** The token of services and of the dashboard. Without one, only the probes and metrics are served. */
+  /** The token for services and the dashboard. Without it, only probes and metrics are served. */
   readonly token?: string | undefined
 }
 
 /**
- * Serves the gateway, dashboard, probes and metrics under `/_troupe/` of your own HTTP or HTTPS server.
- * Your listeners get all other requests, unless the node is overloaded. `troupe start` does this by itself.
+ * Serves the gateway, dashboard, probes and metrics under `/_troupe/` on your own HTTP or HTTPS server. Your listeners
+ * get all other requests, unless the node is overloaded. `troupe start` does this automatically.
  */
 export function serveGateway(
   node: NodeContext,
@@ -40,7 +40,7 @@ export function serveGateway(
     backendOf(() => served),
     access,
   )
-  // It never listens. Requests pass through its `emit`, so that tracing agents see them.
+  // This server never listens. Requests pass through its `emit`, so that tracing agents see them.
   const inner = createServer((request, response) => void routes(request, response))
   intercept(server, 'request', (request: IncomingMessage, response: ServerResponse) => {
     if (!isGatewayPath(request)) return !node.timers.isStopped && shedsRequest(node, response)

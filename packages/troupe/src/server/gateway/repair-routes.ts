@@ -41,7 +41,7 @@ export function addRepairRoutes(
   })
 }
 
-/** In the store, `|` separates the type from the id. */
+/** Rejects `|`, which separates type and id in the store. */
 function typeOf(type: string): string {
   if (!type.includes('|')) return type
   throw new TroupeError('UNKNOWN_ENTITY', 'the name of an entity type has no "|"')

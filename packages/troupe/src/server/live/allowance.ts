@@ -1,8 +1,8 @@
 /** A token bucket that holds two seconds of its rate, and can go into debt. Pure. */
 export class Allowance {
-  /** For each second. */
+  /** Tokens per second. */
   readonly #rate: number
-  /** When all that was spent is paid off. */
+  /** When the bucket is full again. */
   #fullAt: number
 
   constructor(rate: number, now: number) {
@@ -10,7 +10,7 @@ export class Allowance {
     this.#fullAt = now
   }
 
-  /** False while it is in debt. */
+  /** Takes tokens. Returns false if the bucket is in debt. */
   spend(cost: number, now: number): boolean {
     this.#fullAt = Math.max(this.#fullAt, now) + (cost * 1_000) / this.#rate
     return this.#fullAt - now <= BURST_MS

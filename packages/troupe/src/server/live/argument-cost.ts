@@ -1,7 +1,7 @@
-/** Bounds the time that decoding a user's arguments takes, which their size alone does not. Pure. */
+/** Bounds the time to decode a user's arguments, which a size limit cannot. Pure. */
 import { TroupeError } from '../../errors.ts'
 
-/** About how many items, fields and containers a JSON text has. Much cheaper than parsing it. */
+/** Estimates the number of values in JSON, much faster than parsing. */
 export function countValues(text: string): number {
   let count = 0
   let isInString = false
@@ -14,7 +14,7 @@ export function countValues(text: string): number {
   return count
 }
 
-/** Throws VALUE_TOO_LARGE, or another error if the text is not JSON. */
+/** Throws VALUE_TOO_LARGE if `text` is too costly to decode. May also throw for invalid JSON. */
 export function checkCost(text: string): void {
   if (countValues(text) > VALUES_MAX) throw tooCostly()
   if (!text.includes('$type')) return
@@ -23,7 +23,7 @@ export function checkCost(text: string): void {
     const { $type, value } = json ?? {}
     if ($type === 'bigint' && (typeof value !== 'string' || value.length > DIGITS_MAX))
       throw tooCostly()
-    // Numbers and bigints can be chosen to have one hash, and inserting them then takes quadratic time.
+    // Limit keys: numbers and bigints chosen to collide make insertion quadratic.
     if (($type === 'Map' || $type === 'Set') && Array.isArray(value)) keys += value.length
     if (keys > KEYS_MAX) throw tooCostly()
     return json
@@ -36,5 +36,5 @@ function tooCostly(): TroupeError {
 
 const VALUES_MAX = 50_000
 const DIGITS_MAX = 1_000
-/** Of all maps and sets together. */
+/** Limits the keys of all maps and sets together. */
 const KEYS_MAX = 1_000

@@ -1,12 +1,12 @@
 import { CONFIRM_LENGTH, frameOf } from '../../client/live-protocol.ts'
 
-/** The connection of a downlink. */
+/** The connection that a `Downlink` writes to. */
 export interface Outlet {
   now(): number
   write(frame: string): void
-  /** Too much of what was written has not left the process. */
+  /** Whether too much output is still buffered. */
   isFull(): boolean
-  /** Counts the memory of an event that waits, or with a negative number, no longer does. */
+  /** Adds to the bytes held by waiting events; negative values release them. */
   hold(bytes: number): void
 }
 
@@ -18,22 +18,22 @@ interface Waiting {
 }
 
 /**
- * Decides when the frames for one client are written.
+ * Schedules the frames for one client.
  *
- * Replies go at once. Events of subscriptions wait while the client has not confirmed about a second of the link's
- * traffic, so the buffers of the kernel and of proxies stay short: a watch skips results, and a reply overtakes them.
- * Large frames go in parts, so that a client on a slow link sees that it is alive.
+ * Replies go immediately. Subscription events wait while about a second of traffic is unconfirmed, which keeps kernel
+ * and proxy buffers short: a watch skips results, and replies overtake events. Large frames go in parts, so that a slow
+ * link does not look dead.
  */
 export class Downlink {
-  /** The client confirms what it has received, and joins parts. Those up to 0.3.0 do not. */
+  /** Whether the client confirms frames and reassembles parts. Clients up to 0.3.0 do not. */
   isConfirmed = false
   readonly #outlet: Outlet
-  /** By the ref of the subscription. They take turns, one part each. */
+  /** Waiting events by subscription ref, sent round-robin, one part each. */
   readonly #ready = new Map<number, Waiting>()
-  /** Events of several parts, oldest first. Only the first is in `#ready`, so that it ends soon. */
+  /** Multipart events, oldest first. Only the first is in `#ready`, so that it finishes soon. */
   readonly #large = new Map<number, Waiting>()
   #unconfirmed = 0
-  /** The length that was confirmed in the second `#second`, and in the one before. */
+  /** The characters confirmed during `#second` and the second before. */
   #recent: [current: number, previous: number] = [0, 0]
   #second = 0
 
@@ -59,7 +59,9 @@ export class Downlink {
     for (let offset = 0; offset < frame.length;) offset = this.#sendPart(ref, frame, offset)
   }
 
-  /** Writes an event of the subscription `ref` when there is room. Until then it must not pass another one. */
+  /**
+   * Writes an event of subscription `ref` when there is room. Await it before passing that subscription's next event.
+   */
   event(ref: number, frame: string): Promise<void> | void {
     const isLarge = this.#isLarge(frame)
     if (!isLarge && this.#ready.size === 0 && !this.isFull) return this.send(frame)
@@ -72,7 +74,7 @@ export class Downlink {
     })
   }
 
-  /** Drops what is left of the waiting event of a subscription. */
+  /** Drops the rest of a subscription's waiting event. */
   remove(ref: number): void {
     const waiting = this.#ready.get(ref) ?? this.#large.get(ref)
     if (waiting === undefined) return
@@ -84,7 +86,7 @@ export class Downlink {
     waiting.resolve()
   }
 
-  /** The client has received frames of this total length. */
+  /** Records that the client received `length` more characters. */
   confirmed(length: number): void {
     const known = Math.min(length, this.#unconfirmed)
     this.#unconfirmed -= known
@@ -106,14 +108,14 @@ export class Downlink {
     return this.isConfirmed && frame.length > PART_LENGTH
   }
 
-  /** Returns the offset of the next part. */
+  /** Writes one part, and returns the next offset. */
   #sendPart(ref: number, frame: string, offset: number): number {
     if (!this.#isLarge(frame)) {
       this.send(frame)
       return frame.length
     }
     let end = Math.min(offset + PART_LENGTH, frame.length)
-    // Half of a surrogate pair has no UTF-8 encoding.
+    // Do not split a surrogate pair: halves have no UTF-8 encoding.
     if ((frame.codePointAt(end - 1) as number) > 0xffff) end++
     this.send(frameOf({ t: 'part', ref, isLast: end === frame.length }, [frame.slice(offset, end)]))
     return end
@@ -128,7 +130,7 @@ export class Downlink {
   }
 }
 
-/** A link of 12 kB a second carries it well within the client's heartbeat, also at three bytes a character. */
+/** A part's length. It crosses a 12 kB/s link within the client's heartbeat, even at three bytes per character. */
 const PART_LENGTH = 16 * 1024
-/** More than a client leaves unconfirmed. */
+/** The minimum send window; exceeds what a client leaves unconfirmed. */
 const WINDOW_MIN = 2 * CONFIRM_LENGTH

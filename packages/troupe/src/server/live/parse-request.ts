@@ -1,13 +1,13 @@
-/** Checks the frames that a node receives, which may come from anyone. Pure. */
+/** Validates the frames that a node receives from untrusted clients. Pure. */
 import { HEAD_LENGTH_MAX, TIMEOUT_MS_MAX, type ToNode } from '../../client/live-protocol.ts'
 
 export interface Parsed {
   readonly head: ToNode
-  /** Not decoded yet. */
+  /** The still-encoded payload. */
   readonly value: string
 }
 
-/** Returns what is wrong instead, without any text of the frame. */
+/** Parses a frame, or returns an error message that quotes none of it. */
 export function parseRequest(frame: string): Parsed | string {
   const newline = frame.indexOf('\n')
   const end = newline < 0 ? frame.length : newline

@@ -1,18 +1,21 @@
-/** What a client may learn of an error. Pure. */
+/** Decides which error details a client may see. Pure. */
 import { TroupeError, type TroupeErrorCode, UserError } from '../../errors.ts'
 import { encode } from '../../values.ts'
 
-/** `Local` is a service of `troupe dev`. */
+/** The kind of client. `Local` is a service under `troupe dev`. */
 export type Audience = 'User' | 'Service' | 'Local'
 
 export interface Refusal {
   readonly code: string
   readonly message: string
-  /** Set for a `UserError`. */
+  /** The encoded details of a `UserError`. */
   readonly details?: string
 }
 
-/** Undefined for an unexpected error, which belongs in the log. `name` is the method, query or stream that was asked for. */
+/**
+ * Converts an error for a client; undefined if it is unexpected and should be logged. `name` is the requested method,
+ * query or stream.
+ */
 export function refusalOf(error: unknown, audience: Audience, name: string): Refusal | undefined {
   if (error instanceof UserError) {
     const { code, message } = error
@@ -22,7 +25,7 @@ export function refusalOf(error: unknown, audience: Audience, name: string): Ref
     return audience === 'Local' ? { code: 'INTERNAL', message: String(error) } : undefined
   const { code, message } = error
   if (audience !== 'User') return { code, message }
-  // A nested call can fail with any code, and its message then names another entity or method.
+  // Expose only this call's own validation errors: a nested call's would name another entity or method.
   const isOwn =
     message.startsWith(`${name} has no schema`) ||
     /^invalid arguments for [\w-]+\.(.*?): /s.exec(message)?.[1] === name

@@ -16,14 +16,14 @@ import type { Sessions } from './sessions.ts'
 
 /** The connection on which requests are served. */
 export interface Channel {
-  /** The client repeats a call after OVERLOADED. */
+  /** Whether the client retries after OVERLOADED. */
   readonly isRefusable: boolean
   readonly downlink: Downlink
 }
 
 export interface Limits {
   readonly calls: number
-  /** Of the arguments of the open calls. */
+  /** Limits the total argument length of open calls. */
   readonly characters: number
   readonly subscriptions: number
 }
@@ -32,9 +32,9 @@ type Request<T extends ToNode['t']> = ToNode & { readonly t: T }
 
 interface Open {
   readonly subscription: Subscription
-  /** Of its arguments. */
+  /** The argument length counted toward the user's usage. */
   readonly characters: number
-  /** Events that may be sent before the client confirms further ones. */
+  /** How many more events may be sent without confirmation. */
   credit: number
   resume?: (() => void) | undefined
 }
@@ -70,7 +70,7 @@ export class Requests {
     open.resume?.()
   }
 
-  /** Later requests get this caller, which has the same id. */
+  /** Makes later requests run as `user`, which has the same id. */
   actAs(user: User): void {
     this.#user = user
   }
@@ -96,7 +96,7 @@ export class Requests {
     this.#count(-1, -characters)
   }
 
-  /** Throws after counting a call that exceeds a limit. */
+  /** Counts a call's start or end. Throws, after counting, if a start exceeds a limit. */
   #count(calls: 1 | -1, characters: number): void {
     const { limits } = this
     const sessions = this.#sessions
@@ -150,7 +150,7 @@ export class Requests {
     })
   }
 
-  /** Synchronous, because an async function would keep the frame in memory for as long as the subscription. */
+  /** Opens a subscription synchronously: an async function would retain the frame for the subscription's lifetime. */
   #subscribe(head: Request<'watch' | 'follow'>, value: string): void {
     try {
       const open = this.#openOf(head, value)
@@ -172,7 +172,10 @@ export class Requests {
     }
   }
 
-  /** Apart from the loop, which would keep each event in memory until the next one. False if the subscription has ended. */
+  /**
+   * Delivers one event; returns false once the subscription ends. Separate from the loop, which would retain each event
+   * until the next.
+   */
   async #deliverNext(ref: number, open: Open): Promise<boolean> {
     const event = await open.subscription.next()
     if (event === undefined) return false
@@ -200,11 +203,11 @@ export class Requests {
       head.t === 'watch'
         ? encode(this.#argumentsOf(value), 'the arguments of a watch', WATCH_ARGUMENT_BYTES_MAX)
         : ''
-    // Short arguments are bounded by the number of subscriptions.
+    // Short arguments are not counted: the subscription limit bounds them.
     const characters = args.length > 1_024 ? args.length : 0
     const sessions = this.#sessions
     if (characters > 0 && this.#user !== undefined) {
-      // Half of what the user may have open is left for calls.
+      // Reserve half of the user's limit for calls.
       const isOver =
         sessions.use(this.#user.id, {}).characters > (USER_FACTOR / 2) * this.limits.characters
       if (isOver || !sessions.hasRoom)
@@ -231,7 +234,7 @@ export class Requests {
     open.resume?.()
   }
 
-  /** For a user, an internal name or one of another kind is like one that is not listed. */
+  /** Rejects a user's request for an internal name, or a name of the wrong kind, like any unlisted name. */
   #checkName({ t, type, name }: Request<'call' | 'page' | 'watch' | 'follow'>): void {
     if (this.#user === undefined) return
     const definition = this.#sessions.node.caller.types.get(type)?.definition
@@ -259,7 +262,7 @@ export class Requests {
   #callerOf({ as }: { readonly as?: string | undefined }): User | undefined {
     if (as === undefined) return this.#user
     if (this.#user !== undefined) throw new TroupeError('FORBIDDEN', 'a user cannot pass as')
-    // A value that is no caller must be refused, and not stand for the service itself.
+    // Map null to an invalid user, so that the request is rejected rather than run as the service.
     return (decode(as) ?? {}) as User
   }
 
@@ -291,5 +294,5 @@ function eventFrame(ref: number, event: Exclude<LiveEvent, { type: 'Lost' }>): s
 const MIB = 1024 * 1024
 const USER_LIMITS: Limits = { calls: 64, characters: 2 * MIB, subscriptions: 100 }
 const SERVICE_LIMITS: Limits = { calls: 4_096, characters: 64 * MIB, subscriptions: 100_000 }
-/** All connections of a user together may have this many times the calls of one. */
+/** A user's connections together get this multiple of one connection's call limits. */
 const USER_FACTOR = 8

@@ -16,7 +16,7 @@ import {
 import { type Channel, Requests } from './requests.ts'
 import type { Entrance, Member, Sessions } from './sessions.ts'
 
-/** A WebSocket as a session needs it. */
+/** The WebSocket operations that a session needs. */
 export interface SessionSocket {
   /** Calls `onSent` when the frame has left the process, or never will. */
   send(frame: string, onSent: () => void): void
@@ -24,37 +24,37 @@ export interface SessionSocket {
   /** Stops or resumes reading. */
   pause(isPaused: boolean): void
   close(code: number, reason: string): void
-  /** Drops what has not been sent. */
+  /** Destroys the socket, dropping unsent data. */
   terminate(): void
 }
 
-/** One connection of a user or service: its authentication, its liveness, and the memory and time that it may take. */
+/** One user or service connection: its authentication, liveness, and memory and rate limits. */
 export class Session implements Channel, Member {
   readonly #sessions: Sessions
   readonly #socket: SessionSocket
   readonly #entrance: Entrance
   #requests: Requests | undefined
-  /** The encoded caller of all open subscriptions. Undefined for a service, and `MIXED` after a newer token. */
+  /** The encoded caller of all open subscriptions: undefined for a service, `MIXED` after a token changes it. */
   #user: string | undefined
   /** The `check` frames that wait for `identify`, oldest first. */
   readonly #checks = new Set<{ readonly until: number }>()
-  /** Of the `check` frame whose token gives requests their caller. */
+  /** The ref of the `check` frame whose token identifies the current caller. */
   #adoptedRef = -1
   #userId: string | undefined
   #status: 'WantsToken' | 'Identifying' | 'Open' | 'Closed' = 'WantsToken'
-  /** The end of the wait for a token or for `identify`; while open, when to ask for a token again. */
+  /** The deadline for a token or `identify`; while open, when to request a new token. */
   #statusUntil: number
   #heardAt: number
   #pingedAt: number
   #wroteAt = 0
-  /** Received since the last complete frame. */
+  /** Bytes received since the last complete frame. */
   #partialBytes = 0
-  /** The pings and pongs within an incomplete message. A fragment keeps the whole chunk that it arrived in. */
+  /** Bytes of pings and pongs within an incomplete message, whose fragments retain their whole chunks. */
   #paddingBytes = 0
   #unsentBytes = 0
-  /** Of events that wait until the client has read. */
+  /** Bytes of events waiting for the client to read. */
   #heldBytes = 0
-  /** Since when unsent frames have not moved. */
+  /** When unsent frames last made progress. */
   #stalledSince = 0
   readonly downlink: Downlink = new Downlink({
     now: () => this.#now,
@@ -62,7 +62,7 @@ export class Session implements Channel, Member {
     isFull: () => this.#unsentBytes >= UNSENT_BYTES,
     hold: (bytes) => this.#hold(bytes),
   })
-  /** What a user may still send. A frame costs one, and one more for each 4 KiB and for each 50 values. */
+  /** The connection's rate limit. A frame costs one, plus one per 4 KiB and per 50 values. */
   readonly #allowance: Allowance
   #isPaused = false
   /** While the node is overloaded, the socket is not read before this time. */
@@ -84,7 +84,7 @@ export class Session implements Channel, Member {
     return this.#partialBytes + this.#unsentBytes + this.#heldBytes
   }
 
-  /** Bytes have arrived. They may complete frames, which follow. */
+  /** Accounts for received bytes, before their frames are handled. */
   read(bytes: number): void {
     if (this.#status === 'Closed') return
     this.#heardAt = this.#now
@@ -95,10 +95,10 @@ export class Session implements Channel, Member {
     this.#spend(bytes / 4_096)
   }
 
-  /** A ping or pong with a payload of this size is complete. */
+  /** Accounts for a complete ping or pong. */
   control(payloadBytes: number): void {
     if (this.#status === 'Closed') return
-    // Its header has two bytes, and its mask four.
+    // Include 2 header bytes and 4 mask bytes.
     const bytes = Math.min(payloadBytes + 6, this.#partialBytes)
     this.#partialBytes -= bytes
     this.#sessions.buffered(-bytes)
@@ -115,7 +115,7 @@ export class Session implements Channel, Member {
     this.#heardAt = this.#now
     const isUser = this.#entrance.audience === 'User'
     const parsed = parseRequest(frame)
-    // A fast link makes many confirmations.
+    // Confirmations cost less, because fast links send many.
     const cost = typeof parsed !== 'string' && parsed.head.t === 'got' ? 0.1 : 1
     this.#spend(isUser ? cost + Math.min(Math.floor(countValues(frame) / 50), 2 * RATE) : 1)
     if (typeof parsed === 'string') return this.close(Close.malformed, parsed)
@@ -127,7 +127,8 @@ export class Session implements Channel, Member {
     else if (head.t === 'check') void this.#check(head, this.#requests)
     else {
       this.#requests.receive(head, value)
-      // A released client gives up when it is refused, and every client ends a subscription that is.
+      // Under overload, pause reading instead of refusing: older clients give up on refused calls, and all clients end
+      // refused subscriptions.
       const isCall = head.t === 'call' || head.t === 'page'
       if ((isCall && this.isRefusable) || !this.#sessions.node.budget.refuses(isCall)) return
       this.#slowedUntil = this.#now + SLOWED_MS
@@ -144,7 +145,7 @@ export class Session implements Channel, Member {
     this.#socket.send(frame, () => this.#sent(bytes))
     this.#sessions.buffered(bytes)
     const callsMax = this.#requests?.limits.calls ?? 0
-    // Only a client that goes on calling without reading gets here.
+    // Only a client that keeps calling without reading reaches this limit.
     if (this.#unsentBytes > Math.min(callsMax + 4, 128) * UNSENT_BYTES) this.abort(NOT_READING)
   }
 
@@ -164,7 +165,7 @@ export class Session implements Channel, Member {
       this.#pingedAt = now
       this.#socket.ping()
     }
-    // The client's own ping waits behind the large frame that it is sending.
+    // Send an unsolicited pong, because the client's ping is stuck behind its large upload.
     const isUploading = this.#partialBytes > 0 && now - this.#heardAt < UPLOAD_PONG_MS
     if (isUploading && this.#requests && now - this.#wroteAt > UPLOAD_PONG_MS) this.#pong()
     const [check] = this.#checks
@@ -186,13 +187,13 @@ export class Session implements Channel, Member {
     this.#socket.close(code, reason)
   }
 
-  /** Closes without waiting for the client, so that the memory is free. The reason arrives if the client reads. */
+  /** Closes immediately, to free the memory. The reason arrives only if the client reads. */
   abort(reason: string, code: number = Close.overLimit): void {
     this.close(code, reason)
     this.#socket.terminate()
   }
 
-  /** The socket is closed. */
+  /** Cleans up after the socket closes. */
   release(): void {
     if (this.#status === 'Closed') return
     const sessions = this.#sessions
@@ -209,7 +210,7 @@ export class Session implements Channel, Member {
     return this.#sessions.node.timers.elapsed()
   }
 
-  /** Only services are told the size of the cluster. */
+  /** The cluster's size, disclosed only to services. */
   get #nodes(): number | undefined {
     return this.#userId === undefined ? this.#sessions.node.cluster.state.members.length : undefined
   }
@@ -241,7 +242,7 @@ export class Session implements Channel, Member {
     if ((this.#status as string) !== 'Identifying') return
     this.#wait('Open', this.#entrance.audience === 'User' ? RENEW_MS : Infinity)
     if (this.#requests === undefined) this.#welcome(user)
-    // The client connects again, and its subscriptions pass their rules with the new caller.
+    // Force a reconnect, so that subscriptions are authorized again for the new caller.
     else if (user !== this.#user) this.close(Close.goingAway, 'the caller has changed')
   }
 
@@ -251,7 +252,7 @@ export class Session implements Channel, Member {
     const { ref, token, isNewer } = head
     const check = { until: this.#now + TOKEN_MS }
     this.#checks.add(check)
-    // An `authenticate` that throws for expired tokens must not end the connection of the token that replaced one.
+    // If `authenticate` throws, close only for a newer token: an older one may simply have expired.
     const encoded = await this.#identify(token, isNewer)
     this.#checks.delete(check)
     const user = typeof encoded === 'string' ? (decode(encoded) as User) : undefined
@@ -263,7 +264,10 @@ export class Session implements Channel, Member {
     this.downlink.send(frameOf({ t: 'checked', ref, user: user?.id }))
   }
 
-  /** The encoded user, true for a service, or undefined for a refused token. A failure counts as a refusal, and may close the session. */
+  /**
+   * Resolves with the encoded user, true for a service, or undefined for a refused token. Errors count as refusals, and
+   * close the session if `closes`.
+   */
   async #identify(token: string | undefined, closes = true): Promise<string | true | undefined> {
     try {
       const identity = await this.#entrance.identify(token)
@@ -324,7 +328,7 @@ export class Session implements Channel, Member {
     this.downlink.resume()
   }
 
-  /** A user who sends too fast is not read until the next tick, nor is a client that has been slowed. */
+  /** Charges the rate limits, and pauses reading while they are exceeded or the client is slowed. */
   #spend(cost: number): void {
     let isPaused = this.#slowedUntil > 0
     if (this.#entrance.audience === 'User' || this.#requests === undefined) {
@@ -338,7 +342,7 @@ export class Session implements Channel, Member {
 }
 
 const NOT_READING = 'the client does not read its frames'
-/** Equals no encoded caller, so the next renewal makes the client subscribe again. */
+/** Matches no encoded caller, so the next token renewal forces a reconnect. */
 const MIXED = ''
 const PADDING_BYTES_MAX = 1_024 * 1_024
 const UPLOAD_PONG_MS = 5_000
@@ -346,13 +350,13 @@ const TOKEN_MS = 15_000
 const RENEW_MS = 300_000
 const PING_MS = 20_000
 const SILENCE_MS = 45_000
-/** Well below the 15 s after which a client takes a silent connection for lost. */
+/** The read pause under overload; well below the client's 15 s silence timeout. */
 const SLOWED_MS = 4_000
 const STALL_MS = 60_000
-/** Beyond this, subscriptions wait. */
+/** Subscriptions wait while this much is unsent. */
 const UNSENT_BYTES = 1024 * 1024
-/** What a frame that waits takes besides its text. */
+/** A waiting frame's overhead, in bytes. */
 const FRAME_OVERHEAD = 200
 const USER_CONNECTIONS_MAX = 100
-/** For each second. */
+/** The cost that a connection may spend per second. */
 const RATE = 500

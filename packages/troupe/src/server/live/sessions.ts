@@ -5,14 +5,14 @@ import { Close } from '../../sockets/platform.ts'
 import { Allowance } from './allowance.ts'
 import type { Audience } from './refusals.ts'
 
-/** The path at which a client has connected. */
+/** How clients of one WebSocket path authenticate. */
 export interface Entrance {
   readonly audience: Audience
-  /** A user, true for a service, or undefined to refuse the token. */
+  /** Resolves with a user, true for a service, or undefined to refuse the token. */
   identify(token: string | undefined): Promise<User | true | undefined>
 }
 
-/** One session. */
+/** A session, as `Sessions` manages it. */
 export interface Member {
   readonly bufferedBytes: number
   tick(now: number): void
@@ -20,30 +20,30 @@ export interface Member {
   abort(reason: string): void
 }
 
-/** What one user has open on a node. Its calls outlast their connection. */
+/** One user's usage on a node. Calls can outlast their connection. */
 export interface Usage {
   connections: number
   calls: number
   characters: number
 }
 
-/** All live connections of a node: their one timer, and the limits that they share. */
+/** A node's live connections, with their shared timer and limits. */
 export class Sessions {
   readonly node: RunningNode
   readonly log: SparingLog
   readonly all: Set<Member> = new Set()
-  /** Not authenticated yet, oldest first. */
+  /** Unauthenticated sessions, oldest first. */
   readonly anonymous: Set<Member> = new Set()
   readonly metrics: { refusals: number; dropped: number } = { refusals: 0, dropped: 0 }
   readonly #users = new Map<string, Usage>()
-  /** They outlast a user's connections, so that a new one brings no new burst. */
+  /** Rate limits by user. They outlast connections, so reconnecting gives no new burst. */
   readonly #allowances = new Map<string, Allowance>()
-  /** The calls of `authenticate` that have not finished, by token. */
+  /** Pending `authenticate` calls, by token. */
   readonly #checks = new Map<string, { readonly user: Promise<unknown>; readonly until: number }>()
-  /** Incomplete frames, and frames that clients have not read. */
+  /** Bytes of incomplete and unsent frames. */
   #bufferedBytes = 0
   #callCharacters = 0
-  /** The limit of the buffered bytes, and of the arguments of watches. */
+  /** Limits the buffered bytes and, separately, watch arguments. */
   readonly #bytesMax: number
   #isTicking = false
 
@@ -85,7 +85,7 @@ export class Sessions {
     this.all.add(session)
     this.anonymous.add(session)
     const [oldest] = this.anonymous
-    // Otherwise connections that never send a token could keep all others out.
+    // Evict the oldest anonymous session, or tokenless connections could lock out all others.
     if (this.anonymous.size > ANONYMOUS_MAX || this.all.size > CONNECTIONS_MAX)
       oldest?.close(Close.unavailable, 'the node has too many connections')
     if (this.#isTicking) return
@@ -93,7 +93,7 @@ export class Sessions {
     void detached(() => this.#tickAll())
   }
 
-  /** A client that has given up on a slow check and connects again waits for the same check. */
+  /** Calls the app's `authenticate`. A client that reconnects during a slow check shares that check. */
   authenticate(token: string): Promise<unknown> {
     const { node } = this
     const now = node.timers.elapsed()
@@ -106,7 +106,7 @@ export class Sessions {
     return user
   }
 
-  /** Changes what a user has open, and returns it. */
+  /** Adjusts and returns a user's usage. */
   use(user: string, { connections = 0, calls = 0, characters = 0 }: Partial<Usage>): Usage {
     const usage = this.#users.get(user) ?? { connections: 0, calls: 0, characters: 0 }
     usage.connections += connections
@@ -122,14 +122,14 @@ export class Sessions {
     return this.#bufferedBytes
   }
 
-  /** Takes `cost` from what all connections of a user may send. False if that is used up. */
+  /** Charges a user's rate limit, across connections. Returns false if it is exceeded. */
   spend(user: string, cost: number, now: number): boolean {
     const allowance = this.#allowances.get(user) ?? new Allowance(USER_RATE, now)
     this.#allowances.set(user, allowance)
     return allowance.spend(cost, now)
   }
 
-  /** The node is beyond its budget, and this user holds half of it. A call keeps three copies of its arguments. */
+  /** Whether the node is full and this user holds half its budget. A call keeps three copies of its arguments. */
   fillsNode({ characters }: Usage): boolean {
     const { budget } = this.node
     return budget.isFull && 3 * characters >= budget.waitingBytesMax / 2
@@ -140,7 +140,7 @@ export class Sessions {
     return this.#callCharacters < this.#bytesMax
   }
 
-  /** Beyond the node's limit, the connections that hold most are closed. */
+  /** Counts buffered bytes. Over the node's limit, aborts the connections that hold most. */
   buffered(bytes: number): void {
     this.#bufferedBytes += bytes
     if (bytes <= 0 || this.#bufferedBytes <= this.#bytesMax) return
@@ -169,7 +169,7 @@ export function userEntrance(node: RunningNode): Entrance {
     audience: 'User',
     async identify(token) {
       const user: unknown = token ? await Sessions.of(node).authenticate(token) : undefined
-      // Anything else is checked as a caller, so `true` cannot pass for a service.
+      // Box other values, so that `true` is validated as a user rather than admitted as a service.
       return user === undefined || user === null || user === false
         ? undefined
         : (Object(user) as User)
@@ -180,10 +180,10 @@ export function userEntrance(node: RunningNode): Entrance {
 const byNode = new WeakMap<RunningNode, Sessions>()
 const CONNECTIONS_MAX = 50_000
 const ANONYMOUS_MAX = 5_000
-/** Room for a few of the largest frames. */
+/** The lowest buffer limit, which fits a few of the largest frames. */
 const BYTES_MIN = 16 * 1024 * 1024
-/** A check that takes longer is taken to hang. */
+/** After this long, an `authenticate` call is presumed hung. */
 const CHECK_MS = 60_000
-/** Four times that of a connection. */
+/** The cost that a user may spend per second: four times a connection's. */
 const USER_RATE = 2_000
 const TICK_MS = 1_000

@@ -19,8 +19,8 @@ export function serveLive(
   options: UpgradeOptions | undefined,
 ): void
 /**
- * Accepts users at `/_troupe/live` of your own HTTP or HTTPS server, until the node stops. `troupe dev` and
- * `troupe start` do this by themselves.
+ * Accepts users at `/_troupe/live` on your own HTTP or HTTPS server, until the node stops. `troupe dev` and `troupe
+ * start` do this automatically.
  */
 export function serveLive(node: NodeContext, server: Server): void
 export function serveLive(node: NodeContext, server: Server, options?: UpgradeOptions): void {
@@ -35,13 +35,13 @@ export function serveLive(node: NodeContext, server: Server, options?: UpgradeOp
   throw new TroupeError('INVALID_SETTING', 'this server already accepts users; call serveLive once')
 }
 
-/** Both paths of a node's own port. */
+/** Accepts user and service WebSockets on a node's own port. */
 export function acceptSockets(node: RunningNode, server: Server, access: Access): void {
   acceptUsers(node, server)
   acceptServices(node, server, access)
 }
 
-/** False if the server accepts services already. */
+/** Accepts service WebSockets. Returns false if the server already does. */
 export function acceptServices(node: RunningNode, server: Server, access: Access): boolean {
   const entrance: Entrance = {
     audience: access === 'local' ? 'Local' : 'Service',
@@ -59,7 +59,7 @@ export function acceptServices(node: RunningNode, server: Server, access: Access
   })
 }
 
-/** Pages of any origin may connect, because a token comes only from the page's own code. */
+/** Accepts users from any origin, which is safe because only a page's own code supplies its token. */
 function acceptUsers(node: RunningNode, server: Server): boolean {
   return addRoute(node, server, LIVE_PATH, userEntrance(node), () =>
     node.app.authenticate === undefined
@@ -81,7 +81,7 @@ function addRoute(
     frameBytesMax: FRAME_BYTES_MAX,
     accept(socket, request) {
       const session = sessionOn(socket, request, sessions, entrance)
-      // Refused after the upgrade, because a page cannot see the status of a failed one.
+      // Refuse after the upgrade, because browsers hide a failed upgrade's status.
       const refusal = refusalOf(request)
       if (refusal !== undefined) session.close(...refusal)
     },
@@ -108,14 +108,14 @@ function sessionOn(
       pause: (isPaused) => (isPaused ? socket.pause() : socket.resume()),
       close: (code, reason) => socket.close(code, reason),
       terminate() {
-        // The close frame with the reason may still be corked.
+        // Flush the close frame, which may still be corked.
         stream.uncork()
         socket.terminate()
       },
     },
     entrance,
   )
-  // `ws` keeps each chunk of an incomplete frame, at some hundred bytes besides its content.
+  // Limit tiny chunks: `ws` keeps each chunk of an incomplete frame, with hundreds of bytes of overhead.
   let spareChunks = SPARE_CHUNKS
   const completed = (): void => void (spareChunks = SPARE_CHUNKS)
   socket.on('message', completed).on('ping', completed).on('pong', completed)
@@ -139,5 +139,5 @@ function sessionOn(
 }
 
 const SPARE_CHUNKS = 128
-/** On average. A TCP segment holds at least twice this. */
+/** The minimum average chunk size. A TCP segment holds at least twice this. */
 const CHUNK_BYTES_MIN = 256
