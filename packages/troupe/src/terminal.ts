@@ -1,4 +1,4 @@
-/** Output that may hold users' text. None of it can move the cursor, set a title or reorder a line. */
+/** Sanitizes users' text for terminals, so it cannot move the cursor, set a title or reorder a line. */
 
 /** Writes control characters as `\uXXXX`. Compact JSON stays valid and keeps its meaning. */
 export function printable(text: string): string {
@@ -8,7 +8,7 @@ export function printable(text: string): string {
   )
 }
 
-/** Keeps line feeds and tabs. */
+/** Like `printable`, but keeps line feeds and tabs. */
 export function printableLines(text: string): string {
   return text.replaceAll(/[^\n\t]+/g, printable)
 }
@@ -24,7 +24,7 @@ export function shortened(text: string, lengthMax: number = 200): string {
   return text.length > lengthMax ? `${text.slice(0, lengthMax)}… (truncated)` : text
 }
 
-/** The valid names, for an error about an unknown one. */
+/** Lists the valid names, for an unknown-name error. */
 export function choices(names: readonly string[]): string {
   return shortened([...new Set(names)].sort().join(', '), 1_000) || 'none'
 }
@@ -33,7 +33,7 @@ export function counted(count: number, one: string, many: string = `${one}s`): s
   return `${count.toLocaleString('en-US')} ${count === 1 ? one : many}`
 }
 
-/** Aligns columns. `widths` holds those of earlier rows of the table, and is updated. */
+/** Aligns columns. `widths` carries column widths over from earlier rows, and is updated. */
 export function tableLines(rows: readonly (readonly string[])[], widths: number[] = []): string[] {
   for (const row of rows)
     for (const [i, cell] of row.entries()) widths[i] = Math.max(widths[i] ?? 0, cell.length)

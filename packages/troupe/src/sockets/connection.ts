@@ -7,12 +7,12 @@ export type Problem = 'Dial' | 'Token' | 'Frame' | 'Silence' | number
 export interface Dialect<Failure> {
   readonly ping: Frame
   readonly backoffMsMax: number
-  /** The first frame, which holds the token. */
+  /** Builds the first frame, which holds the token. */
   hello(): Promise<Frame>
-  /** Throws for an invalid frame. */
+  /** Handles a frame. Throws if it is invalid. */
   receive(frame: Frame): void
   failure(problem: Problem, cause: unknown, url: string): Failure
-  /** Without a failure: the connection was stopped, or the device's network changed. */
+  /** Reports a lost connection. `failure` is undefined after `stop` or a change of the device's network. */
   lost(failure: Failure | undefined): void
 }
 
@@ -61,7 +61,7 @@ export class Connection<Failure> {
     this.#socket?.send(frame)
   }
 
-  /** Sends the token, after the connection has opened and whenever the node asks again. */
+  /** Sends the token, after connecting and whenever the node requests it again. */
   greet(): void {
     const [socket, url] = [this.#socket, this.#url]
     this.#dialect.hello().then(
@@ -71,7 +71,7 @@ export class Connection<Failure> {
     )
   }
 
-  /** A handshake alone does not reset it: a node may accept connections and fail every request. */
+  /** Resets the reconnect delay. A handshake alone must not: a node may accept connections and fail every request. */
   resetBackoff(): void {
     this.#failures = 0
   }

@@ -1,13 +1,13 @@
 /** Time, randomness and network of a WebSocket client. */
 export interface SocketPlatform {
-  /** Returns the function that cancels the timer. */
+  /** Starts a timer, and returns its cancel function. */
   after(delayMs: number, callback: () => void): () => void
-  /** A number in [0, 1). */
+  /** Returns a number in [0, 1). */
   random(): number
-  /** An unguessable string. */
+  /** Returns an unguessable string. */
   secret(): string
   connect(url: string, events: SocketEvents): ClientSocket
-  /** Calls `listener` when the device gains or loses its network. Returns the function that ends this. */
+  /** Calls `listener` when the device goes online or offline. Returns an unsubscribe function. */
   watchNetwork?(listener: () => void): () => void
 }
 
@@ -28,7 +28,7 @@ export interface ClientSocket {
 export const Close = {
   goingAway: 1001,
   malformed: 1002,
-  /** The connection failed or broke; no node sends it. */
+  /** The connection failed or broke. Nodes never send this code. */
   abnormal: 1006,
   overLimit: 1008,
   tooLarge: 1009,

@@ -8,9 +8,9 @@ const host = globalThis as unknown as Partial<EventTarget> & {
 }
 
 /**
- * The platform of a browser or of Node.js. Bundlers replace `ws` with its browser stub.
+ * Returns the platform for browsers and Node.js. Bundlers replace `ws` with its browser stub.
  *
- * With `isWeak`, neither its timers nor its open sockets keep a process alive. `hint` follows a failed connection.
+ * With `isWeak`, timers and sockets do not keep the process alive. `hint` is appended to connection errors.
  */
 export function hostPlatform(hint: string, isWeak: boolean): SocketPlatform {
   return {
@@ -30,22 +30,22 @@ export function hostPlatform(hint: string, isWeak: boolean): SocketPlatform {
   }
 }
 
-/** 128 random bits, in hexadecimal. */
+/** Returns 128 random bits in hexadecimal. */
 export function secret(): string {
   return Array.from(crypto.getRandomValues(new Uint32Array(4)), (n) =>
     n.toString(16).padStart(8, '0'),
   ).join('')
 }
 
-/** Undefined until the first connection that needs it, so a program that opens none does not load `ws`. */
+/** The `ws` class, loaded on the first connection that needs it. */
 let WsSocket: typeof NodeWebSocket | undefined
 
-/** Loads `ws` if the platform needs it. `connect` then throws at once for an invalid URL. */
+/** Loads `ws` if needed, so that `connect` throws synchronously for an invalid URL. */
 export async function loadSocket(isWeak: boolean): Promise<void> {
   if (needsWs(isWeak)) WsSocket ??= (await import('ws')).default
 }
 
-/** The WebSocket of Node.js has no `unref`. */
+/** Checks whether `ws` must replace a built-in WebSocket that is missing or lacks `unref`. */
 function needsWs(isWeak: boolean): boolean {
   return host.WebSocket === undefined || (isWeak && host.process?.versions?.node !== undefined)
 }
@@ -53,7 +53,7 @@ function needsWs(isWeak: boolean): boolean {
 function connect(url: string, events: SocketEvents, hint: string, isWeak: boolean): ClientSocket {
   const usesWs = needsWs(isWeak)
   const fail = ({ message }: { readonly message?: string }): void => {
-    // Only `ws` tells the status of a refusal.
+    // Only `ws` reports the HTTP status of a refused upgrade.
     const mayBeNotFound = !usesWs || message?.endsWith('response: 404') === true
     events.close(
       1006,
@@ -98,7 +98,7 @@ function connect(url: string, events: SocketEvents, hint: string, isWeak: boolea
     },
     close() {
       stream?.uncork()
-      // A closing handshake with an unreachable node would keep a Node.js process alive.
+      // Terminate, because a closing handshake with an unreachable node would keep Node.js alive.
       if (socket.terminate) socket.terminate()
       else socket.close()
     },

@@ -8,7 +8,7 @@ import { TroupeError } from '../errors.ts'
 import { probeRows } from './row-probe.ts'
 import { isPostgres } from './store-setting.ts'
 
-/** The store for state and reminders, opened now so that a wrong setting fails the start. Loads only the driver it needs. */
+/** Opens the entity store, so that a wrong setting fails at startup. Loads only the needed driver. */
 export async function openStore(
   setting: string | PersistenceStore,
   connectionsMax: number = 10,
@@ -30,7 +30,7 @@ export async function openStore(
     throw notOpened(store.place ?? store.name, cause)
   }
   let closing: Promise<void> | undefined
-  // A wrapper that decrypts or decompresses states cannot decode a part of one.
+  // Make a wrapper's `peek` read whole states: it cannot decrypt or decompress partial ones.
   const mayDecode = !!store.peek && store.peek !== Reflect.get(store, 'unwrappedPeek')
   return withMethods(store, {
     ...(mayDecode && { peek: (id) => (store as Required<PersistenceStore>).peek(id) }),
@@ -40,7 +40,7 @@ export async function openStore(
   })
 }
 
-/** Opens the stores of an app. Every check comes before the first change. */
+/** Opens an app's stores, running every check before the first change. */
 export async function openAppStore(
   setting: string | PersistenceStore,
   app: string,
@@ -63,7 +63,7 @@ export async function openAppStore(
   }
 }
 
-/** The coordination records alone, for a program without an app. */
+/** Opens only the coordination records, for a program without an app. */
 export async function openRecords(store: string): Promise<Records> {
   const records = await recordsOf(store, false)
   await records.open().catch(async (cause: unknown) => {
@@ -92,7 +92,7 @@ export function notOpened(place: string, cause: unknown): TroupeError {
   )
 }
 
-/** The store for one node's copy of the durable keys. */
+/** Creates the store for one node's durable keys. */
 export async function keyStoreOf(
   setting: string | PersistenceStore,
   node: string,
@@ -109,7 +109,7 @@ export async function keyStoreOf(
   return (await import('@troupe/replicator/lmdb')).lmdbStore({ path })
 }
 
-/** A view of `store` with some methods replaced. */
+/** Returns a view of `store` with some methods replaced. */
 export function withMethods(
   store: PersistenceStore,
   methods: Partial<PersistenceStore>,

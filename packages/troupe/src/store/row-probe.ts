@@ -1,4 +1,4 @@
-/** Finds out whether `rows` and `write` of an app's own store reach the same records. A wrapper may change only one. */
+/** Checks that a custom store's `rows` and `write` reach the same records, since a wrapper may change only one. */
 import { nodePlatform, type Platform, type Random, reasonOf } from '@troupe/actor'
 import { timerTask } from '@troupe/actor/spi'
 import type { PersistenceStore, RowStore } from '@troupe/persistence'
@@ -10,7 +10,9 @@ export interface ProbedStore extends PersistenceStore {
     | { readonly type: 'Inconclusive'; readonly reason: string }
 }
 
-/** Writes a record with one row, reads the row, and removes the record. Returns the members to replace in `store`. */
+/**
+ * Writes a record with one row, reads the row, and removes the record. Returns the properties to override in `store`.
+ */
 export async function probeRows(
   store: ProbedStore,
   platform?: Platform,
@@ -27,7 +29,7 @@ export async function probeRows(
   try {
     return await Promise.race([attempt().catch(attempt).catch(attempt), timeout])
   } catch (error) {
-    // A correct store may reject ids that it does not know.
+    // Not a failure: a correct store may reject unknown ids.
     return { rowProbe: { type: 'Inconclusive', reason: reasonOf(error) } }
   } finally {
     timers.cancel(timer)
@@ -60,7 +62,9 @@ async function probe(
   }
 }
 
-/** Reads the rows that were written through a wrapper that extends ids. The expiry index shows how it extends them. */
+/**
+ * Returns access to rows written through a wrapper that adds a prefix or suffix to ids, inferred from the expiry index.
+ */
 async function existingRows(rows: RowStore, probeId: string): Promise<RowStore> {
   const listed = await rows.expiring({ until: 1, limit: 1_000 })
   const [prefix = '', suffix = ''] =
@@ -72,13 +76,13 @@ async function existingRows(rows: RowStore, probeId: string): Promise<RowStore> 
   }
 }
 
-/** Custom stores are told to expect `troupe-probe|UUID`. */
+/** Generates `troupe-probe|UUID`, the id format documented for custom stores. */
 function newId(random: Random): string {
   const hex = Buffer.from(random.bytes(16)).toString('hex')
   return `${NAME}|${hex.replace(/^(.{8})(.{4}).(.{3}).(.{3})/, '$1-$2-4$3-8$4-')}`
 }
 
-/** By name, because importing the classes would load their drivers. */
+/** Recognizes built-in stores by class name, because importing them would load their drivers. */
 function isBuiltIn(store: PersistenceStore): boolean {
   const type = store.constructor as { name: string; prototype?: PersistenceStore } | undefined
   return (

@@ -1,4 +1,3 @@
-/** What a starting node logs about its store. */
 import type { Logger } from '@troupe/actor'
 import type { PostgresDatabase } from '@troupe/actor/spi'
 import type { PersistenceStore } from '@troupe/persistence'
@@ -6,7 +5,7 @@ import { resolve } from 'node:path'
 import { isPostgres } from './store-setting.ts'
 import type { Records } from './coordination/records.ts'
 
-/** Names the store, without credentials, and warns about settings that put data or calls at risk. Returns its connection limit. */
+/** Logs the store, without credentials, and warns about risky settings. Returns its connection limit. */
 export async function reportStore(
   log: Logger,
   setting: string | PersistenceStore,
@@ -32,7 +31,7 @@ export async function reportStore(
 }
 
 async function reportServer(log: Logger, database: PostgresDatabase): Promise<number> {
-  // A failure here must not fail the start: the node's next use of the store reports it.
+  // Ignore failures: the node's next use of the store reports them.
   const [server] = await database.query<Server>(SERVER).catch(() => [])
   if (server === undefined) return Infinity
   const { encoding, connection_limit: limit } = server
@@ -48,7 +47,7 @@ async function reportServer(log: Logger, database: PostgresDatabase): Promise<nu
       'PostgreSQL has synchronous standbys, but synchronous_commit = local; a failover can lose confirmed calls. Set it to on for this role',
     )
   }
-  // SQL_ASCII stores the bytes of UTF-8 as they are.
+  // SQL_ASCII stores UTF-8 bytes unchanged.
   if (encoding !== 'UTF8' && encoding !== 'SQL_ASCII') {
     log.warn(
       { encoding },

@@ -1,10 +1,10 @@
-/** The text of `--store`. Commands read it before they load the runtime. */
+/** Parses `--store`, without loading the runtime. */
 import { resolve } from 'node:path'
 import { TroupeError } from '../errors.ts'
 
 export function isPostgres(setting: string): boolean {
   if (/^postgres(ql)?:\/\//i.test(setting)) return true
-  // A mistyped URL must not become a folder, and is not repeated because it may hold a password.
+  // Reject a mistyped URL rather than use it as a folder. Do not quote it: it may hold a password.
   const mistyped = /^\s*$|:\/\/|^postgres(ql)?:|\b(host|dbname|password)=|^[^/\\:]{2,}:.*@/i
   if (typeof setting === 'string' && !mistyped.test(setting)) return false
   throw new TroupeError(
@@ -14,8 +14,8 @@ export function isPostgres(setting: string): boolean {
 }
 
 /**
- * Names `file` in a PostgreSQL URL, as the parameter that `postgresClientClass` reads. It then reaches every pool,
- * thread and process that gets the URL. A folder needs no password, and stays as it is.
+ * Adds `file` to a PostgreSQL URL as the `password_file` parameter, so that it reaches every pool, thread and process
+ * using the URL. A folder is returned unchanged.
  */
 export function withPasswordFile(store: string, file: string | undefined): string {
   if (!file || !/^postgres(ql)?:\/\//i.test(store)) return store

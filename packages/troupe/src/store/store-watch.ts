@@ -7,16 +7,16 @@ import { notOpened, withMethods } from './open-store.ts'
 import { type Records, ROSTER, type StoredRecord, TIMELINE } from './coordination/records.ts'
 
 interface Options {
-  /** The node's arbiter reads the roster through this watch. Otherwise the watch polls a record of its own. */
+  /** Whether the node's arbiter reads the roster through this watch. Otherwise the watch polls its own record. */
   readonly isArbiter: boolean
   readonly isFolder: boolean
 }
 
 /**
- * Stops the cluster when its store goes back in time.
+ * Stops the cluster when its store is restored to an earlier state.
  *
- * The version of one record rises while the cluster writes, so a lower one proves a restore. A restore also
- * makes calls fail or wait: after a failure or a gap in the reads, loads and writes wait for another read.
+ * One record's version rises while the cluster writes, so a lower version proves a restore. A restore also makes calls
+ * fail or wait, so after a failure or a gap between reads, loads and writes wait for another read.
  */
 export class StoreWatch {
   readonly #records: Records
@@ -31,7 +31,7 @@ export class StoreWatch {
   #failures = 0
   /** The check that loads and writes are waiting for. */
   #checking: Promise<void> | undefined
-  /** Data has been written since the version last rose. */
+  /** Whether data was written since the version last rose. */
   #hasWritten = false
   #advancedAt = -Infinity
   #isStopped = false
@@ -45,7 +45,7 @@ export class StoreWatch {
     this.#timers = new Timers(system)
   }
 
-  /** Call it before the node joins. Nodes with an equal `identity` must share one store. */
+  /** Starts watching; call before the node joins. Nodes with an equal `identity` must share one store. */
   async start(identity = ''): Promise<void> {
     const { isArbiter, isFolder } = this.#options
     if (!isArbiter) {
@@ -56,11 +56,11 @@ export class StoreWatch {
         uidsOf(await this.read()).includes(uid)
       this.#shared.proof = { identity, hasSeen }
     }
-    // In a database, the arbiter's lease renewals raise the version.
+    // An arbiter in a database needs no polling: its lease renewals raise the version.
     if (!isArbiter || isFolder) this.#pollLater()
   }
 
-  /** The records are about to close. The last writes of the node need no check. */
+  /** Stops watching before the records close. The node's last writes go unchecked. */
   stop(): void {
     this.#isStopped = true
   }
@@ -109,7 +109,7 @@ export class StoreWatch {
 
   #whenTrusted<T>(call: () => Promise<T>): Promise<T> {
     const isTrusted = this.#isStopped || this.#timers.elapsed() < this.#trustedUntil
-    // A call must not overtake those that wait.
+    // A call must not overtake calls that await a check.
     if (isTrusted && this.#checking === undefined && this.#shared.stopReason === undefined)
       return call()
     return (this.#checking ?? this.#hold(this.#check())).then(call)
@@ -139,10 +139,11 @@ export class StoreWatch {
     if (outcome.type !== 'Conflict' || outcome.revision >= write.after) return outcome
     this.#distrust()
     const { id, after, fence } = write
-    // Only a writer with a fence builds on confirmed revisions alone. Revision 0 also follows a removal.
+    // A lower revision suggests a restore only for fenced writes, which build on confirmed revisions. Revision 0 also
+    // follows a removal.
     if (fence === undefined || outcome.revision === 0 || store.peek === undefined) return outcome
     const examined = store.peek(id).then(({ revision, generation }) => {
-      // A delayed write can meet an entity that was removed and created again, in a later generation.
+      // A later generation is no restore: the entity was removed and recreated.
       if (revision > 0 && generation <= fence.generation)
         this.#shared.wentBack(`${id} was at revision ${after}, and is now at ${outcome.revision}`)
     })
@@ -165,7 +166,7 @@ export class StoreWatch {
     if (this.#shared.stopReason !== undefined) throw new Error(this.#shared.stopReason)
   }
 
-  /** A member admits this node when it finds the uid in its own store. */
+  /** Adds this node's uid to the record. Members admit only nodes whose uid is in their own store. */
   async #announce(): Promise<void> {
     for (let attempt = 0; attempt < ANNOUNCED_MAX; attempt++) {
       const record = await this.read()
@@ -177,7 +178,7 @@ export class StoreWatch {
 
   #pollLater(): void {
     const poll = (): void =>
-      // The node already reports a store that is unavailable.
+      // Ignore failures: the node already reports an unavailable store.
       void this.#poll()
         .catch(() => {})
         .then(() => this.#pollLater())
@@ -194,7 +195,7 @@ export class StoreWatch {
     if (record === undefined || !advances) return
     this.#hasWritten = false
     this.#advancedAt = now
-    // If the swap loses a race, another node has raised the version.
+    // Losing the swap is fine: another node raised the version.
     await this.swap(record.version, record.value).catch(() => (this.#hasWritten = true))
   }
 }
@@ -206,7 +207,7 @@ function uidsOf(record: StoredRecord | undefined): readonly string[] {
 const POLL_MS = 500
 const TRUST_MS = 2 * POLL_MS
 const ADVANCE_MS = 1_000
-/** Each write to a folder costs two flushes. */
+/** Longer than `ADVANCE_MS`, because each write to a folder costs two flushes. */
 const ADVANCE_FOLDER_MS = 5_000
-/** The record keeps the uids of this many starts. */
+/** How many started nodes' uids the record keeps. */
 const ANNOUNCED_MAX = 500

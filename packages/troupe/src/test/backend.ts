@@ -20,22 +20,22 @@ export interface Backend {
   readonly messages: MessageLog
   readonly hasArbiter: boolean
   readonly isVirtual?: true
-  /** Under `exploreApp`: the system of the test's probes and asks, which no crash ends. */
+  /** Under `exploreApp`, the actor system for the test's probes and asks. It survives crashes. */
   readonly outside?: ActorSystem
-  /** The wall clock. */
+  /** Reads the wall clock. */
   now(): number
-  /** For the devices of `openEdge`. */
+  /** Randomness for `openEdge` devices. */
   readonly deviceRandom: Random
-  /** Starts a timer that belongs to no node. It does not run time. */
+  /** Starts a timer outside any node, without advancing time. */
   after(ms: number, happen: () => void): void
   sleep(ms: number): Promise<void>
   /** Like `sleep`, but fast for long durations. */
   skip(ms: number): Promise<void>
-  /** Lets up to `ms` pass, and may end once `isDone`. Nothing waits for the first `idleMs`, so they may be skipped. */
+  /** Advances time by up to `ms`, possibly stopping once `isDone`. The first `idleMs` may be skipped. */
   wait(ms: number, idleMs: number, isDone: () => boolean): Promise<void>
   /** How long `settled` waits for work that makes no progress. */
   readonly stallMsMax: number
-  /** Advice for a timeout, if virtual time may have run ahead of real I/O. */
+  /** Returns advice for a timeout, if virtual time may have outrun real I/O. */
   timeoutHint(): string | undefined
   run<T>(promise: Promise<T>): Promise<T>
   partition(groups: readonly (readonly string[])[]): void
@@ -45,14 +45,14 @@ export interface Backend {
   stop(): Promise<void>
 }
 
-/** What a node runs. */
+/** The app and dependencies that a node runs. */
 export interface Release extends Pick<NodeOptions, 'deps' | 'mismatchLog'> {
   readonly app: App
-  /** The settings of an earlier release have given roles, so a node without any does not get all. */
+  /** Whether an earlier release's settings assigned roles. If so, a node without roles gets none, rather than all. */
   readonly followsRoles?: boolean
 }
 
-/** The cluster settings of the node with this name. */
+/** Returns the named node's cluster settings. */
 export function clusterSettingsOf(
   name: string,
   release: Release | undefined,
@@ -64,14 +64,14 @@ export function clusterSettingsOf(
   return { ...settings, roles: localRoles(release.app, settings.roles, given) }
 }
 
-/** The place of one node across its restarts. */
+/** A test node, across its restarts. */
 export interface Machine {
   readonly name: string
-  /** Stays when the node restarts. */
+  /** The node's release, kept across restarts. */
   readonly release: Release
-  /** Undefined while it is down or starting. */
+  /** The running node; undefined while down or starting. */
   readonly node: RunningNode | undefined
-  /** Rejects when the node goes down first. */
+  /** Awaits `promise`, but rejects if the node goes down first. */
   whileRunning<T>(promise: Promise<T>): Promise<T>
   start(): Promise<void>
   crash(): void
@@ -80,7 +80,7 @@ export interface Machine {
   replace(release: Release): Promise<void>
 }
 
-/** Throws INVALID_SETTING. */
+/** Finds a machine, or throws INVALID_SETTING. */
 export function machineNamed({ machines }: Backend, node: string | Pick<Machine, 'name'>): Machine {
   const name = typeof node === 'string' ? node : node?.name
   const machine = machines.find((each) => each.name === name)
@@ -89,7 +89,7 @@ export function machineNamed({ machines }: Backend, node: string | Pick<Machine,
   throw new TroupeError('INVALID_SETTING', `there is no node ${name}; the nodes are ${all}`)
 }
 
-/** Throws INVALID_SETTING. `method` names the caller in the error. */
+/** Returns the nodes' names, or throws INVALID_SETTING naming `method`. */
 export function namesOf(
   backend: Backend,
   nodes: readonly (string | Pick<Machine, 'name'>)[],
@@ -127,7 +127,7 @@ export function nodeStopped({ name }: Machine): TroupeError {
   return new TroupeError('NODE_STOPPED', `node ${name} is down; restart it, or use another node`)
 }
 
-/** What to do about nodes that do not become ready. */
+/** Suggests a fix for nodes that do not become ready. */
 export function adviceFor(late: readonly Machine[]): string {
   const [awaited] = late.flatMap(({ node }) => (node && awaitedTypesProblem(node)) ?? [])
   if (awaited !== undefined) return `${awaited}. The option nodes of t.deploy sets the order`

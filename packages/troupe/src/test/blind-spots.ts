@@ -3,14 +3,14 @@ import { printable } from '../terminal.ts'
 /** Why a call of a dependency was not delayed. */
 export type BlindSpot = 'Query' | 'Nested' | 'Transaction' | 'Handed' | 'Lock' | 'Chance'
 
-/** What the random runs of one search have not delayed. */
+/** Tracks dependency calls that a search's random runs never delayed. */
 export class BlindSpots {
-  /** For each dependency, the first call of each kind. */
+  /** The first undelayed call for each dependency and reason. */
   readonly #calls = new Map<string, Map<BlindSpot, string>>()
   readonly #delayed = new Set<string>()
-  /** The calls that were late while a database did not reply. They are not delayed again. */
+  /** Calls whose delay stalled a database. They are not delayed again. */
   readonly blocking: Set<string> = new Set()
-  /** Whether `delaySockets` has seen the requests of a driver. It delays them however the app calls that driver. */
+  /** Whether `delaySockets` has seen a driver's requests, which it delays regardless of the calling API. */
   hasDriverSockets = false
 
   /** Whether the app has made a call that may hide a transaction. */
@@ -39,7 +39,7 @@ export class BlindSpots {
   }
 }
 
-/** `db` for `db.select().from`. */
+/** Returns the dependency's name: `db` for `db.select().from`. */
 export function depOf(path: string): string {
   return path.replace(/[.(].*/s, '')
 }

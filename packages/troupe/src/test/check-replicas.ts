@@ -3,7 +3,7 @@ import { inPlaceCheckOf } from '@troupe/replicator/spi'
 import type { RunningNode } from '../node/running-node.ts'
 import { type Backend, type Machine, waitFor } from './backend.ts'
 
-/** Reports the replicated values that were changed in place. It skips a node whose running code may still put one back. */
+/** Reports replicated values mutated in place. Skips busy nodes, whose code may still undo the mutation. */
 export function checkReplicas({ machines, record }: Backend): void {
   for (const { name, node } of machines)
     if (node !== undefined && !record.timeline.isRunningOn(name) && !hasBusyActor(node))
@@ -11,8 +11,8 @@ export function checkReplicas({ machines, record }: Backend): void {
 }
 
 /**
- * The same for nodes that are about to stop, busy or not. If an object is changed, virtual time runs until it is put
- * back, for up to a minute. So it applies only under `strict: 'warnings'`. Undefined if there is nothing to wait for.
+ * Like `checkReplicas`, for nodes about to stop, even busy ones. Advances virtual time for up to a minute until
+ * mutations are undone, so it applies only under `strict: 'warnings'`. Returns undefined if there is nothing to await.
  */
 export function awaitReplicas(
   backend: Backend,

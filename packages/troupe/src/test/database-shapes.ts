@@ -1,24 +1,24 @@
-/** Recognizes the objects of database libraries by their shape. A logger, a configuration or a cache has none of these. */
+/** Recognizes database libraries' objects by shapes that loggers, configurations and caches lack. */
 import { types } from 'node:util'
 
-/** A query that has yet to run, or a step towards one. */
+/** Detects an unexecuted or partly built query. */
 export function isQuery(value: unknown): value is object {
   return isBuilder(value) || QUERY_METHODS.some((name) => hasMethod(value, name))
 }
 
-/** Builds one statement. An unfinished one, such as Drizzle's `db.select()`, has no method that runs it. */
+/** Detects a statement builder by class name: unfinished ones, like Drizzle's `db.select()`, have no run method. */
 export function isBuilder(value: unknown): boolean {
   const name: unknown = Object.getPrototypeOf(value ?? {})?.constructor?.name
   return /(Query|Select|Insert|Update)Builder/.test(String(name))
 }
 
-/** A client of a database. Winston's logger has a `query` too. */
+/** Detects a database client, excluding loggers: Winston's has `query` too. */
 export function isDatabase(value: unknown): boolean {
   if (hasMethod(value, 'warn') || types.isPromise(value)) return false
   return isQuery(value) || hasMethod(value, 'query') || hasMethod(value, 'unsafe')
 }
 
-/** A client of a database, an object that holds one, or a stand-in that has only async methods. */
+/** Detects a database client, an object holding one, or a fake with only async methods. */
 export function isDriver(value: unknown): boolean {
   if (hasMethod(value, 'warn')) return false
   if (isDatabase(value) || types.isAsyncFunction(value)) return true
@@ -32,7 +32,7 @@ export function isDriver(value: unknown): boolean {
   return methods.length > 0 && methods.every(([, member]) => types.isAsyncFunction(member.value))
 }
 
-/** An open transaction, or a connection that is taken from its pool. */
+/** Detects an open transaction or a checked-out pool connection. */
 export function isTransaction(value: unknown): boolean {
   return hasMethod(value, 'rollback') || (hasMethod(value, 'query') && hasMethod(value, 'release'))
 }
@@ -43,13 +43,16 @@ export function runsTransaction(path: string, args: readonly unknown[]): boolean
   return isNamed && args.some((each) => typeof each === 'function')
 }
 
-/** Whether this is a helper such as `withTenant(id, (tx) => ...)`. Seeing `tx` itself would change the callback's identity. */
+/**
+ * Detects helpers like `withTenant(id, (tx) => ...)` by name, because intercepting `tx` would change the callback's
+ * identity.
+ */
 export function lendsObject(path: string, args: readonly unknown[]): boolean {
   const isNamed = /\b(with|in|as|run)[A-Z]\w*$/.test(path)
   return isNamed && args.some((each) => typeof each === 'function' && each.length > 0)
 }
 
-/** A validated configuration may throw when a missing property is read. */
+/** Checks with `in` first, because a validated configuration may throw on missing properties. */
 export function hasMethod(value: unknown, name: string): boolean {
   const object = Object(value) as Record<string, unknown>
   return name in object && typeof object[name] === 'function'

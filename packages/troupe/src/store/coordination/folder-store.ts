@@ -16,10 +16,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Records, StoredRecord } from './records.ts'
 
 /**
- * Records in a local folder. No lock outlasts a rename, so a paused or killed process blocks no other.
+ * Coordination records in a local folder. No lock outlasts a rename, so a paused or killed process blocks no other.
  *
- * A record is a directory with one empty file `VERSION.ID.head`, which names the value file `VERSION.ID`.
- * A swap writes a new value file and renames the head. Of two renames of one name, only one succeeds.
+ * A record is a directory with one empty file `VERSION.ID.head`, which names the value file `VERSION.ID`. A swap writes
+ * a new value file and renames the head. Only one of two racing renames succeeds.
  */
 export class FolderRecords implements Records {
   readonly place: string
@@ -52,7 +52,7 @@ export class FolderRecords implements Records {
     for (let attempt = 0; attempt < READS_MAX; attempt++) {
       const files = await readdir(folder).catch(ignoring('ENOENT'))
       if (files === undefined) return undefined
-      // A concurrent swap can hide the head from the listing, or remove its value.
+      // Retry if a concurrent swap hides the head from the listing, or removes its value.
       const head = files.find((each) => each.endsWith(HEAD))
       if (head === undefined) continue
       const file = join(folder, head.slice(0, -HEAD.length))
@@ -87,7 +87,7 @@ export class FolderRecords implements Records {
 
   async close(): Promise<void> {}
 
-  /** A directory cannot be renamed onto one that has files. */
+  /** Creates a record by renaming a draft directory, which fails if the record exists. */
   async #create(folder: string, id: string, value: string): Promise<boolean> {
     const draft = `${folder}.${id}`
     await mkdir(draft)
@@ -111,8 +111,8 @@ export class FolderRecords implements Records {
 }
 
 /**
- * Windows opens a file and then renames it by its handle, so two racing renames can both succeed. They take turns
- * through a lock file, which the system releases if a process dies. No other code runs while it is held.
+ * Renames the head file. On Windows two racing renames can both succeed, so they take a lock file, which the system
+ * releases if a process dies. No other code runs while it is held.
  */
 async function renameHead(from: string, to: string): Promise<void> {
   if (process.platform !== 'win32') return rename(from, to)

@@ -5,7 +5,7 @@ import { RecordLease, RENEW_MS } from './record-lease.ts'
 
 /** The leases of one store. */
 export interface StoreLeases {
-  /** The lease called `name`, as `owner` sees it. It is renewed in the background while it is held. */
+  /** Returns the lease `name` for `owner`. While held, it is renewed in the background. */
   lease(name: string, owner: UniqueAddress): Lease
   /** Releases all held leases and closes the connections. Call it after the node has stopped. */
   close(): Promise<void>

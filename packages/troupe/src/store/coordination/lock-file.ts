@@ -10,10 +10,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { TroupeError } from '../../errors.ts'
 
-/** One launcher, or any number of nodes that find each other through the folder. */
+/** The kind of lock holder: one launcher, or any nodes that find each other through the folder. */
 type User = 'launcher' | 'nodes'
 
-/** Returns the function that releases the folder. Rejects with START_FAILED. */
+/** Locks the folder, and returns the unlock function. Rejects with START_FAILED. */
 export async function lockFolder(folder: string, user: User): Promise<() => void> {
   const flag = user === 'launcher' ? '--data' : '--store'
   try {
@@ -29,7 +29,7 @@ export async function lockFolder(folder: string, user: User): Promise<() => void
     await once(lock.listen({ path, exclusive: true }), 'listening')
   }
   await acquire().catch(() => {})
-  // One node holds the lock for all. Another takes it over when that one stops.
+  // One node holds the lock for all; another takes over when it stops.
   const takeOver = setInterval(
     () => void (lock.listening || acquire().catch(() => {})),
     1_000,
@@ -48,7 +48,7 @@ export async function lockFolder(folder: string, user: User): Promise<() => void
 }
 
 function pathOf(folder: string, user: User): string {
-  // Only the native function gives one result for paths that differ in case, on Windows and macOS.
+  // Only `realpathSync.native` normalizes letter case on Windows and macOS.
   const hash = createHash('sha256').update(realpathSync.native(folder)).digest('hex').slice(0, 16)
   const name = `troupe-${user}-${hash}`
   return PREFIX === undefined ? join(tmpdir(), name) : PREFIX + name
@@ -64,6 +64,6 @@ function isHeld(path: string): Promise<boolean> {
     .finally(() => socket.destroy())
 }
 
-/** Starts a socket name that needs no file. */
+/** The prefix of socket names that need no file. */
 const PREFIX =
   process.platform === 'linux' ? '\0' : process.platform === 'win32' ? '\\\\.\\pipe\\' : undefined

@@ -1,6 +1,6 @@
 /**
- * Keeps a local cluster alone on its database. Its nodes join through the launcher and not through the
- * store, so they would form a second cluster beside any other nodes.
+ * Gives a local cluster exclusive use of its database. Its nodes join through the launcher, not the store, so they
+ * would form a second cluster beside other nodes.
  */
 import { postgresClientClass, PostgresDatabase } from '@troupe/actor/spi'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -16,9 +16,9 @@ export async function lockDatabase(url: string): Promise<() => void> {
   )
   let holder: pg.Client | undefined
   try {
-    // The first query has the errors that name a remedy.
+    // Query through `database` first, because its errors suggest a remedy.
     await database.query('select 1')
-    // The nodes of a killed launcher take a moment to end.
+    // Retry, because a killed launcher's nodes take a moment to exit.
     for (let attempt = 0; holder === undefined; attempt++) {
       if (attempt === 8) throw inUse(database.place, 'another troupe dev or troupe start')
       if (attempt > 0) await sleep(250)
@@ -38,12 +38,12 @@ export async function lockDatabase(url: string): Promise<() => void> {
 export async function refuseLockedDatabase(database: PostgresDatabase): Promise<void> {
   const [row] = await database
     .query<{ is_free: boolean }>(`select pg_try_advisory_xact_lock_shared(${KEY}) as is_free`)
-    // The node's next use of the store reports a failure.
+    // Ignore failures: the node's next use of the store reports them.
     .catch(() => [])
   if (row?.is_free === false) throw inUse(database.place, 'troupe dev')
 }
 
-/** The lock belongs to an open transaction, so it also ends with its client behind a pooler. */
+/** Tries to lock. The lock belongs to an open transaction, so it ends with its client even behind a pooler. */
 async function acquire(url: string, condition: string): Promise<pg.Client | undefined> {
   const Client = postgresClientClass(pg.Client, url)
   const client = new Client({
@@ -65,7 +65,7 @@ async function acquire(url: string, condition: string): Promise<pg.Client | unde
   }
 }
 
-/** Takes the lock again after a restart of the database. */
+/** Holds the lock until `signal` aborts, reacquiring it after a database restart. */
 async function keep(url: string, first: pg.Client, signal: AbortSignal): Promise<void> {
   let holder: pg.Client | undefined
   const hold = (client: pg.Client | undefined): void => {
@@ -86,7 +86,10 @@ function inUse(place: string, user: string): TroupeError {
 /** "troupe" in ASCII. */
 const KEY = 0x74_72_6f_75_70_65
 const TRY_LOCK = `pg_try_advisory_xact_lock(${KEY})`
-/** A pooler keeps idle connections under their last name. Those of other roles show no time. */
+/**
+ * Finds other nodes' connections. Skips idle ones, which a pooler keeps; other roles' connections show no time, and
+ * count.
+ */
 const OTHER_NODES = `select from pg_stat_activity where datname = current_database()
   and application_name = 'troupe-coordination' and pid <> pg_backend_pid()
   and coalesce(state_change > now() - interval '5 s', true)`

@@ -10,7 +10,7 @@ import pg from 'pg'
 import { TroupeError } from '../../errors.ts'
 import type { Records, StoredRecord } from './records.ts'
 
-/** Records in PostgreSQL, on connections of their own so that entity traffic does not delay a lease. */
+/** Coordination records in PostgreSQL, on separate connections so that entity traffic cannot delay a lease. */
 export class PostgresRecords implements Records {
   readonly place: string
   readonly #database: PostgresDatabase
@@ -43,7 +43,7 @@ export class PostgresRecords implements Records {
 
   async open(role?: string): Promise<void> {
     for (const layout of this.#layouts) await this.#database.open(layout, role)
-    // A dead connection has to be replaced within one lease.
+    // A short timeout replaces a dead connection before a lease expires.
     this.#database.timeoutMs = 2_500
   }
 
@@ -67,7 +67,7 @@ export class PostgresRecords implements Records {
   }
 }
 
-/** The script for all tables of an app. */
+/** Returns the migration script for all of an app's tables. */
 export function appMigrationSql(role: string | undefined): string {
   const options = role === undefined ? {} : { role }
   return APP_LAYOUTS.map((layout) => postgresMigrationSql(layout, options, TroupeError)).join('\n')
@@ -79,7 +79,7 @@ interface Row {
   readonly age_ms: number
 }
 
-/** A function, because those refuse to run on a standby, whose stale roster would renew a lease. */
+/** Reads through a function, because these refuse to run on a standby, whose stale roster could renew a node lease. */
 const READ = postgresFunction(
   'read_record',
   'wanted text',

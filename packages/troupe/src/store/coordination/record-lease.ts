@@ -11,7 +11,7 @@ export class RecordLease implements Lease {
   readonly #host: LeaseHost
   #validUntil = -Infinity
   #releases = 0
-  /** Calls reach the store in order. */
+  /** The latest store call, chained to keep calls in order. */
   #last: Promise<unknown> = Promise.resolve()
 
   constructor(name: string, owner: string, host: LeaseHost) {
@@ -48,7 +48,7 @@ export class RecordLease implements Lease {
     return this.#host.now() < this.#validUntil
   }
 
-  /** A lease that has lapsed stays lost until its owner acquires it again. */
+  /** Renews the lease. An expired lease stays lost until its owner acquires it again. */
   async renew(): Promise<void> {
     if (this.check()) await this.acquire().catch(() => false)
     else this.#host.held.delete(this)
@@ -70,5 +70,5 @@ interface LeaseHost {
 
 export const RENEW_MS = 3_000
 const VALID_MS = 10_000
-/** Leaves the holder time to notice the loss and to stop its work. */
+/** Exceeds `VALID_MS`, so that the holder can notice the loss and stop working. */
 const EXPIRED_MS = 15_000

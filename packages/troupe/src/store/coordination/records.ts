@@ -3,18 +3,18 @@ import { TroupeError } from '../../errors.ts'
 
 /** Small named values with linearizable compare-and-swap: the app's name, the node roster and leases. */
 export interface Records {
-  /** For messages; without credentials. */
+  /** The store's location for messages, without credentials. */
   readonly place: string
   /** Set if the records are in PostgreSQL. */
   readonly database?: PostgresDatabase
-  /** Rejects if the store cannot be used, and changes no data. False if `read` has to wait for `open`. */
+  /** Rejects if the store is unusable. Changes no data. Resolves with false if `read` needs `open` first. */
   check(): Promise<boolean>
   /** Creates or migrates what is missing. A PostgreSQL `role` is granted what a node needs. */
   open(role?: string): Promise<void>
-  /** Whether `open` has left out a step that only saves time. */
+  /** Whether `open` skipped an optional performance step. */
   hasSkippedTuning?(): Promise<boolean>
   read(name: string): Promise<StoredRecord | undefined>
-  /** Stores `version + 1` if the record is at `version` (0: absent). */
+  /** Stores `value` as `version + 1` if the record is at `version` (0: absent). */
   swap(name: string, version: number, value: string): Promise<boolean>
   close(): Promise<void>
 }
@@ -26,7 +26,7 @@ export interface StoredRecord {
   readonly ageMs: number
 }
 
-/** Rejects if the store belongs to another app. False if it belongs to none yet. */
+/** Checks whether the store belongs to `app`: false if unclaimed. Rejects if another app owns it. */
 export async function checkOwner(records: Records, app: string): Promise<boolean> {
   const owner = (await records.read(APP))?.value
   if (owner === undefined || owner === app) return owner === app
@@ -58,10 +58,10 @@ function refuseUnfinishedImport({ place }: Records, owner: string | undefined): 
 }
 
 export const APP = 'app'
-/** The app's name during an import. Release 0.2.0 shows it when it refuses the store. */
+/** The stored app name during an import, worded for release 0.2.0's error message. */
 export const UNFINISHED_IMPORT =
   '(none: an import has not finished; wait for it or run troupe import again, and do not rename the app)'
 
 export const ROSTER = 'roster'
-/** Stands in for the roster where the store is not the arbiter. */
+/** The record that reveals a restore when the store is not the arbiter and has no roster. */
 export const TIMELINE = 'timeline'

@@ -1,14 +1,14 @@
 import { isUtf8 } from 'node:buffer'
 
 /**
- * Whether `bytes` can stand unchanged as a value in a line of JSON, and common tools can read that line: it is
- * JSON in UTF-8, without line breaks, lone surrogates or deep nesting. Unlike `JSON.parse`, it builds nothing.
+ * Checks whether `bytes` can be embedded unchanged in a JSON line that common tools can read: UTF-8 JSON without line
+ * breaks, lone surrogates or deep nesting. Unlike `JSON.parse`, it builds no values.
  */
 export function isEmbeddable(bytes: Uint8Array): boolean {
   return valueEnd(bytes, 0, 0) === bytes.length && isUtf8(bytes)
 }
 
-/** These functions return the position after what they have read, or `INVALID`. This one skips blanks too. */
+/** Skips a value and its surrounding blanks. Like the functions below, returns the end position or `INVALID`. */
 function valueEnd(bytes: Uint8Array, start: number, depth: number): number {
   const at = blanksEnd(bytes, start)
   const first = bytes[at]
@@ -22,7 +22,7 @@ function valueEnd(bytes: Uint8Array, start: number, depth: number): number {
   return end === INVALID ? INVALID : blanksEnd(bytes, end)
 }
 
-/** An object or an array. */
+/** Skips an object or array. */
 function membersEnd(bytes: Uint8Array, start: number, depth: number): number {
   if (depth > DEPTH_MAX) return INVALID
   const isObject = bytes[start] === 0x7b
@@ -86,5 +86,5 @@ const QUOTE = 0x22
 const SHORT_ESCAPES = [...Buffer.from('"\\/bfnrt')]
 const UNICODE_ESCAPE =
   /^u(?:[dD][89abAB][\da-fA-F]{2}\\u[dD][c-fC-F][\da-fA-F]{2}|(?![dD][89a-fA-F])[\da-fA-F]{4})/
-/** jq 1.6 reads 256 levels, and counts an object twice. */
+/** Stays within jq 1.6's 256 levels, where an object counts twice. */
 const DEPTH_MAX = 100

@@ -4,7 +4,7 @@ import { open } from 'node:fs/promises'
 import { basename, dirname, join, relative } from 'node:path'
 import { MAGIC } from './format.ts'
 
-/** A file that only its owner can read, and that gets its name when it is complete and on disk. */
+/** An owner-only file that gets its final name once it is complete and on disk. */
 export class DraftFile {
   readonly #path: string
   readonly #draft: string
@@ -21,7 +21,7 @@ export class DraftFile {
     this.#file = fs.openSync(this.#draft, 'wx', 0o600)
   }
 
-  /** Blocks, so that a slow disk slows the source down. */
+  /** Writes synchronously, so that a slow disk slows the source down. */
   write(bytes: Buffer): void {
     fs.writeFileSync(this.#file as number, bytes)
   }
@@ -33,7 +33,7 @@ export class DraftFile {
     syncFolder(dirname(this.#path))
   }
 
-  /** No effect after `publish`. */
+  /** Removes the draft; no effect after `publish`. */
   discard(): void {
     this.#close()
     fs.rmSync(this.#draft, { force: true })
@@ -54,7 +54,7 @@ export interface InputFile {
 }
 
 export async function openInput(path: string): Promise<InputFile> {
-  // Opening a pipe would wait for its writer.
+  // Check first, because opening a pipe would wait for its writer.
   if (path === '-' || !fs.statSync(path).isFile())
     throw new Error(
       'it must be a file, not a folder or a pipe, because it is checked and then read again',
@@ -74,7 +74,7 @@ export async function openInput(path: string): Promise<InputFile> {
   }
 }
 
-/** Whether a node on this folder would take `path` for one of its own files. */
+/** Whether a node using `folder` would treat `path` as its own file. */
 export function isStoreFile(folder: string, path: string): boolean {
   if (!fs.existsSync(folder)) return false
   const real = fs.existsSync(path)

@@ -1,11 +1,11 @@
 /**
- * Export format 1: JSON Lines. A header line, a line for each item, and an `end` line.
+ * Export format 1: JSON Lines. A header line, a line per item, and an `end` line.
  *
- * A value is the last field but one. `json` holds its bytes unchanged, and `base64` any other bytes. A large
- * value has only its `size` there, and follows in `part` lines.
+ * An item's value is its second-to-last field: `json` for embeddable bytes, otherwise `base64`. A large value has only
+ * its `size` there, and follows in `part` lines.
  *
- * The last field, `crc`, is the CRC-32 of all bytes before `,"crc"` in this line and the earlier ones. So a
- * changed, missing, repeated or moved line is found where it is. Line ends and blank lines do not count.
+ * The last field, `crc`, is the CRC-32 of the bytes before `,"crc"` in this and all earlier lines. It locates any
+ * changed, missing, repeated or moved line. Line ends and blank lines do not count.
  */
 import { indexRules } from '@troupe/persistence'
 import { crc32 } from 'node:zlib'
@@ -13,7 +13,7 @@ import { isEmbeddable } from './embeddable.ts'
 import { addTo, type Counts, describe, type Item, noCounts, quoted } from './items.ts'
 import { SETTINGS } from './settings.ts'
 
-/** How every export file starts. */
+/** The prefix of every export file. */
 export const MAGIC = '{"kind":"troupe-export","format":'
 
 /** Turns items into lines. */
@@ -24,7 +24,7 @@ export class Encoder {
   #end = 0
   #crc = 0
 
-  /** `output` must be done with the bytes when it returns. */
+  /** `output` must not retain the bytes, which are reused. */
   constructor(output: (bytes: Buffer) => void, createdAt: string) {
     this.#output = output
     this.#line(`${MAGIC}${FORMAT},"createdAt":${JSON.stringify(createdAt)}`)
@@ -90,7 +90,7 @@ export class Decoder {
   #line = 1
   #crc = 0
   #stage: 'Header' | 'Items' | 'Ended' = 'Header'
-  /** The start of the current line. */
+  /** The chunks of the incomplete current line. */
   #pending: Buffer[] = []
   #pendingBytes = 0
   #large: { readonly item: Item; readonly line: number; filled: number } | undefined
@@ -99,7 +99,7 @@ export class Decoder {
     this.#emit = emit
   }
 
-  /** Items refer to `chunk`, so it must not be reused. */
+  /** Decodes `chunk`. Do not reuse it: items refer to its bytes. */
   push(chunk: Buffer): void {
     let start = 0
     for (let end; (end = chunk.indexOf(NEWLINE, start)) >= 0; start = end + 1) {
@@ -167,7 +167,7 @@ export class Decoder {
   }
 
   #fieldsOf(body: Buffer): Fields {
-    // Inside a string the quotes would be escaped.
+    // This cannot match inside a string, where quotes are escaped.
     const at = body.indexOf(JSON_FIELD)
     let fields: Fields
     try {
@@ -284,7 +284,7 @@ const SHAPES = new Map<unknown, Shape>(
   } satisfies Record<Item['kind'], Shape>),
 )
 
-/** The end of a line with this checksum. Valid until the next call. */
+/** Returns a line's `crc` ending, valid until the next call. */
 function tailOf(crc: number): Buffer {
   for (let i = 0; i < 8; i++) TAIL[15 - i] = HEX[(crc >>> (i * 4)) & 15] as number
   return TAIL
@@ -302,7 +302,7 @@ const TAIL = Buffer.from(',"crc":"00000000"}')
 const TAIL_BYTES = TAIL.length
 const JSON_FIELD = Buffer.from(',"json":')
 const BUFFER_BYTES = 256 * 1_024
-/** Twice the largest state of `entity()`. */
+/** The largest value embedded as `json`: twice the largest `entity()` state. */
 const INLINE_BYTES_MAX = 8 * 1_024 * 1_024
 const PART_BYTES = 768 * 1_024
 const HEAD_LENGTH_MAX = 16 * 1_024 * 1_024
@@ -311,7 +311,7 @@ const COPY_AGAIN = 'copy the file again without editing it, or export the store 
 const NO_HEADER =
   'this is not the first line of a file from troupe export; use that file as it was written, without reformatting it'
 const UTF_16 = 'the file was converted to UTF-16; use the original, or convert it to UTF-8'
-/** By the first bytes of the file. */
+/** Error messages for wrong files, by their first bytes. */
 const MISTAKES = [
   ['\x1F\x8B', 'the file is compressed; run gunzip on it first'],
   ['\xFF\xFE', UTF_16],

@@ -1,10 +1,10 @@
 import type { IndexEntry } from '@troupe/persistence'
 
 /**
- * What a store holds, independent of its layout. Values are opaque bytes.
+ * A unit of a store's content, independent of its layout. Values are opaque bytes.
  *
- * Fences (epochs, groups, generations), leases, the roster and the store's identity belong to the cluster
- * that ran on the store, and are left out. The store's own indexes are rebuilt from the entities.
+ * Fences (epochs, groups, generations), leases, the roster and the store's identity belong to the old cluster, and are
+ * omitted. The store's own indexes are rebuilt from the entities.
  */
 export type Item = Entity | Event | Row | Index | Slot | Key | Setting
 
@@ -12,16 +12,16 @@ export interface Entity {
   readonly kind: 'entity'
   readonly id: string
   readonly revision: number
-  /** Programs without type checks have stored tags that are not strings. */
+  /** The tags. Untyped programs have stored some that are not strings. */
   readonly tags: readonly (string | number | boolean | null)[]
   readonly indexes?: readonly IndexEntry[] | undefined
-  /** It keeps its revision, but is not listed. */
+  /** A deleted entity keeps its revision, but is not listed. */
   readonly deleted?: true | undefined
   readonly dueAt?: number | undefined
   readonly expiresAt?: number | undefined
-  /** In epoch microseconds. Only PostgreSQL notes it, for operators. */
+  /** The write time, in epoch microseconds. Only PostgreSQL records it, for operators. */
   readonly writtenAtUs?: number | undefined
-  /** These three are the state; all of them are present, or none. */
+  /** `version`, `stateRevision` and `bytes` form the state: all are present, or none. */
   readonly version?: number | undefined
   readonly stateRevision?: number | undefined
   readonly bytes?: Buffer | undefined
@@ -43,7 +43,7 @@ export interface Row {
   readonly bytes: Buffer
 }
 
-/** An index that is complete. A fill that is under way begins again, and skips the entities that it has done. */
+/** Marks an index as complete. An unfinished backfill restarts after import, skipping indexed entities. */
 export interface Index {
   readonly kind: 'index'
   readonly name: string
@@ -57,7 +57,7 @@ export interface Slot {
   readonly bytes?: undefined
 }
 
-/** One record of a slot's durable keys. */
+/** One record of a node slot's durable keys. */
 export interface Key {
   readonly kind: 'key'
   readonly slot: string
@@ -73,7 +73,7 @@ export interface Setting {
   readonly bytes?: undefined
 }
 
-/** Files without a complete index have no count for that kind. */
+/** Item counts by kind. `index` is absent if there is none. */
 export type Counts = Record<Exclude<Item['kind'], 'index'>, number> & { index?: number }
 
 export function noCounts(): Counts {
@@ -87,21 +87,21 @@ export function addTo(counts: Counts, { kind }: Item): void {
 /** Reads a store without changing it. */
 export interface Source {
   readonly place: string
-  /** Emits one snapshot. `expect` gets the approximate number of items, if that is known. */
+  /** Emits one snapshot. Calls `expect` with the approximate item count, if known. */
   read(emit: (item: Item) => void, expect: (items: number) => void): Promise<void>
   close(): Promise<void>
 }
 
-/** Fills an empty store. No node starts on it between `begin` and the end of `finish`. */
+/** Fills an empty store. Nodes cannot start on it from `begin` until `finish` completes. */
 export interface Target {
   readonly place: string
   /** Rejects if the store is in use or not empty. Changes nothing. */
   check(): Promise<void>
-  /** Why this kind of store cannot hold `item`; undefined if it can. */
+  /** Returns why the store cannot hold `item`, or undefined. */
   refusalOf(item: Item): string | undefined
   begin(): Promise<void>
   write(items: readonly Exclude<Item, Slot | Setting>[]): Promise<void>
-  /** Stores the coordination records. Only the app's name, or its absence, admits nodes again. */
+  /** Stores the coordination records. Setting or removing the app's name lets nodes start again. */
   finish(records: ReadonlyMap<string, string>): Promise<void>
   close(): Promise<void>
 }
@@ -117,7 +117,7 @@ export function describe(item: Item): string {
   return `${item.kind === 'row' ? `the row ${quoted(item.key)}` : `event ${item.revision}`} of ${entity}`
 }
 
-/** Safe for a terminal, and shortened. */
+/** Quotes a value, shortened and terminal-safe. */
 export function quoted(text: unknown): string {
   const json = JSON.stringify(text).replaceAll(
     /[\p{Cc}\p{Bidi_Control}]/gu,

@@ -18,22 +18,22 @@ export function slotsIn(folder: string): string[] {
   })
 }
 
-/** A process that opens the state file or commits to it holds the write lock of this file: see `lmdbStore`. */
+/** Opens the gate: a file whose write lock guards opening and committing to the state file. See `lmdbStore`. */
 export function openGate(folder: string): RootDatabase {
   const path = join(folder, `${STATE_FILE}-gate`)
   checkLmdbFile(path)
   return open({ path, ...lmdbLayout.MODE })
 }
 
-/** The format mark of a state file. An import sets `version` to a text that no release accepts. */
+/** A state file's format mark. An import sets `version` to a string that no release accepts. */
 export interface Mark {
   readonly version?: number | string
   readonly identity?: string
-  /** Names the import that may write. */
+  /** The id of the import allowed to write. */
   readonly importId?: string
 }
 
-/** Throws for a newer format. */
+/** Reads the format mark. Throws for a newer format. */
 export function markOf(pages: LmdbPages, tables: ReadonlyMap<string, LmdbTree>): Mark {
   const [mark = {}, extended] = ['format', 'extended-format'].map((name) => {
     const key = lmdbLayout.encodedKey(name)

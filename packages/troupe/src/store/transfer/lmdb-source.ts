@@ -12,7 +12,7 @@ import { RECORDS, settingItems, slotItems } from './settings.ts'
 
 const { encodedKey, numberOfKey, rowPrefixOf, textOfKey, unpack, MODE } = lmdbLayout
 
-/** Reads a folder, also while nodes use it. */
+/** Reads a store folder, even while nodes use it. */
 export class FolderSource implements Source {
   readonly place: string
   readonly #slots = new Map<string, KeyReader>()
@@ -27,8 +27,8 @@ export class FolderSource implements Source {
   }
 
   /**
-   * Durable keys are in files of their own. They are read first, and their last changes are read while the
-   * gate holds back commits of entities, so that both are of one moment.
+   * Emits a consistent snapshot. Durable keys, in separate files, are read first; their last changes are read while the
+   * gate lock blocks entity commits.
    */
   async read(emit: (item: Item) => void, expect: (items: number) => void): Promise<void> {
     const path = join(this.place, STATE_FILE)
@@ -43,18 +43,18 @@ export class FolderSource implements Source {
       for (const item of items) {
         emit(item)
         count++
-        // Lets the process see a signal.
+        // Yield after each MiB, so that signals are handled.
         if ((work += 256 + (item.bytes?.length ?? 0)) < 2 ** 20) continue
         work = 0
         await setImmediate()
       }
     }
     await emitAll(settings)
-    // The second round leaves little to read under the gate.
+    // A second round leaves little to read under the gate lock.
     for (let round = 0; round < 2; round++) await emitAll(this.#newKeys())
     if (hasState) {
       const gate = (this.#gate = openGate(this.place))
-      // Finds an equal process id before taking the gate, which would block that node's commits meanwhile.
+      // Detect a node with the same process id before taking the gate lock, which would block its commits.
       firstLmdbRead(() => gate.useReadTransaction()).done()
       const last = gate.transactionSync(() => {
         this.#snapshot = this.#pin(path)
@@ -98,7 +98,7 @@ export class FolderSource implements Source {
     }
   }
 
-  /** Under the gate, so the read transaction keeps the pages of the latest commit. */
+  /** Pins the latest commit's pages with a read transaction. Call under the gate lock. */
   #pin(path: string): Snapshot {
     const check = lmdbCheckSteps(path)
     check.next()
@@ -125,17 +125,17 @@ interface Head {
 interface Snapshot {
   readonly pages: LmdbPages
   readonly tables: ReadonlyMap<string, LmdbTree>
-  /** The number of its transaction. */
+  /** The snapshot's transaction id. */
   readonly commit: number
-  /** MessagePack, as `lmdb` writes it. */
+  /** Decodes `lmdb`'s MessagePack. */
   readonly decode: (bytes: Buffer | undefined) => unknown
 }
 
 /**
- * Follows the key file of a running node, which has no gate and so must not be opened with `lmdb`.
+ * Follows a running node's key file, which has no gate lock and so must not be opened with `lmdb`.
  *
- * A node numbers its records upwards, and deletes one only when a later one replaces it. So the records up to
- * the end of a commit include all of that commit, and the others among them merge without effect.
+ * A node numbers its records in ascending order, and deletes one only when a later one replaces it. So reading to a
+ * commit's end yields all its records, and replaced ones merge without effect.
  */
 class KeyReader {
   readonly pages: LmdbPages
@@ -151,7 +151,7 @@ class KeyReader {
     return this.#last !== undefined
   }
 
-  /** The records after those of earlier calls. */
+  /** Yields the records added since the last call. */
   *news(): Generator<Key> {
     for (let isAtEnd = false; !isAtEnd;) {
       const step = this.pages.readLatest((main) => this.#step(main))
@@ -165,7 +165,7 @@ class KeyReader {
     }
   }
 
-  /** Short, to fit between two commits. */
+  /** Reads a batch small enough to finish between two commits. */
   #step(main: LmdbTree): { found: [key: Buffer, value: Buffer][]; isAtEnd: boolean } {
     const found: [Buffer, Buffer][] = []
     const cursor = this.pages.cursor(main, this.#last)
@@ -179,7 +179,7 @@ class KeyReader {
   }
 }
 
-/** Each entity, followed by its rows. The tables that are keyed by id are read side by side. */
+/** Yields each entity, followed by its rows, reading the id-keyed tables in parallel. */
 function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
   const [heads, states, dueTimes, extras] = [
     pages.cursor(tables.get('heads')),
@@ -190,7 +190,7 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
   const indexed = pages.cursor(tables.get('indexed'))
   const rows = tables.get('rows')
   let rowsLeft = rows?.entries ?? 0
-  // The first bits of the prefixes in use, which spare most entities a search.
+  // Flags the row prefixes in use, by their first bits, so that most entities skip the search.
   const prefixes = new Uint8Array(2 ** 23)
   for (const cursor = pages.cursor(rows); cursor.key; cursor.next())
     prefixes[cursor.key.readUInt32BE() >>> 9] = 1
@@ -200,7 +200,7 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
     const packed = states.take(key)
     const dueAt = decode(dueTimes.take(key)) as number | null | undefined
     const extra = decode(extras.take(key)) as [unknown, expiresAt: number | null] | undefined
-    // Only a fence.
+    // Revision 0 is only a fence, without data.
     if (head.revision === 0) continue
     const id = idOf(key)
     const state = packed && unpack(packed)
@@ -237,7 +237,7 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
     )
 }
 
-/** None is complete if release 0.2.0 has committed last. */
+/** Yields the complete indexes; none if release 0.2.0 made the last commit. */
 function* indexesOf({ pages, tables, commit, decode }: Snapshot): Generator<Item> {
   if (decode(pages.cursor(tables.get('index-marks')).take(encodedKey('commit'))) !== commit) return
   for (const cursor = pages.cursor(tables.get('index-rounds')); cursor.key; cursor.next()) {

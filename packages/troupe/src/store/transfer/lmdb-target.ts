@@ -25,9 +25,9 @@ const { BASE_VERSION, KEY_LENGTH_MAX, MODE, openTables, pack, rowPrefixOf, VERSI
 type Tables = ReturnType<typeof openTables>
 
 /**
- * Fills a folder in many commits. Two marks keep nodes out meanwhile: the app's name, which a node and an
- * import claim by compare-and-swap, and the format of the state file, for programs that open only that file.
- * Every commit checks that no later import has taken over.
+ * Fills a folder in many commits. Two marks keep nodes out meanwhile: the app's name, claimed by compare-and-swap, and
+ * the state file's format, for programs that open only that file. Every commit checks that no later import has taken
+ * over.
  */
 export class FolderTarget implements Target {
   readonly place: string
@@ -121,7 +121,7 @@ export class FolderTarget implements Target {
       const identity = meta.get('format')?.identity as string
       meta.putSync('format', { version: BASE_VERSION, identity })
       if (!this.#hasIndexes) return
-      // Otherwise the first node would add this mark in a transaction that does not maintain the indexes.
+      // Mark the indexes as current, or the first node would add the format mark without maintaining them.
       meta.putSync('extended-format', { version: VERSION })
       openTables(root).marks.putSync('commit', root.getWriteTxnId())
     })
@@ -191,12 +191,12 @@ export class FolderTarget implements Target {
     })
   }
 
-  /** Opens the files for one commit only: closing them gives back the memory of their mapped pages. */
+  /** Commits `change`, reopening the files each time to free their mapped pages. */
   async #commit<T>(change: Change<T>): Promise<T> {
     const opened: RootDatabase[] = []
     try {
       return (this.#gate as RootDatabase).transactionSync(() => {
-        // A map that has to grow is mapped twice.
+        // Size the map in advance, because a growing map is mapped twice.
         const mapSize =
           (statSync(this.#path, { throwIfNoEntry: false })?.size ?? 0) + 2 * BATCH_WEIGHT
         const root = open({ path: this.#path, ...MODE, mapSize })
@@ -213,7 +213,7 @@ export class FolderTarget implements Target {
     if (!(await this.#records.swap(name, version, value))) throw new Error(TAKEN_OVER)
   }
 
-  /** Removes a coordination record in one step. */
+  /** Removes a coordination record atomically. */
   #remove(name: string): void {
     const record = join(this.place, 'coordination', name)
     if (!existsSync(record)) return
@@ -224,7 +224,7 @@ export class FolderTarget implements Target {
   }
 }
 
-/** Files that it adds to `opened` are closed after the commit. */
+/** A commit's body. Files added to `opened` are closed afterward. */
 type Change<T> = (root: RootDatabase, meta: Database<Mark, string>, opened: RootDatabase[]) => T
 
 function putEntity(tables: Tables, entity: Entity): void {
@@ -251,13 +251,13 @@ function putEntity(tables: Tables, entity: Entity): void {
   }
 }
 
-/** An export is mostly in the order of its ids. LMDB refuses to append a key that is not the last. */
+/** Tries a fast append, since exports are mostly sorted by id, and otherwise inserts. */
 function put<V>(table: Database<V, string>, id: string, value: V): void {
   const isAppended = table.putSync(id, value, APPEND) as unknown
   if (isAppended !== true) table.putSync(id, value)
 }
 
-/** About the memory that an item takes in a commit. A key at a random place of its table maps several pages. */
+/** Estimates an item's memory in a commit. Each out-of-order key maps several pages. */
 function weightOf(item: Item, previous: Item | undefined): number {
   let places = 0
   if (item.kind === 'entity') {

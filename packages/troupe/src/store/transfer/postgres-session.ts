@@ -13,7 +13,7 @@ export class PostgresSession {
   #client: pg.PoolClient | undefined
 
   constructor(url: string) {
-    // The pool of a `PostgresDatabase` connects as a node does, and its errors name their remedy.
+    // Capture a `PostgresDatabase`'s pool, to connect like a node and get its helpful errors.
     const keep = (pool: pg.Pool): void => void (this.#pool = pool)
     class Pool extends pg.Pool {
       constructor(config: object) {
@@ -31,12 +31,12 @@ export class PostgresSession {
     this.place = this.#database.place
   }
 
-  /** Starts a transaction that the server's default timeouts do not end. */
+  /** Starts a transaction exempt from the server's default timeouts. */
   async begin(mode: string): Promise<void> {
     if (this.#client === undefined) {
       await this.#database.query('select 1')
       this.#client = await (this.#pool as pg.Pool).connect()
-      // The running or the next query is rejected too.
+      // Ignore the event: the current or next query rejects too.
       this.#client.on('error', () => {})
       const socket = this.#socket
       socket.setTimeout(SILENCE_MS, () =>
@@ -49,7 +49,7 @@ export class PostgresSession {
       select set_config(name, '0', true) from pg_settings where name = 'transaction_timeout'`)
   }
 
-  /** Also drops the connection, which might not survive a long pause. */
+  /** Commits, and drops the connection, which might not survive a long pause. */
   async commit(): Promise<void> {
     await this.query('commit')
     this.#client?.release(true)
@@ -60,7 +60,7 @@ export class PostgresSession {
     return (await (this.#client as pg.PoolClient).query(text, values)).rows as Row[]
   }
 
-  /** The columns of each table of the store. Rejects if a newer release has migrated it. */
+  /** Returns each table's columns. Rejects if a newer release has migrated the store. */
   async tables(): Promise<ReadonlyMap<string, readonly string[]>> {
     const rows = await this.query<{ name: string; columns: string[] }>(TABLES)
     const tables = new Map(rows.map(({ name, columns }) => [name, columns]))
@@ -77,7 +77,7 @@ export class PostgresSession {
     return tables
   }
 
-  /** Calls `take` with the fields of each row, which are valid during that call. */
+  /** Calls `take` with each row's fields, valid only during that call. */
   copyOut(select: string, take: (fields: Fields) => void): Promise<void> {
     let skip = HEADER.length
     return this.#copy(`copy (${select}) to stdout (format binary)`, {
@@ -100,7 +100,7 @@ export class PostgresSession {
     })
   }
 
-  /** Rolls back what was not committed. */
+  /** Disconnects, rolling back uncommitted work. */
   async close(): Promise<void> {
     this.#client?.release(true)
     await this.#database.close()
@@ -110,7 +110,7 @@ export class PostgresSession {
     return (this.#client as unknown as pg.Client).connection.stream as Socket
   }
 
-  /** Through the driver's interface for custom queries. */
+  /** Runs COPY through the driver's custom query interface. */
   #copy(
     sql: string,
     handlers: { onData?(chunk: Buffer): void; onReady?(connection: CopyConnection): void },
@@ -142,7 +142,7 @@ interface CopyConnection {
   endCopyFrom(): void
 }
 
-/** Reads the fields of a row of binary COPY, in order. Null is undefined. */
+/** Reads a binary COPY row's fields in order. NULL becomes undefined. */
 export class Fields {
   readonly #row: Buffer
   #at: number
@@ -161,7 +161,7 @@ export class Fields {
     return this.#row.toString('utf8', this.#next(), this.#at)
   }
 
-  /** A boolean, an `int` or a `bigint`. */
+  /** Reads a boolean, `int` or `bigint`. */
   number(): number | undefined {
     const start = this.#next()
     if (start < 0) return undefined
@@ -169,7 +169,7 @@ export class Fields {
     return this.#row.readInt32BE(start) * 2 ** 32 + this.#row.readUInt32BE(start + 4)
   }
 
-  /** In epoch microseconds. */
+  /** Reads a timestamp as epoch microseconds. */
   time(): number | undefined {
     const time = this.number()
     return time === undefined ? undefined : time + YEAR_2000_US
@@ -194,7 +194,7 @@ export class Fields {
   }
 }
 
-/** Builds the rows of a binary COPY into one table. Undefined is null. */
+/** Builds rows for a binary COPY into one table. Undefined becomes NULL. */
 export class CopyRows {
   readonly table: string
   readonly #columns: number
@@ -256,12 +256,12 @@ export class CopyRows {
       .#word(value | 0)
   }
 
-  /** In epoch microseconds. */
+  /** Writes a timestamp from epoch microseconds. */
   time(value: number | undefined): this {
     return this.bigint(value === undefined ? undefined : value - YEAR_2000_US)
   }
 
-  /** Other values than null become text, as they do in the store. */
+  /** Writes a text array, stringifying non-null values as the store does. */
   texts(values: readonly (string | number | boolean | null)[]): this {
     const start = this.#word(0).#end
     this.#word(1).#word(0).#word(TEXT_TYPE).#word(values.length).#word(1)

@@ -3,7 +3,7 @@ import type { Item, Source } from './items.ts'
 import { type Fields, PostgresSession } from './postgres-session.ts'
 import { RECORDS, settingItems, slotItems } from './settings.ts'
 
-/** Reads the schema of any release in one read-only transaction, also on a standby. */
+/** Reads any release's schema in one read-only transaction, even on a standby. */
 export class PostgresSource implements Source {
   readonly place: string
   readonly #session: PostgresSession
@@ -22,7 +22,7 @@ export class PostgresSource implements Source {
     const copy = async (table: string, select: string, itemOf: (fields: Fields) => Item) => {
       if (tables.has(table)) await session.copyOut(select, (fields) => emit(itemOf(fields)))
     }
-    /** Older schemas lack some columns. */
+    /** Substitutes null for columns that older schemas lack. */
     const column = (table: string, name: string): string =>
       tables.get(table)?.includes(name) === true ? name : 'null'
 
@@ -47,7 +47,7 @@ export class PostgresSource implements Source {
     })
     for (const item of slotItems(slots, records)) emit(item)
     const times = ['due_at', 'expires_at', 'written_at'].map((name) => column('entities', name))
-    // A record of revision 0 is only a fence.
+    // Revision 0 is only a fence, without data.
     await copy(
       'entities',
       `select id, revision, case when is_kept then tags else '{}' end, is_kept, ${times.join()},
@@ -98,7 +98,7 @@ const COORDINATION =
   'select name, value from troupe.coordination where name = any($1) order by name'
 const KEYS = 'select node, id, bytes from troupe.replica_records order by node, id'
 const INDEXES = 'select name from troupe.entity_index_rounds where is_complete order by name'
-/** A trigger deletes the rows of an entity with its record. */
+/** The join misses no row: a trigger deletes rows with their entity. */
 const ROWS = `
   select id, key, bytes from troupe.entity_rows
   join troupe.entities on id_hash = sha256(convert_to(id, 'UTF8')) order by id_hash, key`

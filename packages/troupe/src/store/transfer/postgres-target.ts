@@ -17,8 +17,8 @@ import { CopyRows, PostgresSession } from './postgres-session.ts'
 import { refusalOfOwner } from './settings.ts'
 
 /**
- * Fills a database in one transaction. Before that it claims the app's name as a node would, so that either
- * the import or the node is refused. The transaction replaces that mark.
+ * Fills a database in one transaction. First claims the app's name with an import mark, so that either the import or a
+ * racing node is refused. The transaction replaces that mark.
  */
 export class PostgresTarget implements Target {
   readonly place: string
@@ -34,10 +34,10 @@ export class PostgresTarget implements Target {
   readonly #tags = new CopyRows('entity_tags', ['tag_hash', 'id'])
   readonly #entries = new CopyRows('entity_index_entries', ['name', 'place', 'id'])
   readonly #hashes = new Map<string, Buffer>()
-  /** Building an index at the end is faster than maintaining it. */
+  /** SQL that rebuilds the indexes afterward, which is faster than maintaining them. */
   #createIndexes = ''
   #notText = NOT_TEXT
-  /** The server stores one batch while the next is built. */
+  /** The batch that the server is storing while the next is built. */
   #sending: Promise<void> = Promise.resolve()
 
   constructor(url: string) {
@@ -85,7 +85,7 @@ export class PostgresTarget implements Target {
     } finally {
       await records.close()
     }
-    // The first transaction sets the mark, and the second stores the data.
+    // The first transaction sets the import mark; the second stores the data.
     await this.#lock()
     await session.query(PUT_RECORD, [APP, UNFINISHED_IMPORT])
     await session.commit()
@@ -141,7 +141,7 @@ export class PostgresTarget implements Target {
     return this.#session.close()
   }
 
-  /** Starts a transaction in which the store is empty, and only this import can write. */
+  /** Starts a transaction that locks out other writers, and checks that the store is empty. */
   async #lock(): Promise<void> {
     await this.#session.begin('read committed')
     await this.#session.query(LOCK).catch((cause: unknown) => {
@@ -159,7 +159,7 @@ export class PostgresTarget implements Target {
     const [app] = tables.has('coordination')
       ? await session.query<{ value: string }>(READ_RECORD, [APP])
       : []
-    // A running import would block these reads.
+    // Skip the table reads, which a running import would block.
     if (app?.value === UNFINISHED_IMPORT && !isLocked) return
     let refusal = refusalOfOwner(app?.value)
     for (const table of app === undefined ? [...DATA_TABLES, 'coordination'] : DATA_TABLES) {
@@ -177,7 +177,7 @@ export class PostgresTarget implements Target {
       : `its ${what} is not ASCII, which needs a database with the encoding UTF8`
   }
 
-  /** Does the work of the trigger `index_tags`. */
+  /** Builds tag and index rows, replacing the disabled `index_tags` trigger. */
   #index({ id, tags, indexes = [] }: Entity): void {
     const texts = tags.filter((tag) => tag !== null).map(String)
     for (const tag of texts.length > 1 ? new Set(texts) : texts)
@@ -199,7 +199,7 @@ export class PostgresTarget implements Target {
   async #send(rows: CopyRows): Promise<void> {
     await this.#sending
     this.#sending = this.#session.copyIn(rows.table, rows.take())
-    // The next call reports a failure.
+    // A failure surfaces when `#sending` is next awaited.
     this.#sending.catch(() => {})
   }
 }
@@ -209,7 +209,7 @@ function isBigint(value: number): boolean {
 }
 
 const NOT_TEXT = /[\0\p{Cs}]/u
-/** As in `postgresStore`. */
+/** The same limit as in `postgresStore`. */
 const VALUE_BYTES_MAX = 250 * 1_024 * 1_024
 const HASHES_MAX = 1_000
 const BATCH_BYTES = 512 * 1_024

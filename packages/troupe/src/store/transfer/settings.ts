@@ -1,13 +1,13 @@
-/** Which coordination records an export carries, and what replaces the roster. */
+/** Selects the coordination records to export, and replaces the roster. */
 import { APP, ROSTER, UNFINISHED_IMPORT } from '../coordination/records.ts'
 import type { Item } from './items.ts'
 
-/** The app's name, and the calls that have ended a node. */
+/** The exported records: the app's name, and the calls that crashed nodes. */
 export const SETTINGS: readonly string[] = [APP, 'culprits']
-/** The records that a source reads for `settingItems`, and the only ones that an import writes. */
+/** The coordination records that an export reads and an import writes. */
 export const RECORDS: readonly string[] = [...SETTINGS, ROSTER]
 
-/** The settings among `records`. Throws if the store is the target of an unfinished import. */
+/** Returns the settings among `records`. Throws during an unfinished import. */
 export function settingItems(records: ReadonlyMap<string, string>): Item[] {
   if (records.get(APP) === UNFINISHED_IMPORT)
     throw new Error('an import into it has not finished; run troupe import again')
@@ -16,7 +16,7 @@ export function settingItems(records: ReadonlyMap<string, string>): Item[] {
     .map(([name, value]) => ({ kind: 'setting', name, value }))
 }
 
-/** Those with the most recent data first: members, then the roster's other slots, then the rest by name. */
+/** Lists node slots, most recent data first: members, the roster's other slots, then the rest by name. */
 export function slotItems(slots: Iterable<string>, records: ReadonlyMap<string, string>): Item[] {
   const { nodes = [], vacant = [] } = JSON.parse(records.get(ROSTER) ?? '{}') as {
     readonly nodes?: readonly { readonly slot: string; readonly isMember: boolean }[]
@@ -32,14 +32,13 @@ export function slotItems(slots: Iterable<string>, records: ReadonlyMap<string, 
 }
 
 /**
- * A roster of format 1 without nodes. Without its vacant slots, a node with a new name would start a new
- * slot and never read the imported durable keys.
+ * Builds a format 1 roster without nodes. Its `vacant` slots make newly named nodes inherit the imported durable keys.
  */
 export function rosterOf(vacant: readonly string[]): [name: string, value: string] {
   return [ROSTER, JSON.stringify({ format: 1, founder: '', nodes: [], vacant })]
 }
 
-/** Why an import refuses a store whose app record has this value; undefined if it does not. */
+/** Returns why an import refuses a store owned by `app`, or undefined. */
 export function refusalOfOwner(app: string | undefined): string | undefined {
   if (app === undefined || app === UNFINISHED_IMPORT) return undefined
   return `it is in use or not empty: it belongs to the app ${JSON.stringify(app)}`

@@ -7,7 +7,7 @@ import { Decoder, Encoder, LineError } from './format.ts'
 import { type Counts, describe, type Item, type Source, type Target } from './items.ts'
 import { rosterOf } from './settings.ts'
 
-/** Called often. `share` is from 0 to 1, or undefined if the total is not known. */
+/** Receives frequent progress updates. `share` is from 0 to 1, or undefined if unknown. */
 export type Progress = (
   phase: 'Exporting' | 'Checking' | 'Importing' | 'Finishing',
   counts: Counts,
@@ -25,7 +25,10 @@ export async function sourceOf(store: string): Promise<Source> {
     : new (await import('./lmdb-source.ts')).FolderSource(store)
 }
 
-/** Rejects with EXPORT_FAILED. `signal` removes the incomplete file at once, for a process that will exit. */
+/**
+ * Exports the store to `out`, or rejects with EXPORT_FAILED. `signal` removes the incomplete file immediately, for an
+ * exiting process.
+ */
 export async function exportStore(
   store: string,
   out: string,
@@ -61,7 +64,7 @@ export async function exportStore(
   }
 }
 
-/** Checks the whole file before it changes the store. Rejects with IMPORT_FAILED. */
+/** Imports a file, checking all of it before changing the store. Rejects with IMPORT_FAILED. */
 export async function importStore(
   store: string,
   path: string,
@@ -101,14 +104,14 @@ export async function importStore(
   }
 }
 
-/** A URL in place of the file is not repeated, because it may hold a password. */
+/** Rejects a URL without quoting it, because it may hold a password. */
 function checkIsPath(path: string, code: 'EXPORT_FAILED' | 'IMPORT_FAILED'): void {
   if (!path.includes('://')) return
   const message = 'the export file must be a local path, not a URL; pass the database in --store'
   throw new TroupeError(code, message)
 }
 
-/** Hands on the items of each chunk, if `target` can hold them. */
+/** Passes each chunk's items to `take`. Throws if `target` cannot hold one. */
 async function read(
   file: InputFile,
   target: Target,
