@@ -14,7 +14,7 @@ interface Arrow {
   readonly isReply?: boolean
 }
 
-/** A sequence diagram of one flow, with a column for each actor, grouped by node. */
+/** Draws a flow (an entry's causes and effects) as a sequence diagram, with a column per actor, grouped by node. */
 export function FlowDiagram({
   entries,
   chosen,

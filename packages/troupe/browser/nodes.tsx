@@ -127,7 +127,7 @@ function Picture({
       y: (nodes.length === 3 ? 180 : 160) + 100 * spread * Math.sin(angle),
     }
   })
-  // A shard keeps its element and its position in the document, so that CSS animates a move.
+  // Key and sort the dots by shard, so that CSS can animate a shard's move.
   const dots = new Map<string, JSX.Element>()
   for (const { node, x, y } of placed) {
     const shards =

@@ -132,7 +132,7 @@ export function Entries({
   const { value: latest, error } = usePolled<TimelinePage>(`timeline?${search}`, 1_000, version)
   const [isFrozen, setFrozen] = useState(false)
   const shown = useRef(initial)
-  // A flow stays on the page after the timeline has dropped its entries.
+  // Keep showing a flow after the timeline has dropped its entries.
   const hasShrunk = chosen !== undefined && (latest?.count ?? 0) < (shown.current?.count ?? 0)
   if (!isFrozen && !hasShrunk) shown.current = latest
   if (shown.current === undefined) return <Problem error={error} />

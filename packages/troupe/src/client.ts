@@ -108,7 +108,7 @@ function transportOf(url: string | URL, options: ConnectOptions | UserOptions): 
     throw new TroupeError('INVALID_SETTING', 'signal must be an AbortSignal')
   if (onStatus !== undefined && typeof onStatus !== 'function')
     throw new TroupeError('INVALID_SETTING', 'onStatus must be a function')
-  // An undefined user token must not make the client a service, which `troupe dev` would accept.
+  // Test for the key: an undefined `userToken` must not create a service client, which `troupe dev` would accept.
   if ('userToken' in options) {
     checkOptionNames(options, ['userToken', 'signal', 'onStatus'])
     return userTransport(url, options.userToken, { signal, onStatus })

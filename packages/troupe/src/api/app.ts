@@ -39,7 +39,7 @@ export type Entities = Readonly<Record<string, Entity | EntityType<never> | Shar
 export interface EntityWithRole<Type extends Entity = Entity> {
   /** The type to start on every node. */
   readonly type: Type
-  /** The role of the nodes that run its entities. Undefined: any node does. */
+  /** The role that a node needs to run these entities. Undefined allows any node. */
   readonly role: string | undefined
 }
 
@@ -114,7 +114,7 @@ export type HttpListener = (request: IncomingMessage, response: ServerResponse) 
 
 /** An application: one definition for `troupe dev`, `troupe start` and `testApp`. */
 export interface App<E = Entities, Deps = unknown> {
-  /** Only nodes with the same name form a cluster. */
+  /** The app's name. Only nodes with the same name form a cluster. */
   readonly name: string
   /** The release whose default settings apply. Set it in new apps; see docs/upgrading.md#defaults. */
   readonly defaults?: ActorSystemOptions['defaults']

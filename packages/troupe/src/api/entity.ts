@@ -161,7 +161,7 @@ export interface TaskOptions {
 export interface CallOptions<Caller = User> {
   /** Calls as this user, so the access rules apply. */
   readonly as?: Caller | undefined
-  /** Calls to one entity with the same key change its state at most once within 24 hours. */
+  /** Deduplicates calls: those to one entity with the same key change its state at most once in 24 hours. */
   readonly idempotencyKey?: string | undefined
   /** How long the call is retried. Default 60 s. */
   readonly timeout?: Duration | undefined

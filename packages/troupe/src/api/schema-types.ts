@@ -176,7 +176,7 @@ type UnknownAsAny<List extends readonly unknown[]> = {
   -readonly [I in keyof List]: unknown extends List[I] ? any : List[I]
 }
 
-/** The names whose schemas accept something other than what they return. */
+/** The names of the methods whose schemas convert an argument. */
 type Converting<Schemas> = keyof Schemas &
   {
     [K in keyof Schemas]-?: [
@@ -199,7 +199,7 @@ type Extra<Entry, Index> = Index extends unknown
     >
   : never
 
-/** The result of `z.preprocess` in Zod 4 and 3. */
+/** Matches the schemas that `z.preprocess` returns in Zod 4 and 3. */
 type Preprocessing = { readonly in: unknown; readonly out: unknown } | { sourceType(): unknown }
 
 /**

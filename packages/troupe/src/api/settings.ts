@@ -19,7 +19,7 @@ export interface AppSettings extends Pick<ActorSystemOptions, 'logger' | 'observ
   readonly replicator?:
     | (Partial<Omit<ReplicatorSettings, 'durable'>> & Pick<DurableSettings, 'writeBehindMs'>)
     | undefined
-  /** The most PostgreSQL connections of one node, at least 4. Default 13. */
+  /** The PostgreSQL connection limit per node, at least 4. Default 13. */
   readonly databaseConnections?: number | undefined
   /** The memory for the `entity()` types and their caches on one node. Default: 40 % of the heap limit. */
   readonly memoryBytesMax?: number | undefined
@@ -27,7 +27,7 @@ export interface AppSettings extends Pick<ActorSystemOptions, 'logger' | 'observ
    * The memory limit for a node's waiting calls, above which it rejects requests. Default: an eighth of the heap limit.
    */
   readonly waitingBytesMax?: number | undefined
-  /** A method, reminder or send that runs for this many milliseconds is logged. Default 1,000. */
+  /** The duration in milliseconds from which a method, reminder or send is logged as slow. Default 1,000. */
   readonly slowCallMs?: number | undefined
   /**
    * Whether the readiness probe still passes while the node is partitioned and its node lease has expired. Default

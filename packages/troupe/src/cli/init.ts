@@ -137,7 +137,7 @@ function configure(
   const isRoot = root === resolve(folder)
   if (settings !== undefined) {
     const path = join(root, settings.file)
-    // A new file would override the settings in package.json.
+    // Do not create a file that would override pnpm settings in package.json.
     const hasOwn = /"pnpm"\s*:\s*\{/.test(textOf(join(root, 'package.json')))
     if (isRoot && !hasOwn) create(settings.file, () => settings.head + settings.text)
     if (!settings.pattern.test(textOf(path)))

@@ -292,7 +292,7 @@ function isExpired(error: unknown): error is TroupeError {
   return error instanceof TroupeError && error.code === 'CALL_EXPIRED'
 }
 
-/** Half of the clock skew that a gateway tolerates. */
+/** The clock offset change that justifies retrying an expired call: half the skew that gateways tolerate. */
 const CLOCK_ERROR_MS_MAX = 15_000
 
 /** The 429 and 5xx error codes of a 0.2.0 gateway, which lacks the identifying `Troupe-Time` header. */

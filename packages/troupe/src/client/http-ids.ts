@@ -6,7 +6,7 @@ import { TroupeError } from '../errors.ts'
 
 /** The path segment used when the id is in the query. */
 const PLACEHOLDER = '@id'
-/** The placeholder of 0.2.0 clients. Without a query it is an ordinary id. */
+/** The id placeholder of 0.2.0 clients. Without a query it is an ordinary id. */
 const OLD_PLACEHOLDER = '-'
 /**
  * The `Accept` value that identifies a current client when it cannot send `Troupe-Deadline`. CORS always allows

@@ -9,9 +9,9 @@ export interface DeviceClocks {
 /** A client's estimate of its node's wall clock, from which the deadlines of calls are computed. Runs in browsers too. */
 export class NodeClock {
   readonly #device: DeviceClocks
-  /** The node's clock minus the monotonic one. */
+  /** The node's wall clock minus the device's monotonic clock. */
   #offsetMs = -Infinity
-  /** The device's wall clock minus its monotonic one, as of `reset`. */
+  /** The device's wall clock minus its monotonic clock, as of `reset`. */
   #wallOffsetMs = 0
 
   constructor(device: DeviceClocks) {

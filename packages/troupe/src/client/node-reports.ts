@@ -85,7 +85,7 @@ export interface LoadReport {
   /** The used fraction of `memoryBytesMax`; `waitingUse` is that of `waitingBytesMax`. */
   readonly memoryUse: number
   readonly waitingUse: number
-  /** Requests that were refused or dropped since the node started. */
+  /** The number of requests refused or dropped since the node started. */
   readonly shed: number
   readonly busiest: readonly EntityLoad[]
   readonly longestQueues: readonly EntityLoad[]

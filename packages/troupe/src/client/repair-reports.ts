@@ -13,7 +13,7 @@ export type RepairRequest =
 export interface WorkQuery {
   readonly type?: string | undefined
   readonly isFailing: boolean
-  /** `next` of the previous page. */
+  /** The previous page's `next` cursor. */
   readonly after?: WorkCursor | undefined
 }
 
@@ -43,7 +43,7 @@ export interface WorkItem {
   readonly key: string
   /** The number of failed attempts. */
   readonly attempts: number
-  /** The next attempt, or the start of the running one, in milliseconds since 1970. */
+  /** The time of the next attempt, or the running one's start, in epoch milliseconds. */
   readonly dueAt: number
   /** When a reminder first fell due, a send first failed, or a task began to wait or to fail. */
   readonly since: number
@@ -79,6 +79,6 @@ export interface RawRecord {
 export type RawPage = readonly (readonly [key: string | number, value: RawBytes])[]
 
 export interface Repaired {
-  /** False if there was nothing left to do: an earlier request did it, or the work has finished. */
+  /** Whether this request changed anything. False if an earlier request did, or the work has finished. */
   readonly isApplied: boolean
 }

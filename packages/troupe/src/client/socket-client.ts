@@ -734,7 +734,7 @@ const REFUSED = 'the token is wrong or expired'
 const TOKEN_ATTEMPTS = 7
 const POLL_MS = 1_000
 const POLL_STRIDE_MAX = 30
-/** Half of the clock skew that nodes tolerate. */
+/** How far a retry may extend a call's deadline: half the clock skew that nodes tolerate. */
 const SKEW_MS_MAX = 15_000
 const IDLE_MS = 30_000
 const RESEND_MS = 500
