@@ -3,7 +3,7 @@ import { TroupeError } from './errors.ts'
 /** Milliseconds, or a number with a unit: `'250ms'`, `'10s'`, `'30m'`, `'2h'`, `'7d'`. */
 export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`
 
-/** Whole milliseconds. `name` identifies the setting in the error. */
+/** Converts a duration to whole milliseconds. `name` identifies the setting in errors. */
 export function durationMs(duration: Duration, name: string, minMs = 0): number {
   const ms = typeof duration === 'number' ? duration : parseDuration(duration)
   if (ms >= minMs && ms <= DURATION_MS_MAX) return Math.ceil(ms)
@@ -13,7 +13,7 @@ export function durationMs(duration: Duration, name: string, minMs = 0): number 
   )
 }
 
-/** NaN if `text` is not a number with a unit. */
+/** Parses text such as `10s` into milliseconds, or NaN. */
 export function parseDuration(text: string): number {
   const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text) ?? []
   return Number(amount) * (UNIT_MS[unit] ?? Number.NaN)

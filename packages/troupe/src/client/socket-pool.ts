@@ -4,19 +4,19 @@ import type { SocketClient } from './socket-client.ts'
 type Socket = Pick<SocketClient, 'call' | 'nodes' | 'open'>
 
 /**
- * Spreads the calls of a busy service over the nodes behind a load balancer, which balances connections and not calls.
- * Runs in browsers too.
+ * Spreads a busy service's calls over several sockets, because a load balancer balances connections, not calls. Runs in
+ * browsers too.
  *
- * It opens further sockets beside the client's main one, and keeps replacing the oldest, so that nodes that join later
- * get their share. A replaced socket finishes its calls, and closes like any idle one.
+ * It periodically replaces the oldest extra socket, so that new nodes get a share. A replaced socket finishes its
+ * calls, then closes when idle.
  */
 export class SocketPool {
   readonly #main: Socket
   readonly #create: () => Socket
   readonly #elapsed: () => number
-  /** Oldest first. */
+  /** The extra sockets, oldest first. */
   #extras: Socket[] = []
-  /** By entity id. Overlapping calls to one entity share a socket, and so keep their order. */
+  /** The socket in use per entity id. Overlapping calls to an entity share it, to stay ordered. */
   readonly #routes = new Map<string, { readonly socket: Socket; calls: number }>()
   #turn = 0
   #sampledAt: number
@@ -39,7 +39,7 @@ export class SocketPool {
     }
   }
 
-  /** An extra socket is used only while it is online, so no call depends on a further connection being possible. */
+  /** Picks the next socket round-robin, using the main one in place of an offline extra. */
   #next(): Socket {
     if (++this.#turn % SAMPLE_CALLS === 0) this.#renew()
     const extra = this.#extras[this.#turn % (this.#extras.length + 1)]

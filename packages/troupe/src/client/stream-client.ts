@@ -9,13 +9,13 @@ export interface StreamRequest extends StreamOptions {
   readonly id: string
   readonly name: string
   readonly as?: User | undefined
-  /** From the previous page. It changes when the entity is deleted. */
+  /** The stream's incarnation, from the previous page. Deleting the entity changes it. */
   readonly era?: string | undefined
 }
 
 export interface StreamPage {
   readonly entries: readonly StreamEntry<unknown>[]
-  /** Replaces the options for the next page. Undefined after the last. */
+  /** The next page's options, or undefined after the last page. */
   readonly next?: Pick<StreamRequest, 'after' | 'before' | 'era'> | undefined
 }
 

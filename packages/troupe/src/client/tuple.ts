@@ -9,7 +9,7 @@ import { TroupeError } from '../errors.ts'
 
 export const KEY_BYTES_MAX = 900
 
-/** The key of an index entry, in hexadecimal. Throws INVALID_KEY. */
+/** Encodes an index entry's tuple as a hexadecimal key, or throws INVALID_KEY. */
 export function keyOf(tuple: unknown, subject: string): string {
   if (Array.isArray(tuple) && tuple.length > 0) return `${encodeParts(tuple, subject)}00`
   const given = Array.isArray(tuple) ? 'an empty array' : describe(tuple)
@@ -17,7 +17,7 @@ export function keyOf(tuple: unknown, subject: string): string {
   throw new TroupeError('INVALID_KEY', message)
 }
 
-/** In hexadecimal. Throws INVALID_KEY. */
+/** Encodes tuple parts in hexadecimal, or throws INVALID_KEY. */
 export function encodeParts(parts: readonly unknown[], subject: string): string {
   let hex = ''
   for (const [i, part] of parts.entries()) {
@@ -55,7 +55,7 @@ function encodeNumber(type: string, value: number): string | undefined {
   return hex
 }
 
-/** `instanceof` fails for values of another realm. */
+/** Detects a `Date`, even from another realm, where `instanceof` fails. */
 function isDate(value: unknown): value is Date {
   return Object.prototype.toString.call(value) === '[object Date]'
 }

@@ -1,4 +1,4 @@
-/** The transports of `connect`, on the platform of a browser or of Node.js. */
+/** The transports of `connect`, for browsers and Node.js. */
 import { TroupeError } from '../errors.ts'
 import { GatewayClient, gatewayUrl } from './http-client.ts'
 import { MISSING_USER, type Transport } from './handles.ts'
@@ -30,7 +30,7 @@ export function userTransport(
   }
 }
 
-/** Only the socket carries `as`. */
+/** Creates a service's transport. Requests with `as` use the WebSocket, because HTTP cannot carry it. */
 export function serviceTransport(
   url: string | URL,
   token: string | undefined,
@@ -47,7 +47,7 @@ export function serviceTransport(
     })
   const socket = create(lifetime)
   const { signal } = lifetime
-  // Each extra socket gets a signal of its own, because Node.js warns about more than ten listeners.
+  // Derive a signal per extra socket, because Node.js warns beyond ten listeners.
   const extra = (): SocketClient =>
     create({
       signal: signal instanceof AbortSignal ? (AbortSignal.any?.([signal]) ?? signal) : signal,
@@ -69,7 +69,7 @@ export function serviceTransport(
   }
 }
 
-/** Shared by all clients, since a server may create one for each request. */
+/** Whether `MISSING_USER` was logged. Global, because a server may create a client per request. */
 let hasWarned = false
 
 function socketAt(url: URL, options: SocketOptions): SocketClient {

@@ -2,14 +2,14 @@ import { type AsyncHook, createHook, executionAsyncResource } from 'node:async_h
 import { keyOf } from './culprit-list.ts'
 import type { Execution } from './guard.ts'
 
-/** An execution on one node of this process. */
+/** The execution (one attempt of a call or stored work) to which running code is attributed. */
 export interface Owner {
-  /** Never 0. */
+  /** The execution's nonzero id. */
   readonly token: number
   /** The node's number in this process. */
   readonly node: number
   readonly label: string
-  /** For a retry: the monotonic time at which its callbacks are no longer followed. */
+  /** When tracking of a retry's callbacks ends, in monotonic time. */
   followedUntil: number
 }
 
@@ -25,10 +25,10 @@ export const CELL = {
 } as const
 
 /**
- * Knows which execution's code is running, and shows it in memory that the watchdog thread can read.
+ * Tracks which execution's code is running, in shared memory that the watchdog thread reads.
  *
- * A first attempt is known only during its synchronous part. A retry is also followed into its promises
- * and callbacks, with an async hook. The hook slows every promise, so it is on only while a retry is followed.
+ * A first attempt is tracked only synchronously. A retry is also followed into its promises and callbacks by an async
+ * hook. The hook slows every promise, so it is enabled only for retries.
  */
 export class Attribution {
   readonly cells: Int32Array = new Int32Array(new SharedArrayBuffer(4 * Object.keys(CELL).length))
@@ -58,7 +58,7 @@ export class Attribution {
   })
   #current: Owner | undefined
   #written: Owner | undefined
-  /** The owner of a `queueMicrotask` callback, until another callback begins or ends. */
+  /** The owner of the `queueMicrotask` callback that just ended, if any. */
   #lastMicrotask: Owner | undefined
   #token = 0
 
@@ -71,7 +71,7 @@ export class Attribution {
     return this.#current ?? this.#ownerOfResource()
   }
 
-  /** The owner of an uncaught exception. Node.js leaves a microtask before it reports its exception. */
+  /** The execution that threw an uncaught exception, even from a microtask that Node.js has already left. */
   get thrower(): Owner | undefined {
     return this.owner ?? this.#lastMicrotask
   }
@@ -84,7 +84,7 @@ export class Attribution {
       : this.#runAs(owner, code)
   }
 
-  /** Stops following the retries whose time is over. Call it outside of any execution. */
+  /** Stops tracking expired retries. Call it outside any execution. */
   sweep(now: number): void {
     for (const owner of this.#followed) {
       if (owner.followedUntil > now) continue
@@ -118,7 +118,7 @@ export class Attribution {
     try {
       return (result = this.#runAs(owner, code))
     } finally {
-      // Other thenables, such as query builders, may do their work again for each call of `then`.
+      // Await only native promises: other thenables, such as query builders, may rerun on each `then`.
       if (result instanceof Promise) void result.then(finished, finished)
       else finished()
     }
@@ -129,7 +129,9 @@ export class Attribution {
     return owner !== undefined && owner.followedUntil > 0 ? owner : undefined
   }
 
-  /** The token is 0 while the label is written, and `writes` tells a reader that it was. */
+  /**
+   * Publishes `owner` to the watchdog. A zero token and the `writes` counter protect readers from half-written labels.
+   */
   #show(owner: Owner | undefined): void {
     if (owner === this.#current) return
     const { cells } = this
@@ -145,14 +147,14 @@ export class Attribution {
   }
 }
 
-/** The same on every attempt, and short enough for the shared memory. */
+/** Builds an execution's label, which is stable across attempts and fits the shared memory. */
 export function labelOf({ entity, name, attemptId }: Execution): string {
   const label = `${name}\0${entity}\0${attemptId}`
   if (label.length <= LABEL_LENGTH_MAX) return label
   return `${name.slice(0, 200)}\0${entity.slice(0, 500)}\0${keyOf(label)}`
 }
 
-/** The log fields for a label. */
+/** Parses a label into log fields. */
 export function fieldsOf(label: string): { readonly entity: string; readonly method: string } {
   const [method = '', entity = ''] = label.split('\0')
   return { entity, method }
@@ -164,8 +166,8 @@ type Tagged = { [OWNER]?: Owner; [IS_MICROTASK]?: true }
 
 const LABEL_LENGTH_MAX = 1_024
 const TOKEN_MAX = 2 ** 30 - 1
-/** A callback can end the process after its method has returned, and before the outcome is stored. */
+/** How long a finished retry stays tracked: its callbacks can still crash the process before the receipt is stored. */
 const LINGER_MS = 1_000
-/** For a method whose promise never settles. */
+/** The tracking limit for a method that never settles. */
 const FOLLOW_MS_MAX = 5 * 60_000
 const LONG_FOLLOW_MS_MAX = 6 * 3_600_000

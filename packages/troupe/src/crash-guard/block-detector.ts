@@ -1,32 +1,32 @@
-/** What the watchdog sees of the guarded thread at one moment. */
+/** The watchdog's snapshot of the guarded thread. */
 export interface Sample {
-  /** Monotonic time. */
+  /** The sample's monotonic time. */
   readonly now: number
-  /** Changes while the event loop turns. */
+  /** A counter that advances while the event loop runs. */
   readonly heartbeat: number
   /** Identifies the execution whose code is running; 0 for any other code. */
   readonly token: number
   readonly isDebugged: boolean
-  /** From the operating system, where it is available. `Runnable` includes waiting for a CPU. */
+  /** The thread's OS state, if available. `Runnable` includes waiting for a CPU. */
   readonly thread?:
     | { readonly state: 'Runnable' | 'Waiting' | 'Stopped'; readonly cpuMs: number }
     | undefined
 }
 
 /**
- * Each is given once, in this order. `Slow`: prepare to record the execution. `Blocked`: record it. `Stuck`:
- * the thread may never be able to log it.
+ * The stages of a blocked event loop, each reported once. `Slow`: prepare to record the execution. `Blocked`: record
+ * it. `Stuck`: log it from the watchdog.
  */
 export type Verdict = 'Slow' | 'Blocked' | 'Stuck'
 
 /**
- * Decides whether one execution blocks the event loop, from a sample every `intervalMs`. Pure.
+ * Creates a detector that decides, from a sample every `intervalMs`, whether one execution blocks the event loop. Pure.
  *
- * Only observed time counts, so a process pause adds at most two intervals. Part of that time must be the
- * execution's own: it computed, or waited for something other than a CPU. That part is small enough to catch
- * an endless loop that gets an eighth of a CPU before its node is evicted.
+ * A process pause counts as at most two intervals. The execution must also have spent time computing or in a blocking
+ * call, rather than waiting for a CPU. That threshold catches an endless loop with an eighth of a CPU before its node
+ * is evicted.
  *
- * The watchdog runs this function from its source text, so it must use nothing else from this module.
+ * The watchdog evaluates this function's source text, so it must not reference this module.
  */
 export function blockDetector(intervalMs: number): (sample: Sample) => Verdict | undefined {
   const stages: readonly (readonly [verdict: Verdict, blockedMs: number, ownMs: number])[] = [
@@ -45,12 +45,12 @@ export function blockDetector(intervalMs: number): (sample: Sample) => Verdict |
       suspect = { token, blockedMs: 0, ownMs: 0, stage: 0 }
       return undefined
     }
-    // Other code can run between two callbacks of the suspect while the event loop stays blocked.
+    // Keep the suspect: unattributed code can run between its callbacks while the loop stays blocked.
     if (token === 0 || thread?.state === 'Stopped') return undefined
     const elapsedMs = sample.now - before.now
     const stepMs = Math.min(elapsedMs, 2 * intervalMs)
     suspect.blockedMs += stepMs
-    // Without the thread's state, a late sample is the only sign of a starved process.
+    // Without the thread's state, ignore late samples: they suggest CPU starvation.
     if (thread === undefined) suspect.ownMs += elapsedMs === stepMs ? stepMs : 0
     else if (thread.state === 'Waiting') suspect.ownMs += stepMs
     else suspect.ownMs += Math.min(stepMs, thread.cpuMs - (before.thread ?? thread).cpuMs)

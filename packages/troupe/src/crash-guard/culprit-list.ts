@@ -8,7 +8,7 @@ import {
   withoutCulprit,
 } from './culprits.ts'
 
-/** The culprits of one store, in one coordination record. */
+/** The executions that blocked or crashed a node, stored in one coordination record. */
 export class CulpritList {
   readonly #records: Pick<Records, 'read' | 'swap'>
 
@@ -38,12 +38,12 @@ export class CulpritList {
   }
 }
 
-/** What is stored in place of an execution's label, which holds ids. */
+/** Hashes an execution's label, so that its ids are not stored. */
 export function keyOf(label: string): string {
   return createHash('sha256').update(label, 'utf16le').digest('hex').slice(0, 32)
 }
 
-/** Concurrent callers share reads, and each gets the result of a read that began after its call. */
+/** Batches concurrent calls of `read`. Each caller gets a result read after its call. */
 export function sharedReads<T>(read: () => Promise<T>): () => Promise<T> {
   let previous: Promise<unknown> = Promise.resolve()
   let waiting: Promise<T> | undefined

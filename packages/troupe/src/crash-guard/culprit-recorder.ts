@@ -1,16 +1,16 @@
-/** The watchdog thread loads this module, and with it a store driver, only when it has something to record. */
+/** Records incidents in the store. The watchdog thread loads it, and the store driver, on demand. */
 import { isAbsolute } from 'node:path'
 import { FolderRecords } from '../store/coordination/folder-store.ts'
 import type { Records } from '../store/coordination/records.ts'
 import { CulpritList, keyOf } from './culprit-list.ts'
 import type { Culprit } from './culprits.ts'
 
-/** Loads the driver. It does not connect yet. */
+/** Preloads the store driver without connecting. */
 export async function prepare(store: string): Promise<void> {
   await (await recordsAt(store)).close()
 }
 
-/** Writes on a connection of its own. */
+/** Stores an incident over a separate connection. */
 export async function record(
   store: string,
   label: string,
@@ -24,7 +24,10 @@ export async function record(
   }
 }
 
-/** Unlike `recordsOf`, it loads none of the runtime for a folder. An exiting process waits for this. */
+/**
+ * Opens the store's records. Unlike `recordsOf`, it avoids loading the runtime for a folder, because an exiting process
+ * is waiting.
+ */
 async function recordsAt(store: string): Promise<Records> {
   if (isAbsolute(store)) return new FolderRecords(store)
   return new (await import('../store/coordination/postgres-records.ts')).PostgresRecords(

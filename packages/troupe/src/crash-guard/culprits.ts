@@ -8,7 +8,7 @@ export interface Culprit extends Blame {
   readonly node: string
 }
 
-/** The list only advises, so a value in another format counts as empty and does not stop retries. */
+/** Parses the stored culprit list. It is advisory, so an unknown format counts as empty. */
 export function decodeCulprits(value: string | undefined): readonly Culprit[] {
   try {
     const { format, culprits } = JSON.parse(value ?? '') as { format: unknown; culprits: unknown[] }
@@ -22,7 +22,7 @@ export function encodeCulprits(culprits: readonly Culprit[]): string {
   return JSON.stringify({ format: FORMAT, culprits })
 }
 
-/** Replaces an earlier incident of the same execution, and drops the expired and the oldest ones. */
+/** Adds an incident, replacing any of the same execution, and drops expired and excess ones. */
 export function withCulprit(culprits: readonly Culprit[], added: Culprit): readonly Culprit[] {
   const { key, node, at, reason } = added
   const kept = culprits.filter((each) => each.key !== key && !isExpired(each, at))
@@ -31,7 +31,7 @@ export function withCulprit(culprits: readonly Culprit[], added: Culprit): reado
   )
 }
 
-/** Removes one incident. A later one of the same execution stays. */
+/** Removes one incident, but not a later one of the same execution. */
 export function withoutCulprit(
   culprits: readonly Culprit[],
   { key, at }: Pick<Culprit, 'key' | 'at'>,
@@ -39,7 +39,7 @@ export function withoutCulprit(
   return culprits.filter((each) => each.key !== key || each.at !== at)
 }
 
-/** What node `self` holds against each key. It has survived its own incidents, so they do not count. */
+/** Returns the unexpired incidents by key, except those of node `self`, which evidently survived them. */
 export function blamesFor(
   culprits: readonly Culprit[],
   self: string,
@@ -49,7 +49,7 @@ export function blamesFor(
   return new Map(valid.map(({ key, reason, at }) => [key, { reason, at }]))
 }
 
-/** An incident from a clock that was far ahead expires too. */
+/** Checks expiry in both directions, in case the recording clock was far ahead. */
 function isExpired({ at }: Culprit, now: number): boolean {
   return Math.abs(now - at) >= EXPIRY_MS
 }

@@ -17,11 +17,11 @@ export interface GuardOptions {
   readonly name: string
   /** The `store` option of `start`. */
   readonly store: string | object
-  /** A user's own store has none, and gets no guard. */
+  /** The coordination records. Undefined for a custom store, which disables the guard. */
   readonly records: Records | undefined
 }
 
-/** The guard of one node. It ends with the actor system. */
+/** Starts a node's crash guard, which stops with the actor system. */
 export function startGuard(
   app: App,
   cluster: Cluster,
@@ -109,7 +109,7 @@ class NodeGuard implements CrashGuard, Watched {
     const { label, at } = survived
     void this.#limited(this.#list.withdraw({ key: keyOf(label), at }))
       .then(() => this.#open.withdrawn(survived))
-      // The next heartbeat tries again. The node already reports a store that is unavailable.
+      // Ignore failures: the next heartbeat retries, and store outages are reported elsewhere.
       .catch(() => {})
       .finally(() => (this.#isWithdrawing = false))
   }

@@ -1,31 +1,31 @@
 import type { Cause, Incident } from './watchdog-thread.ts'
 
-/** An incident whose write has finished. */
+/** An incident whose store write has finished. */
 export interface Written {
   readonly label: string
   readonly cause: Cause
-  /** Its time in the store. */
+  /** The incident's stored timestamp. */
   readonly at: number
   /** When the node learned of the write, in monotonic time. */
   readonly since: number
 }
 
-/** The incidents of one node that it has not withdrawn yet, and the rule for withdrawing them. Pure. */
+/** Tracks a node's recorded incidents, and decides when it has survived them and can withdraw them. Pure. */
 export class OpenIncidents {
-  /** Undefined until the write has finished. */
+  /** The incidents by id, each undefined until written. */
   readonly #open = new Map<string, Written | undefined>()
 
   get isEmpty(): boolean {
     return this.#open.size === 0
   }
 
-  /** False for an incident that is not to be logged and recorded. */
+  /** Returns whether to log and record this incident. */
   admit({ label, cause }: Pick<Incident, 'label' | 'cause'>): boolean {
-    // The watchdog has already begun to record it.
+    // The watchdog is already recording a blocked event loop.
     if (cause === 'Blocked') return true
-    // The exit that follows an uncaught exception is the same incident, and so is a timer that keeps throwing.
+    // An exit or repeated throw after an uncaught exception is the same incident.
     if (this.#open.has(idOf({ label, cause: 'Threw' }))) return false
-    // An application that handles its uncaught exceptions can have any number of them.
+    // Cap the list: an app that handles uncaught exceptions can have unlimited ones.
     if (cause === 'Threw' && this.#open.size >= OPEN_MAX) return false
     this.#open.set(idOf({ label, cause }), undefined)
     return true
@@ -35,7 +35,9 @@ export class OpenIncidents {
     this.#open.set(idOf({ label, cause }), { label, cause, at, since: now })
   }
 
-  /** An incident that has not cost the node its membership. A fenced node may have been evicted. */
+  /**
+   * Returns an incident that the node has survived. Returns none while fenced, because the node may have been evicted.
+   */
   survived(
     now: number,
     node: { readonly isFenced: boolean; readonly isStopping: boolean },
@@ -44,7 +46,7 @@ export class OpenIncidents {
     return [...this.#open.values()].find((each) => {
       if (each === undefined) return false
       if (each.cause === 'Blocked') return now - each.since >= AFTER_BLOCK_MS
-      // The application's handler may be stopping the node because of the exception.
+      // A stopping node may be stopping because of the exception.
       return !node.isStopping && now - each.since >= AFTER_EXCEPTION_MS
     })
   }
@@ -59,7 +61,7 @@ function idOf({ label, cause }: Pick<Incident, 'label' | 'cause'>): string {
 }
 
 const OPEN_MAX = 32
-/** Time for the node to find out whether it is still a member. */
+/** How long after a block the node needs to learn whether it was evicted. */
 const AFTER_BLOCK_MS = 1_000
-/** Time for the application's handler to report the error and end the process. */
+/** How long the app's exception handler gets to end the process. */
 const AFTER_EXCEPTION_MS = 10_000

@@ -15,7 +15,7 @@ export interface WatchdogData {
   readonly base: string
   /** The guarded thread's status file, on Linux. */
   readonly statFile: string | undefined
-  /** The log phrase for a blocked event loop. */
+  /** The log message for a blocked event loop. */
   readonly phrase: string
 }
 
@@ -43,7 +43,7 @@ export type ToWatchdog =
 
 export type FromWatchdog =
   | { readonly type: 'Blocked'; readonly incident: Incident }
-  /** After a `failure`, the write may still have been applied. */
+  /** An incident's write has finished. Even after a `failure`, it may have been applied. */
   | {
       readonly type: 'Written'
       readonly incident: Incident
@@ -52,8 +52,8 @@ export type FromWatchdog =
     }
 
 /**
- * The program of the watchdog thread. It runs from its source text, so that it also starts from TypeScript,
- * and must use nothing else from this module.
+ * Runs the watchdog thread. It is evaluated from its source text, to work from TypeScript too, so it must not reference
+ * this module.
  */
 export function watch(
   { port, cells, cell, label, base, statFile, phrase }: WatchdogData,
@@ -74,7 +74,7 @@ export function watch(
   async function loadRecorder(): Promise<typeof Recorder> {
     if (!base.endsWith('.ts'))
       return (await importModule(new URL('culprit-recorder.js', base).href)) as typeof Recorder
-    // A test runner compiles the sources for its own thread only.
+    // Bundle the TypeScript source here, because a test runner compiles only for its own thread.
     const { outputFiles } = await (require('esbuild') as typeof Esbuild).build({
       entryPoints: [
         (require('node:url') as typeof Url).fileURLToPath(new URL('culprit-recorder.ts', base)),
@@ -124,7 +124,7 @@ export function watch(
     port.postMessage({ type: 'Written', incident, at, failure } satisfies FromWatchdog)
   }
 
-  /** Writes in order, so that the latest incident of an execution is the one that stays. */
+  /** Queues an incident's write. Writes are serial, so an execution's latest incident wins. */
   function enqueue(incident: Incident): Promise<unknown> {
     const node = nodes.get(incident.node)
     return (writing = writing.then(() => node && write(incident, node)))
@@ -153,7 +153,7 @@ export function watch(
       port.postMessage({ type: 'Blocked', incident } satisfies FromWatchdog)
       void enqueue(incident)
     } else {
-      // The node's logger and this thread's `console` both need the blocked thread.
+      // Write directly to stderr: the logger and `console` both need the blocked thread.
       const [method, entity] = text.split('\0')
       const line = { level: 50, time: Date.now(), name: node.name, entity, method, msg: phrase }
       fs.write(2, `${JSON.stringify(line)}\n`, () => {})

@@ -16,12 +16,12 @@ import {
 /** A node, as the watchdog sees it. */
 export interface Watched {
   readonly settings: GuardedNode
-  /** An incident has been noticed. False if it is not to be recorded. A blocked event loop always is. */
+  /** Reports an incident. Returns whether to record it; a blocked event loop is always recorded. */
   noticed(incident: Incident): boolean
   written(incident: Incident, at: number, failure: string | undefined): void
-  /** The event loop turns. */
+  /** Called periodically while the event loop runs. */
   heartbeat(): void
-  /** The inspector is open, so a blocked event loop goes unnoticed. Repeated with each heartbeat. */
+  /** Called on each heartbeat while an open inspector disables block detection. */
   inspected(): void
   failed(error: unknown): void
 }
@@ -31,12 +31,12 @@ export const BLOCKED = 'method or reminder blocked the event loop; move its work
 let shared: Watchdog | undefined
 let isDebuggerExpected = false
 
-/** The user has asked Troupe for an inspector in this process, and needs no warning about it. */
+/** Suppresses the open-inspector warning, when the user requested a debugger. */
 export function expectDebugger(): void {
   isDebuggerExpected = true
 }
 
-/** The thread and the process listeners that all nodes of a process share. They end with the last node. */
+/** The monitoring thread and process listeners that a process's nodes share, until the last node stops. */
 export class Watchdog {
   readonly attribution: Attribution = new Attribution(() => performance.now())
   readonly #nodes = new Map<number, Watched>()
@@ -47,7 +47,7 @@ export class Watchdog {
   #requested = 0
   #isRunning = true
 
-  /** Throws if no thread can be started. */
+  /** Returns the shared watchdog. Throws if its thread cannot start. */
   static get(): Watchdog {
     return (shared ??= detached(() => new Watchdog()))
   }
@@ -55,7 +55,7 @@ export class Watchdog {
   private constructor() {
     const { port1, port2: port } = new MessageChannel()
     const { cells, label } = this.attribution
-    // Bundlers that emit CommonJS leave import.meta empty, and those that keep names insert calls of __name.
+    // Support bundlers: CommonJS output has no import.meta, and keeping names inserts __name calls.
     const base = import.meta.url ?? __filename
     const source = `const __name = (value) => value
       const { workerData } = require('node:worker_threads')
@@ -77,7 +77,7 @@ export class Watchdog {
     process.on('uncaughtExceptionMonitor', this.#onException).on('exit', this.#onExit)
   }
 
-  /** Returns the node's number in this process. */
+  /** Registers a node and returns its number. */
   add(watched: Watched): number {
     const node = ++this.#lastNode
     this.#nodes.set(node, watched)
@@ -89,7 +89,7 @@ export class Watchdog {
     this.#nodes.delete(node)
     this.#send({ type: 'Remove', node })
     if (this.#nodes.size > 0) return
-    // The process may exit next, and no listener will delay that.
+    // Finish pending writes now, because the exit listener is about to be removed.
     this.#finishWrites()
     shared = undefined
     this.#send({ type: 'Stop' })
@@ -98,7 +98,7 @@ export class Watchdog {
     process.off('uncaughtExceptionMonitor', this.#onException).off('exit', this.#onExit)
   }
 
-  /** The application may handle the exception and go on, so nothing waits for the store here. */
+  /** Records an uncaught exception without waiting for the store, since the app may handle it. */
   readonly #onException = (error: unknown, origin: string): void => {
     const [owner, what] =
       origin === 'unhandledRejection'
@@ -113,7 +113,7 @@ export class Watchdog {
       'Exited',
       (node) => `called process.exit() on node ${node}`,
     )
-    // Waiting for the store is not the execution's doing.
+    // Clear the token, so that the wait below is not blamed on the execution.
     Atomics.store(this.attribution.cells, CELL.token, 0)
     this.#finishWrites()
   }
@@ -157,7 +157,7 @@ export class Watchdog {
     for (const node of this.#nodes.values()) node.heartbeat()
   }
 
-  /** A breakpoint looks like a blocked event loop. The inspector can be opened at any time. */
+  /** Tells the watchdog whether the inspector is open, because a breakpoint looks like a blocked event loop. */
   #showDebugger(): void {
     const isOpen =
       process.features.inspector && process.getBuiltinModule('node:inspector').url() !== undefined
@@ -178,7 +178,7 @@ function threadStatFile(): string | undefined {
   }
 }
 
-/** The name and code of an error. Its message may quote arguments, and is not stored. */
+/** Returns an error's name and code, omitting its message, which may quote arguments. */
 function kindOf(error: unknown): string {
   try {
     const { name, code } = error as NodeJS.ErrnoException
@@ -190,5 +190,5 @@ function kindOf(error: unknown): string {
 }
 
 const HEARTBEAT_MS = 500
-/** Other nodes take over after about 5 s. */
+/** How long an exit waits for incident writes. Other nodes take over after about 5 s. */
 const EXIT_TIMEOUT_MS = 4_000

@@ -20,7 +20,7 @@ export type EdgeErrorCode =
 /** A failure of an edge replica. */
 export class EdgeError extends Error {
   override readonly name = 'EdgeError'
-  /** Stable across releases. */
+  /** The error code, stable across releases. */
   readonly code: EdgeErrorCode
 
   constructor(code: EdgeErrorCode, message: string, options?: { readonly cause?: unknown }) {
@@ -29,7 +29,7 @@ export class EdgeError extends Error {
   }
 }
 
-/** `cause` itself if it is an `EdgeError`, otherwise one that wraps it. */
+/** Wraps `cause` in an `EdgeError`, unless it is one. */
 export function asEdgeError(cause: unknown, code: EdgeErrorCode, context: string): EdgeError {
   if (cause instanceof EdgeError) return cause
   const reason = cause instanceof Error ? cause.message : String(cause)

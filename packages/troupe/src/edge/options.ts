@@ -10,19 +10,19 @@ export interface EdgeOptions<Node = unknown> {
   readonly read?: readonly (AnyKey | EdgeView)[]
   /** The GCounter and PNCounter keys that clients may update. They become durable. Default: none. */
   readonly write?: readonly AnyKey[]
-  /** Runs for each connection, and has 10 seconds to decide. */
+  /** Decides a new connection's access, within 10 seconds. */
   authorize(client: EdgeCredentials, node: Node): EdgeAccess | Promise<EdgeAccess>
   /** The origins of other sites whose pages may connect, or `'*'` for all. Default: none. */
   readonly origins?: readonly string[]
-  /** The most connections on one node. Default 10,000. */
+  /** The connection limit per node. Default 10,000. */
   readonly clientsMax?: number
 }
 
 /** A derived value that nodes compute and clients read as a key. */
 export interface EdgeView {
-  /** An `ORSetKey`, or an `LWWRegisterKey` for a fold. */
+  /** The key that clients read: an `ORSetKey`, or an `LWWRegisterKey` for a fold. */
   readonly key: AnyKey
-  /** A result of `Derive`. */
+  /** The source value, from `Derive`. */
   readonly from: Derived<unknown>
 }
 
@@ -34,7 +34,9 @@ export interface EdgeCredentials {
   readonly request: IncomingMessage
 }
 
-/** `false` refuses the client, and `true` allows all listed keys. A function decides on each read and write of one. */
+/**
+ * A client's permissions: `false` rejects it, `true` allows all listed keys, and a function decides per read and write.
+ */
 export type EdgeAccess = boolean | ((key: string, access: 'read' | 'write') => boolean)
 
 /** A key as a client sees it, with its source if it is a view. */
@@ -43,7 +45,7 @@ export interface Exposed {
   readonly from?: Derived<unknown>
 }
 
-/** Looks up a name in `read` or `write`: the exact name first, then the longest pattern. */
+/** Creates a key lookup for `read` or `write`: exact names first, then the longest pattern. */
 export function exposedBy(
   entries: EdgeOptions['read'] = [],
 ): (name: string) => Exposed | undefined {

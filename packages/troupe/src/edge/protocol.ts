@@ -30,17 +30,17 @@ export const FRAMES_PER_SECOND = 1_000
 export const FRAME_BURST = 5_000
 export const READS_MAX = 1_000
 export const WRITES_MAX = 200
-/** Far below 2^53, so that one slot cannot make the sum inexact. */
+/** A slot's maximum count, far below 2^53 so that sums stay exact. */
 export const COUNT_MAX: number = 2 ** 44
 
 export { Close } from '../sockets/platform.ts'
 
-/** How far a client's copy of a key has got. */
+/** The sync position of a client's copy of a key. */
 export interface Cursor {
-  /** Names one value on one node. Change numbers mean nothing elsewhere. */
+  /** Identifies the value's instance on one node. `changes` is comparable only within it. */
   readonly epoch: string
   readonly changes: number
-  /** Equal on all nodes that hold the same state. Empty for derived values. */
+  /** The state's hash, comparable across nodes. Empty for derived values. */
   readonly digest: string
 }
 
@@ -59,16 +59,16 @@ export type ToNode =
   | { readonly type: 'Ping' }
   | (Opening<'OpenRead'> & { readonly cursor: Cursor | undefined })
   | (Opening<'OpenWrite'> & { readonly secret: string })
-  /** One at a time on a channel. `wasStored`: the cluster has confirmed an earlier total. */
+  /** Uploads a slot's total, one at a time per channel. `wasStored`: an earlier total was confirmed. */
   | (OnChannel<'Write'> & { readonly total: Counts; readonly wasStored: boolean })
   | OnChannel<'Close'>
 
 export interface Delta extends OnChannel<'Delta'> {
   /** Starts a snapshot, which replaces the client's copy once it is complete. */
   readonly isReset: boolean
-  /** Empty if nothing has changed. */
+  /** The encoded changes, empty if there are none. */
   readonly state: Uint8Array
-  /** Present when the client has caught up. */
+  /** The new cursor and checksum, sent once the client has caught up. */
   readonly end: { readonly cursor: Cursor; readonly check: string } | undefined
 }
 
@@ -80,9 +80,9 @@ export type ToClient =
   | { readonly type: 'Pong' }
   | Delta
   | OnChannel<'Absent'>
-  /** The write is on the disks of a majority. `held`: the slot as the node has it. */
+  /** Confirms that a majority has stored the write. `held` is the node's count for the slot. */
   | (OnChannel<'Stored'> & { readonly held: Counts })
-  /** The slot was stored once and is gone: its key was deleted, or its replica was retired. */
+  /** Reports that a once-stored slot is gone: its key was deleted, or its replica retired. */
   | OnChannel<'Forgotten'>
   | (OnChannel<'Refused'> & { readonly code: Refusal })
 
@@ -99,7 +99,9 @@ export const cursorCodec: Codec<Cursor> = record({
   digest: idCodec,
 })
 
-/** Comes first in Hello and Welcome, so that another version is recognized whatever follows it. */
+/**
+ * The protocol version's codec. It comes first in Hello and Welcome, so mismatches are detected before other fields.
+ */
 const version: Codec<number> = {
   write: (writer, value) => writer.uint(value),
   read(reader) {
@@ -143,7 +145,7 @@ export function replicaIdOf(secret: string): string {
   return `edge-${btoa(String.fromCharCode(...sha256(utf8ToBytes(secret)).subarray(0, 12)))}`
 }
 
-/** Only in these types does a replica's write leave those of all others untouched. */
+/** Checks whether clients may write the key. Only counters keep each replica's writes separate. */
 export function isWritable({ type }: AnyKey): boolean {
   return type.typeName === 'GCounter' || type.typeName === 'PNCounter'
 }
@@ -154,8 +156,8 @@ export function isKey(value: unknown): value is AnyKey {
 }
 
 /**
- * Differs between a node's value and a copy that missed a removal which the node has since forgotten.
- * The digest of an LWWMap depends on the node's clock, so its size takes that place.
+ * Returns a checksum that detects a copy which missed a since-forgotten removal. An LWWMap uses its size, because its
+ * digest depends on the node's clock.
  */
 export function checkOf(value: Crdt): string {
   return value.compareRemovalsSince && 'size' in value

@@ -1,45 +1,45 @@
 /**
- * Tells a queue that does not keep up from one that works off a burst, or is long but meets its deadlines. Pure. Times
- * are monotonic.
+ * Detects an overloaded queue, as opposed to a burst or a long queue that meets its deadlines. Pure. Times are
+ * monotonic.
  *
- * The backlog is *standing* when every call that started in the last two seconds had to wait, and further calls have
- * arrived in them. Without such calls, dropping a late one would help no caller.
+ * The backlog is *standing* when every call started in the last two seconds had to wait, and more calls arrived
+ * meanwhile. Without new arrivals, dropping late calls would not help.
  *
- * It is *shedding* from the first dropped call until it has shed none for two seconds. Only then does it act on
- * estimates, and it goes on standing, because a queue that shedding has emptied has not caught up.
+ * It is *shedding* from the first dropped call until two seconds pass without one. Only then does it refuse calls by
+ * estimated wait, and it keeps standing even if shedding empties the queue.
  *
- * It is *growing* when more calls have arrived than have run in each of three periods of at least a second. A fixed
- * number of callers that wait for their replies, or one burst, can make it stand but not grow.
+ * It is *growing* when arrivals exceed runs in three periods of at least a second each. A single burst, or a fixed
+ * number of callers awaiting replies, can make it stand but not grow.
  */
 export class Backlog {
-  /** The first of the consecutive starts that had to wait. */
+  /** Since when every started call has had to wait. */
   #since = Infinity
   #lastArrivalAt = 0
   #lastStartAt = 0
   #lastShedAt = -Infinity
-  /** The recent calls that ran during the backlog, and the time that they took. Both fade at the same rate. */
+  /** Decaying sums of the calls run during the backlog and (`#runMs`) their duration. */
   #runs = 0
   #runMs = 0
   #periodStartedAt = 0
   #periodArrivals = 0
   #periodRuns = 0
-  /** The periods in which it grew. Any other period halves this, so that one lull does not end a long overload. */
+  /** The number of periods with growth. Other periods only halve it, so one lull does not end an overload. */
   #growth = 0
 
   get isGrowing(): boolean {
     return this.#growth >= GROWING_PERIODS
   }
 
-  /** A batch of sends is not reported to `started`. */
+  /** Records an arrival. Send batches are not counted toward growth, because they never reach `started`. */
   arrived(now: number, isBatch: boolean = false): void {
     this.#lastArrivalAt = now
     if (!isBatch) this.#periodArrivals++
   }
 
-  /** A call has left the queue, to run or to be dropped. */
+  /** Records that a call left the queue, to run or be dropped. */
   started(arrivedAt: number, now: number, runs: boolean): void {
     const hasWaited = now - arrivedAt >= WAIT_MS_MIN
-    // If it arrived after the previous start, the queue was empty in between.
+    // A call that arrived after the previous start means that the queue was empty.
     const continues = hasWaited && this.#since < Infinity && arrivedAt <= this.#lastStartAt
     if (continues || this.isShedding(now)) {
       const gapMs = now - Math.max(this.#lastStartAt, arrivedAt)
@@ -57,7 +57,7 @@ export class Backlog {
     this.#lastStartAt = now
   }
 
-  /** A call has run that adds to the rate, but whose wait says nothing about this queue. */
+  /** Counts a call toward throughput without measuring its wait. */
   ran(): void {
     this.#runs++
     this.#periodRuns++
@@ -73,7 +73,7 @@ export class Backlog {
     return this.isStanding(now) && now - arrivedAt >= WAIT_MS_MIN && continues
   }
 
-  /** Whether to refuse a new call with this much time left, rather than let it wait behind this many. */
+  /** Decides whether to refuse a new call whose estimated wait behind `calls` others nearly exceeds `leftMs`. */
   refuses(calls: number, leftMs: number, now: number): boolean {
     if (calls === 0 || !this.isShedding(now)) return false
     const waitMs = (calls * this.#runMs) / Math.max(this.#runs, 1)
@@ -95,12 +95,12 @@ export class Backlog {
   }
 }
 
-/** What a write and the way to the client may take under load. */
+/** Returns the part of `leftMs` to reserve for the write and the reply. */
 export function marginOf(leftMs: number): number {
   return Math.min(Math.max(leftMs, 0) / 8, 250)
 }
 
-/** A shorter wait is no sign of a backlog. */
+/** The shortest wait that indicates a backlog. */
 export const WAIT_MS_MIN = 50
 const STANDING_MS = 2_000
 const RATE_MS = 4_000

@@ -13,7 +13,7 @@ import { DeliveryLimit } from './work/delivery-limit.ts'
 /** An entity in a node's memory. */
 export interface Resident extends Holder {
   readonly holding: Holding
-  /** On the monotonic clock. */
+  /** The last use, in monotonic time. */
   readonly usedAt: number
   report(now: number): EntityLoad
 }
@@ -21,26 +21,26 @@ export interface Resident extends Holder {
 /** Why a request was not started. */
 export type ShedReason = 'budget' | 'deadline' | 'hangup'
 
-/** What a node has to divide. */
+/** The heap and store connections available to a node. */
 export interface Resources {
   /** The limit of V8's old generation. */
   readonly heapBytes: number
-  /** Measures how much of it is in use. A simulated node returns 0, and goes by its estimates alone. */
+  /** Measures the heap in use. Simulated nodes return 0 and rely on estimates. */
   readonly heapUsed: () => number
-  /** The store connections of its entities. */
+  /** The number of store connections for entities. */
   readonly connections: number
 }
 
 /**
- * Accounts for the sum of what a node holds: entities and their caches, waiting calls, and reads of the store.
+ * Tracks a node's memory use: entities, caches, waiting calls and store reads.
  *
- * It passivates idle entities to make room. It cannot take memory from a call, so it says when to refuse new ones.
+ * It passivates idle entities to make room, and decides when to refuse new calls.
  */
 export class Budget {
   readonly memory: Memory
   readonly waitingBytesMax: number
   readonly waiting: Total = { calls: 0, firsts: 0, bytes: 0 }
-  /** Of all entities together. It stands when the node lacks CPU time or a fast enough store. */
+  /** The backlog of all entities together, which indicates a lack of CPU or a slow store. */
   readonly backlog: Backlog = new Backlog()
   readonly reads: ReadQueue
   readonly deliveries: DeliveryLimit
@@ -49,10 +49,10 @@ export class Budget {
   readonly shed: Record<ShedReason, number> = { budget: 0, deadline: 0, hangup: 0 }
   readonly #timers: Timers
   readonly #resources: Resources
-  /** The app has set `waitingBytesMax`, so that limit holds even while the heap has room. */
+  /** Whether the app set `waitingBytesMax`, which then applies even while the heap has room. */
   readonly #isWaitingCapped: boolean
   #isSweeping = false
-  /** The memory of the entities that were released and have not stopped yet. */
+  /** The memory of entities still being passivated. */
   #passivatingBytes = 0
   #loadsPause: { readonly ended: Promise<void>; readonly end: () => void } | undefined
 
@@ -67,18 +67,21 @@ export class Budget {
     this.deliveries = new DeliveryLimit(0.75 * this.waitingBytesMax)
   }
 
-  /** The waiting calls are beyond their limit. */
+  /** Whether waiting calls have reached `waitingBytesMax`. */
   get isFull(): boolean {
     return this.#use >= 1
   }
 
-  /** Whether to refuse a new request. One that adds to no backlog is refused only when the heap is short. */
+  /**
+   * Decides whether to refuse a request. One that adds to no backlog is refused only well above the limit, and by
+   * default only if the heap is short.
+   */
   refuses(addsToBacklog: boolean): boolean {
     if (addsToBacklog) return this.isFull
     return this.#use >= REFUSES_ALL && (this.#isWaitingCapped || this.#isHeapShort())
   }
 
-  /** Whether the open calls of one entity, the oldest of which has waited this long, are a cause of a full budget. */
+  /** Checks whether an entity's open calls are old or large enough to count as a backlog. */
   isBacklog(bytes: number, waitedMs: number): boolean {
     return waitedMs >= BACKLOG_MS || bytes >= this.waitingBytesMax / 16
   }
@@ -87,18 +90,18 @@ export class Budget {
   refusesSubscription(): boolean {
     const { heapBytes, heapUsed } = this.#resources
     if (this.subscribedBytes >= this.memory.bytesMax) return this.#isHeapShort()
-    // The readers of results can keep copies, which no estimate sees.
+    // Also measure the heap, because estimates miss the copies that subscribers keep.
     return this.subscribedBytes >= heapBytes / 3 && heapUsed() >= NEARLY_FULL * heapBytes
   }
 
-  /** For a client's read. Throws OVERLOADED if all requests are refused. */
+  /** Admits a client's read, or throws OVERLOADED. */
   admit(): void {
     if (!this.refuses(false)) return
     this.shed.budget++
     throw overloaded(NODE_FULL)
   }
 
-  /** Records a use of an entity, and its size after that. */
+  /** Records an entity's use and new size. */
   use(entity: Resident, hasState: boolean, bytes: number): void {
     this.memory.lent = Math.max(this.waiting.bytes - this.waitingBytesMax, 0)
     this.memory.use(entity.holding, hasState ? 'Stored' : 'Empty', bytes)
@@ -107,15 +110,15 @@ export class Budget {
     void detached(() => this.#sweep())
   }
 
-  /** Adds to the memory of the entities that are being passivated, or subtracts from it. */
+  /** Adjusts the memory count of entities being passivated. */
   countPassivating(bytes: number): void {
     this.#passivatingBytes += bytes
     if (!this.#isPassivationBehind) this.#loadsPause?.end()
   }
 
   /**
-   * What a load must wait for, if anything. Queries and subscriptions load entities without waiting in a mailbox.
-   * On a busy node they could otherwise fill the heap with released entities that wait for their turn to stop.
+   * Returns a promise that delays entity loads while passivation is behind. Queries and subscriptions bypass mailboxes,
+   * so they could otherwise fill the heap with entities waiting to stop.
    */
   roomForLoad(): Promise<void> | undefined {
     if (this.#loadsPause === undefined && this.#isPassivationBehind) {
@@ -132,7 +135,7 @@ export class Budget {
     return this.#loadsPause?.ended
   }
 
-  /** Runs a read of the store for a client, when it is the turn of `user`. A service has no user. */
+  /** Runs a client's store read, queued fairly by `user` (undefined for services). */
   async read<T>(user: string | undefined, read: () => Promise<T>): Promise<T> {
     this.waiting.bytes += READ_BYTES
     try {
@@ -143,7 +146,7 @@ export class Budget {
     }
   }
 
-  /** The entities with the most calls, and those with the most waiting calls. */
+  /** Returns the five busiest entities and five longest queues. */
   loads(): { busiest: EntityLoad[]; longestQueues: EntityLoad[] } {
     const now = this.#timers.elapsed()
     const loads: EntityLoad[] = []
@@ -166,7 +169,7 @@ export class Budget {
     return this.#passivatingBytes > this.#resources.heapBytes / 32
   }
 
-  /** The share of `waitingBytesMax` that is in use. Entities that cannot be passivated can take a part of it. */
+  /** The used fraction of `waitingBytesMax`, including entity memory far above its own limit. */
   get #use(): number {
     const { waiting, memory } = this
     if (waiting.bytes === 0) return 0
@@ -174,7 +177,9 @@ export class Budget {
     return (waiting.bytes + excess) / this.waitingBytesMax
   }
 
-  /** The estimates miss what the app's code holds, and the measurement misses what is still in the young generation. */
+  /**
+   * Checks both estimated and measured heap use: estimates miss app data, and measurements miss the young generation.
+   */
   #isHeapShort(): boolean {
     const { heapBytes, heapUsed } = this.#resources
     const estimate = this.memory.bytes + this.waiting.bytes
@@ -196,7 +201,7 @@ export class Budget {
     })
   }
 
-  /** Passivates the idle entities without a state, for as long as there are any. */
+  /** Periodically passivates idle stateless entities until none are left. */
   async #sweep(): Promise<void> {
     for (let hasMore = true; hasMore && !this.#timers.isStopped;) {
       await this.#timers.idle(EMPTY_MS)
@@ -211,14 +216,14 @@ export class Budget {
   }
 }
 
-/** The refusal of an attempt that has not started. */
+/** Creates the OVERLOADED error for an attempt that never started. */
 export function overloaded(reason: string): TroupeError {
   return new TroupeError('OVERLOADED', refusalText(reason))
 }
 
 export const NODE_FULL = 'too many calls are waiting on the node'
 const REFUSES_ALL = 1.25
-/** Shares of the heap. */
+/** The fractions of the heap at which it counts as short or nearly full. */
 const SHORT_ESTIMATED = 0.55
 const SHORT_MEASURED = 0.75
 const NEARLY_FULL = 0.85
@@ -226,7 +231,7 @@ const LOADS_PAUSE_MS = 1_000
 const BACKLOG_MS = 1_000
 const MEMORY_SLACK = 1.25
 const READ_BYTES = 1_024
-/** An entity without a state is passivated after one to two times this. */
+/** A stateless entity is passivated after being idle for one to two times this long. */
 const EMPTY_MS = 3_000
-/** Only the most recently used entities are compared, so that a report takes a few milliseconds. */
+/** How many recently used entities a load report examines, to keep it fast. */
 const REPORTED_MAX = 10_000

@@ -36,9 +36,9 @@ import type { Timers } from '../timers.ts'
 export interface StartedType {
   readonly definition: Definition
   readonly shards: Shards<Command>
-  /** False if this node lacks the type's role. */
+  /** Whether this node has the role that the type requires. */
   readonly mayHost: boolean
-  /** Names the type's role while no member has it. */
+  /** Returns a problem description while no member has the type's role. */
   readonly roleProblem: () => string | undefined
 }
 
@@ -47,18 +47,18 @@ interface OpenCall {
   readonly ref: EntityRef<Command>
   readonly startedAt: number
   attempts: number
-  /** Undefined during a pause between attempts. */
+  /** The current attempt's message, or undefined between attempts. */
   message: Call | undefined
   resendAt: number
-  /** The entity has been asked whether it has the call, since `resendAt` was set. */
+  /** Whether the entity was asked about this call since `resendAt` was set. */
   isProbed: boolean
-  /** The entity has replied that it does not have the current attempt. */
+  /** Whether the entity replied that it lacks the current attempt. */
   isMissing: boolean
-  /** How many probes in a row have had no reply by `resendAt`. */
+  /** The number of consecutive probes without a reply. */
   unanswered: number
   /** When its client stops waiting. Undefined for a call that is never shed. */
   expiresAt: number | undefined
-  /** Undefined once the entity has been told. */
+  /** Checks whether the client has disconnected. Cleared once the entity is notified. */
   hasHungUp: (() => boolean) | undefined
   readonly bytes: number
 }
@@ -68,9 +68,9 @@ type OpenCalls = OpenCall[] & { bytes: number }
 
 /** The calling side of a node: gives each call an id and retries it until its deadline. */
 export class Caller {
-  /** By type name, and by the key in `entities` where that differs. */
+  /** The entity types, by name and by key in `entities`. */
   readonly types: Map<string, StartedType> = new Map()
-  /** Calls that start now come from the app's `setup`. */
+  /** Whether the app's `setup` is still running. */
   isInSetup = true
   readonly #system: ActorSystem
   readonly #uid: string
@@ -78,7 +78,7 @@ export class Caller {
   readonly #metrics: AppMetrics
   readonly #open = new Map<string, OpenCalls>()
   readonly #budget: Budget
-  /** Of all open calls. */
+  /** The memory of all open calls. */
   #bytes = 0
   #isResending = false
   #hasWarnedOfUser = false
@@ -100,7 +100,7 @@ export class Caller {
     return this.#open.size === 0
   }
 
-  /** `share` is the memory of the open calls to this entity, as a multiple of that of the average entity with any. */
+  /** Returns an entity's load. `share` is its open calls' memory, relative to the average entity with open calls. */
   loadOf(type: string, id: string, now: number): { share: number; isBacklog: boolean } {
     const open = this.#open.get(qualified(this.types.get(type)?.definition.name ?? type, id))
     if (open === undefined) return { share: 0, isBacklog: false }
@@ -108,7 +108,6 @@ export class Caller {
     return { share: (open.bytes * this.#open.size) / this.#bytes, isBacklog }
   }
 
-  /** Throws UNKNOWN_ENTITY. */
   type(name: string): StartedType {
     const type = this.types.get(name)
     if (type !== undefined) return type
@@ -118,7 +117,7 @@ export class Caller {
     )
   }
 
-  /** Throws UNKNOWN_ENTITY or INVALID_ENTITY_ID. */
+  /** Returns the entity's ref, or throws UNKNOWN_ENTITY or INVALID_ENTITY_ID. */
   ref(type: string, id: string): EntityRef<Command> {
     const { shards } = this.type(type)
     try {
@@ -169,7 +168,7 @@ export class Caller {
       key,
       user,
       origin,
-      // V8 copies an object much faster if the copy gains no property.
+      // Predeclare these, because V8 copies an object faster if it gains no properties.
       attemptKey: undefined,
       lostMs: 0,
       isRetry: false,
@@ -177,8 +176,8 @@ export class Caller {
   }
 
   /**
-   * Resolves with the method's result once that is durable; for a batch of sends, with the reply. The result of a
-   * call that is forwarded for a client stays encoded.
+   * Sends a call with retries, and resolves with its durable result, still encoded if `isForwarded`. For a batch of
+   * sends, resolves with the reply.
    */
   async send(request: Request, isForwarded: boolean = false): Promise<unknown> {
     const { type, id, method, args, timeoutMs, signal, key, chain, attemptKey, more, origin } =
@@ -186,11 +185,11 @@ export class Caller {
     const timers = this.#timers
     const isBatch = more !== undefined
     const metrics = isBatch ? undefined : this.#metrics.methods.get(type)?.get(method)
-    // Calls can overtake a batch, so batches have a session of their own.
+    // Calls can overtake a batch, so batches are sequenced separately.
     const target = isBatch ? `${qualified(type, id)}\0` : qualified(type, id)
     const isSetup = request.isSetup ?? this.isInSetup
     const open = this.#open.get(target) ?? noCalls()
-    // A ref remembers where its entity runs.
+    // Reuse the ref, which caches the entity's location.
     const ref = open[0]?.ref ?? this.ref(type, id)
     const sequence = ++this.#sequence
     request.onSend?.(`${this.#uid}.${sequence}`)
@@ -212,7 +211,7 @@ export class Caller {
       unanswered: 0,
       expiresAt: origin && startedAt + timeoutMs - (request.lostMs ?? 0),
       hasHungUp: origin?.hasHungUp,
-      // The caller also keeps the decoded arguments.
+      // The arguments count twice: encoded, and decoded in the caller.
       bytes: 2 * args.length + (isForwarded ? REQUEST_BYTES : CALL_BYTES),
     }
     this.#count(open, call.bytes)
@@ -248,7 +247,7 @@ export class Caller {
       for (let leftMs = timeoutMs; leftMs > 0;) {
         let reply: Reply | undefined
         try {
-          // An error of the ask is replaced below, by one with the stack of the code that awaits the call.
+          // Skip the call site: ask errors are replaced below with the awaiting code's stack.
           const options: OwnAskOptions = {
             timeoutMs: leftMs,
             signal,
@@ -271,19 +270,19 @@ export class Caller {
         leftMs = startedAt + timeoutMs - timers.elapsed()
         let pauseMs = Math.min(10 * 2 ** call.attempts, PAUSE_MS_MAX)
         const isShed = reply?.isShed === true
-        // With only one attempt, which was shed, nothing can still be applied.
+        // The only attempt was shed, so the call was certainly not applied.
         if (isShed && call.attempts === earlierAttempts + 1) {
           call.attempts = earlierAttempts
           const refusal = origin?.isRefusable ? overloaded(reason as string) : request.onShed?.()
           isRefused = refusal !== undefined
           if (refusal !== undefined) throw refusal
         }
-        // A nested call that was not refused has to run, because its method may have had effects.
+        // Stop shedding a nested call that was not refused, because its calling method may have had effects.
         if (chain !== undefined) call.expiresAt = undefined
         else if ((isShed || this.#budget.isFull) && origin?.hasHungUp?.()) break
         if (isShed) pauseMs = PAUSE_MS_MAX * (1 + this.#system.platform.random.next())
         if (isBatch) {
-          // A batch waits for a busy target for as long as it takes, but reports a fault that lasts.
+          // A batch waits indefinitely for a busy target, but fails on a persistent fault.
           troubleSince = reply?.isBusy ? undefined : (troubleSince ?? timers.elapsed())
           if (timers.elapsed() - (troubleSince ?? Infinity) >= CALL_TIMEOUT_MS)
             throw new Error(reason ?? 'the entity did not reply')
@@ -299,7 +298,7 @@ export class Caller {
         `${label(request)} did not finish within ${timeoutMs} ms and may or may not be applied: ${reason ?? 'the entity did not reply'}`,
       )
     } catch (error) {
-      // A refused attempt counts as shed. As a call it would hide the latency of those that waited.
+      // Leave refusals out of the call metrics, where they would skew the latency.
       if (!isRefused) metrics?.failed(signal?.aborted ? 'ABORTED' : codeOf(error))
       if (signal?.aborted && origin !== undefined && call.message !== undefined)
         this.#probe(ref, [], [call])
@@ -315,11 +314,11 @@ export class Caller {
   }
 
   /**
-   * Repeats calls that have had no reply, since not every loss is reported. A repeat has the same reply address, so a
-   * call that is only waiting keeps its place. But its outcome has to be stored, so the entity is asked first.
+   * Resends calls without a reply, since losses can be silent. A resend keeps its reply address and queue position, but
+   * forces a stored receipt, so the entity is probed first.
    *
-   * A call is repeated only if the entity replies that it lacks it. While an entity stops, the probe waits for its next
-   * owner. A repeat would wait too, and run a method there again that has finished without storing anything.
+   * A call is resent only if the entity replies that it lacks it. During a handoff, a blind resend could rerun a method
+   * that finished without storing anything.
    */
   async #resend(): Promise<void> {
     this.#isResending = true
@@ -353,7 +352,7 @@ export class Caller {
     this.#isResending = false
   }
 
-  /** Whether a member ignores probes. Release 0.4.0 added the reply to them, together with the sessions of clients. */
+  /** Checks whether a member predates 0.4.0 and so ignores probes. `ClientSessions` marks that release. */
   #hasOldMember(): boolean {
     const { state, remoting } = Cluster.get(this.#system)
     const featuresOf = (node: UniqueAddress): number =>
@@ -375,7 +374,7 @@ export class Caller {
     else call.ref.tell({ ...repeat, more: [], deadline: this.#timers.now() + CALL_TIMEOUT_MS })
   }
 
-  /** Postpones the repeats of the `silent` calls that their entity has, and tells it of the `abandoned` ones. */
+  /** Asks the entity which `silent` calls it still has, postponing their resends, and reports the `abandoned` ones. */
   #probe(
     ref: EntityRef<Command>,
     silent: readonly OpenCall[],
@@ -399,14 +398,14 @@ export class Caller {
         if (held.has(call.sequence)) this.#postpone(call)
         else {
           call.isMissing = true
-          // The reply of a former owner may still be on its way.
+          // Wait briefly: the entity's previous node may still deliver a reply.
           if (call.unanswered > 0) call.resendAt = this.#timers.elapsed() + OVERTAKEN_MS
           call.unanswered = 0
         }
       }
     }
     const options: OwnAskOptions = { timeoutMs: PROBE_TIMEOUT_MS, omitsCallSite: true }
-    // Without a reply the probe is repeated.
+    // Ignore failures: an unanswered probe is repeated.
     ref.ask(create, options).then(answered, () => {})
   }
 
@@ -420,7 +419,7 @@ export class Caller {
     this.#budget.waiting.bytes += bytes
   }
 
-  /** Attempts a batch of the entity `holder`. With a `reason`, the send after the delivered ones has failed. */
+  /** Delivers a batch of `holder`'s sends. Returns how many were delivered, and why the next one failed. */
   async deliver(
     batch: Batch,
     holder: string,
@@ -467,12 +466,12 @@ export class Caller {
     return { delivered, reason }
   }
 
-  /** Tells a target to forget sends. If this message is lost, the target asks later. */
+  /** Tells a target to drop the receipts of delivered sends. If this is lost, the target asks later. */
   release({ type, id, keys }: Release): void {
     detached(() => this.ref(type, id).tell({ type: 'Release', keys }))
   }
 
-  /** Those of `work` that the entity has durably finished or cancelled. None if it does not say. */
+  /** Returns the `work` items that the entity has durably finished or cancelled, or none without a reply. */
   async finishedWork({ type, id }: Target, work: readonly string[]): Promise<readonly string[]> {
     try {
       const reply = await this.ref(type, id).ask<Reply>(
@@ -486,7 +485,7 @@ export class Caller {
     }
   }
 
-  /** Each attempt and repeat of a batch has a new deadline, so it can wait for a slow target. */
+  /** Turns a call into a batch message with a fresh deadline, so that it can wait for a slow target. */
   #asBatch(message: Call, { key, trace, more, isSetup }: Request): Call {
     return {
       ...message,
@@ -505,7 +504,7 @@ export class Caller {
       const message = `this node has stopped, and ${label(request)} may or may not be applied; call through another node`
       throw new TroupeError('NODE_STOPPED', message, { cause })
     }
-    // After an attempt with an unknown outcome, "not applied" would be a false promise.
+    // MAILBOX_FULL promises "not applied", which only a first attempt can guarantee.
     if (cause.code === 'MAILBOX_FULL' && !isRetry) {
       const message = `too many calls are waiting for the entity, so ${label(request)} was not applied; retry later, or raise mailboxCapacity`
       throw new TroupeError('MAILBOX_FULL', message, { cause })
@@ -531,7 +530,7 @@ export class Caller {
   }
 }
 
-/** A method may pass on the OVERLOADED of another cluster, which would tell a client that it was not started. */
+/** Converts a failure to an error. Wraps a method's own OVERLOADED, which clients would read as "not started". */
 function thrownBy(failure: Failure): Error {
   const error = toError(failure)
   if (!(error instanceof TroupeError) || error.code !== 'OVERLOADED') return error
@@ -565,12 +564,12 @@ const BATCH_WAIT_MS = 3_600_000
 const HOLDS_TIMEOUT_MS = 5_000
 const RESEND_MS = 3_000
 const PAUSE_MS_MAX = 500
-/** How long before its repeat the entity is asked for a call. */
+/** How long before a resend the entity is probed. */
 const PROBE_MS = 1_500
-/** Longer than the longest pause between probes, so that one is always waiting for the next owner. */
+/** Exceeds the longest interval between probes, so that one is always pending during a handoff. */
 const PROBE_TIMEOUT_MS = 10_000
 const OVERTAKEN_MS = 250
 const PROBED_MAX = 10_000
-/** The memory of an open call besides its arguments, and of one with its client's request and connection. */
+/** An open call's memory besides its arguments. `REQUEST_BYTES` includes a client's request and connection. */
 const CALL_BYTES = 3 * 1_024
 const REQUEST_BYTES = 10 * 1_024

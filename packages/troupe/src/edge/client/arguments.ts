@@ -1,4 +1,4 @@
-/** Validation of what callers pass to an edge replica. */
+/** Validation of an edge replica's arguments. */
 import type { Counts, PNCounter } from '@troupe/crdt'
 import { encode } from '@troupe/crdt/wire'
 import type { AnyKey } from '@troupe/replicator/keys'
@@ -44,11 +44,11 @@ export function checkWait(options: EdgeWaitOptions): void {
 
 export function checkKey(key: AnyKey): void {
   if (!isKey(key)) throw invalid("expected a key, such as GCounterKey.create('views')")
-  // A name that cannot be encoded would fail the transaction that it shares with other keys.
+  // Fail early: an unencodable name would also fail other keys' shared transaction.
   encode(nameCodec, key.name)
 }
 
-/** What `modify` adds to a counter. */
+/** Runs `modify` on an empty counter and returns the amounts added. */
 export function amountOf(key: AnyKey, modify: (counter: never) => unknown): Counts {
   checkKey(key)
   if (!isWritable(key))
@@ -69,7 +69,7 @@ export function amountOf(key: AnyKey, modify: (counter: never) => unknown): Coun
   return counter.countsOf(READER.id)
 }
 
-/** Every number among the options is a timer's delay. */
+/** Validates option names and types. Numbers must be valid timer delays. */
 function checkTypes(options: object, types: Readonly<Record<string, string>>): void {
   for (const [name, value] of Object.entries(options)) {
     const type = types[name]

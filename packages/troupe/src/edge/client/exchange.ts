@@ -4,7 +4,7 @@ import { exceeds, type Refusal, type ToClient, type ToNode, WRITES_MAX, ZERO } f
 import { type Slot, slotId } from './ledger.ts'
 import type { Mirror } from './mirror.ts'
 
-/** A subscription, or the id of a slot. */
+/** What a channel serves: a key's local mirror, or the id of a write slot. */
 type Subject = Mirror | string
 
 interface Channel {
@@ -17,7 +17,7 @@ interface Channel {
 
 export type Outcome =
   | { readonly type: 'Received'; readonly mirror: Mirror }
-  /** Without `held` the cluster has forgotten the slot. Call `recorded` afterwards. */
+  /** A write's result; no `held` means that the cluster forgot the slot. Call `recorded` afterwards. */
   | { readonly type: 'Written'; readonly slot: Slot; readonly held: Counts | undefined }
   | { readonly type: 'Refused'; readonly error: EdgeError }
 
@@ -44,7 +44,7 @@ export class Exchange {
     this.#refusals.clear()
   }
 
-  /** The messages to send now. The caller may stop after any of them. */
+  /** Yields the messages to send. The caller may stop at any point. */
   *outgoing(mirrors: Iterable<Mirror>, pending: ReadonlyMap<string, Slot>): Generator<ToNode> {
     yield* this.#closings()
     for (const mirror of mirrors) {
@@ -76,7 +76,7 @@ export class Exchange {
       this.close(subject)
       const [access, name] =
         typeof subject === 'string' ? ['write', sent?.name] : ['read', subject.key.name]
-      // Refused between OpenWrite and Write: the next attempt reports it.
+      // No write was sent yet, so the next attempt reports the refusal.
       if (name === undefined) return undefined
       const error = new EdgeError(
         message.code,
@@ -100,7 +100,7 @@ export class Exchange {
     return { type: 'Received', mirror: subject }
   }
 
-  /** The outcome of a write is in the storage, so the slot can be sent again. */
+  /** Marks a write's outcome as stored, so that the slot can be sent again. */
   recorded(slot: Slot): void {
     const channel = this.#bySubject.get(slotId(slot))
     if (channel) channel.sent = undefined
@@ -115,7 +115,7 @@ export class Exchange {
     this.#closed.push(channel.id)
   }
 
-  /** Returns false if all write channels are busy. */
+  /** Yields the messages that upload a slot. Returns false if all write channels are busy. */
   *#upload(id: string, slot: Slot): Generator<ToNode, boolean> {
     const { name, typeName, secret, total, confirmed } = slot
     let channel = this.#bySubject.get(id)

@@ -3,8 +3,8 @@ import type { FileHandle } from 'node:fs/promises'
 import type { EdgeStorage } from './storage.ts'
 
 /**
- * One file for each record, replaced atomically. A file ends with its own inode number and creation time:
- * they no longer match in a copy or a restored backup.
+ * Opens an edge storage with one atomically replaced file per record. Each file ends with its inode number and creation
+ * time, to detect copies and restored backups.
  */
 export async function folderStorage(path: string): Promise<EdgeStorage> {
   const fs = process.getBuiltinModule('node:fs/promises')
@@ -56,13 +56,13 @@ async function identityOf(file: FileHandle): Promise<Uint8Array> {
 
 function isSameFile(stored: Uint8Array, identity: Uint8Array): boolean {
   const [ino = 0n] = new BigInt64Array(identity.buffer)
-  // Windows can give a renamed file the creation time of the one that it replaces ("tunneling"). An NTFS id
-  // is enough without the time, because its top 16 bits count the reuses of the file's record.
+  // On Windows, compare only the NTFS id, whose top 16 bits count reuses. A renamed file may inherit the replaced
+  // file's creation time ("tunneling").
   const countsReuse = process.platform === 'win32' && ino >> 48n > 0n
   return identity.subarray(0, countsReuse ? 8 : 16).every((byte, i) => byte === stored[i])
 }
 
-/** The lock is a local socket, so it ends with a killed process. Returns the function that releases it. */
+/** Locks the folder with a local socket, which a killed process releases. Returns the unlock function. */
 async function lock(folder: string): Promise<() => Promise<void>> {
   const net = process.getBuiltinModule('node:net')
   const events = process.getBuiltinModule('node:events')

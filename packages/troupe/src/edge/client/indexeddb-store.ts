@@ -1,6 +1,6 @@
 import type { EdgeStorage } from './storage.ts'
 
-/** Tabs share the database. IndexedDB runs their read-write transactions one after another. */
+/** Opens an edge storage that tabs share. IndexedDB serializes their read-write transactions. */
 export function indexedDbStorage(name: string): EdgeStorage {
   const fullName = `troupe-edge:${name}`
   const tabs = new BroadcastChannel(fullName)
@@ -12,7 +12,7 @@ export function indexedDbStorage(name: string): EdgeStorage {
       request.addEventListener('upgradeneeded', () => request.result.createObjectStore(STORE))
       request.addEventListener('error', () => reject(request.error))
       request.addEventListener('success', () => {
-        // An open connection would block the deletion of the database.
+        // Close on request, or this connection would block the database's deletion.
         request.result.addEventListener('versionchange', () => request.result.close())
         resolve(request.result)
       })
@@ -49,7 +49,7 @@ export function indexedDbStorage(name: string): EdgeStorage {
       try {
         if (database) return transact(database, record, change)
       } catch {
-        // The transaction did not begin: clearing the site's data closes the connection.
+        // Clearing the site's data closes the connection, so reopen it below.
       }
       return transact((database = await open()), record, change)
     },

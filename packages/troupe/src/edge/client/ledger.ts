@@ -3,7 +3,7 @@ import { type Codec, list, record, uint } from '@troupe/crdt/wire'
 import { EdgeError } from '../errors.ts'
 import { COUNT_MAX, countsCodec, exceeds, idCodec, nameCodec, ZERO } from '../protocol.ts'
 
-/** What this client has counted in one key under one replica id. */
+/** This client's counts for one key under one replica id. */
 export interface Slot {
   readonly name: string
   readonly typeName: string
@@ -14,7 +14,7 @@ export interface Slot {
 }
 
 export interface LedgerRecord {
-  /** Tells this storage from the one that replaces it after it was cleared. */
+  /** Identifies this storage, to detect that it was cleared and recreated. */
   readonly id: string
   readonly revision: number
   readonly secret: string
@@ -40,9 +40,9 @@ export const ledgerCodec: Codec<LedgerRecord> = record({
 /**
  * A client's own counts during one storage transaction.
  *
- * Only slots of the current secret grow, and a total is stored before it is sent, so the cluster never
- * holds more than the storage. Whenever that is in doubt the secret is replaced. Slots of earlier secrets
- * are still sent, which is safe because the cluster keeps the maximum.
+ * Only slots of the current secret grow, and totals are stored before being sent, so the cluster never holds more than
+ * the storage. If that is in doubt, the secret is replaced. Older slots are still sent, which is safe because the
+ * cluster keeps the maximum.
  */
 export class Ledger {
   readonly #stored: LedgerRecord
@@ -59,20 +59,20 @@ export class Ledger {
     this.#isChanged = stored === undefined
   }
 
-  /** The stored record itself if nothing has changed. */
+  /** Returns the next record, or the stored one if unchanged. */
   toRecord(): LedgerRecord {
     if (!this.#isChanged) return this.#stored
     const { id, revision } = this.#stored
     return { id, revision: revision + 1, secret: this.#secret, slots: [...this.#slots.values()] }
   }
 
-  /** Continues under a new replica id. */
+  /** Switches to a new secret and replica id. */
   rotate(): void {
     this.#secret = this.#newSecret()
     this.#isChanged = true
   }
 
-  /** Restores what this client last read, if the storage was cleared or rolled back since. */
+  /** Restores the counts of `last` if the storage has since been cleared or rolled back. */
   recover(last: LedgerRecord): void {
     if (last.id === this.#stored.id && last.revision <= this.#stored.revision) return
     this.rotate()
@@ -113,7 +113,7 @@ export class Ledger {
     this.#put({ ...slot, total })
   }
 
-  /** The cluster has stored `sent`. False if it holds more than this storage ever counted. */
+  /** Records that the cluster stored `sent`. Returns false if the cluster holds more than this storage counted. */
   confirm(sent: Slot, held: Counts): boolean {
     const slot = this.#slots.get(slotId(sent))
     if (slot === undefined) return true
@@ -124,7 +124,7 @@ export class Ledger {
     return false
   }
 
-  /** The cluster has dropped the slot. Only its unconfirmed part is still to be counted. */
+  /** Moves the unconfirmed counts of a slot that the cluster dropped into a new slot. */
   restart(sent: Slot): void {
     const slot = this.#slots.get(slotId(sent))
     if (slot === undefined) return
@@ -155,7 +155,7 @@ export function slotId({ secret, typeName, name }: Slot): string {
   return `${secret} ${typeName} ${name}`
 }
 
-/** The slots with unconfirmed counts, by id. */
+/** Returns the slots with unconfirmed counts, by id. */
 export function pendingIn({ slots }: LedgerRecord): ReadonlyMap<string, Slot> {
   return new Map(slots.filter(isPending).map((slot) => [slotId(slot), slot]))
 }

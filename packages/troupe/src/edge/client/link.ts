@@ -12,7 +12,7 @@ export interface LinkOptions {
 
 export interface LinkEvents {
   receive(message: ToClient): void
-  /** Without an error: the link was stopped, or the device's network changed. */
+  /** Reports a lost connection. `error` is undefined after a stop or network change. */
   lost(error: EdgeError | undefined): void
 }
 

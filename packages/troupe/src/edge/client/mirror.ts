@@ -50,21 +50,21 @@ export const cacheCodec: Codec<ReadonlyMap<string, Cached>> = map(
 )
 
 /**
- * A copy of a node's value, with the client's own counts on top. Nodes forget old removals and departed
- * replicas, so the copy is never sent back, and a snapshot replaces it instead of being merged into it.
+ * A local copy of a node's value, plus the client's own counts. Nodes forget old removals and departed replicas, so the
+ * copy is never sent back, and snapshots replace it instead of merging.
  */
 export class Mirror {
   readonly key: AnyKey
   cursor: Cursor | undefined
-  /** Grows whenever `value` changes. */
+  /** Increases whenever `value` changes. */
   version = 0
   #copy: Crdt | undefined
   #snapshot: Crdt | undefined
   #own: readonly (Slot & { readonly replica: string })[] = []
-  /** Own replica ids that the copy is recent enough to hold. If it lacks one, the cluster has dropped it. */
+  /** This client's replica ids that the copy should contain. A missing one was dropped by the cluster. */
   #covered: readonly string[] = []
   #confirmedAtOpen: readonly string[] = []
-  /** Own counts that the copy lacks. */
+  /** This client's counts that the copy lacks. */
   #ahead: readonly (readonly [replica: string, counts: Counts])[] = []
   #merged: GCounter | undefined
 
@@ -102,7 +102,7 @@ export class Mirror {
     this.#refresh(false)
   }
 
-  /** A subscription begins. The node reads from a majority, so its reply has all confirmed counts. */
+  /** Starts a subscription. Notes the confirmed slots, which the node's majority read will include. */
   open(): void {
     this.#snapshot = undefined
     this.#confirmedAtOpen = this.#own
@@ -110,7 +110,7 @@ export class Mirror {
       .map(({ replica }) => replica)
   }
 
-  /** False if the copy has diverged from the node's value and needs a snapshot. */
+  /** Applies a delta. Returns false if the copy has diverged and needs a snapshot. */
   apply({ isReset, state, end }: Delta): boolean {
     if (isReset) this.#snapshot = this.key.type.create(READER)
     const snapshot = this.#snapshot
@@ -127,12 +127,12 @@ export class Mirror {
     return true
   }
 
-  /** The cluster has no such key. */
+  /** Empties the copy when the cluster lacks the key. */
   clear(): void {
     this.#caughtUp(undefined, undefined, this.#copy !== undefined)
   }
 
-  /** `bytes` are a state followed by its layout. Only decoding the state shows where it ends. */
+  /** Merges `bytes`, a state followed by its layout. A first decoding pass finds the state's end. */
   #merge(target: Crdt, bytes: Uint8Array): boolean {
     const reader = new ByteReader(bytes)
     this.key.type.create(READER).merge(reader)
@@ -166,7 +166,7 @@ export class Mirror {
   }
 }
 
-/** Accepts every timestamp: a device's clock may be far off, and nodes have checked them. */
+/** A replica that accepts every timestamp, because device clocks are unreliable and nodes have checked them. */
 export const READER: Replica = {
   id: 'edge',
   stamp: () => ({ wallMs: 0, counter: 0, replica: 'edge' }),

@@ -11,7 +11,7 @@ import type { EdgePlatform } from './platform.ts'
 import type { SavedState } from './saved-state.ts'
 import type { Edge, EdgeStatus, EdgeWaitOptions, OpenEdgeOptions } from './types.ts'
 
-/** A function is the observer of a status listener. */
+/** The key of a throttle timer. Status listeners use their observer function. */
 type Pause = 'frames' | 'upload' | 'cache' | (() => unknown)
 
 /** The driver of an edge replica: after each event, `#advance` sends what is due and notifies observers. */
@@ -25,7 +25,7 @@ export class EdgeReplica implements Edge {
   readonly #unsaved = new Set<Mirror>()
   readonly #observers = new Set<() => unknown>()
   readonly #pauses = new Map<Pause, () => void>()
-  /** Messages of the refusals that were reported since the last sync. */
+  /** The error messages already reported since the last sync. */
   readonly #reported = new Set<string>()
   #ledger: LedgerRecord
   #pending: ReadonlyMap<string, Slot>
@@ -140,12 +140,12 @@ export class EdgeReplica implements Edge {
     let pauseMs = ERROR_PAUSE_MIN_MS
     const observer = (): unknown => {
       const { status, error } = this
-      // Each failed retry makes a new error, which may name another URL.
+      // While offline, compare codes: each retry's message may name another URL.
       const cause = status === 'offline' ? error?.code : error?.message
       if (status !== last?.status) pauseMs = ERROR_PAUSE_MIN_MS
       else if (cause === last.cause) return undefined
       else if (status === 'offline') {
-        // A listener may call connect(), which clears the error and skips the backoff. Without a pause, it would spin.
+        // Throttle errors, or a listener that calls connect() would spin, skipping the backoff.
         if (this.#pauses.has(observer)) return undefined
         if (error) {
           this.#pause(observer, pauseMs)
@@ -188,7 +188,7 @@ export class EdgeReplica implements Edge {
     void this.#lastUpdate.then(() => {
       const { secret } = this.#ledger
       const awaited = this.#pending
-      // Under a new secret, the awaited counts may have moved to another slot.
+      // After a secret change, await all slots, because counts may have moved.
       isAwaited = ([id, slot]) =>
         secret !== this.#ledger.secret ||
         exceeds(awaited.get(id)?.total ?? slot.confirmed, slot.confirmed)
@@ -291,7 +291,7 @@ export class EdgeReplica implements Edge {
     return done
   }
 
-  /** Picks up what other tabs have stored. */
+  /** Reloads changes stored by other tabs. */
   #reload(): void {
     if (!this.#closing)
       this.#saved
@@ -309,7 +309,7 @@ export class EdgeReplica implements Edge {
       this.#linkError = undefined
     } else if (message.type === 'Pong') {
       exchange?.retryRefused()
-      // A tab may have been killed between its commit and its notification.
+      // Reload in case a tab was killed between committing and notifying.
       if (this.#saved.storage.watch) this.#reload()
     } else if (exchange) {
       const outcome = exchange.receive(message)
@@ -337,7 +337,7 @@ export class EdgeReplica implements Edge {
     }
   }
 
-  /** Once for all the replies that shared a transaction. */
+  /** Schedules one `#advance` for all replies that shared a transaction. */
   #advanceSoon(): void {
     if (this.#isAdvanceQueued) return
     this.#isAdvanceQueued = true
@@ -397,7 +397,7 @@ export class EdgeReplica implements Edge {
     return this.#saved.saveCache(entries).catch((error: EdgeError) => this.#reportOnce(error))
   }
 
-  /** `awaited` returns the subscriptions and slots that are still missing, or undefined when the wait is over. */
+  /** Waits until `awaited`, which lists the outstanding subscriptions and slots, returns undefined. */
   async #wait(
     failure: string,
     options: EdgeWaitOptions,
@@ -479,5 +479,5 @@ const CACHE_PAUSE_MS = 500
 const ERROR_PAUSE_MIN_MS = 1_000
 const ERROR_PAUSE_MAX_MS = 15_000
 const FRAMES_PAUSE_MS = 200
-/** Half of the rate that a node allows. */
+/** The frame limit per `FRAMES_PAUSE_MS`: half the rate that nodes allow. */
 const FRAMES_PER_PAUSE = (FRAMES_PER_SECOND * FRAMES_PAUSE_MS) / 2_000

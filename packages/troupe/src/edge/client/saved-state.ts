@@ -5,7 +5,7 @@ import { cacheCodec, type Cached } from './mirror.ts'
 import { type EdgePlatform, within } from './platform.ts'
 import { decodeRecord, type EdgeStorage, encodeRecord } from './storage.ts'
 
-/** A client's records as last read or written. Transactions run in turn, and waiting changes share one. */
+/** A client's stored records, cached in memory. Transactions run serially, and waiting changes are batched. */
 export class SavedState {
   readonly storage: EdgeStorage
   readonly cache: Map<string, Cached> = new Map()
@@ -18,7 +18,7 @@ export class SavedState {
   #batch: { readonly steps: ((ledger: Ledger) => void)[]; readonly done: Promise<void> } | undefined
   #nextCacheWrite: Promise<void> | undefined
 
-  /** `place` names the storage in errors. */
+  /** Loads the records. `place` names the storage in errors. */
   static async load(
     storage: EdgeStorage,
     place: string,
@@ -50,7 +50,7 @@ export class SavedState {
     return this.#ledger as LedgerRecord
   }
 
-  /** Resolves when the change is durable. A step that throws fails alone. */
+  /** Applies `step` to the ledger and resolves once durable. A throw fails only this step. */
   async change<T>(step: (ledger: Ledger) => T): Promise<T> {
     const { steps, done } = (this.#batch ??= {
       steps: [],
@@ -74,7 +74,7 @@ export class SavedState {
     return outcome.value as T
   }
 
-  /** Keeps the entries that other tabs have stored. Also waits for all earlier transactions. */
+  /** Merges `entries` into the stored cache, keeping other tabs' entries. Waits for earlier transactions. */
   saveCache(entries: readonly (readonly [string, Cached])[]): Promise<void> {
     addLatest(this.cache, entries)
     addLatest(this.#unsaved, entries)
@@ -102,7 +102,7 @@ export class SavedState {
       : decodeRecord(cacheCodec, stored, `"cache" in ${this.#place}`)
   }
 
-  /** Usually the storage still holds what this client wrote last, which needs no checksum. */
+  /** Decodes the ledger, unless the bytes equal this client's last write. */
   #readLedger(stored: Uint8Array): LedgerRecord {
     const last = this.#encoded
     if (
@@ -152,7 +152,7 @@ export class SavedState {
   }
 }
 
-/** Evicts the entries that were written longest ago. */
+/** Adds entries to the cache, evicting the least recently written. */
 function addLatest(cache: Map<string, Cached>, entries: Iterable<readonly [string, Cached]>): void {
   for (const [name, cached] of entries) {
     cache.delete(name)

@@ -6,9 +6,9 @@ import { asEdgeError, EdgeError } from '../errors.ts'
 /** Where an edge replica keeps its two records: its own `counts`, and the `cache` of its subscriptions. */
 export interface EdgeStorage {
   /**
-   * Reads a record and replaces it with the result of `change`, atomically among all users of the storage.
-   * Writes nothing if `change` throws or returns undefined. Resolves when the write is durable. `isCopy`
-   * says that the record was copied or restored, so that another client may have the same replica id.
+   * Reads a record and replaces it with the result of `change`, atomically among all users of the storage. Writes
+   * nothing if `change` throws or returns undefined. Resolves when the write is durable. `isCopy` marks a copied or
+   * restored record, whose replica id another client may share.
    */
   update(
     record: 'counts' | 'cache',
@@ -20,7 +20,7 @@ export interface EdgeStorage {
   close?(): void | Promise<void>
 }
 
-/** Storage that ends with the process or page: for tests, and for clients that only read. */
+/** Creates an in-memory storage, for tests and read-only clients. */
 export function memoryStorage(): EdgeStorage {
   const records = new Map<string, Uint8Array>()
   return {
@@ -31,7 +31,7 @@ export function memoryStorage(): EdgeStorage {
   }
 }
 
-/** A record is `TRPE`, a version byte, the content, and eight bytes of the SHA-256 of all that. */
+/** Encodes a record: `TRPE`, a version byte, the content, and an eight-byte SHA-256 checksum. */
 export function encodeRecord<T>(codec: Codec<T>, content: T): Uint8Array {
   const body = concatBytes(Uint8Array.of(...MAGIC, FORMAT_VERSION), encode(codec, content))
   return concatBytes(body, sha256(body).subarray(0, CHECKSUM_BYTES))

@@ -7,7 +7,7 @@ import type { EdgeStorage } from './storage.ts'
 export interface OpenEdgeOptions {
   /** The name of an IndexedDB database in a browser, a folder in Node.js, or your own storage. */
   readonly storage: string | EdgeStorage
-  /** Passed to the app's `edge.authorize`. A function is called for each connection. */
+  /** The token for the app's `edge.authorize`. A function is called for each connection. */
   readonly token?: string | (() => string | undefined | Promise<string | undefined>) | undefined
   /** The shortest time between two uploads. `whenSynced` does not wait for it. Default 100. */
   readonly syncIntervalMs?: number | undefined
@@ -17,26 +17,31 @@ export interface OpenEdgeOptions {
   readonly onError?: ((error: unknown) => void) | undefined
 }
 
-/** `synced`: a majority of nodes has stored every update, and every subscription has caught up. */
+/**
+ * A replica's sync status. `synced` means that a majority has stored every update, and every subscription has caught
+ * up.
+ */
 export type EdgeStatus = 'offline' | 'syncing' | 'synced'
 
-/** Bounds a wait. */
+/** The timeout and abort signal of a wait. */
 export interface EdgeWaitOptions {
   /** Rejects with EDGE_TIMED_OUT after this time. Default 30,000. */
   readonly timeoutMs?: number | undefined
-  /** Rejects with the signal's reason. */
+  /** Aborts the wait, which rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined
 }
 
 /** A replica outside the cluster. It reads and updates locally, and syncs while it has a connection. */
 export interface Edge extends AsyncDisposable {
-  /** The id under which it counts. It changes when the storage is cleared or copied. */
+  /** The id of this replica's counts. It changes when the storage is cleared or copied. */
   readonly replicaId: string
   /** The current sync status. */
   readonly status: EdgeStatus
-  /** Why it is offline or cannot sync, if known. */
+  /** Why the replica is offline or cannot sync, if known. */
   readonly error: EdgeError | undefined
-  /** The local value of a subscribed key, with this client's stored updates. Throws NOT_SUBSCRIBED. */
+  /**
+   * Returns a subscribed key's local value, including this client's stored updates. Throws NOT_SUBSCRIBED otherwise.
+   */
   read<T extends Crdt, View>(key: Key<T, View>): View | undefined
   /** Changes a GCounter or PNCounter, which need not be subscribed. Resolves when the local storage has the change. */
   update<T extends GCounter, View>(
@@ -61,11 +66,11 @@ export interface Edge extends AsyncDisposable {
   /** Resolves when the updates and subscriptions made before this call are synced. Rejects if a node refuses one. */
   whenSynced(options?: EdgeWaitOptions): Promise<void>
   /**
-   * Calls `listener` at once and after each change of `status` or `error`. While offline, errors that follow each other
-   * quickly are merged, for up to 15 s. Returns the function that ends this.
+   * Calls `listener` immediately and whenever `status` or `error` changes. While offline, rapid errors are merged for
+   * up to 15 s. Returns the unsubscribe function.
    */
   onStatus(listener: (status: EdgeStatus) => unknown): () => void
-  /** The sum of this client's increments and decrements of a key that the cluster has not stored yet. Never negative. */
+  /** Returns the sum of this client's unsynced increments and decrements of a key. Never negative. */
   unsynced(key: AnyKey): number
   /** Drops the unsynced updates of a key that the cluster refuses. */
   discard(key: AnyKey): Promise<void>
