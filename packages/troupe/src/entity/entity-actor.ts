@@ -47,7 +47,9 @@ import type { Resident } from './budget.ts'
 import { SchemaLanes } from './schema-lanes.ts'
 import { Shedder } from './shedder.ts'
 
-/** The sharded actor type that runs a definition. `capacity` bounds the waiting calls of an entity; 0 does not. */
+/**
+ * Creates the sharded actor type for a definition. `capacity` limits each entity's waiting calls; 0 means unlimited.
+ */
 export function entityType(
   environment: Environment,
   definition: Definition,
@@ -56,7 +58,7 @@ export function entityType(
   const actors = new WeakMap<object, EntityActor>()
   const behavior = (): Behavior<Command> =>
     Behaviors.setup((context) => {
-      // Loads, writes and methods have their own timeouts, which fail one call and not the actor.
+      // Use a generous handler limit: loads, writes and methods have their own timeouts, which fail only one call.
       limitHandlers(
         context,
         3 * definition.methodTimeoutMs + environment.persistence.settings.recoveryTimeoutMs,
@@ -91,34 +93,34 @@ class EntityActor implements TaskHost, Publishing, Resident {
   readonly inbox: Inbox
   readonly holding: Holding = new Holding(this)
   usedAt: number
-  /** The calls up to `usedAt`, each weighted by how recent it was. */
+  /** An exponentially decaying count of calls, as of `usedAt`. */
   #recentCalls = 0
   readonly #shedder = new Shedder(this)
   #lanes: SchemaLanes | undefined
   publisher: Publisher | undefined
-  /** Set by sharding when the shard begins to move. From then on, no probe or retry arrives. */
+  /** Set by sharding when the shard starts moving, after which no probes or retries arrive. */
   isMoving = false
   #reader: Reader | undefined
   readonly #capacity: number
   readonly #context: EntityContext
   #entity: StoredEntity | undefined
   #loading: Promise<StoredEntity> | undefined
-  /** While it is set, nothing is loaded or started. */
+  /** The running repair, which blocks loads and calls. */
   #repairing: Promise<Reply> | undefined
-  /** Until this time, a retried call may have been applied before a purge erased its receipt. */
+  /** Until this time, retried calls are rejected, because a purge may have erased their receipts. */
   #purgedUntil = 0
   #driver: WorkDriver | undefined
   #sends: OutboxDriver | undefined
   #tasks: TaskDriver | undefined
-  /** The requests that are being served beside the mailbox. */
+  /** Resolves when the requests served outside the mailbox have finished. */
   #beside: Promise<unknown> | undefined
   #besideCount = 0
   /** The size of the queries that wait for a load or a schema. */
   #queryCharacters = 0
-  /** No call has come, so it passivates when it has done what it was woken for. */
+  /** Whether the entity was woken only for stored work, and so passivates afterwards. */
   #isTemporary = true
   #isOver = false
-  /** Its size from its release until it stops or is used again. */
+  /** The entity's memory while it is being passivated, otherwise 0. */
   #passivatingBytes = 0
 
   constructor(
@@ -140,7 +142,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     this.usedAt = environment.timers.elapsed()
   }
 
-  /** Keeps it from being passivated as idle. */
+  /** Whether tasks, subscriptions or schema checks prevent idle passivation. */
   get hasWork(): boolean {
     return (
       this.#tasks?.hasWork === true ||
@@ -160,15 +162,15 @@ class EntityActor implements TaskHost, Publishing, Resident {
       : undefined
   }
 
-  /** Sees each message before the mailbox does. Only the first attempt of a call goes there. */
+  /** Intercepts each message, and returns whether to enqueue it. Only a call's first attempt is enqueued. */
   admits(message: unknown): boolean {
     const isAdmitted = this.#triage(message as Command)
-    // An entity is not released while a call waits, and is weighed when the call has ended.
+    // A queued call updates the memory estimate when it ends, and blocks release until then.
     if (!isAdmitted || this.holding.list === undefined) this.#weigh()
     return isAdmitted
   }
 
-  /** Passivates the entity to free its memory, unless it has anything to do. */
+  /** Passivates the entity to free memory. Returns false if it is busy. */
   release(): boolean {
     const entity = this.loaded
     const now = this.environment.timers.now()
@@ -244,7 +246,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
       case 'Release':
         this.#work.release(command.keys)
         return false
-      // These never come by the entity's id. Neither does a message of a later release reach the mailbox.
+      // Drop internal messages, which are never addressed by entity id, and unknown ones from later releases.
       case 'Work':
       case 'Commit':
       case 'Stop':
@@ -292,7 +294,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
       entity.record.sweepAt > entity.now()
     if (this.#driver !== undefined || !isIdle) this.#work.plan(entity)
     if (!this.#isTemporary || this.#besideCount > 0 || this.#driver?.isIdle === false) return
-    // Otherwise all entities whose work or receipts fell due during an outage would be in memory at once.
+    // Passivate a woken entity promptly, or all those due after an outage would be in memory at once.
     const now = entity.now()
     if (
       entity.failure !== undefined ||
@@ -309,7 +311,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     this.#context.passivate()
   }
 
-  /** Tells the node's budget that the entity is in use, and how much memory it takes. */
+  /** Reports the entity's use and size to the node's memory budget. */
   #weigh(): void {
     if (this.#isOver) return
     this.#countPassivating(0)
@@ -363,7 +365,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     if (this.#entity?.isInDoubt) this.#leaveUnconfirmed()
   }
 
-  /** The next load on this node, also by a later actor, fences the writes that were sent so far. */
+  /** Records that a write is unconfirmed, so that the entity's next load on this node fences it. */
   #leaveUnconfirmed(): void {
     const { unconfirmedWrites, timers } = this.environment
     unconfirmedWrites.add(qualified(this.definition.name, this.id), timers.elapsed())
@@ -377,7 +379,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     return (this.#tasks ??= new TaskDriver(this))
   }
 
-  /** An entity that is about to stop begins no task, also after a load or call that is under way. */
+  /** Stops the tasks, and prevents a pending load or call from starting new ones. */
   #stopTasks(): void {
     if (this.definition.tasks.size > 0) this.#taskDriver.stop()
   }
@@ -398,7 +400,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     if (isRead) return this.#query(call)
     const isSend = kindOf(call) === 'Send'
     const isFull = inbox.count >= this.#capacity
-    // Sends can wait in their outbox. They take at most half of the places, and always get one.
+    // Sends can wait in their outbox, so batches get at most half the capacity, but always one place.
     const mustWait =
       isSend &&
       inbox.batches > 0 &&
@@ -472,14 +474,14 @@ class EntityActor implements TaskHost, Publishing, Resident {
     this.#serveBeside(replyTo, async (entity) => {
       entity.woken()
       this.plan()
-      // The scheduler limits its open wakes, and so the entities that it has loaded.
+      // Reply only after the tasks are read: the scheduler limits loaded entities by its pending wakes.
       if (this.#tasks !== undefined) await this.#tasks.reads()
       return (await entity.durable()) ?? NOTHING
     })
     this.environment.recorder?.watchLoad(this, this.#loading)
   }
 
-  /** Replies with a view of the entity and its work, once what it shows is durable. */
+  /** Replies with `view` of the entity, once the data it shows is durable. */
   #report(
     replyTo: ActorRef<Reply>,
     view: (entity: StoredEntity) => string | Promise<string>,
@@ -519,12 +521,12 @@ class EntityActor implements TaskHost, Publishing, Resident {
       .finally(() => (this.#repairing = undefined)))
     try {
       const entity = await this.load()
-      // Corrects the indexes, and keeps an unconfirmed write of the repair from landing later.
+      // Write the entity, to correct its indexes and fence any unconfirmed repair write.
       entity.changed()
       await entity.durable()
     } catch (error) {
       this.#leaveUnconfirmed()
-      // Work cannot run without the state.
+      // A retry has failed if the entity cannot be loaded.
       if (repair.action === 'Retry') throw error
     }
     return reply
@@ -570,13 +572,13 @@ class EntityActor implements TaskHost, Publishing, Resident {
     try {
       const waits = this.loaded === undefined
       entity = await this.ready()
-      // The store answers hundreds of loads at once, whose methods would otherwise block the event loop together.
+      // Pace the calls: hundreds of loads can finish at once, and their methods would block the event loop.
       if (waits) await timers.pace()
     } catch (error) {
       return this.#refuse(arrival, storeFailure(error))
     }
     if (kindOf(arrival.call) === 'Send') return this.#work.receive(entity, arrival)
-    // A call after a deadline sees its effect, even if the scheduler is late.
+    // Run due reminders first, so that the call sees their effects even if the scheduler is late.
     if (
       entity.record.freshAt <= arrival.arrivedAt &&
       !(await this.#work.runBefore(entity, arrival))
@@ -609,7 +611,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     cause.arrival = arrival
     cause.failureEndedAt = entity.record.history.failureEndedAt(call, now)
     const run = new MethodRun(entity, cause, isRerun)
-    // Stored work repeats its nested calls as new calls.
+    // Calls made by stored work may be repeats without being marked as retries.
     const mayHaveRun = isRerun || call.key?.holder !== undefined
     const blame = mayHaveRun ? this.environment.guard.blame(run) : undefined
     if (blame === undefined) return this.#run(entity, arrival, run, cause, now)
@@ -641,7 +643,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     return settle.then((end) => this.#conclude(entity, arrival, end(), now))
   }
 
-  /** Ends the turn. The call takes another one when its schema has finished. */
+  /** Parks a call during its asynchronous schema check, and requeues it afterwards. */
   #awaitSchema(entity: StoredEntity, arrival: Arrival, checking: Promise<Checked>): undefined {
     const lanes = (this.#lanes ??= new SchemaLanes())
     lanes.open(arrival)
@@ -669,15 +671,15 @@ class EntityActor implements TaskHost, Publishing, Resident {
   }
 
   /**
-   * Whether a client may repeat this call through another node, because a stopping node has closed its request. The
-   * outcome must then be stored even without a change, as that of a retry is.
+   * Checks whether a stopping node may make the client retry this call elsewhere. A receipt must then be stored even if
+   * nothing changed.
    */
   #mayBeRepeated({ call }: Arrival): boolean {
     if (!isFromClient(call)) return false
     const { system, persistence } = this.environment
     const isStopping = this.isMoving || system.coordinatedShutdown.reason !== undefined
     const isAtRisk = isStopping || call.isInterrupted === true || this.inbox.hasRetries
-    // Without its store, an entity still replies to calls that change nothing.
+    // Skip the receipt during a store outage, so that read-only calls still succeed.
     return isAtRisk && persistence.health.isHealthy
   }
 
@@ -706,7 +708,7 @@ function purged(id: string): Reply {
   return toFailure(new TroupeError('CALL_EXPIRED', message))
 }
 
-/** Those of `work` that are the call id of a reminder, send or task of the entity, encoded. */
+/** Returns, as JSON, the ids in `work` that belong to a pending reminder, send or task. */
 function heldWork({ reminders, outbox, tasks }: LoadedRecord, work: readonly string[]): string {
   const scheduled = [...reminders.all(), ...(tasks?.all() ?? [])]
   const held = new Set([...scheduled.map(({ callId }) => callId), ...outbox.ids()])
@@ -716,19 +718,19 @@ function heldWork({ reminders, outbox, tasks }: LoadedRecord, work: readonly str
 const STARTING = busy('the node is still in the setup of the app')
 const FULL = busy('too many calls are waiting for the entity')
 const BACKLOG = busy('too much stored work is waiting on the node')
-/** Beyond this, callers hold their calls and try again. */
+/** The limit on an entity's queued argument characters, beyond which callers must retry. */
 const MAILBOX_CHARACTERS = 64 * 1024 * 1024
-/** What a waiting query takes besides its arguments. */
+/** A waiting query's memory besides its arguments. */
 const QUERY_CHARACTERS = 2_048
-/** Entities of one type whose work waits for a permit. Further ones stay in the store. */
+/** How many entities per type may wait for a work permit. Further ones are not loaded. */
 const WAITING_ENTITIES_MAX = 2_000
-/** An entity without calls stays active for work within this time. */
+/** An entity woken only for work stays loaded if more is due within this time. */
 const STAYS_MS = 60_000
-/** Waiting calls whose receipts are read together. Each may have a result of 1 MiB. */
+/** How many waiting calls' receipts are read together. Each may hold a 1 MiB result. */
 const LOOKAHEAD = 48
-/** An entity with a reminder within this time is not passivated for its memory. */
+/** A reminder due within this time prevents passivation under memory pressure. */
 const DUE_SOON_MS = 1_000
 /** The memory of an entity besides its record. */
 const ACTOR_BYTES = 4_096
-/** The weight of a call in the rate of its entity falls to 1/e within this time. */
+/** The decay time constant of an entity's call rate. */
 const RECENT_MS = 10_000

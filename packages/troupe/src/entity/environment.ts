@@ -19,7 +19,7 @@ import type { RecordEnvironment } from '../record/loaded-record.ts'
 /** What the entities of one node share. */
 export interface Environment extends NodeContext, RecordEnvironment, Pick<Transport, 'page'> {
   readonly persistence: Persistence
-  /** The store has rows, and is not known to lose them. Existing rows are read in any case. */
+  /** Whether the store reliably supports rows. Existing rows are read regardless. */
   readonly keepsRows: boolean
   readonly deps: unknown
   readonly caller: Caller
@@ -27,21 +27,21 @@ export interface Environment extends NodeContext, RecordEnvironment, Pick<Transp
   readonly timers: Timers
   readonly metrics: AppMetrics
   readonly mismatches: Mismatches
-  /** Undefined in production. */
+  /** Records the call timeline. Undefined in production. */
   readonly recorder: Recorder | undefined
-  /** Undefined in production. */
+  /** Traces actor messages. Undefined in production. */
   readonly tracer: MessageTracer | undefined
-  /** Until the app's `setup` has finished, the node runs only the calls that a `setup` has caused. */
+  /** Whether the app's `setup` is still running. Only calls caused by a `setup` run meanwhile. */
   readonly isInSetup: boolean
   readonly workLimit: WorkLimit
-  /** One permit, for work that may have ended a node. */
+  /** A single permit for work suspected of having crashed a node. */
   readonly suspectLimit: WorkLimit
-  /** Bounds the pages of hidden rows that are being erased. */
+  /** Limits the concurrent erasing of deleted rows. */
   readonly eraseLimit: WorkLimit
   readonly hub: { watchOver(publisher: Ticked): void }
   readonly budget: Budget
   readonly unconfirmedWrites: UnconfirmedWrites
   readonly taskRuns: TaskRuns
-  /** By entity type, then by task. */
+  /** The task concurrency limits, by entity type and task name. */
   readonly taskSlots: ReadonlyMap<string, ReadonlyMap<string, TaskSlots>>
 }

@@ -2,52 +2,52 @@ import { type Call, isFromClient, kindOf } from '../record/protocol.ts'
 
 /** A call from its arrival to the end of its method. */
 export interface Arrival {
-  /** With the reply address and deadline of its latest repeat. */
+  /** The call, with its latest retry's reply address and deadline. */
   call: Call
   readonly arrivedAt: number
   /** `arrivedAt` on the monotonic clock. */
   readonly queuedAt: number
-  /** When its client stops waiting, on that clock. */
+  /** When the client stops waiting, on the monotonic clock. */
   expiresAt: number
   hasHungUp: boolean
   /** The outcome of an asynchronous schema. */
   checked: (() => readonly unknown[]) | undefined
-  /** It found no other call here, so it waits only for the node or a load. False once it has started. */
+  /** Whether the call found the inbox empty and has not started, so waits only for CPU or a load. */
   isFirst: boolean
-  /** What it adds to the node's waiting bytes. */
+  /** The call's contribution to the node's waiting bytes. */
   readonly bytes: number
-  /** It was a retry when it arrived, so another owner may have run it. */
+  /** Whether the call arrived as a retry, so another node may have run it. */
   readonly isRerun: boolean
-  /** Zero once it has left the mailbox. */
+  /** The arguments' length, or 0 once the call has started. */
   size: number
   previous: Arrival | undefined
   next: Arrival | undefined
 }
 
-/** Knows the calls that wait for an entity or run in it, so that their repeats take no place. Pure. */
+/** Tracks an entity's waiting and running calls, and merges their retries. Pure. */
 export class Inbox {
-  /** Calls that wait. */
+  /** The number of waiting calls. */
   count = 0
-  /** Those of them that are batches of sends. */
+  /** The number of waiting send batches. */
   batches = 0
   characters = 0
-  /** A `setup` has called the entity, and may be waiting for its reminders. */
+  /** Whether a `setup` has called the entity, and so may await its reminders. */
   isCalledBySetup = false
   #oldest: Arrival | undefined
   #newest: Arrival | undefined
-  /** By `idOf`. First attempts that run in order need none, so it exists only while others are here. */
+  /** The arrivals by `idOf`. Built lazily, because in-order first attempts need no lookup. */
   #index: Map<string, Arrival> | undefined
-  /** Arrivals that are retries, or have been repeated. */
+  /** The number of arrivals marked as retries. */
   #retries = 0
 
-  /** What all inboxes of the node hold. */
+  /** The totals of all the node's inboxes. */
   #total: Total
 
   constructor(total: Total) {
     this.#total = total
   }
 
-  /** No call waits or runs. */
+  /** Whether no call is waiting or running. */
   get isEmpty(): boolean {
     return this.#oldest === undefined
   }
@@ -61,16 +61,16 @@ export class Inbox {
     return this.characters + this.count * ARRIVAL_BYTES
   }
 
-  /** How long the oldest call has been here, if any call waits. */
+  /** Returns the oldest call's age, or 0 if none is waiting. */
   waitedMs(now: number): number {
     return this.count === 0 ? 0 : now - (this.#oldest as Arrival).queuedAt
   }
 
-  /** False if no other attempt of `repeat` is here. */
+  /** Merges `repeat` into another attempt of the same call. Returns false if there is none. */
   merge(repeat: Call, queuedAt: number): boolean {
     const arrival = repeat.isRetry || this.#retries > 0 ? this.find(repeat) : undefined
     if (arrival === undefined) return false
-    // The first attempt can arrive after its retry.
+    // Keep the retry's reply address, even if the first attempt arrives after it.
     const { replyTo, deadline } = repeat.isRetry ? repeat : arrival.call
     if (repeat.isRetry) arrival.expiresAt = expiryOf(repeat, queuedAt)
     if (!arrival.call.isRetry) this.#retries++
@@ -115,7 +115,7 @@ export class Inbox {
     return (this.#oldest?.call === call ? this.#oldest : this.find(call)) as Arrival
   }
 
-  /** Frees the place of a call. Its repeats are still merged. */
+  /** Marks a call as started, freeing its capacity. Retries are still merged. */
   start(arrival: Arrival): void {
     if (arrival.size === 0) return
     if (arrival.isFirst) this.#total.firsts--
@@ -141,10 +141,10 @@ export class Inbox {
     else this.#index?.delete(idOf(call))
   }
 
-  /** The entity has stopped. Its remaining calls no longer count on the node. */
+  /** Removes a stopped entity's remaining calls from the node's totals. */
   close(): void {
     for (let each = this.#oldest; each; each = each.next) {
-      // Sharding passes this very message on to the next owner.
+      // Mutate in place, because sharding forwards this same object to the next owner.
       interrupt(each.call)
       this.#total.calls--
       this.#total.bytes -= each.bytes
@@ -153,7 +153,7 @@ export class Inbox {
     this.#total = { calls: 0, firsts: 0, bytes: 0 }
   }
 
-  /** The oldest calls. */
+  /** Returns the `count` oldest calls. */
   first(count: number): Call[] {
     const calls: Call[] = []
     for (let each = this.#oldest; each && calls.length < count; each = each.next)
@@ -174,13 +174,13 @@ export class Inbox {
 
 type CallId = Pick<Call, 'caller' | 'sequence'>
 
-/** What waits in one node. */
+/** A node's totals of waiting calls. */
 export interface Total {
-  /** Calls at its entities that have not finished. */
+  /** The number of unfinished calls at the node's entities. */
   calls: number
-  /** Those of them that are `isFirst`. */
+  /** The number of calls with `isFirst` set. */
   firsts: number
-  /** The memory of these calls, of those that the node has made, and of reads. */
+  /** The memory of incoming calls, outgoing calls and reads. */
   bytes: number
 }
 
@@ -197,5 +197,5 @@ function idOf({ caller, sequence }: CallId): string {
   return `${caller}.${sequence}`
 }
 
-/** What a waiting call takes besides its arguments. */
+/** A waiting call's memory besides its arguments. */
 const ARRIVAL_BYTES = 1_024

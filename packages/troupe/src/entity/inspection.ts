@@ -11,29 +11,29 @@ import type { StoredTask } from '../record/work/stored-task.ts'
 export interface Inspection extends DataSamples, Partial<ActorInspection> {
   /** The name of the node that runs it. */
   readonly node: string
-  /** False before the first change and after `delete`. A persistent behavior leaves it undefined while that is not known. */
+  /** Whether the entity has stored state. Undefined while unknown for a persistent behavior. */
   readonly isStored: boolean
-  /** Left out when it is larger than 768 KiB. For a `DurableState` or `EventSourced` behavior, it is text. */
+  /** The state, omitted above 768 KiB. For `DurableState` and `EventSourced` behaviors, it is text. */
   readonly state?: unknown
   /** The encoded size of the state. 0 for a behavior. */
   readonly stateBytes: number
-  /** Its entry in each index. Left out without indexes or stored state. */
+  /** The entity's entry in each index. Omitted without indexes or stored state. */
   readonly indexes?: readonly InspectedIndex[] | undefined
   /** The first 50 reminders, earliest first. */
   readonly reminders: readonly PendingWork[]
-  /** All scheduled reminders. */
+  /** The number of scheduled reminders. */
   readonly reminderCount: number
   /** The first 50 undelivered sends, failing ones first. */
   readonly outbox: readonly PendingWork[]
-  /** All undelivered sends. */
+  /** The number of undelivered sends. */
   readonly outboxCount: number
   /** The first 50 runs of tasks: running ones, then failing ones. Absent if the entity has none and its type declares none. */
   readonly tasks?: readonly PendingTask[] | undefined
-  /** All runs of tasks. */
+  /** The number of task runs. */
   readonly taskCount?: number | undefined
-  /** The async method, reminder or commit that is running, and since when, in milliseconds since 1970. */
+  /** The running async method, reminder or commit, and its start in epoch milliseconds. */
   readonly running?: { readonly name: string; readonly startedAt: number } | undefined
-  /** Calls and batches of sends that wait for the entity. */
+  /** The number of waiting calls and send batches. */
   readonly waitingCalls?: number | undefined
 }
 
@@ -43,7 +43,7 @@ export interface PendingWork {
   readonly name: string
   /** The key of the reminder, or `TYPE/ID` of the send's target. */
   readonly key: string
-  /** The next attempt, in milliseconds since 1970. 0 for a send that has not failed. */
+  /** The next attempt's time in epoch milliseconds, or 0 for a send that has not failed. */
   readonly dueAt: number
   /** The interval of a repeating reminder. */
   readonly everyMs?: number | undefined
@@ -55,13 +55,13 @@ export interface PendingWork {
 
 /** A run of a task. While it is running, `dueAt` is the start of its attempt. */
 export interface PendingTask extends PendingWork {
-  /** `failed`: it has no attempts left, and waits for `troupe work retry` or `drop`. */
+  /** The run's status. `failed` has no attempts left, and awaits `troupe work retry` or `drop`. */
   readonly status: 'waiting' | 'running' | 'failed'
   /** The number of its latest attempt; 0 before the first. */
   readonly attempt: number
 }
 
-/** An encoded `Inspection` that fits into one reply. */
+/** Encodes an entity's `Inspection`, limited to fit into one reply. */
 export function inspect(entity: StoredEntity, waitingCalls: number, samples: DataSamples): string {
   checkKeptState(entity)
   const { environment, definition } = entity.owner

@@ -1,11 +1,11 @@
 /**
- * Under `strict: 'warnings'`, finds a state that the app has kept and changed after its method had ended. It watches
- * only the objects that the method got from Troupe: the app may go on changing one that it has added itself.
+ * Under `strict: 'warnings'`, detects state mutated after its method ended. Objects that the app itself added to the
+ * state are exempt.
  */
 import { mistakeLog } from '@troupe/actor/spi'
 import type { StoredEntity } from './stored-entity.ts'
 
-/** `state` has just been decoded from `text`. Returns the function to call when its method commits. */
+/** Starts watching `state`, freshly decoded from `text`. Returns a function to call on commit. */
 export function watchKeptState(
   entity: StoredEntity,
   state: unknown,
@@ -42,7 +42,7 @@ function objectsIn(value: unknown): object[] {
     : []
 }
 
-/** Keys and values, one level deep. */
+/** Lists an object's keys and values, one level deep. */
 function contentOf(object: object): unknown[] {
   return (
     object instanceof Map || object instanceof Set ? [...object.entries()] : Object.entries(object)
@@ -54,7 +54,7 @@ function hasChanged({ object, content }: Committed): boolean {
   return now.length !== content.length || now.some((each, i) => !Object.is(each, content[i]))
 }
 
-/** The latest states of each loaded entity. */
+/** Snapshots of each loaded entity's latest committed states. */
 const watched = new WeakMap<StoredEntity, readonly (readonly Committed[])[]>()
 const STATES_MAX = 3
 const LENGTH_MAX = 16_384

@@ -5,20 +5,20 @@ import type { Budget } from './budget.ts'
 import type { TaskSlots } from './tasks/task-slots.ts'
 import type { WorkLimit } from './work/work-limit.ts'
 
-/** The calls that this node has made to one method, from request to reply, retries included. */
+/** Statistics of this node's calls to one method, from request to reply, including retries. */
 export class MethodMetrics {
   calls = 0
   errors = 0
   retries = 0
   totalMs = 0
-  /** Calls in each of `LATENCY_BUCKETS_MS`; not cumulative. */
+  /** The call count for each of `LATENCY_BUCKETS_MS`, not cumulative. */
   readonly buckets: number[] = LATENCY_BUCKETS_MS.map(() => 0)
-  /** By error code. */
+  /** Failure counts by error code. */
   readonly failures: Map<string, number> = new Map()
 
   failed(code: string): void {
     this.errors++
-    // An application can throw a TroupeError with any code.
+    // Cap the distinct labels, because apps can throw any code.
     const label = this.failures.has(code) || this.failures.size < CODES_MAX ? code : 'OTHER'
     this.failures.set(label, (this.failures.get(label) ?? 0) + 1)
   }
@@ -32,10 +32,10 @@ export class MethodMetrics {
   }
 }
 
-/** What the application layer of one node has counted since it started. */
+/** A node's entity metrics since it started. */
 export class AppMetrics {
   readonly #sources: MetricSources
-  /** By entity type, then by method. */
+  /** Call statistics by entity type and method. */
   readonly methods: Map<string, ReadonlyMap<string, MethodMetrics>> = new Map()
   reminders = 0
   reminderFailures = 0
@@ -46,9 +46,9 @@ export class AppMetrics {
   readonly #log: SparingLog
   readonly #slowCallMs: number
   readonly #logger: Logger
-  /** The methods of `failedAfterNestedChange`, which has warned of each. */
+  /** The methods that `failedAfterNestedChange` has warned about. */
   readonly #resumable = new Set<string>()
-  /** The types of `nestedCallsWait`, which has warned of each. */
+  /** The types that `nestedCallsWait` has warned about. */
   readonly #backlogged = new Set<string>()
 
   constructor(
@@ -66,7 +66,7 @@ export class AppMetrics {
     this.#sources.add({ counts: () => budget, figures: BUDGET_FIGURES })
   }
 
-  /** A method or reminder has run on this node. */
+  /** Logs a warning if a method or reminder ran slowly. */
   ran(entity: string, id: string, method: string, ms: number): void {
     if (ms < this.#slowCallMs) return
     const fields = { entity, id, method, durationMs: Math.round(ms) }
@@ -76,7 +76,7 @@ export class AppMetrics {
     )
   }
 
-  /** A call with an idempotency key has failed, and its type does not say whether a repeat may resume it. */
+  /** Warns once per method that a keyed call failed after a nested change, with `keepsFailures` unset. */
   failedAfterNestedChange(entity: string, id: string, method: string): void {
     if (this.#resumable.has(`${entity}.${method}`)) return
     this.#resumable.add(`${entity}.${method}`)
@@ -86,7 +86,7 @@ export class AppMetrics {
     )
   }
 
-  /** Nested calls wait in a standing backlog, and their type does not say whether it may refuse them. */
+  /** Warns once per type that nested calls are piling up, with `shedsNestedCalls` unset. */
   nestedCallsWait(entity: string, id: string, waitedMs: number): void {
     if (this.#backlogged.has(entity)) return
     this.#backlogged.add(entity)
@@ -119,7 +119,7 @@ function histogramOf({ buckets, totalMs }: MethodMetrics): [string, number][] {
   return [...cumulative, ['sum', totalMs / 1e3]]
 }
 
-/** Starting every code at 0 for each method would triple a node's series, so only the node's totals do. */
+/** Sums failures by code across methods. Only these totals export zeros, which per method would triple the series. */
 function failuresOf({ methods }: AppMetrics): Map<string, number> {
   const totals = new Map<string, number>()
   for (const ofType of methods.values())

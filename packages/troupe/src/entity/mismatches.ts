@@ -15,7 +15,7 @@ export class Mismatches {
     this.#log = log
   }
 
-  /** The record was loaded from the store, migrated, and filled with the defaults. */
+  /** Warns about fields missing from a loaded state after migration and defaults. */
   checkState(definition: Definition, id: string, { decoded, lost = [] }: Upgraded): void {
     const entity = definition.name
     for (const field of missingFields(definition, decoded)) {
@@ -39,14 +39,14 @@ export class Mismatches {
     return this.#reported.add(`${entity}.${field}`).size > size
   }
 
-  /** Reads the first id of each stored type, and skips its others. `declared` has the names of the app's types. */
+  /** Warns about stored types that are not in `declared`, reading one id per type. */
   async checkTypes(store: PersistenceStore, declared: ReadonlySet<string>): Promise<void> {
     const seen = new Set(declared)
     for (let reads = 0, after = '', limit = 1; reads < READS_MAX; reads++) {
       const ids = await store.ids({ after, limit })
       if (ids.length === 0) return
       const first = ids.find((id) => id.includes('|'))
-      // Persistent behaviors share the store. Their ids need no type, so they are read in pages.
+      // Persistent behaviors' ids have no type prefix to skip, so read them in pages.
       limit = first === undefined ? PAGE : 1
       after = first === undefined ? (ids.at(-1) as string) : unqualified(first).type + AFTER_BAR
       if (first === undefined) continue
@@ -58,7 +58,7 @@ export class Mismatches {
   }
 
   async #checkType(store: PersistenceStore, type: string): Promise<void> {
-    // A deleted entity has no tag.
+    // Query by tag to skip deleted entities, which have none.
     const [storeId] = await store.ids({ tag: type, limit: 1 })
     if (storeId === undefined) return
     const head = (await store.peek?.(storeId, HEAD_BYTES))?.state

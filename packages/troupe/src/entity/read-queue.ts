@@ -1,4 +1,4 @@
-/** Bounds the store reads that run for clients at once. Users take turns, and services count as one user. Pure. */
+/** Limits clients' concurrent store reads, round-robin by user. All services count as one user. Pure. */
 export class ReadQueue {
   waiting = 0
   #free: number
@@ -9,7 +9,9 @@ export class ReadQueue {
     this.#free = limit
   }
 
-  /** Calls `start` when it is its turn, which `finished` ends. Returns the function that withdraws a waiting read. */
+  /**
+   * Queues a read and calls `start` at its turn; call `finished` afterwards. Returns a function that cancels the wait.
+   */
   add(user: string, start: () => void): () => void {
     const reads = this.#users.get(user) ?? new Set()
     this.#users.set(user, reads.add(start))

@@ -1,4 +1,4 @@
-/** The owner's side of an index fill and of `troupe backfill`: a write that no method has caused. */
+/** Rewrites an entity without a method call, for index fills and `troupe backfill`. */
 import type { Definition } from '../api/entity.ts'
 import { TroupeError } from '../errors.ts'
 import { toFailure } from '../record/failure.ts'
@@ -6,7 +6,7 @@ import { storedName } from '../record/index-entries.ts'
 import { busy, type Command, digest, NOTHING, type Reply } from '../record/protocol.ts'
 import type { StoredEntity } from './stored-entity.ts'
 
-/** A result means that the store has seen a write after which the entity is not missing from the index. */
+/** Writes the entity's index entries. A `Result` confirms that it is no longer missing from `index`. */
 export async function writeEntries(
   entity: StoredEntity,
   { index, storesMigration }: Command & { readonly type: 'Index' },
@@ -17,7 +17,7 @@ export async function writeEntries(
   return await write(entity, storesMigration, index)
 }
 
-/** A result means that the store holds the state as migrated and with its defaults, or that there is no state. */
+/** Stores the state with migrations and defaults applied. A `Result` confirms that, or that there is no state. */
 export async function writeUpgraded(entity: StoredEntity, shape: string): Promise<Reply> {
   const { definition, environment } = entity.owner
   if (shape !== shapeOf(definition)) {
@@ -28,19 +28,19 @@ export async function writeUpgraded(entity: StoredEntity, shape: string): Promis
   return await write(entity, true)
 }
 
-/** Differs between two releases of a type that would store a state with different fields. */
+/** Hashes a type's version and default field names, to tell releases apart. */
 export function shapeOf({ version, defaults }: Definition): string {
   return digest(JSON.stringify([version, defaults.fields.map(([name]) => name).sort()]))
 }
 
-/** Fails if the write would leave the entity out of `index`, or without one out of any index. */
+/** Rewrites the entity. Fails if the function of `index`, or by default of any index, fails. */
 async function write(
   entity: StoredEntity,
   storesMigration: boolean,
   index?: string,
 ): Promise<Reply> {
   const { definition, environment } = entity.owner
-  // A fill repeats its request on every new owner, so a function that blocks would end node after node.
+  // Use the crash guard: a fill retries on every new owner, so a blocking index function would crash each node.
   const attemptId = digest([...definition.indexes.values()].join())
   const execution = { entity: entity.storeId, name: 'indexes', attemptId, isRetry: false }
   const blame = await environment.guard.blame(execution)

@@ -10,13 +10,13 @@ import type { Recording } from './timeline/recorder.ts'
 import { Transaction } from './transaction.ts'
 import type { Cause } from './causes/cause.ts'
 
-/** Commits or discards the changes of a run. Nothing may be awaited between this and remembering the outcome. */
+/** Commits or discards a run's changes. Record the receipt right afterwards, without an `await` in between. */
 export type Settle = () => Run
 
 /** One attempt of a call, send or reminder, or a task's commit. */
 export class MethodRun implements Execution {
   readonly isRetry: boolean
-  /** Set by `start`, if the node records a call timeline. */
+  /** The run's timeline entry, set by `start` if the node records a timeline. */
   recording: Recording | undefined
   readonly #entity: StoredEntity
   readonly #cause: Cause
@@ -74,7 +74,7 @@ export class MethodRun implements Execution {
         cancel()
         resolve(settle)
       }
-      // With jitter, one of two entities that wait for each other gives way first, and the other finishes.
+      // Jitter breaks deadlocks: one of two mutually waiting entities times out first, and the other finishes.
       const jitter = environment.system.platform.random.next() / 10
       const cancel = environment.timers.after(definition.methodTimeoutMs * (1 + jitter), () =>
         end(() => this.#timedOut(self)),
@@ -109,7 +109,7 @@ export class MethodRun implements Execution {
     ]).then(() => settle)
   }
 
-  /** A commit runs `tags` and encodes values, which can block too. The write that it starts is not followed. */
+  /** Commits under the crash guard, because `tags` and encoding can block too. The resulting write is not tracked. */
   #guarded(commit: () => Run): Run {
     const { entity, name, attemptId } = this
     const { guard } = this.#entity.owner.environment
@@ -174,7 +174,7 @@ export class MethodRun implements Execution {
     const reason = `${method} of ${storeId} did not finish within its methodTimeout of ${owner.definition.methodTimeoutMs} ms`
     self.end(reason)
     log.warn({ method, openCalls }, 'method exceeded methodTimeout; its changes were discarded')
-    // The other entity may be failing over, or waiting for this one. A retry gets past both.
+    // Retry if nested calls are open: their target may be failing over, or waiting for this entity.
     const error = new TroupeError('METHOD_TIMED_OUT', `${reason}; its changes were discarded`)
     const reply: Reply =
       openCalls > 0
@@ -184,7 +184,7 @@ export class MethodRun implements Execution {
     return { ...this.#unchanged(reply), reach: self.reach }
   }
 
-  /** Stored work runs inside the observer, which sees its errors as they are thrown. */
+  /** Reports a call's error to the observer. Stored work is skipped, because its errors are observed as thrown. */
   #observe(reply: Reply, error: unknown): void {
     if (reply.type !== 'Failure' || this.#cause.isStoredWork) return
     const isRefusal = reply.kind === 'User' || (reply.kind === 'Troupe' && REFUSALS.has(reply.code))

@@ -5,19 +5,19 @@ import type { Arrival } from './inbox.ts'
  * other callers meanwhile, and the calls of that user keep their order. Pure.
  */
 export class SchemaLanes {
-  /** By encoded user, oldest first. The first call is being checked, or is back in the mailbox. */
+  /** Each user's calls, oldest first. The first is being checked, or is back in the mailbox. */
   readonly #lanes = new Map<string | undefined, Arrival[]>()
 
   get isEmpty(): boolean {
     return this.#lanes.size === 0
   }
 
-  /** The schema of this call has returned a promise. */
+  /** Opens a lane for a call whose schema returned a promise. */
   open(arrival: Arrival): void {
     if (!this.#lanes.has(arrival.call.user)) this.#lanes.set(arrival.call.user, [arrival])
   }
 
-  /** False if the call need not wait for an earlier one. */
+  /** Queues the call behind its user's earlier one, if any. Returns whether it was queued. */
   holds(arrival: Arrival): boolean {
     const lane = this.#lanes.get(arrival.call.user)
     if (lane === undefined || lane[0] === arrival) return false
@@ -25,7 +25,7 @@ export class SchemaLanes {
     return true
   }
 
-  /** The call has been answered. Returns the one that goes back into the mailbox. */
+  /** Removes a finished call. Returns the user's next call, to put back into the mailbox. */
   finished(arrival: Arrival): Arrival | undefined {
     const lane = this.#lanes.get(arrival.call.user)
     if (lane?.[0] !== arrival) return undefined

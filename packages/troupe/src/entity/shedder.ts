@@ -20,22 +20,24 @@ interface Owner {
 export class Shedder {
   readonly #owner: Owner
   readonly #backlog = new Backlog()
-  /** When the latest call began to run, and when the latest one that others were waiting for ended. */
+  /** When the current call started. `#freeAt` is when the last call with others waiting ended. */
   #startedAt: number | undefined
   #freeAt = 0
-  /** A moving average of how long those calls ran. */
+  /** A moving average of run time while other calls wait. */
   #runMs = 0
 
   constructor(owner: Owner) {
     this.#owner = owner
   }
 
-  /** Undefined if the call may wait. A refusal at once costs less than one at the front of the queue. */
+  /**
+   * Returns a refusal for an arriving call, or undefined to queue it. Refusing early is cheaper than dropping later.
+   */
   refusalOf({ leftMs, caller }: Call, isQuery: boolean, now: number): Reply | undefined {
     if (leftMs === undefined) return undefined
     const { budget, system } = this.#owner.environment
     const { inbox } = this.#owner
-    // This node has admitted its own calls at its port. Other nodes do not know how much waits here.
+    // Check only remote callers against the budget: local calls were checked on entry to this node.
     if (
       caller !== system.uid &&
       budget.refuses(budget.isBacklog(inbox.bytes, inbox.waitedMs(now)))
@@ -52,13 +54,13 @@ export class Shedder {
     return TOO_LATE
   }
 
-  /** A call or a batch of sends has entered the queue. */
+  /** Records that a call or send batch was queued. */
   queued(now: number, isBatch: boolean): void {
     this.#backlog.arrived(now, isBatch)
     this.#owner.environment.budget.backlog.arrived(now, isBatch)
   }
 
-  /** A call has been answered or dropped. */
+  /** Records that a call has finished or been dropped. */
   finished(): void {
     const { environment, inbox } = this.#owner
     if (!inbox.isEmpty) {
@@ -69,13 +71,13 @@ export class Shedder {
     this.#startedAt = undefined
   }
 
-  /** Undefined if the call goes on to this step. Otherwise it is dropped with the returned reply. */
+  /** Decides whether to drop a call before `step`. Returns the reply if so. */
   dropBefore(step: 'Load' | 'Run', arrival: Arrival): Reply | undefined {
     const { budget, timers } = this.#owner.environment
     const { call, queuedAt, expiresAt, isFirst } = arrival
     const [own, ofNode] = [this.#backlog, budget.backlog]
     const now = timers.elapsed()
-    // The time behind this entity's other calls says nothing about the node.
+    // Exclude time behind this entity's own calls from the node's wait.
     const readyAt = Math.max(queuedAt, this.#freeAt)
     const mayDrop = own.delays(queuedAt, now) || ofNode.delays(readyAt, now) || budget.isFull
     const marginMs = own.isShedding(now) || ofNode.isShedding(now) ? marginOf(call.leftMs ?? 0) : 0

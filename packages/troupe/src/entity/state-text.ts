@@ -1,8 +1,8 @@
 import { inspect } from 'node:util'
 
 /**
- * The state of a behavior on one line. Unlike `util.inspect`, it stops reading at `lengthMax` characters.
- * It calls no getter, and never throws.
+ * Formats a behavior's state on one line. Unlike `util.inspect`, it stops reading at `lengthMax` characters. It calls
+ * no getter, and never throws.
  */
 export function stateText(state: unknown, lengthMax: number): string {
   let text = ''
@@ -51,12 +51,12 @@ function* partsOf(
   yield `${separator === ' ' ? '' : ' '}${isList ? ']' : '}'}`
 }
 
-/** Such a value is not described by its fields. A ref, for example, prints as its path. */
+/** Checks whether a value has its own format, as a ref prints its path. */
 function isOpaque(value: object): boolean {
   return inspect.custom in value || value instanceof Date || ArrayBuffer.isView(value)
 }
 
-/** Listing keys takes time in proportion to their number, so the first keys of a large object are kept. */
+/** Lists an object's keys. Caches a large object's first keys, because listing all is slow. */
 function keysOf(value: object): readonly string[] {
   const known = firstKeys.get(value)
   if (known?.every((key) => key in value)) return known

@@ -33,19 +33,19 @@ export interface Owner {
   readonly self: ActorRef<Command>
   readonly reader: Reader
   readonly inbox: { isCalledBySetup: boolean }
-  /** Set once the entity has had subscribers. */
+  /** The change listener, set once the entity has had subscribers. */
   readonly publisher: Listener | undefined
-  /** The store knows a later owner. */
+  /** Reports that the store has seen a newer owner. */
   fenced(newerEpoch: number): void
-  /** The time of the entity's next work may have changed. */
+  /** Reschedules the entity's next work. */
   plan(): void
-  /** Its sends may be due, or it was discarded with them. */
+  /** Reschedules sends after they change or the entity is discarded. */
   planSends(entity: StoredEntity): void
-  /** Its tasks have changed, or it was discarded with them. */
+  /** Reschedules tasks after they change or the entity is discarded. */
   planTasks(entity: StoredEntity): void
 }
 
-/** Hears of the changes of an entity. */
+/** Receives an entity's changes and writes. */
 export interface Listener {
   changed(entity: StoredEntity): void
   written(committed: Committed, rows: Changes | undefined): void
@@ -55,39 +55,39 @@ export interface Listener {
 export interface Running {
   readonly name: string
   readonly startedAt: number
-  /** Its changes can no longer be committed. */
+  /** Signals that the run's changes cannot be committed. */
   abort(reason: string): void
-  /** Ends its turn without waiting for it. A caller tries again. */
+  /** Ends the run without waiting for it, and makes its caller retry. */
   interrupt(reason: string): void
 }
 
-/** Called without an argument when the changes are durable, else with the reply for their callers. */
+/** A callback for a write. It gets no argument on success, and the reply for callers on failure. */
 type Waiter = (failure?: Reply) => void
 
 /**
- * One load of an entity: the driver of its `LoadedRecord`, which reads its rows and writes it to the store.
+ * A loaded entity, which reads the rows of its `LoadedRecord` and writes it to the store.
  *
- * Memory may be ahead of the store. One write is in flight at a time, and the changes made meanwhile
- * share the next one. Nothing that has seen a change leaves the entity before `whenDurable`. If a read or
- * write fails, all waiters fail together and this object is discarded.
+ * Memory may be ahead of the store. One write is in flight at a time, and changes made meanwhile share the next.
+ * Replies that have seen a change wait for `whenDurable`. If a read or write fails, all waiters fail and this object is
+ * discarded.
  */
 export class StoredEntity {
   readonly owner: Owner
   readonly storeId: string
   readonly record: LoadedRecord
   readonly stateCache: StateCache
-  /** Hidden rows are being erased. */
+  /** Whether deleted rows are being erased. */
   isErasing = false
   /** Set while an async method or reminder runs. */
   running: Running | undefined
-  /** Set once this object must no longer be used. */
+  /** Why this object was discarded. Once set, it must not be used. */
   failure: Reply | undefined
-  /** An earlier write of unknown outcome may land until this object has written. */
+  /** Whether an earlier unconfirmed write may land until this object writes. */
   #isFencing = false
-  /** The store has not replied to the last write. */
+  /** Whether the last write has no reply from the store. */
   #isUnanswered = false
   #generation: number | undefined
-  /** The waiters of the write in flight and of the next one; undefined if there is no such write. */
+  /** The waiters of the write in flight, if any. `#next` holds those of the next write. */
   #writing: Waiter[] | undefined
   #next: Waiter[] | undefined
   /** The size of the replies that wait for a write. */
@@ -95,7 +95,9 @@ export class StoredEntity {
   #readingReminders: Promise<unknown> | undefined
   #readingOutbox: Promise<unknown> | undefined
 
-  /** Rejects with a TroupeError if the stored data cannot be used, and with another error if a retry may help. */
+  /**
+   * Loads the entity. Rejects with a TroupeError if the stored data is unusable, or another error if a retry may help.
+   */
   static async load(owner: Owner, isReload: boolean): Promise<StoredEntity> {
     const { environment, definition } = owner
     const { guard, persistence, timers } = environment
@@ -129,7 +131,7 @@ export class StoredEntity {
     this.#generation = generation
   }
 
-  /** What the store holds. Undefined while an earlier write of unknown outcome may still land. */
+  /** The durable state, or undefined while an earlier unconfirmed write may land. */
   get committed(): Committed | undefined {
     return this.#isFencing ? undefined : this.record.committed
   }
@@ -148,14 +150,14 @@ export class StoredEntity {
     )
   }
 
-  /** Nothing is being written, erased or delivered. */
+  /** Whether no write, erasure or delivery is in progress. */
   get isAtRest(): boolean {
     return (
       (this.#next ?? this.#writing) === undefined && !this.isErasing && !this.record.isDelivering
     )
   }
 
-  /** Whether a write may still land, its own or an earlier one. */
+  /** Whether an unconfirmed write, from this load or an earlier one, may still land. */
   get isInDoubt(): boolean {
     return this.#isUnanswered || this.#isFencing
   }
@@ -171,13 +173,13 @@ export class StoredEntity {
     if (this.#writing === undefined) void this.#writeAll()
   }
 
-  /** An earlier write of unknown outcome may still arrive. Taking its revision first makes the store refuse it. */
+  /** Writes now, taking the next revision so that the store rejects an earlier unconfirmed write. */
   fenceEarlierWrite(): void {
     this.#isFencing = true
     this.changed()
   }
 
-  /** `bytes` is what the waiter holds in memory. */
+  /** Calls `waiter` once all changes are durable. `bytes` is the memory that it holds. */
   whenDurable(waiter: Waiter, bytes = 0): void {
     const waiters = this.#next ?? this.#writing
     if (waiters === undefined) return waiter(this.failure)
@@ -189,7 +191,7 @@ export class StoredEntity {
     return new Promise((resolve) => this.whenDurable(resolve))
   }
 
-  /** The scheduler has found this entity in an index. Unless work is about to write, the entry is out of date. */
+  /** Handles a wake from the scheduler: starts due work, and rewrites the entity's schedule entry if stale. */
   woken(): void {
     this.owner.planSends(this)
     this.#erase()
@@ -211,7 +213,7 @@ export class StoredEntity {
     if (this.failure === undefined) rows.scanned(page, page.length < PAGE)
   }
 
-  /** Up to `limit` rows; none if the read fails. */
+  /** Reads up to `limit` rows. Returns none if the read fails. */
   async firstRows(
     range: KeyRange,
     limit: number,
@@ -223,7 +225,7 @@ export class StoredEntity {
     return (await this.#read(read, (rows) => rows)) ?? []
   }
 
-  /** A read for the application's code. If it fails, the call is retried, whatever the method does with the error. */
+  /** Runs a read for application code. A failure retries the call, even if the method catches it. */
   async readRows<T>(read: () => Promise<T>): Promise<T> {
     const value = await this.#read(read, (rows) => rows)
     if (this.failure !== undefined)
@@ -231,7 +233,7 @@ export class StoredEntity {
         'CALL_ENDED',
         `${this.storeId} has lost its store or moved, so the call will be retried`,
       )
-    // Without its lease the node may have read a later owner's rows. The reply then waits for a write, which is fenced.
+    // Without a node lease, the rows may be a newer owner's. Force a write, so that fencing blocks the reply.
     if (this.owner.environment.cluster.isFenced) this.changed()
     return value as T
   }
@@ -242,7 +244,7 @@ export class StoredEntity {
       await this.readReminderPage(page)
   }
 
-  /** One page is read at a time, so the caller has to check whether it still needs this one. */
+  /** Reads a page of reminders, or joins a read in progress, so callers must recheck which page they need. */
   readReminderPage(page: Page): Promise<unknown> {
     const { persistence } = this.owner.environment
     const read = (): Promise<IndexPage> => readIndexPage(persistence, this.storeId, page)
@@ -333,7 +335,7 @@ export class StoredEntity {
 
   async #writeAll(): Promise<void> {
     const { persistence, caller } = this.owner.environment
-    // Lets the calls that are already in the mailbox join the first write.
+    // Yield, so that calls already in the mailbox join the first write.
     await Promise.resolve()
     try {
       while (this.#next !== undefined) {
@@ -343,7 +345,8 @@ export class StoredEntity {
         const write = this.record.nextWrite(this.owner.epoch, this.#fence, this.now())
         this.#isUnanswered = true
         let outcome = await persistence.write(write)
-        // An entity of this shard was removed since the load. This one is still absent, so the write stands.
+        // Another entity's removal advanced the shard's generation. This entity is still absent, so retry with the new
+        // one.
         for (let i = 0; outcome.type === 'Conflict' && i < CREATIONS_MAX; i++) {
           if (outcome.generation === undefined || this.failure !== undefined) break
           this.#generation = outcome.generation
@@ -382,7 +385,7 @@ export class StoredEntity {
 export async function claim(owner: Owner): Promise<Loaded & { readonly type: 'Loaded' }> {
   const { persistence, keepsRows, mayUseRows } = owner.environment
   const id = qualified(owner.definition.name, owner.id)
-  // An owner on 0.2.0 knows only the fence of each id.
+  // Also fence the id while 0.2.0 members, which ignore shard fences, may exist.
   const fence = keepsRows ? { group: groupOf(owner), claimsId: !mayUseRows } : undefined
   const loaded = await persistence.recover(id, () => persistence.load(id, owner.epoch, fence))
   if (loaded.type === 'Loaded') return loaded
@@ -417,12 +420,12 @@ export async function readIndexPage(
   return [index, keys.length === 0 ? [] : await persistence.getRows(id, keys)]
 }
 
-/** One fence in the store covers the absent entities of a shard. */
+/** Returns the shard's fence group, which covers its unstored entities. */
 export function groupOf({ definition, shard }: Owner): string {
   return qualified(definition.name, String(shard))
 }
 
-/** The reply for a load or write that failed. */
+/** Converts a load or write error into a reply. */
 export function storeFailure(error: unknown): Reply {
   if (error instanceof TroupeError) return toFailure(error)
   const { cause } = error as Error

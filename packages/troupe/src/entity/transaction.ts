@@ -45,7 +45,7 @@ export class Transaction implements Self<unknown> {
   readonly #entity: StoredEntity
   readonly #cause: Cause
   readonly #chain: readonly string[] | undefined
-  /** An earlier run may have made the same nested calls, and one of them may have ended the node. */
+  /** Whether an earlier run may have made the same nested calls, one of which may have crashed the node. */
   readonly #isRerun: boolean
   readonly #recording: Recording | undefined
   #draft: unknown = UNREAD
@@ -53,25 +53,25 @@ export class Transaction implements Self<unknown> {
   #isAssigned = false
   #isDeleted = false
   #isOpen = true
-  /** An undefined value cancels the reminder. */
+  /** The reminder changes by id. Undefined cancels a reminder. */
   #reminders: Map<string, Reminder | undefined> | undefined
   #scheduledCount = 0
   #sends: NewSend[] | undefined
   #sendCharacters = 0
   #rows: DataDraft | undefined
   #tasks: TaskDraft | undefined
-  /** A limit was exceeded. The call fails even if the method has caught this. */
+  /** The error of an exceeded limit. It fails the call even if the method catches it. */
   #excess: Error | undefined
   #abort: AbortController | undefined
   #abortReason: string | undefined
-  /** How often each method of each other entity was called. */
+  /** The number of nested calls, by target entity and method. */
   #callCounts: Map<string, number> | undefined
-  /** Nested calls that are not known to have changed nothing. */
+  /** The number of nested calls that may have changed something. */
   #changingCalls = 0
   #hasReadCallId = false
-  /** Nested calls without a reply yet. */
+  /** The number of nested calls awaiting a reply. */
   openCalls = 0
-  /** Set if the run cannot go on now. Its caller gets this reply and tries again, whatever the method does. */
+  /** A reply that makes the caller retry, whatever the method does. Set when the run cannot continue. */
   retry: Reply | undefined
 
   constructor(
@@ -94,10 +94,10 @@ export class Transaction implements Self<unknown> {
     this.#checkOpen()
     if (this.#draft !== UNREAD) return this.#draft
     this.#draft = this.#entity.stateCache.decode(this.#base)
-    // A task may go on using what its commit has returned.
+    // Do not watch a commit's state: its task may keep using what the commit returned.
     if (!(this.#cause instanceof CommitCause))
       this.#watchState = watchKeptState(this.#entity, this.#draft, this.#base)
-    // A method that only reads must not store a migrated state, which a rollback could not read.
+    // Watch for assignments, so that read-only methods do not store a migrated state that a rollback could not read.
     const filled = this.#isDeleted ? undefined : this.#entity.record.unmigrated?.filled
     if (filled) watchAssignments(this.#draft, filled, () => (this.#isAssigned = true))
     return this.#draft
@@ -128,7 +128,7 @@ export class Transaction implements Self<unknown> {
     return decode(user)
   }
 
-  /** Undefined for a run that has used neither its call id nor `self.call`. */
+  /** The run's possible external effects. Undefined if it used neither `callId` nor `self.call`. */
   get reach(): Reach | undefined {
     const [hasCalled, hasReadCallId] = [this.#callCounts !== undefined, this.#hasReadCallId]
     if (!hasCalled && !hasReadCallId) return undefined
@@ -216,7 +216,7 @@ export class Transaction implements Self<unknown> {
   call<Methods>(type: Entity<Methods>, id: string, options?: CallOptions): Handle<Methods> {
     return byName((method) => (...args: unknown[]) => {
       const result = this.#call(type.name ?? type, id, method, args, options)
-      // A call that the method does not await must not end the process when it fails.
+      // Prevent an unhandled rejection if the method does not await the call.
       result.catch((err: unknown) => {
         if (!this.#isOpen && this.retry === undefined)
           this.log.warn({ err }, 'self.call failed after its method had ended')
@@ -292,13 +292,13 @@ export class Transaction implements Self<unknown> {
     this.#abort?.abort(new TroupeError('CALL_ENDED', message))
   }
 
-  /** Applies all changes to the entity in memory, or throws and applies none. False if there are none. */
+  /** Applies all changes to the entity in memory, or throws and applies none. Returns whether there were any. */
   commit(): boolean {
     if (this.#excess !== undefined) throw this.#excess
     const entity = this.#entity
     const { record } = entity
     const base = this.#base
-    // Otherwise a field that the method has removed would return only with the next load.
+    // Refill defaults now, or a removed field would reappear only at the next load.
     this.#draft = entity.owner.definition.defaults.fill(this.#draft)
     const text = this.#draft === UNREAD ? base : entity.stateCache.encode(this.#draft, base)
     const schedules = this.#reminders !== undefined && [...this.#reminders.values()].some(Boolean)
@@ -325,7 +325,7 @@ export class Transaction implements Self<unknown> {
       this.#sends !== undefined
     if (hasChanged) this.#apply(state)
     else if (record.isUpgraded && record.unmigrated === undefined && this.#draft !== UNREAD) {
-      // The method may have assigned a field its default, which a later release can change.
+      // Store the upgraded state: the method may have assigned a field its default, which a later release can change.
       record.storeMigratedState()
       entity.changed()
     }
@@ -362,7 +362,7 @@ export class Transaction implements Self<unknown> {
     if (this.#isDeleted || this.#tasks !== undefined) owner.planTasks(entity)
   }
 
-  /** Undefined cancels the reminder. */
+  /** Schedules a reminder, or cancels it if `reminder` is undefined. */
   #schedule(name: Pick<Reminder, 'name' | 'key'>, reminder: Reminder | undefined): void {
     const id = reminderId(name)
     const changes = (this.#reminders ??= new Map<string, Reminder | undefined>())
@@ -393,7 +393,7 @@ export class Transaction implements Self<unknown> {
     }))
   }
 
-  /** A member on 0.2.0 could not load the entity afterwards, so the call is retried until there is none. */
+  /** Makes the call retry while a 0.2.0 member exists, which could not load an entity with rows. */
   #requireRows(): void {
     if (this.#entity.owner.environment.mayUseRows) return
     this.retry = busy(WAITS_FOR_MEMBERS)
@@ -426,7 +426,7 @@ export class Transaction implements Self<unknown> {
       const message = `these calls would wait for each other: ${path}; use self.send for one of them`
       throw new TroupeError('CALL_CYCLE', message)
     }
-    // The id follows from this call's id, so a retry of this method does not apply the nested call again.
+    // Derive the nested call's id from this call's, so that a retry does not apply it twice.
     this.#callCounts ??= new Map()
     const count = (this.#callCounts.get(`${target}\0${method}`) ?? 0) + 1
     this.#callCounts.set(`${target}\0${method}`, count)
@@ -463,8 +463,8 @@ export class Transaction implements Self<unknown> {
   }
 
   /**
-   * Gives a nested call the time that this run's client has left. A refusal ends the run, so it is allowed only while
-   * neither this run nor an earlier one can have had an effect.
+   * Passes the client's remaining time to a nested call. Shedding that call ends this run, so it is allowed only if no
+   * attempt can have had an effect.
    */
   #timeLimitOf({ timeoutMs }: Request, isQuery: boolean): Partial<Request> | undefined {
     const { arrival } = this.#cause
@@ -512,5 +512,5 @@ const WAITS_FOR_MEMBERS =
   'collections, streams, indexes and tasks wait until every member of the cluster runs Troupe 0.3 or later'
 const NESTED_SHED = 'an entity that the method calls is overloaded'
 const UNREAD = Symbol('unread')
-/** The year 2001 as a timestamp, and 31 years as a delay. */
+/** Delays from here up (31 years) are rejected as likely timestamps (the year 2001). */
 const TIMESTAMP_MIN = 1e12

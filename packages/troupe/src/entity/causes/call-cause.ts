@@ -17,10 +17,10 @@ import type { Recording } from '../timeline/recorder.ts'
 import { validate } from '../validation.ts'
 import { type Cause, keyedCallId, lastRunEndsAt } from './cause.ts'
 
-/** Returns the arguments as a schema has returned them, or throws its refusal. */
+/** A finished schema check: returns the validated arguments, or throws the validation error. */
 export type Checked = () => readonly unknown[]
 
-/** A call of a method, or a send. */
+/** The `Cause` of a transaction started by a method call or send. */
 export class CallCause implements Cause {
   readonly name: string
   readonly isStoredWork: boolean
@@ -30,12 +30,12 @@ export class CallCause implements Cause {
   readonly message: Call
   readonly #entity: StoredEntity
   readonly #earlier: Reply | undefined
-  /** Must be set before a user's call is invoked. */
+  /** The result of `check`. Must be set before a user's call is invoked. */
   checked: Checked | undefined
   arrival: Cause['arrival']
   failureEndedAt: number | undefined
 
-  /** `earlier` is a stored reply, which takes the place of the method once the access rule has allowed the call. */
+  /** `earlier` is a receipt's reply, returned instead of running the method if the access rule allows the call. */
   constructor(entity: StoredEntity, call: Call, earlier?: Reply) {
     this.#entity = entity
     this.message = call
@@ -93,7 +93,7 @@ export class CallCause implements Cause {
     return checked instanceof Promise ? checked.then(run) : run(checked)
   }
 
-  /** Runs the schema of a user's call. The result is the value for `checked`; a promise for an asynchronous schema. */
+  /** Validates a user's arguments and returns the value for `checked`, as a promise if the schema is asynchronous. */
   check(execution: Execution): Checked | Promise<Checked> {
     const { entity, name, attemptId, isRetry } = execution
     const use = { entity, name, attemptId, isRetry, user: new Frozen(this.user as string) }
@@ -105,7 +105,7 @@ export class CallCause implements Cause {
     }
   }
 
-  /** The access rule sees the state that the method would see. */
+  /** Runs the access rule on the current state, and then the method. */
   #invokeForUser(
     self: Self<unknown>,
     execution: Execution,
@@ -145,7 +145,9 @@ function refused(error: unknown): Checked {
   }
 }
 
-/** These codes would blame the user for a call that the method has made, and show it that call's schema. */
+/**
+ * Rethrows a method's error, hiding nested-call codes that would blame the user's arguments or expose another schema.
+ */
 function rethrowNested(error: unknown): never {
   const code = error instanceof TroupeError ? error.code : undefined
   if (code !== 'INVALID_ARGUMENTS' && code !== 'IDEMPOTENCY_KEY_REUSED') throw error

@@ -6,7 +6,7 @@ import type { Arrival } from '../inbox.ts'
 import type { StoredEntity } from '../stored-entity.ts'
 import type { Recording } from '../timeline/recorder.ts'
 
-/** Why an entity runs the application's code as a transaction: a call or send, a reminder, or a task's commit. */
+/** What starts a transaction of an entity: a call, a send, a reminder or a task's commit. */
 export interface Cause {
   /** The method, reminder or task. */
   readonly name: string
@@ -14,27 +14,27 @@ export interface Cause {
   readonly callId: string
   /** Identifies the run for the crash guard. */
   readonly attemptId: string
-  /** The stored work that can repeat the run without a time limit. Its nested calls are remembered until it ends. */
+  /** The stored work that may repeat this run indefinitely. Nested calls' receipts are kept until it ends. */
   readonly holder: Pick<CallKey, 'holder' | 'work'> | undefined
-  /** Until when a repeat of the run can make a nested call, unless it has a holder. */
+  /** The latest time at which a retry can make a nested call, if there is no `holder`. */
   readonly retriedUntil: number
-  /** No caller waits for the result, and the run continues the stored `trace` instead of that of a message. */
+  /** Whether this is a send, reminder or task, which has no waiting caller and continues a stored `trace`. */
   readonly isStoredWork: boolean
-  /** The app's `setup` may be waiting for the run. */
+  /** Whether the app's `setup` may be waiting for the run. */
   readonly isSetup: boolean
-  /** What an observer sees as the message of the run. */
+  /** The message reported to observers. */
   readonly message: { readonly trace?: Trace | undefined }
   /** The encoded `self.caller`, for the call of a user. */
   readonly user?: string | undefined
-  /** A user has chosen the id from which `callId` derives. */
+  /** Whether `callId` derives from a user-chosen id. */
   readonly isForUser?: boolean
   /** The hash of method and arguments, for a call with an idempotency key. */
   readonly fingerprint?: string | undefined
-  /** Set if the call runs again after a kept failure. It is part of the ids of nested calls. */
+  /** When a stored failure expired, if the call reruns after one. It distinguishes the rerun's nested call ids. */
   readonly failureEndedAt?: number | undefined
-  /** Of a call: how long its client waits. */
+  /** For a call, its client's deadline and hang-up flag. */
   readonly arrival?: Pick<Arrival, 'expiresAt' | 'hasHungUp'> | undefined
-  /** The reminder that a commit removes or repeats. */
+  /** The running reminder, which the commit removes or reschedules. */
   readonly reminder?: Reminder
   /** Begins the run's entry in the call timeline, if the node records one. */
   record(): Recording | undefined
@@ -42,12 +42,12 @@ export interface Cause {
   invoke(self: Self<unknown>, execution: Execution, recording: Recording | undefined): unknown
 }
 
-/** The call id of a run with a key. It includes the entity, because keys are unique only for one entity. */
+/** Derives a call id from a key and the entity, because keys are unique only per entity. */
 export function keyedCallId({ storeId }: StoredEntity, key: string): string {
   return digest(`${storeId}\0${key}`)
 }
 
-/** When the last run of a call can end. It starts by the `deadline`, or while its key is remembered. */
+/** Returns when a call's last possible retry ends. Retries can start until `deadline` or `keyUntil`. */
 export function lastRunEndsAt(entity: StoredEntity, deadline: number, keyUntil = 0): number {
   const startsBy = Math.max(keyUntil, deadline + SKEW_MS)
   return startsBy + Math.ceil(1.1 * entity.owner.definition.methodTimeoutMs)

@@ -5,7 +5,7 @@ import type { Commit } from '../tasks/task-attempt.ts'
 import type { Recording } from '../timeline/recorder.ts'
 import { type Cause, keyedCallId, lastRunEndsAt } from './cause.ts'
 
-/** A task's commit. That of `task.commit` is never repeated. That of `failed` is, and keeps its call id. */
+/** The `Cause` of a task's transaction. `task.commit` is never retried; `failed` is, under the same call id. */
 export class CommitCause implements Cause {
   readonly isStoredWork = true
   readonly isSetup = false
@@ -14,9 +14,9 @@ export class CommitCause implements Cause {
   readonly attemptId: string
   readonly holder: Cause['holder']
   readonly retriedUntil: number
-  /** An observer sees a commit as a call of a method with the task's name. */
+  /** The message reported to observers: a call named after the task. */
   readonly message: Pick<Call, 'type' | 'method' | 'trace'>
-  /** What the commit's function has returned or thrown. It goes back to the task as it is, without encoding. */
+  /** The commit function's result, passed back to the task unencoded, like `thrown`. */
   result: unknown
   thrown: { readonly error: unknown } | undefined
   readonly #commit: Commit

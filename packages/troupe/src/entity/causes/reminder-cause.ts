@@ -22,7 +22,7 @@ export class ReminderCause implements Cause {
     this.reminder = this.message = reminder
     this.name = reminder.name
     this.callId = reminder.callId
-    // A callback can end the node after the commit, and the next occurrence has another call id.
+    // Identify attempts by key, not call id: a callback can crash the node after this occurrence commits.
     this.attemptId = `reminder/${reminder.key}`
     this.holder = { holder: entity.storeId, work: reminder.callId }
   }
@@ -31,7 +31,7 @@ export class ReminderCause implements Cause {
     return this.#entity.now() + KEY_RETENTION_MS
   }
 
-  /** During a setup, a reminder runs only if a `setup` has called its entity. */
+  /** Whether `setup` is running. Reminders then run only for entities that it has called. */
   get isSetup(): boolean {
     return this.#entity.owner.environment.isInSetup
   }

@@ -37,9 +37,9 @@ import type {
 /** The transaction that a draft belongs to. */
 export interface DraftOwner {
   checkOpen(): void
-  /** Throws while a member cannot read rows. */
+  /** Throws if a cluster member cannot read rows yet. */
   requireRows(): void
-  /** Throws, and fails the call even if the method catches that. */
+  /** Throws `error`, and fails the call even if the method catches it. */
   refuse(error: Error): never
 }
 
@@ -50,9 +50,9 @@ export class DataDraft implements DataChange {
   bytes = 0
   readonly #entity: StoredEntity
   readonly #owner: DraftOwner
-  /** Undefined if the entity has no rows, or the transaction has deleted it. */
+  /** The entity's existing rows. Undefined if it has none, or this transaction deleted it. */
   #base: EntityData | undefined
-  /** The ends of the latest reads. Each read follows the one `READS_MAX` before it. */
+  /** The latest reads, as a ring buffer. Each read waits for the one `READS_MAX` earlier. */
   readonly #reads: Promise<unknown>[] = []
   #readCount = 0
 
@@ -66,7 +66,7 @@ export class DataDraft implements DataChange {
     return this.rows.size > 0 || this.streams.size > 0
   }
 
-  /** The transaction has deleted the entity. */
+  /** Discards all rows, after `self.delete()`. */
   clear(): void {
     this.#base = undefined
     this.rows.clear()
@@ -83,7 +83,7 @@ export class DataDraft implements DataChange {
     return {
       get: (key) => {
         const value = this.#get(pathOf(key), this.#defaults(name))
-        // A read that the method does not await must not end the process when it fails.
+        // Prevent an unhandled rejection if the method does not await the read.
         value.catch(() => {})
         return value
       },
@@ -101,7 +101,7 @@ export class DataDraft implements DataChange {
     return last + 1
   }
 
-  /** `upTo` may lie before the start or beyond the end, so that `trim(name, seq - 100)` needs no check. */
+  /** Drops entries up to `upTo`, which is clamped so that `trim(name, seq - 100)` is always valid. */
   trim(name: string, upTo: number): void {
     const { trimmed, last } = this.#bounds(name)
     if (!Number.isInteger(upTo)) checkCount(upTo, 'upTo')
@@ -169,7 +169,7 @@ export class DataDraft implements DataChange {
       const { storeId, owner } = this.#entity
       const keys = [eraPrefix(base?.era as string) + path]
       const [bytes] = await this.#read(() => owner.environment.persistence.getRows(storeId, keys))
-      // After the end of this transaction, another may have changed the row.
+      // Do not cache the row if this transaction has ended: another may have changed it.
       this.#owner.checkOpen()
       text = bytes === undefined ? null : textOf(bytes)
       base?.found(path, text)
@@ -177,7 +177,7 @@ export class DataDraft implements DataChange {
     return text === null ? undefined : defaults.fill(decode(text))
   }
 
-  /** All entities of the node share the store's queue and circuit breaker, so one method must not fill them. */
+  /** Runs a store read with limited concurrency, so that one method cannot fill the node's shared store queue. */
   #read<T>(read: () => Promise<T>): Promise<T> {
     const start = async (): Promise<T> => {
       await this.#entity.owner.environment.timers.pace()
@@ -229,5 +229,5 @@ function sizeOf(path: string, text = ''): number {
 
 function ignore(): void {}
 
-/** Reads of one transaction in flight. Each may return 1 MiB. */
+/** The limit on a transaction's concurrent reads. Each may return 1 MiB. */
 const READS_MAX = 64

@@ -4,7 +4,7 @@ import type { WorkLimit } from '../work/work-limit.ts'
 import type { EntityData } from '../../record/data/entity-data.ts'
 import { isLastPage, PAGE_BYTES, PAGE_ROWS } from '../../record/data/merged-rows.ts'
 
-/** The loaded entity. */
+/** The part of a loaded entity that `eraseGarbage` needs. */
 interface Erasing {
   readonly failure: unknown
   durable(): Promise<unknown>
@@ -13,8 +13,8 @@ interface Erasing {
 }
 
 /**
- * Erases the hidden rows of an entity, a page in each write, until none is left or the entity is discarded.
- * No transaction can see these rows, so it needs no turn.
+ * Erases an entity's deleted or trimmed rows, one page per write, until done or the entity is discarded. Transactions
+ * cannot see these rows, so it runs alongside them.
  */
 export async function eraseGarbage(
   entity: Erasing,
@@ -26,7 +26,7 @@ export async function eraseGarbage(
     if (!limit.tryAcquire(type)) await new Promise<void>((resolve) => limit.wait(type, resolve))
     try {
       const { garbage } = data
-      // The hidden rows may themselves be waiting for a write.
+      // Wait until the rows to erase have themselves been written.
       if (garbage === undefined || (await entity.durable()) !== undefined) return
       const range = { from: garbage.from, to: garbage.to, limit: PAGE_ROWS, bytesMax: PAGE_BYTES }
       const page = await entity.firstRows(range, range.limit, range.bytesMax)

@@ -11,7 +11,7 @@ import {
 } from '../../record/data/layout.ts'
 import { isLastPage } from '../../record/data/merged-rows.ts'
 
-/** The start of a collection. */
+/** A collection's first rows. */
 export interface CollectionSample {
   /** The name of the collection. */
   readonly name: string
@@ -21,7 +21,7 @@ export interface CollectionSample {
   readonly hasMore: boolean
 }
 
-/** The end of a stream. */
+/** A stream's latest entries. */
 export interface StreamSample {
   /** The name of the stream. */
   readonly name: string
@@ -33,15 +33,15 @@ export interface StreamSample {
   readonly entries: readonly { readonly seq: number; readonly at: number; readonly json: string }[]
 }
 
-/** The part of an `Inspection`. */
+/** The collection and stream samples of an `Inspection`. */
 export interface DataSamples {
-  /** Present if the type declares collections. */
+  /** The collection samples, if the type declares collections. */
   readonly collections?: readonly CollectionSample[] | undefined
-  /** Present if the type declares streams. */
+  /** The stream samples, if the type declares streams. */
   readonly streams?: readonly StreamSample[] | undefined
 }
 
-/** Reads the store beside the calls, so the samples may be slightly older than the state. */
+/** Reads the samples from the store, concurrently with calls, so they may slightly lag the state. */
 export async function readSamples(entity: StoredEntity): Promise<DataSamples> {
   const { definition } = entity.owner
   const era = entity.record.data?.era
@@ -88,6 +88,6 @@ function shortened(text: string): string {
 
 const SHOWN = 20
 const LENGTH_MAX = 200
-/** In all samples together, so that they fit into one reply beside the state. */
+/** The row limit across all samples, so that they fit into one reply with the state. */
 const ROWS_MAX = 60
 const READ_BYTES = 256 * 1024

@@ -1,4 +1,4 @@
-/** Reads the committed entries of a stream from the store. Only a user's read involves the entity's owner. */
+/** Reads a stream's committed entries from the store. Only a user's read contacts the entity, for its access rule. */
 import type { Persistence } from '@troupe/persistence'
 import { TroupeError } from '../../errors.ts'
 import type { Environment } from '../environment.ts'
@@ -23,7 +23,7 @@ import {
 
 type Request = Omit<StreamRequest, 'kind'>
 
-/** Encoded entries that follow the entry `after`, and the end of what was asked for. */
+/** A page of encoded entries following sequence number `after`. `before` ends the requested range. */
 interface Entries {
   readonly era: string | undefined
   readonly after: number
@@ -44,7 +44,7 @@ export async function readStreamPage(
   return next.after + 1 < before ? { entries, next } : { entries }
 }
 
-/** A user gets only entries from before the state on which the entity has run the access rule for this page. */
+/** Reads a page of entries. A user gets only entries that existed when the entity checked the access rule. */
 export async function readEntries(
   { budget, caller, persistence, timers }: Environment,
   request: Request,
@@ -73,7 +73,7 @@ export function streamReset(label: string): TroupeError {
   return new TroupeError('STREAM_RESET', message)
 }
 
-/** The entries of an era never change, so the record and the rows need not come from one snapshot. */
+/** Reads the record, then the rows. No snapshot is needed, because entries are immutable within an era. */
 async function readStored(
   persistence: Persistence,
   storeId: string,
@@ -94,8 +94,8 @@ async function readStored(
       bytesMax: PAGE_BYTES,
     }
     const rows = await persistence.rowRange(storeId, range)
-    // Rows are missing if a trim or deletion came between the two reads. A reader without a position starts with the
-    // oldest row that is left. For another one, the record says what has happened.
+    // A concurrent trim or deletion can remove rows. Without `after`, start at the oldest remaining row. Otherwise
+    // retry, and the record reveals the cause.
     const [first] = rows
     const after = request.after === undefined && first ? seqOf(first.key) - 1 : window.after
     const gap = rows.findIndex(({ key }, i) => seqOf(key) !== after + 1 + i)
@@ -107,7 +107,7 @@ async function readStored(
   throw new TroupeError('STREAM_TRIMMED', message)
 }
 
-/** Reads only the start of the record, unless its summary is longer. */
+/** Reads the data summary from the start of the record, or the whole record if necessary. */
 async function readSummary(persistence: Persistence, id: string): Promise<DataSummary | undefined> {
   const head = (await persistence.peek(id, HEAD_BYTES)).state
   const known = head ? readable(id, () => dataIn(head)) : {}

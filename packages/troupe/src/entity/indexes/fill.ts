@@ -4,17 +4,17 @@ import { unqualified } from '../../record/record.ts'
 export type FillStep =
   | { readonly type: 'Scan'; readonly after: string }
   | { readonly type: 'Visit'; readonly ids: readonly string[] }
-  /** Without a problem the index is complete. */
+  /** Ends the round. No `problem` means that the index is complete. */
   | { readonly type: 'Finish'; readonly problem: string | undefined }
   | { readonly type: 'Wait' }
 
 /**
- * Decides the steps of one round of a fill. The round may be completed once every entity was either not missing
- * when it was scanned, or has confirmed a write since. The scan pauses while too many entities fail.
+ * Plans one round of adding existing entities to an index. The round completes once every entity found missing has
+ * confirmed a write. Scanning pauses while too many entities fail.
  */
 export class Fill {
   readonly round: string
-  /** Undefined after the last page. */
+  /** The scan's cursor, or undefined after the last page. */
   #after: string | undefined = ''
   #toVisit: readonly string[] = []
   /** Why the last visit failed, by id. */
@@ -27,7 +27,7 @@ export class Fill {
     this.round = round
   }
 
-  /** Repeats a step until its result is reported. */
+  /** Returns the next step, and repeats it until its result is reported. */
   next(now: number): FillStep {
     if (this.#isReported && now >= this.#retryAt) {
       this.#isReported = false
@@ -44,7 +44,7 @@ export class Fill {
     this.#after = next
   }
 
-  /** `failures`: the reason for each entity that has not confirmed a write. */
+  /** Records a `Visit` step's result. `failures` maps ids to reasons. */
   visited(failures: ReadonlyMap<string, string>): void {
     for (const id of this.#toVisit) this.#failed.delete(id)
     for (const [id, reason] of failures) this.#failed.set(id, reason.slice(0, REASON_LENGTH_MAX))

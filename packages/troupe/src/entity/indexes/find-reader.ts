@@ -59,7 +59,7 @@ export async function readFindPage(
     }
     if (hits !== undefined && stale.length === 0)
       return { found, hasMore: found.length === limit || bytes >= PAGE_BYTES }
-    // `migrate` gives these another entry than the stored one, so the entities store their migrated states.
+    // `migrate` changed these entities' index entries, so make them store their migrated states.
     await Promise.all(stale.map((id) => filler.visit(index, id, true)))
     if (attempt < ATTEMPTS_MAX && (hits !== undefined || (await filler.wait(known)))) continue
     let problem = hits
@@ -73,7 +73,7 @@ export async function readFindPage(
   }
 }
 
-/** Encoded, and in the declared version. */
+/** Returns a hit's encoded state, migrated to the declared version. */
 async function currentState(
   { guard }: Environment,
   definition: Definition,

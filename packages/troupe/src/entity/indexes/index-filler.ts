@@ -12,27 +12,27 @@ import { Fill } from './fill.ts'
 export interface IndexState {
   readonly type: string
   readonly name: string
-  /** Its name in the store. */
+  /** The index's name in the store. */
   readonly index: string
-  /** Why `find` refuses; undefined while the index is complete. */
+  /** Why `find` rejects, or undefined if the index is complete. */
   problem: string | undefined
-  /** Entities that have written their entries at this node's request. */
+  /** The number of entities that this node has had indexed. */
   filled: number
   fill?: Fill | undefined
   beginsAt: number
   waiting?: Promise<void> | undefined
-  /** A wait has run out since the index was last complete. */
+  /** Whether a wait has timed out since the index was last complete. */
   isLate: boolean
 }
 
 /**
- * Watches the app's indexes, and fills them on the cluster's leader. The store decides whether an index is
- * complete, so two fillers, or a member that is overlooked, only waste work.
+ * Monitors the app's indexes and, on the cluster's leader, adds missing entities. The store decides completeness, so a
+ * duplicate filler or an overlooked member only wastes work.
  */
 export class IndexFiller {
   readonly #environment: Environment
   readonly #log: SparingLog
-  /** By their names in the store. */
+  /** The indexes by stored name. */
   readonly indexes: Map<string, IndexState> = new Map()
 
   constructor(environment: Environment, definitions: Iterable<Definition>) {
@@ -58,7 +58,7 @@ export class IndexFiller {
     }
   }
 
-  /** Tells the other members which indexes this node declares, and polls until the node stops. */
+  /** Announces this node's indexes to the cluster, and polls until the node stops. */
   start(): void {
     if (this.indexes.size === 0) return
     const { system, cluster } = this.#environment
@@ -70,7 +70,7 @@ export class IndexFiller {
     void this.#poll()
   }
 
-  /** For a `find` that was refused. Resolves with whether another attempt may succeed. */
+  /** Waits briefly for an incomplete index. Returns whether retrying `find` may succeed. */
   async wait(state: IndexState): Promise<boolean> {
     state.problem ??= FILLING
     if (state.isLate) return false
@@ -80,7 +80,7 @@ export class IndexFiller {
     return !state.isLate
   }
 
-  /** Asks an entity to write its entries. Resolves with the reason if it does not confirm that. */
+  /** Asks an entity to write its index entries. Returns the reason if that fails. */
   async visit(
     index: string,
     storeId: string,
@@ -121,7 +121,7 @@ export class IndexFiller {
     const { timers } = this.#environment
     const { index } = state
     const deadline = timers.elapsed() + WAIT_MS
-    // A small type in which no entity is missing needs neither the leader nor the other members.
+    // Shortcut: complete a small index with no missing entities here, without the leader.
     const isWhole = async (): Promise<boolean> => {
       const { ids, next } = await this.#store.missing(index, '', PAGE)
       return ids.length === 0 && next === undefined
@@ -144,13 +144,13 @@ export class IndexFiller {
     for (let turn = 0; !this.#isOver; turn++) {
       const isIncomplete = [...this.indexes.values()].some(({ problem }) => problem !== undefined)
       const looks = this.#isLeader || isIncomplete || turn % 10 === 0
-      // Persistence logs and counts the failures of its store. The next turn tries again.
+      // Ignore store failures: persistence logs them, and the next poll retries.
       const hasMore = looks && (await this.#turn().catch(() => false))
       await (hasMore ? timers.sleep(0) : timers.idle(POLL_MS))
     }
   }
 
-  /** One step for each index. Resolves with whether more can be done at once. */
+  /** Advances each index by one step. Returns whether more work is ready. */
   async #turn(): Promise<boolean> {
     const rounds = await this.#store.rounds()
     let hasMore = false
@@ -163,7 +163,7 @@ export class IndexFiller {
     return hasMore
   }
 
-  /** Resolves with whether the index is incomplete and every member declares it. */
+  /** Updates `state.problem`. Returns whether the index is incomplete and every member declares it. */
   async #observe(state: IndexState, rounds: readonly IndexRound[]): Promise<boolean> {
     const round = rounds.find(({ index }) => index === state.index)
     if (round?.isComplete) {
@@ -257,7 +257,9 @@ const FILLING = 'it is being filled in the background; try again later'
 const POLL_MS = 1_000
 const WAIT_MS = 5_000
 const VISIT_MS = 10_000
-/** Outlasts a failover. A visit that times out stays buffered, and would start its entity beside the later ones. */
+/**
+ * A fill visit's timeout. It outlasts a failover, because timed-out visits stay buffered and would load extra entities.
+ */
 const FILL_VISIT_MS = 60_000
 const VISITS_MAX = 64
 const PAGE = 1_000

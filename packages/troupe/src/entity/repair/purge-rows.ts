@@ -4,9 +4,9 @@ import { encodeRecord, qualified, rowsOf } from '../../record/record.ts'
 import type { Owner } from '../stored-entity.ts'
 
 /**
- * Erases the collections and streams of an entity in pages, because one write could not erase any number of rows in
- * time. The first write empties the record, so a purge that is interrupted leaves a deleted entity, which erases the
- * rest itself. Returns the revision for the write that removes the record; the same as before if one page holds all.
+ * Erases an entity's collections and streams in pages, so that no write is too large. The first write empties the
+ * record, so an interrupted purge leaves a deleted entity that erases the rest itself. Returns the revision for the
+ * final write, which removes the record and the last page.
  */
 export async function purgeRows(
   { environment, definition, id: name, epoch }: Owner,
@@ -39,7 +39,7 @@ export async function purgeRows(
       expiresAt: Math.floor(timers.now()),
       rows: ranges.map((each) => ({ type: 'DeleteRange', ...each })),
     })
-    // The removal then meets the same refusal.
+    // Stop here: the final write will fail likewise and report it.
     if (outcome.type !== 'Written') return revision
     from = to
   }

@@ -1,7 +1,6 @@
 /**
- * The owner's side of a repair. It changes what the store holds and not the entity in memory, so it needs neither a
- * state that can be loaded nor a turn in the mailbox. The actor starts nothing meanwhile, and loads the entity again
- * afterwards.
+ * Runs a repair on the entity's node. It edits the store directly, so it needs neither a loadable state nor a mailbox
+ * turn. The actor pauses meanwhile, and then reloads the entity.
  */
 import type { Peeked, Row, Write } from '@troupe/persistence'
 import { toFailure } from '../../record/failure.ts'
@@ -24,7 +23,7 @@ import { purgeRows } from './purge-rows.ts'
 import type { Repaired } from '../../client/repair-reports.ts'
 import { DUE_TAG, dueListing } from '../../record/tags.ts'
 
-/** `loaded` is discarded. `onPurge` precedes the write that erases the entity. Rejects like a load or write. */
+/** Discards `loaded` and applies the repair. Calls `onPurge` before erasing. Rejects if the store fails. */
 export async function repairEntity(
   owner: Owner,
   loaded: StoredEntity | undefined,
@@ -36,7 +35,7 @@ export async function repairEntity(
   const refusal = loaded && (await setAside(loaded, repair))
   if (refusal !== undefined) return refusal
   const id = qualified(owner.definition.name, owner.id)
-  // The last write of the discarded entity may still be on its way, and wins once.
+  // Try twice, because the discarded entity's last write may still land first.
   for (let attempt = 0; attempt < 2; attempt++) {
     const { generation } = await claim(owner)
     const stored = await persistence.peek(id)
@@ -68,7 +67,10 @@ export async function repairEntity(
   throw new Error(`${id} has another writer`)
 }
 
-/** Lets a running method finish if it does so soon. Returns a reply if the repair must not interrupt it. */
+/**
+ * Discards the loaded entity, after a grace period for a running method. Returns a failure if `Retry` would interrupt
+ * it.
+ */
 async function setAside(entity: StoredEntity, { action }: Repair): Promise<Reply | undefined> {
   const { timers } = entity.owner.environment
   for (let ms = 0; entity.running !== undefined && ms < GRACE_MS; ms += POLL_MS)
@@ -118,9 +120,9 @@ async function edit(
   )
   if (edited === undefined) return undefined
   const { record, rows, work } = edited
-  // Before the write, whose outcome may never be known.
+  // Log before the write, whose outcome may stay unknown.
   if (action === 'Drop') logOf(owner).warn({ workId, work }, 'stored work dropped by an operator')
-  // An entity that can be loaded corrects these times when it is woken. One without state can, and removes itself.
+  // Waking corrects the due and expiry times. Wake a stateless entity now, so that it removes itself.
   const dueAt = record.state === undefined ? now : edited.dueAt
   const hasReceipts = (record.hasReceipts ?? record.receiptRows) !== undefined
   const ownTags = tags.filter((tag) => tag !== DUE_TAG)

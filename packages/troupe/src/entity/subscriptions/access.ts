@@ -1,10 +1,10 @@
-/** What a user may ask of an entity type, before any rule has run. */
+/** Checks of a user's request that precede the access rule. */
 import type { Definition } from '../../api/entity.ts'
 import { TroupeError } from '../../errors.ts'
 import { encode } from '../../values.ts'
 import type { User } from '../../api/live-types.ts'
 
-/** Throws INVALID_VALUE or VALUE_TOO_LARGE. */
+/** Validates and encodes a user. Throws INVALID_VALUE or VALUE_TOO_LARGE. */
 export function encodeUser(user: User): string {
   const id: unknown = user?.id
   if (typeof id === 'string' && id.length >= 1 && id.length <= 256)
@@ -13,7 +13,9 @@ export function encodeUser(user: User): string {
   throw new TroupeError('INVALID_VALUE', message)
 }
 
-/** `args` are encoded. An unknown name gets the same error as one that is not listed. */
+/**
+ * Throws FORBIDDEN unless `name` is listed under `access`, and INVALID_ARGUMENTS for encoded `args` without a schema.
+ */
 export function checkListed(definition: Definition | undefined, name: string, args: string): void {
   if (definition?.access.has(name) !== true) throw forbidden(name)
   if (args === '[]' || definition.schemas.has(name)) return

@@ -10,7 +10,7 @@ import {
 } from '../../record/feed-protocol.ts'
 import { RecentEntries } from './recent-entries.ts'
 
-/** An entity's side of one feed: what the node has been told, and what it has yet to be told. Pure. */
+/** The entity's side of a feed, which carries one node's subscriptions. Tracks sent and pending updates. Pure. */
 export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | 'args'>> {
   readonly id: number
   readonly replyTo: FeedRequest['replyTo']
@@ -26,7 +26,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
   #admitted: number[] = []
   /** Watchers whose result may have changed, longest waiting first. */
   readonly #stale = new Set<Member>()
-  /** What identifies the last result of each watcher. */
+  /** Each watcher's last result, or its hash. */
   readonly #results = new Map<Member, string>()
   readonly #streams = new Map<string, Followed>()
 
@@ -40,7 +40,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
     return this.#streams.keys()
   }
 
-  /** False after a gap. */
+  /** Accepts the node's next request and renews the feed. Returns false if a request was lost. */
   receive({ number, ack, wantsReply }: FeedRequest, now: number): boolean {
     if (number !== this.#seen + 1) return false
     this.#seen = number
@@ -61,7 +61,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
     this.#streams.set(member.name, stream)
   }
 
-  /** With a failure, the node is told. */
+  /** Removes a subscriber, and reports `failure`, if any, to its node. */
   remove(member: Member, failure?: Failure): void {
     this.members.delete(member.number)
     this.#stale.delete(member)
@@ -75,7 +75,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
     this.#stale.add(member)
   }
 
-  /** `entries` have become durable, and lead up to `end`. */
+  /** Buffers newly durable stream `entries`, which finish at `end`. */
   appended(name: string, entries: readonly string[], end: StreamEnd): void {
     const stream = this.#streams.get(name) as Followed
     if (stream.recentEnd?.era !== end.era) stream.recent.clear()
@@ -83,7 +83,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
     stream.recentEnd = end
   }
 
-  /** The next update, if there is one. Without `source` the entity cannot be read, and only replies. */
+  /** Builds the next update, if one is due. Without `source`, it carries no results or entries. */
   update(
     source: Source<Member> | undefined,
   ): (Partial<News> & { number: number; seen: number }) | undefined {
@@ -96,12 +96,12 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
   }
 
   #news(source: Source<Member> | undefined): Partial<News> | undefined {
-    // Revocations go first, because the node shows a tail to all its followers.
+    // Send revocations first, because the node shares new stream entries among all its followers.
     if (source !== undefined && this.#ended.length === 0) {
       const admitted = this.#admitted.splice(0, ADMITTED_MAX)
       const room = { bytes: UPDATE_BYTES }
       const results = this.#admitted.length > 0 ? [] : this.#takeResults(source, room)
-      // A follower's first tail must not be older than its admission.
+      // Resend the streams' ends, so that new followers start from current ones.
       if (admitted.length > 0) for (const stream of this.#streams.values()) stream.sent = undefined
       const tails = this.#takeTails(source, room)
       if (admitted.length + results.length + tails.length > 0) return { admitted, results, tails }
@@ -125,7 +125,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
     const queries = new Set<string>()
     let [count, isFull] = [0, false]
     for (const member of this.#stale) {
-      // A full update still takes the watchers that share its results. Otherwise each would need a copy.
+      // A full update still accepts watchers that share its results, to avoid resending those.
       if (isFull && !queries.has(member.name + member.args)) continue
       const outcome = source.evaluate(member)
       if (outcome === undefined) continue
@@ -135,7 +135,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
       if (mark !== this.#results.get(member)) {
         const isShared = results.has(outcome)
         const bytes = 8 + (isShared ? 0 : Buffer.byteLength(value))
-        // One result may take a whole message.
+        // The first result is always accepted, whatever its size.
         if (bytes > room.bytes && count > 0 && !(isShared && count < SHARING_MAX)) {
           if (isFull) break
           isFull = true
@@ -178,7 +178,9 @@ function isSame(one: StreamEnd | undefined, other: StreamEnd): boolean {
 
 /** The durable state of the entity. */
 export interface Source<Member> {
-  /** Equal results may be one object. Undefined if the query has failed, which removes the member. */
+  /**
+   * Runs a watcher's query; equal results may share an object. On failure, removes the member and returns undefined.
+   */
   evaluate(member: Member): (Outcome & { readonly type: 'Result' }) | undefined
   endOf(stream: string): StreamEnd
 }
@@ -195,6 +197,6 @@ interface Room {
 }
 
 const UPDATE_BYTES = 512 * 1024
-/** The numbers of these subscribers together fit beside a result of 1 MiB. */
+/** The admissions per update, limited so that their numbers fit beside a 1 MiB result. */
 const ADMITTED_MAX = 5_000
 const SHARING_MAX = 8_000

@@ -3,7 +3,7 @@ import { decode } from '../../values.ts'
 /** An encoded value that many readers share. It is decoded once, and a change to it throws. */
 export class Frozen {
   readonly text: string
-  /** About the memory of the decoded value; 0 while none is kept. */
+  /** The decoded value's approximate memory, or 0 if none is cached. */
   bytes = 0
   #value: unknown
   #isShared = false
@@ -15,7 +15,7 @@ export class Frozen {
   get value(): unknown {
     if (this.#isShared) return this.#value
     const value = decode(this.text)
-    // Bytes cannot be frozen, so each reader of such a value gets a copy.
+    // Binary data cannot be frozen, so such values are decoded for each reader.
     const size = { bytes: this.text.length }
     this.#isShared = freeze(value, size)
     if (this.#isShared) [this.#value, this.bytes] = [value, size.bytes]
@@ -23,7 +23,7 @@ export class Frozen {
   }
 }
 
-/** False if the value holds bytes. Adds the memory of its objects and fields to `size`. */
+/** Deep-freezes `value` and adds its memory to `size`. Returns false if it contains binary data. */
 function freeze(value: unknown, size: { bytes: number }): boolean {
   size.bytes += 16
   if (typeof value !== 'object' || value === null) return true

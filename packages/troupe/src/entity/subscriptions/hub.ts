@@ -15,9 +15,9 @@ import { TICK_MS, type Ticked, type Update } from '../../record/feed-protocol.ts
 import { Follower, type LocalSubscription, Watcher } from './subscriptions.ts'
 import { type Outgoing, Upstream } from './upstream.ts'
 
-/** Drives the feeds of this node's subscriptions, and is the one timer for them and for its entities' publishers. */
+/** Connects this node's subscriptions to their entities, and runs the shared timer for subscriptions and publishers. */
 export class Hub {
-  /** Open subscriptions of this node's clients. */
+  /** The number of open subscriptions of this node's clients. */
   subscriptions = 0
   readonly #environment: Environment
   readonly #upstreams = new Map<string, Upstream>()
@@ -33,7 +33,7 @@ export class Hub {
     this.#environment = environment
   }
 
-  /** Throws if the request is invalid, or names what the user cannot reach. */
+  /** Opens a subscription. Throws if the request is invalid or forbidden. */
   subscribe(request: SubscribeRequest): Subscription {
     const environment = this.#environment
     const { caller, timers } = environment

@@ -1,10 +1,10 @@
 import type { User } from '../../api/live-types.ts'
 
-/** The users who subscribe to one entity. Pure. */
+/** Tracks the users subscribed to one entity. Pure. */
 export class Presence {
-  /** Changes with `users`. */
+  /** Increases whenever `users` changes. */
   version = 0
-  /** By id: the caller of each subscription, oldest first. The oldest stands for the user. */
+  /** Each subscription's caller by user id, oldest first. The oldest represents the user. */
   readonly #byId = new Map<string, Map<object, User>>()
   #users: readonly User[] | undefined
 

@@ -19,7 +19,7 @@ import type { Committed } from '../../record/loaded-record.ts'
 
 /** The actor whose changes are published. */
 export interface Publishing extends Owner {
-  /** Undefined while the entity has to be loaded. */
+  /** The entity, or undefined if it is not loaded. */
   readonly loaded: StoredEntity | undefined
   readonly holding: { readonly bytes: number }
   load(): Promise<StoredEntity>
@@ -33,24 +33,24 @@ interface Member extends Omit<Subscriber, 'user'>, Use {
   readsWatchers: boolean
 }
 
-/** Drives the feeds of one entity: admits subscribers, checks their access, and sends what has become durable. */
+/** Serves one entity's subscriptions: admits subscribers, checks their access, and sends durable changes. */
 export class Publisher {
   readonly #host: Publishing
   readonly #storeId: string
-  /** By the uid of the node. */
+  /** The feed of each subscribing node, by uid. */
   readonly #feeds = new Map<string, Feed<Member>>()
   readonly #joining = new Set<Member>()
   readonly #admitted = new Set<Member>()
   #size = 0
-  /** What the entity adds to the node's `subscribedBytes`. */
+  /** This entity's contribution to the node's `subscribedBytes`. */
   #subscribedBytes = 0
-  /** The size of the entity when the node last had room for it. It outlasts a lost feed, whose subscribers come back. */
+  /** The entity size that the memory budget last accepted. Kept after a lost feed, whose subscribers return. */
   #grantedBytes = 0
-  /** By user id. */
+  /** The subscriptions' memory by user id. */
   readonly #userSizes = new Map<string, number>()
   #published: Committed | undefined
   #presence = 0
-  /** The state that the rules have seen since the last write. */
+  /** The state against which access rules were last checked, until it is published. */
   #checked: { readonly state: string | undefined } | undefined
   #isFlushing = false
   #loadAt = 0
@@ -84,7 +84,7 @@ export class Publisher {
     this.flushSoon()
   }
 
-  /** Returns whether it needs further ticks. */
+  /** Drops expired feeds and retries publishing. Returns whether further ticks are needed. */
   tick(now: number, isMember: (uid: string) => boolean): boolean {
     for (const [node, feed] of this.#feeds) {
       if (feed.expiresAt > now && isMember(node)) continue
@@ -92,7 +92,7 @@ export class Publisher {
       this.#tell(feed, LOST)
       this.flushSoon()
     }
-    // A flush that found the entity failed or the node fenced is repeated.
+    // Retry a flush that found the entity failed or the node fenced.
     if (
       this.#joining.size > 0 ||
       this.#published === undefined ||
@@ -102,13 +102,13 @@ export class Publisher {
     return this.hasFeeds
   }
 
-  /** A transaction has changed the state in memory. A later one in the same write must not hide a revocation. */
+  /** Rechecks access after each transaction, so that a later one in the same write cannot hide a revocation. */
   changed(entity: StoredEntity): void {
     this.#checked = { state: entity.record.state }
     for (const member of this.#admitted) this.#checkAhead(entity, member)
   }
 
-  /** A write with these rows has succeeded. */
+  /** Publishes a successful write and its new stream entries. */
   written(committed: Committed, rows: Changes | undefined): void {
     const entries = new Map<string, string[]>()
     for (const feed of this.#feeds.values()) {
@@ -127,7 +127,7 @@ export class Publisher {
     void detached(() => Promise.resolve().then(() => this.#flush()))
   }
 
-  /** The nodes subscribe again, at the next owner. */
+  /** Ends all feeds, so that their nodes resubscribe at the next owner. */
   stop(): void {
     for (const [node, feed] of this.#feeds) {
       this.#drop(node)
@@ -160,7 +160,7 @@ export class Publisher {
     }
   }
 
-  /** Ends the subscriptions of an entity that is new or has grown, if the node cannot keep it in memory. */
+  /** Ends the subscriptions of a new or grown entity if the node lacks memory for it. */
   #checkMemory(): void {
     const { environment, holding } = this.#host
     if (holding.bytes <= GROWTH_MAX * this.#grantedBytes) return
@@ -186,7 +186,7 @@ export class Publisher {
   }
 
   #sourceOf(committed: Committed): Source<Member> {
-    // Bounded, because each watcher may have arguments of its own and a large result.
+    // Share evaluations among watchers, up to a limit, because arguments may differ and results may be large.
     const shared = new Map<string, Evaluation>()
     return {
       endOf: (stream) => endOf(committed, stream),
@@ -222,7 +222,7 @@ export class Publisher {
     this.#remove(member, toFailure(new TroupeError('TOO_MANY_SUBSCRIPTIONS', message)))
   }
 
-  /** False if the entity, or the share of one user, is now over its limit. */
+  /** Adds `size` to the subscriptions' memory. Returns false if the entity or user exceeds its limit. */
   #count({ user }: Member, size: number): boolean {
     this.#size += size
     let userSize = 0
@@ -245,7 +245,7 @@ export class Publisher {
     this.#admitted.add(member)
     member.feed.admit(member)
     if (member.user !== undefined) reader.presence.add(member, member.user.value as User)
-    // The changes that wait for a write have been checked without this member.
+    // Unwritten changes have not been checked against this member's access.
     this.#checked = undefined
     if (entity.record.state !== committed.state) this.#checkAhead(entity, member)
   }
@@ -269,7 +269,7 @@ export class Publisher {
     }
     member.status = 'Validating'
     const blame = member.isRetry ? environment.guard.blame(member) : undefined
-    // From here on it names code that is synchronous, and need not be followed.
+    // Clear the flag: queries and rules are synchronous, so the crash guard need not track callbacks.
     Object.assign(member, { isRetry: false })
     const pending =
       blame === undefined
@@ -277,13 +277,13 @@ export class Publisher {
         : blame.then((found) => (found ? this.#remove(member, endsNode(member, found)) : run()))
     void pending?.then(
       () => this.flushSoon(),
-      // The store is away. The next tick tries again.
+      // The store is unavailable, so retry at the next tick.
       () =>
         member.status === 'Validating' && Object.assign(member, { status: 'New', isRetry: true }),
     )
   }
 
-  /** The member goes on until its revocation is durable, and stays if that write fails. */
+  /** Checks access against the unwritten state. A revocation takes effect only once it is durable. */
   #checkAhead(entity: StoredEntity, member: Member): void {
     if (member.status !== 'Admitted' || this.#host.reader.allows(member, entity.record.state))
       return
@@ -331,7 +331,7 @@ export class Publisher {
       this.#loadAt =
         timers.elapsed() +
         (failure ? backoffMs(this.#loadFailures, system.platform.random.next()) : 0)
-      // A subscriber that resumes waits, because the cause may be a deploy that is under way.
+      // Fail only new subscribers. Resuming ones wait, because a deploy in progress may be the cause.
       if (failure?.type === 'Failure')
         for (const member of this.#joining) if (!member.isRetry) this.#remove(member, failure)
       this.flushSoon()
@@ -351,7 +351,7 @@ export class Publisher {
   }
 }
 
-/** The entries up to `last` that these rows add. */
+/** Extracts the stream entries that `rows` add, up to sequence number `last`. */
 function lastEntries(rows: Changes | undefined, stream: string, last: number): string[] {
   const entries: string[] = []
   for (let text; (text = rows?.get(entryPath(stream, last - entries.length)));) entries.push(text)
@@ -362,7 +362,7 @@ const LOST = { number: 0, seen: 0 }
 const GROWTH_MAX = 1.25
 const SHARED_MAX = 64
 const MEMBER_BYTES = 600
-/** About 100,000 subscribers with short arguments. */
+/** The memory limit of an entity's subscriptions: about 100,000 with short arguments. */
 const MEMBERS_BYTES_MAX = 64 * 1024 * 1024
-/** Otherwise one user could keep all others out. */
+/** One user's share of that limit, so that no user can crowd out the others. */
 const USER_BYTES_MAX = 1024 * 1024

@@ -1,4 +1,4 @@
-/** Serves a call of a query beside the entity's mailbox. */
+/** Serves query calls, bypassing the entity's mailbox. */
 import type { Blame } from '../../crash-guard/guard.ts'
 import type { Definition } from '../../api/entity.ts'
 import { TroupeError } from '../../errors.ts'
@@ -13,13 +13,13 @@ import { type StreamEnd, streamOf } from '../../record/feed-protocol.ts'
 import type { Use } from './reader.ts'
 import type { Committed } from '../../record/loaded-record.ts'
 
-/** The owner decides, so a name can change from a method to a query in a rolling deploy. */
+/** Checks whether a call is a query. The entity's node decides, so a method can become a query in a rolling deploy. */
 export function isQuery({ queries }: Definition, call: Call): boolean {
   if (call.user !== undefined && streamOf(call.method) !== undefined) return true
   return queries.size > 0 && queries.has(call.method) && kindOf(call) !== 'Send'
 }
 
-/** Synchronous in the usual case. */
+/** Runs a query on the durable state, usually synchronously. */
 export function serveQuery(entity: StoredEntity, call: Call): Reply | Promise<Reply> {
   const { environment, reader, inbox } = entity.owner
   if (call.isSetup === true) {
@@ -39,7 +39,7 @@ export function serveQuery(entity: StoredEntity, call: Call): Reply | Promise<Re
     const { committed, failure } = entity
     if (failure !== undefined) return failure
     if (committed === undefined) return entity.durable().then(() => answer(values))
-    // Without its lease, the node may have a successor that has completed calls.
+    // Without a node lease, the state may be stale: a successor may have completed calls.
     if (environment.cluster.isFenced) return busy('the node has no lease')
     const use: Use = { ...execution, values }
     if (!reader.allows(use, committed.state)) return toFailure(forbidden(use.name))

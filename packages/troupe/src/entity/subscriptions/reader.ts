@@ -27,7 +27,7 @@ export interface Use extends Execution {
 
 export interface Evaluation {
   readonly outcome: Outcome
-  /** If not, the outcome holds for all callers. */
+  /** Whether the query read the caller. If not, the outcome holds for all callers. */
   readonly readsCaller: boolean
   readonly readsWatchers: boolean
 }
@@ -36,7 +36,7 @@ export interface Evaluation {
 export class Reader implements Holder {
   readonly presence: Presence = new Presence()
   readonly #owner: Owner
-  /** The durable state and the one in memory. */
+  /** The two latest decoded states, typically the durable and the unwritten one. */
   #views: readonly Frozen[] = []
   readonly #holding = new Holding(this)
 
@@ -61,7 +61,7 @@ export class Reader implements Holder {
     return environment.guard.run(use, () => validate(schemas, values, label))
   }
 
-  /** The arguments as the schema returns them. For an asynchronous one a promise, which fails after `methodTimeout`. */
+  /** Decodes and validates arguments. An asynchronous schema gives a promise, which rejects after `methodTimeout`. */
   validateInTime(
     use: Omit<Use, 'values'>,
     args: string,
@@ -79,7 +79,7 @@ export class Reader implements Holder {
     })
   }
 
-  /** A rule that throws refuses. */
+  /** Runs the access rule for a user. A rule that throws denies access. */
   allows(use: Use, state: string | undefined): boolean {
     if (use.user === undefined) return true
     try {
@@ -87,7 +87,7 @@ export class Reader implements Holder {
       return rule !== undefined && this.#run(rule, use, this.#selfOf(use, state)) === true
     } catch (error) {
       const { environment, definition, id } = this.#owner
-      // A rule may throw in order to refuse, but an asynchronous one refuses every caller.
+      // Throwing is a valid denial, but an asynchronous rule is a mistake that denies everyone.
       const isMistake = error instanceof TroupeError && error.code === 'INVALID_DEFINITION'
       const subject = `${definition.name}.${use.name}`
       const log = isMistake
@@ -120,7 +120,7 @@ export class Reader implements Holder {
     try {
       result = guard.run(use, () => code(self as never, ...use.values))
     } finally {
-      // The older view alone keeps its text in memory.
+      // Count the older view's text too, because nothing else holds it.
       const [newer, older] = this.#views
       const bytes = (newer?.bytes ?? 0) + (older ? older.bytes + older.text.length : 0)
       memory.use(this.#holding, 'Cache', bytes)
@@ -138,7 +138,7 @@ export class Reader implements Holder {
     return new SharedSelf(this.#owner, view, user, this.presence)
   }
 
-  /** A few lines a minute, because users can cause these errors. */
+  /** Logs an error, rate-limited because users can trigger it. */
   logError({ name }: Pick<Use, 'name'>, err: unknown, phrase: string): void {
     const { definition, id } = this.#owner
     this.#log.error({ entity: definition.name, id, method: name, err }, phrase)
@@ -152,7 +152,7 @@ export class Reader implements Holder {
   }
 }
 
-/** One for each node, because a faulty rule or query fails for every subscriber. */
+/** One rate-limited log per node, because a faulty rule or query fails for every subscriber. */
 const logs = new WeakMap<object, SparingLog>()
 
 class SharedSelf implements View<unknown> {

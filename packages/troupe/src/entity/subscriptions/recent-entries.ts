@@ -4,7 +4,7 @@ export class RecentEntries {
   #characters = 0
   #last = 0
 
-  /** `entries` end at the sequence number `last`. */
+  /** Appends `entries`, which end at sequence number `last`. */
   add(entries: readonly string[], last: number): void {
     if (last - entries.length !== this.#last) this.clear()
     this.#last = last
@@ -16,14 +16,14 @@ export class RecentEntries {
     if (dropped > 0) this.#entries = this.#entries.slice(dropped)
   }
 
-  /** None if the entry that follows `after` is no longer here. */
+  /** Returns the entries following `after`, or none if the first has been evicted. */
   since(after: number): readonly string[] {
     const count = this.#last - after
     if (count === this.#entries.length) return this.#entries
     return count > 0 && count < this.#entries.length ? this.#entries.slice(-count) : []
   }
 
-  /** Returns the entries. */
+  /** Removes and returns all entries. */
   clear(): readonly string[] {
     const entries = this.#entries
     this.#entries = []

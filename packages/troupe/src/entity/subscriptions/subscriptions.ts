@@ -1,4 +1,4 @@
-/** The subscriptions of a node's own clients. Each holds at most one result, and no entries. */
+/** A subscription of one of this node's clients. It buffers at most one result, and no stream entries. */
 import { TroupeError } from '../../errors.ts'
 import { CALL_TIMEOUT_MS } from '../../client/handles.ts'
 import { fillEntry, windowOf } from '../../record/data/layout.ts'
@@ -20,7 +20,7 @@ export abstract class LocalSubscription implements Subscription, Listener {
   #hasNews = false
   #wake: (() => void) | undefined
   #onClose: (() => void) | undefined
-  /** What `next` gives once the subscription is over. */
+  /** Produces the result of `next` after the subscription ends. */
   #ending: (() => LiveEvent) | undefined
 
   constructor(subscriber: Subscriber, onClose: () => void) {
@@ -60,7 +60,7 @@ export abstract class LocalSubscription implements Subscription, Listener {
     })
   }
 
-  /** Its node has stopped. */
+  /** Ends the subscription as lost, because its node has stopped. */
   lose(): void {
     this.#endWith(() => ({ type: 'Lost' }))
   }
@@ -72,7 +72,7 @@ export abstract class LocalSubscription implements Subscription, Listener {
     this.#wake?.()
   }
 
-  /** Ends it if the entity has not accepted it in time. */
+  /** Returns whether the subscription still awaits the entity's acceptance, and fails it after the timeout. */
   isStarting(now: number): boolean {
     if (this.#hasStarted) return false
     if (now < this.startedAt + CALL_TIMEOUT_MS) return true
@@ -81,7 +81,7 @@ export abstract class LocalSubscription implements Subscription, Listener {
     return false
   }
 
-  /** Called after `notify`. Undefined if the reader has missed nothing. */
+  /** Returns the next event after `notify`, or undefined if nothing is new. */
   protected abstract take(): LiveEvent | undefined | Promise<LiveEvent | undefined>
 
   #endWith(ending: () => LiveEvent): void {
@@ -99,12 +99,12 @@ export class Watcher extends LocalSubscription {
   }
 }
 
-/** Takes new entries from the node's shared tail, and older ones from the store. */
+/** Follows a stream, reading recent entries from the node's shared buffer and older ones from the store. */
 export class Follower extends LocalSubscription {
   readonly #environment: Environment
   readonly #upstream: Upstream
   readonly #request: FollowRequest
-  /** Only `after`, once the first event has fixed the position. */
+  /** The entries still to read. After the first event, only `after` is set. */
   #options: StreamOptions
   #era: string | undefined
   #hasPosition = false
@@ -150,7 +150,7 @@ export class Follower extends LocalSubscription {
     const page = { type, id, name, as, ...this.#options, before: end.last + 1, era: end.era }
     try {
       const { after, entries } = await readEntries(this.#environment, page)
-      // A trim has removed all that the options select. Its tail is on the way.
+      // A trim removed all selected entries, so wait for the update that reports it.
       if (entries.length === 0 && this.#options.after === undefined) return undefined
       if (entries.length > 0) this.notify()
       return this.#eventOf(end.era, after, entries)

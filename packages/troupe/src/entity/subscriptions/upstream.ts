@@ -13,9 +13,9 @@ import { RecentEntries } from './recent-entries.ts'
 /** One subscription of a client of this node. */
 export interface Listener {
   readonly subscriber: Subscriber
-  /** The current feed has accepted it, so it may see the tail of its stream. */
+  /** Whether the entity has accepted this subscription on the current feed. */
   isAdmitted: boolean
-  /** It was admitted, or its stream has changed, or it has this new result. */
+  /** Reports an admission, a stream change, or a watch's new `value`. */
   notify(value?: string): void
   end(failure: Failure): void
 }
@@ -28,7 +28,7 @@ export interface StreamTail {
 
 export type Outgoing = Omit<FeedRequest, 'type' | 'node' | 'replyTo'>
 
-/** A node's side of its feed from one entity. Pure. */
+/** A node's side of a feed, which carries all its subscriptions to one entity. Pure. */
 export class Upstream {
   readonly listeners: Map<number, Listener> = new Map()
   readonly tails: Map<string, StreamTail> = new Map()
@@ -38,11 +38,11 @@ export class Upstream {
   #sent = 0
   #received = 0
   #owesAck = false
-  /** Set while the last request has had no reply. Nothing else is sent meanwhile. */
+  /** The deadline of the pending request's reply. Nothing else is sent meanwhile. */
   #replyBy: number | undefined
   #renewAt = 0
   #startedAt = -Infinity
-  /** Those that an earlier request has named. */
+  /** The listeners already sent in a request, which are resent as retries. */
   readonly #resumed = new WeakSet<Listener>()
   #adding = new Set<Listener>()
   #removing: number[] = []
@@ -62,7 +62,7 @@ export class Upstream {
     if (this.listeners.delete(number) && !this.#adding.delete(listener)) this.#removing.push(number)
   }
 
-  /** An update of the current feed. */
+  /** Applies an update of the current feed, or restarts the feed after a gap. */
   receive(update: Update, now: number): void {
     if (update.number !== this.#received + 1) return this.#restart()
     const { ended = [], admitted = [], results = [], tails = [] } = update
@@ -104,7 +104,7 @@ export class Upstream {
       if (changedAt + RECENT_MS <= now) recent.clear()
   }
 
-  /** What to send now, if anything. */
+  /** Returns the request to send now, if any. */
   request(now: number): Outgoing | undefined {
     const isFirst = this.#sent === 0
     if (this.#replyBy !== undefined || (isFirst && now < this.#startedAt + TICK_MS))

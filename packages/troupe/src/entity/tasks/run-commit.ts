@@ -1,4 +1,4 @@
-/** Runs the function of a commit as a transaction of its entity. */
+/** Runs a task's commit function as a transaction of its entity. */
 import { TroupeError } from '../../errors.ts'
 import { toError } from '../../record/failure.ts'
 import type { Reply } from '../../record/protocol.ts'
@@ -6,13 +6,13 @@ import { MethodRun } from '../run-method.ts'
 import type { Commit } from './task-attempt.ts'
 import { CommitCause } from '../causes/commit-cause.ts'
 
-/** `Ended`: the attempt cannot go on, through no fault of its own. */
+/** A commit's outcome. `Ended` means that the attempt was cut short, rather than failed. */
 export type Applied =
   | { readonly type: 'Applied'; readonly result: unknown }
   | { readonly type: 'Threw'; readonly error: unknown }
   | { readonly type: 'Ended'; readonly reason: string }
 
-/** Resolves with the function that applies the changes to the entity in memory, unless the attempt has ended. */
+/** Runs the commit function. Resolves with a callback that applies its changes, unless the attempt has ended. */
 export async function runCommit(commit: Commit): Promise<() => Applied> {
   const { attempt } = commit
   const { entity, execution } = attempt

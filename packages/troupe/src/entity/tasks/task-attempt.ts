@@ -25,7 +25,7 @@ export interface Commit {
   readonly reject: (error: unknown) => void
 }
 
-/** What an attempt asks of its driver. */
+/** The callbacks from an attempt to its `TaskDriver`. */
 export interface Supervisor {
   enqueue(commit: Commit): void
   fail(attempt: TaskAttempt, error: unknown): void
@@ -37,12 +37,12 @@ export class TaskAttempt {
   readonly task: StoredTask
   readonly definition: CheckedTask
   readonly execution: Execution
-  /** It runs `failed` and not `run`. */
+  /** Whether this attempt runs `failed` instead of `run`. */
   readonly isFinal: boolean
   readonly recording: Recording | undefined
-  /** Commits that have not had their turn yet, or are having it. */
+  /** The number of queued or running commits. */
   pending = 0
-  /** Set once `run` has settled. It takes effect after the pending commits. */
+  /** How `run` settled. It takes effect after the pending commits. */
   outcome: 'Returned' | { readonly error: unknown } | undefined
   readonly #supervisor: Supervisor
   readonly #abort = new AbortController()
@@ -79,7 +79,7 @@ export class TaskAttempt {
     return this.entity.log.child({ task: this.task.name })
   }
 
-  /** For whatever the code tries after the end. */
+  /** The CALL_ENDED error for operations after the attempt has ended. */
   get refusal(): TroupeError {
     const { task, entity } = this
     const reason = this.#endReason ?? 'its run has finished; await the work in run'
@@ -99,7 +99,7 @@ export class TaskAttempt {
     )
   }
 
-  /** The signal's listeners are the application's code, so they do not run inside the caller's transaction. */
+  /** Ends the attempt. Its signal aborts in a microtask, so that app listeners run outside the current transaction. */
   end(reason: string): void {
     if (this.hasEnded) return
     this.#endReason = reason
@@ -118,7 +118,7 @@ export class TaskAttempt {
         if (typeof change !== 'function')
           throw new TroupeError('INVALID_ARGUMENTS', 'task.commit takes a function: (self) => …')
         if (this.pending >= PENDING_MAX && !this.hasEnded) {
-          // Refusing only this one would leave a gap among commits that are not awaited.
+          // Fail the whole attempt: rejecting only this commit would leave a gap among unawaited ones.
           const message = `task ${this.task.name} of ${entity.storeId} has more than ${PENDING_MAX} commits waiting; await task.commit`
           this.#supervisor.fail(this, new TroupeError('MAILBOX_FULL', message))
         }
@@ -171,7 +171,7 @@ export class TaskAttempt {
     } as Task<unknown>
   }
 
-  /** Each call has an id of its own: a later attempt may make other calls, and must not get this one's result. */
+  /** Implements `task.call`. Each call gets a fresh id, because a later attempt may make different calls. */
   async #call(
     type: string,
     id: string,
@@ -184,7 +184,7 @@ export class TaskAttempt {
     const { caller } = this.entity.owner.environment
     const request = caller.prepare(type, id, method, args, options)
     request.signal?.throwIfAborted()
-    // A run is retried without a time limit, so its idempotency keys are held until it has ended.
+    // Tasks are retried indefinitely, so keep their idempotency keys until the run ends.
     const key = request.key && {
       ...request.key,
       holder: this.entity.storeId,
@@ -211,28 +211,30 @@ export class TaskAttempt {
     if (this.#isClosed) throw this.refusal
   }
 
-  /** A loop that retries after any error would block the event loop if each refusal came at once. */
+  /**
+   * Detects a loop that keeps retrying after the attempt ended. Immediate rejections would let it block the event loop.
+   */
   #isInsisting(): boolean {
     return this.#isClosed && ++this.#refusals > PROMPT_REFUSALS
   }
 
-  /** Never settles once the node has stopped, which ends such a loop. */
+  /** Rejects after a delay, or never once the node has stopped, which ends a retry loop. */
   #refuseSlowly(): Promise<never> {
     const { timers } = this.entity.owner.environment
     return new Promise((_, reject) => void timers.after(REFUSAL_MS, () => reject(this.refusal)))
   }
 }
 
-/** How the crash guard knows a run, on all its attempts. */
+/** Identifies a task run to the crash guard, across all its attempts. */
 export function executionOf({ storeId }: StoredEntity, task: StoredTask): Execution {
-  // A callback can end the node after its run has started a successor, which has another id.
+  // Identify by key, not run id: a callback can crash the node after a successor run has started.
   const attemptId = `task/${task.key}`
-  // A run that keeps crashing may do so at any point of a long attempt.
+  // Track a repeatedly crashing run for longer, because it may crash late in an attempt.
   const isLong = (task.crashes ?? 0) >= 2
   return { entity: storeId, name: task.name, attemptId, isRetry: false, isLong }
 }
 
-/** A promise that the task does not await must not end the process when it rejects. */
+/** Prevents an unhandled rejection if the task does not await `promise`. */
 function handled<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {})
   return promise

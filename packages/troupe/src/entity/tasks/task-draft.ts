@@ -24,21 +24,21 @@ export class TaskDraft {
     return [...this.changes.values()].some((runs) => [...runs.values()].some(Boolean))
   }
 
-  /** The tasks whose runs have to be read before the commit, if there are any. */
+  /** The tasks whose runs must be read before the commit, or undefined if none. */
   get unread(): readonly string[] | undefined {
     const lanes = this.#entity.record.tasks?.lanes
     const unread = [...this.changes].filter(([name, runs]) => lanes?.get(name)?.runs.mustRead(runs))
     return unread.length > 0 ? unread.map(([name]) => name) : undefined
   }
 
-  /** Returns the error if the transaction has exceeded the limit. */
+  /** Starts a run. Returns an error if the transaction has started too many. */
   start(name: string, options: TaskOptions, trace: StoredTask['trace']): Error | undefined {
     const key = this.#keyOf(name, options)
     const at = this.#entity.now()
     const callId = this.#entity.owner.environment.system.platform.random.id()
     const runs = this.#runsOf(name)
     runs.set(reminderId({ name, key }), { name, key, callId, at, dueAt: at, trace })
-    // Cancelled runs are among them. `checkRunCounts` is exact.
+    // A loose bound, because `runs` includes cancellations. `checkRunCounts` enforces the exact limit.
     return runs.size > 2 * TASKS_MAX ? tooManyRuns(name, this.#entity.storeId) : undefined
   }
 

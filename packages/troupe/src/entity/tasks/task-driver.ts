@@ -29,32 +29,32 @@ import type { Lane, Tasks } from '../../record/work/tasks.ts'
 
 /** The actor whose tasks are driven. */
 export interface TaskHost extends Worker {
-  /** Runs the reminders that precede a call that arrived at this time. False if the node is leaving. */
+  /** Runs the reminders that were due at `arrivedAt`. Returns false if the node is leaving. */
   runReminders(entity: StoredEntity, arrivedAt: number): Promise<boolean>
 }
 
 /**
- * Runs the tasks of one entity beside its mailbox. Only their commits take turns in it.
+ * Runs one entity's tasks outside its mailbox. Only their commits go through it.
  *
  * An attempt is stored before it runs, and belongs to one `StoredEntity`. It ends when a transaction replaces its run
- * in memory, or when that object is discarded, so no commit follows a cancel or a write of unknown outcome.
+ * or that object is discarded, so no commit follows a cancellation or an unconfirmed write.
  */
 export class TaskDriver implements Supervisor {
   readonly #actor: TaskHost
   readonly #attempts = new Map<StoredTask, TaskAttempt>()
-  /** For each lane that is in the node's queue for a slot: the function that leaves it. */
+  /** For each lane (one task's runs) waiting for a task slot, a function that cancels the wait. */
   readonly #waits = new Map<Lane, () => void>()
-  /** Lanes that are reading. */
+  /** Each lane's pending store read, during which it starts no task. */
   readonly #busy = new Map<Lane, Promise<void>>()
-  /** Suspects against which the crash guard has nothing new. */
+  /** Runs suspected of a crash for which the crash guard has no new incident. */
   readonly #cleared = new WeakSet<StoredTask>()
-  /** By task id: why the store has refused a commit. It is counted as a failure after the reload. */
+  /** The store's rejections of commits, by task id. Each counts as a failure after the reload. */
   readonly #refused = new Map<string, Failure>()
   #commits: Commit[] = []
-  /** The attempt whose commit is having its turn. */
+  /** The attempt whose commit is running. */
   #committing: TaskAttempt | undefined
   #hasTurn = false
-  /** The latest that was loaded. */
+  /** The most recently loaded entity. */
   #entity: StoredEntity | undefined
   #timerAt = Infinity
   #cancelTimer: (() => void) | undefined
@@ -86,7 +86,7 @@ export class TaskDriver implements Supervisor {
     this.#setTimer(Math.min(renewAt > now ? renewAt : Infinity, dueAt > now ? dueAt : Infinity))
   }
 
-  /** Resolves when the reads that are under way have had their effect. */
+  /** Waits for the pending store reads to be processed. */
   reads(): Promise<unknown> {
     return Promise.all(this.#busy.values())
   }
@@ -96,7 +96,7 @@ export class TaskDriver implements Supervisor {
     this.#askForTurn()
   }
 
-  /** Handles the `Commit` message. */
+  /** Runs the next queued commit. */
   async turn(): Promise<void> {
     try {
       const [commit] = this.#commits
@@ -111,7 +111,7 @@ export class TaskDriver implements Supervisor {
 
   fail(attempt: TaskAttempt, error: unknown): void {
     if (attempt.hasEnded) return
-    // Its connections and the entities that it calls are closing, which is no fault of the task.
+    // During shutdown, closing connections cause errors, so do not count them against the task.
     if (this.#isLeaving) return this.#interrupt(attempt, 'the node is leaving')
     const { entity, task } = attempt
     const failure = toFailure(error)
@@ -122,7 +122,7 @@ export class TaskDriver implements Supervisor {
     this.#actor.plan()
   }
 
-  /** Stores that the runs are due again, unless the entity can no longer write. */
+  /** Interrupts all attempts and, if the entity can still write, stores their runs as due again. */
   stop(): void {
     if (this.#isStopped) return
     this.#isStopped = true
@@ -152,7 +152,7 @@ export class TaskDriver implements Supervisor {
     this.#cancelTimer?.()
     this.#timerAt = Infinity
     if (!hasWork) return
-    // If this load fails too, the scheduler wakes the entity when its lease has ended.
+    // If this reload fails too, the scheduler wakes the entity when the task lease expires.
     const reload = (): void => void this.#actor.ready().catch(() => {})
     this.#cancelTimer = detached(() => this.#actor.environment.timers.after(RELOAD_MS, reload))
   }
@@ -170,7 +170,7 @@ export class TaskDriver implements Supervisor {
     )
   }
 
-  /** Handles the due runs of a lane until one has to wait. `isReserved`: the lane was granted a slot. */
+  /** Starts a lane's due runs until one must wait. `isReserved` means that it already holds a task slot. */
   #advance(entity: StoredEntity, lane: Lane, isReserved: boolean): void {
     const { environment, definition } = this.#actor
     const slots = environment.taskSlots.get(definition.name)?.get(lane.name) as TaskSlots
@@ -211,11 +211,11 @@ export class TaskDriver implements Supervisor {
 
   async #read(entity: StoredEntity, lane: Lane, page: Page): Promise<void> {
     await entity.readTaskPage(lane, page)
-    // The page has shown that the record's due time is out of date.
+    // The record's due time proved stale, so rewrite it.
     if (lane.dueAt > entity.now()) entity.changed()
   }
 
-  /** Makes the attempts of an earlier owner, or of an earlier load, due again. */
+  /** Reschedules the attempts left running by an earlier owner or load. */
   #recover(entity: StoredEntity, lane: Lane): void {
     const { aliveAt } = entity.record.tasks as Tasks
     for (const task of lane.takeInherited()) {
@@ -284,7 +284,7 @@ export class TaskDriver implements Supervisor {
       lane.isWaiting = false
       this.#waits.delete(lane)
     }
-    // A slot is freed inside another entity's code.
+    // Defer the grant, because slots are freed inside another entity's code.
     const grant = (): void =>
       void detached(async () => {
         await Promise.resolve()
@@ -316,7 +316,7 @@ export class TaskDriver implements Supervisor {
     void detached(async () => {
       const returned = environment.taskRuns.add(attempt)
       let cancel: (() => void) | undefined
-      // Code that ignores its signal must not keep the slot for ever.
+      // Free the task slot after a grace period, even if the code ignores its signal.
       const abandoned = new Promise<void>((resolve) =>
         attempt.signal.addEventListener('abort', () => {
           const graceMs = this.#isLeaving ? STOP_GRACE_MS : GRACE_MS
@@ -365,7 +365,7 @@ export class TaskDriver implements Supervisor {
     this.#conclude(attempt)
   }
 
-  /** Stores the outcome of `run`, once its commits have had their turns. */
+  /** Stores the outcome of `run` once its commits have finished. */
   #conclude(attempt: TaskAttempt): void {
     const { outcome, pending, hasEnded } = attempt
     if (hasEnded || outcome === undefined || pending > 0) return
@@ -386,7 +386,7 @@ export class TaskDriver implements Supervisor {
     if (hasEnded) return
     this.#end(task, reason)
     const next = interrupted(task, entity.now())
-    // The cause may still be there if the entity stays.
+    // Delay the retry if the entity stays, because the cause may persist.
     this.#put(entity, this.#isStopped ? next : { ...next, dueAt: entity.now() + RELOAD_MS })
   }
 
@@ -397,7 +397,7 @@ export class TaskDriver implements Supervisor {
       failed(task, declared.attempts, failure, this.#moment, withCause(failure, err).message),
     )
     this.#report(entity, next, err)
-    // `failed` needs no slot, so it does not wait behind other runs.
+    // Run `failed` immediately, because it needs no task slot.
     if (isExhausted(next, declared.attempts) && !isExhausted(task, declared.attempts))
       this.#exhausted(entity, next, declared)
   }
@@ -421,7 +421,7 @@ export class TaskDriver implements Supervisor {
     return task
   }
 
-  /** From now on no commit of the attempt is applied. */
+  /** Ends the run's attempt, and rejects its pending commits. */
   #end(task: StoredTask, reason: string): void {
     const attempt = this.#attempts.get(task)
     if (attempt === undefined) return
@@ -440,7 +440,7 @@ export class TaskDriver implements Supervisor {
     detached(() => tellLast(this.#actor.self, COMMIT))
   }
 
-  /** Waits as a call does. The attempt may end meanwhile. */
+  /** Waits for the store and due reminders, as a call would. The attempt may end meanwhile. */
   async #prepare({ attempt, arrivedAt }: Commit): Promise<void> {
     const { timers } = this.#actor.environment
     const { entity } = attempt
@@ -458,7 +458,7 @@ export class TaskDriver implements Supervisor {
     const settle = await runCommit(commit)
     this.#committing = undefined
     const tasks = entity.record.tasks as Tasks
-    // Before the change is applied, so that one write stores both.
+    // Set the time before applying the change, so that one write stores both.
     tasks.lane(task.name).committedAt = entity.now()
     const applied = settle()
     attempt.pending--
@@ -477,7 +477,7 @@ export class TaskDriver implements Supervisor {
       const isInDoubt = applied.type === 'Applied' && tasks.isInDoubt(writes)
       commit.reject(isInDoubt ? unconfirmed(attempt) : attempt.refusal)
     })
-    // `run` has returned, so it cannot handle the error.
+    // `run` has already returned and cannot catch the error, so fail the attempt.
     if (applied.type === 'Threw' && attempt.outcome === 'Returned')
       this.fail(attempt, applied.error)
     if (applied.type === 'Applied' && attempt.isFinal && !attempt.hasEnded) this.#finish(attempt)
@@ -485,15 +485,15 @@ export class TaskDriver implements Supervisor {
   }
 }
 
-/** CALL_ENDED always means that a commit was not applied, so a write without a reply gets another code. */
+/** Creates the error for an unconfirmed commit. CALL_ENDED would wrongly promise that it was not applied. */
 function unconfirmed({ entity, task }: TaskAttempt): Error {
   const message = `the store did not confirm a commit of task ${task.name} of ${entity.storeId}, which may or may not be applied; the attempt has ended, and the next one starts from the stored state`
   return new TroupeError('OUTCOME_UNKNOWN', message)
 }
 
 const COMMIT = { type: 'Commit' } as const
-/** Work within this time gets a timer. It exceeds the lease. */
+/** Only work due within this time gets a timer. It exceeds the task lease. */
 const SOON_MS = 20_000
 const RELOAD_MS = 1_000
-/** How long an attempt that has ended keeps its slot while its code still runs. */
+/** How long an ended attempt keeps its task slot while its code still runs. */
 const GRACE_MS = 5_000

@@ -1,11 +1,11 @@
 import type { Timers } from '../../timers.ts'
 
 interface Run {
-  /** It was aborted or has finished, and can no longer commit. */
+  /** Whether the attempt was aborted or has finished, and so cannot commit. */
   readonly hasEnded: boolean
 }
 
-/** The attempts on one node whose code has not returned yet. A node that stops waits for them. */
+/** Tracks a node's task attempts whose code is still running, so that shutdown can wait for them. */
 export class TaskRuns {
   readonly #runs = new Set<Run>()
   readonly #timers: Timers
@@ -14,7 +14,7 @@ export class TaskRuns {
     this.#timers = timers
   }
 
-  /** Returns the function to call when the code has returned, or has been given up. */
+  /** Registers an attempt. Call the returned function when its code returns or is abandoned. */
   add(run: Run): () => void {
     this.#runs.add(run)
     return () => void this.#runs.delete(run)
@@ -38,6 +38,6 @@ export class TaskRuns {
   }
 }
 
-/** How long the code of an attempt may go on using its dependencies after a stopping node has aborted it. */
+/** How long a stopping node keeps dependencies alive for an aborted attempt. */
 export const STOP_GRACE_MS = 10_000
 const POLL_MS = 20

@@ -4,10 +4,10 @@ import type { CheckedTask } from '../../api/task-definition.ts'
 import type { Moment } from '../../record/work/stored-task.ts'
 
 /**
- * Bounds the attempts of one task on one node, in number and in the size of their states. Pure.
+ * Limits a task's concurrent attempts on one node, by count and by state size. Pure.
  *
- * A limited number of entities wait in memory for a slot. Further ones get a time at which to try again, spaced at the
- * rate at which slots become free, and stay in the store until then.
+ * A limited number of entities wait in memory for a slot. Others stay in the store, with retry times spaced at the rate
+ * at which slots free up.
  */
 export class TaskSlots {
   readonly #limit: WorkLimit
@@ -18,7 +18,7 @@ export class TaskSlots {
   #heldMs = 1_000
   #lastTakenAt = 0
   #bookedUntil = 0
-  /** Since when entities have been sent away, without the slots running half empty in between. */
+  /** When deferring began. Reset once the slots are half empty. */
   #backlogSince: number | undefined
 
   constructor(concurrency: number, bytesMax: number) {
@@ -35,12 +35,12 @@ export class TaskSlots {
     return this.#limit.waiting
   }
 
-  /** If true, call `take` or `giveBack`. */
+  /** Reserves a slot if one is free. After success, call `take` or `giveBack`. */
   tryReserve(): boolean {
     return this.#limit.tryAcquire('')
   }
 
-  /** After `tryReserve` has failed. `grant` then holds a reservation. False if too many wait. */
+  /** Queues `grant`, which is called with a reserved slot. Returns false if the queue is full. */
   wait(grant: () => void): boolean {
     if (this.waiting >= WAITING_MAX) return false
     this.#limit.wait('', grant)
@@ -55,7 +55,10 @@ export class TaskSlots {
     this.#limit.release('')
   }
 
-  /** Uses a reservation for a state of this size, and returns the function that frees the slot. Undefined if it does not fit. */
+  /**
+   * Occupies a reserved slot with a state of `bytes`. Returns its release function, or undefined if the state does not
+   * fit.
+   */
   take(bytes: number, now: number): ((now: number) => void) | undefined {
     if (this.#bytes > 0 && this.#bytes + bytes > this.#bytesMax) return undefined
     if (
@@ -76,8 +79,8 @@ export class TaskSlots {
   }
 
   /**
-   * When an entity that cannot wait in memory should try again. A pause of the process distorts the rate, so that time
-   * is no further off than the backlog is old.
+   * Returns a retry time for an entity that cannot wait in memory. The backlog's age caps the delay, because process
+   * pauses distort the rate.
    */
   book({ now, jitter }: Moment): number {
     const gapMs = Math.max(this.#heldMs, now - this.#lastTakenAt) / this.#concurrency
@@ -98,7 +101,7 @@ export function slotsOf(
   )
 }
 
-/** Each renews its lease with a write. */
+/** The limit on entities waiting in memory, each of which renews its task lease with writes. */
 const WAITING_MAX = 500
 const DEFERRAL_MS_MIN = 1_000
 const HORIZON_MS_MIN = 10_000

@@ -3,7 +3,7 @@ import { streamOf } from '../../record/feed-protocol.ts'
 import { type Command, kindOf } from '../../record/protocol.ts'
 import { decode } from '../../values.ts'
 
-/** Shows a test the calls and sends in a message to an entity, each as `{ type, args }`. Their ids are the timeline's links. */
+/** Extracts an entity message's calls and sends for tests, each as `{ type, args }` with its timeline link id. */
 export const callsIn: CallsIn = (message) => {
   const call = message as Command | undefined
   if (call?.type !== 'Call' && call?.type !== 'CallAs' && call?.type !== 'Deliver') return []

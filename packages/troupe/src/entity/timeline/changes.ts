@@ -1,4 +1,4 @@
-/** Says what a transaction has changed, in a bounded size. Pure. */
+/** Summarizes a transaction's changes in bounded size. Pure. */
 import type { DataChange } from '../../record/data/entity-data.ts'
 import { isCollectionPath, seqOf } from '../../record/data/layout.ts'
 import type { Reminder, Target } from '../../record/record.ts'
@@ -6,15 +6,15 @@ import type { EncodedChange, Progress } from './types.ts'
 
 type Scheduled = ReadonlyMap<string, Reminder | undefined>
 
-/** What a transaction has applied. An undefined reminder or task was cancelled. */
+/** A transaction's applied changes. An undefined reminder or task was cancelled. */
 export interface Applied {
-  /** Encoded states. */
+  /** The encoded state before the transaction. */
   readonly before: string
   readonly after: string
   readonly isDeleted: boolean
   readonly rows: DataChange | undefined
   readonly reminders: Scheduled | undefined
-  /** The id of the reminder that is running, which removes or repeats itself. */
+  /** The running reminder's id, so that its own removal or repeat is not listed. */
   readonly ownReminder: string | undefined
   readonly tasks: ReadonlyMap<string, Scheduled> | undefined
   readonly sends: readonly (Target & { readonly method: string })[] | undefined
@@ -40,13 +40,13 @@ export function summaryOf(applied: Applied): Pick<Progress, 'changes' | 'effects
   return { changes, effects, starts }
 }
 
-/** An encoded value, or an encoded string with its beginning. */
+/** Replaces an overlong encoded value with an encoded string of its beginning. */
 export function bounded(text: string): string {
   if (text.length <= VALUE_LENGTH_MAX) return text
   return JSON.stringify(`${text.slice(0, 500)}… (${text.length} characters)`)
 }
 
-/** Encoded arguments. Short ones stay whole beside a long one. */
+/** Truncates encoded arguments individually, so that short ones stay whole. */
 export function boundedArguments(text: string): string {
   if (text.length <= VALUE_LENGTH_MAX) return text
   const all = JSON.parse(text) as unknown[]
@@ -68,7 +68,7 @@ function* changesOf({ before, after, rows }: Applied): Generator<EncodedChange> 
   }
 }
 
-/** The text is made only for the effects that are listed. */
+/** A transaction's effect. Its text is built lazily, only if listed. */
 type Effect = readonly [text: () => string, link?: string | undefined]
 
 function* effectsOf(applied: Applied): Generator<Effect> {
@@ -94,7 +94,7 @@ function timeOf(at: number): string {
   return new Date(at).toJSON() ?? String(at)
 }
 
-/** Compares parsed JSON, in which undefined means absent. */
+/** Yields the differences between two parsed JSON values. Undefined means absent. */
 function* differences(path: string, before: unknown, after: unknown): Generator<EncodedChange> {
   if (before === after) return
   if (Array.isArray(before) && Array.isArray(after)) return yield* ofArrays(path, before, after)
@@ -113,7 +113,7 @@ function* differences(path: string, before: unknown, after: unknown): Generator<
   }
 }
 
-/** Equal items at the end are skipped, so an insertion or removal is one change. */
+/** Diffs two arrays, skipping their common prefix and suffix, so that an insertion or removal is one change. */
 function* ofArrays(path: string, before: unknown[], after: unknown[]): Generator<EncodedChange> {
   const isSame = (i: number, j: number): boolean =>
     JSON.stringify(before[i]) === JSON.stringify(after[j])
@@ -129,7 +129,7 @@ function* ofArrays(path: string, before: unknown[], after: unknown[]): Generator
     )
 }
 
-/** The members of an object, Map or Set, by their step in a path. */
+/** Returns the members of an encoded object, Map or Set, keyed by path suffix. */
 function membersOf(json: unknown): Map<string, unknown> | undefined {
   if (typeof json !== 'object' || json === null || Array.isArray(json)) return undefined
   const { value } = json as { readonly value: [unknown, unknown][] }

@@ -15,28 +15,28 @@ import { MethodMetrics } from '../metrics.ts'
 import { stateText } from '../state-text.ts'
 import type { Acknowledgement, Begun, Progress, TimelineEvent } from './types.ts'
 
-/** A message or a write. It becomes text only if it is collected, which most never are. */
+/** A recorded actor message or replicated write. It is formatted only if collected. */
 interface Recorded {
-  /** A write is a message to `replicator/KEY`, with its consistency as the type. */
+  /** The message. A write appears as a message to `replicator/KEY`, with its consistency as the type. */
   readonly traced: TracedMessage
   readonly at: number
   readonly startedAt: number
   readonly bytes: number
-  /** Only a write has them. */
+  /** A write's acknowledgements. Undefined for a message. */
   readonly acknowledgements: Acknowledgement[] | undefined
-  /** Undefined while it runs. */
+  /** The handling time, or undefined while running. */
   durationMs: number | undefined
-  /** The next collection will report it. */
+  /** Whether the record is queued for the next collection. */
   isWaiting: boolean
 }
 
-/** A handler has made an `entity()` call, or has stored a state. */
+/** A record of a handler's `entity()` call or stored state. */
 interface Called {
   readonly event: Progress
   readonly bytes: number
 }
 
-/** The records of one kind of flow, oldest first. */
+/** The uncollected records of one kind of flow, oldest first. */
 interface Waiting {
   readonly records: (Recorded | Called)[]
   bytes: number
@@ -49,15 +49,15 @@ export interface Collected {
 }
 
 /**
- * Counts the messages of behaviors and the writes of replicated data on a node of `troupe dev`, and keeps the latest
- * until an open timeline collects them. Each kind of flow has its own bound, so that ticks displace nothing else.
+ * Counts actor messages and replicated writes on a `troupe dev` node, and buffers the latest for the timeline. Each
+ * kind of flow (the message that began a causal chain) has its own limit, so ticks displace nothing else.
  */
 export class MessageRecorder implements TraceListener {
   readonly isIntercepting = false
   readonly #clock: Clock
   readonly #uid: string
   readonly #node: string
-  /** By `TYPE/NAME`. */
+  /** Message statistics by `TYPE/NAME`. */
   readonly #counts = new Map<string, MethodMetrics>()
   readonly #flows = new Map<string, Waiting>()
   #bytes = 0
@@ -102,13 +102,13 @@ export class MessageRecorder implements TraceListener {
   }
 
   called({ cause: run, flow }: Sender, id: string): void {
-    // A method or task has no flow, and reports its own calls.
+    // Skip entity methods and tasks, which have no flow and report their own calls.
     if (run !== undefined && flow !== undefined)
       this.#keep(flow, { event: { run, starts: [id] }, bytes: RECORD_BYTES })
   }
 
   stored({ cause: run = '', flow = '' }: Sender, state: unknown): void {
-    // Made now, because the next event may change the state in place.
+    // Format now, because the next event may mutate the state.
     const text = stateText(state, TEXT_LENGTH_MAX)
     this.#keep(flow, {
       event: { run, effects: [`state is now ${text}`] },
@@ -171,7 +171,7 @@ export class MessageRecorder implements TraceListener {
 
   #failed(record: Recorded): void {
     this.#countsOf(record.traced).errors++
-    // A failure must outlast the successes of its kind.
+    // Keep failures separately, so that successes do not displace them.
     this.#keep(FAILURES, { ...record })
   }
 
@@ -234,7 +234,7 @@ function eventsOf({ traced, at, acknowledgements, durationMs }: Recorded): Timel
   return [begun, { ...progress, status: 'unconfirmed', error }]
 }
 
-/** Shows the key in a reply of the replicator by its name, because its class would displace the value. Never throws. */
+/** Replaces the key object in a replicator reply with its name, leaving room for the value. Never throws. */
 function withKeyName(message: unknown): unknown {
   try {
     const { key, changed } = message as { key?: Partial<AnyKey>; changed?: Iterable<unknown> }
@@ -245,7 +245,10 @@ function withKeyName(message: unknown): unknown {
   }
 }
 
-/** A message without a name of its own is described in parentheses, so that it does not look like a method. */
+/**
+ * Returns a message's display name. Unnamed messages get a description in parentheses, to distinguish them from
+ * methods.
+ */
 function nameOf({ type, message, isReply }: TracedMessage): string {
   if (isTagged(message) || (message === type && WORD.test(type))) return type
   if (isReply) return '(reply)'
@@ -253,7 +256,7 @@ function nameOf({ type, message, isReply }: TracedMessage): string {
   return NAMELESS.test(type) ? `(${type})` : type
 }
 
-/** Names can be made of data, so those beyond a limit share one entry. */
+/** Gets or creates a table entry. Names can derive from data, so those beyond `NAMES_MAX` share one entry. */
 function bounded<T>(table: Map<string, T>, name: string, create: () => T): T {
   const key = table.size < NAMES_MAX || table.has(name) ? name : 'other/messages'
   let value = table.get(key)
@@ -271,10 +274,10 @@ function errorOf({ outcome, problem }: TracedMessage): Progress['error'] {
 
 /** The types of messages that have neither a `type` field nor a class of the app. */
 const NAMELESS = /^(bigint|boolean|null|number|object|undefined|Array)$/
-/** A string such as `Tick` names a message. Others, such as ids, are data. */
+/** Matches strings that name a message, such as `Tick`, rather than data such as ids. */
 const WORD = /^[a-z][a-z_-]*$/i
 const UNCONFIRMED = 'it is applied on this node, and still spreads'
-/** The keys in which the runtime stores where each shard runs. */
+/** The prefix of the internal keys that store shard locations. */
 const SHARD_HOMES = 'sharding|'
 const FAILURES = 'failures'
 const TEXT_LENGTH_MAX = 500

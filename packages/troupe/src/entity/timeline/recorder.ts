@@ -1,4 +1,4 @@
-/** Reports what the entities of one node run. Only `troupe dev` and test apps have a recorder. */
+/** Records a node's entity runs for the timeline, only under `troupe dev` and in tests. */
 import type { TraceListener } from '@troupe/actor/spi'
 import { TroupeError, type TroupeErrorCode, UserError } from '../../errors.ts'
 import type { Timers } from '../../timers.ts'
@@ -13,7 +13,7 @@ interface Subject {
   readonly id: string
 }
 
-/** The entity in memory. */
+/** The part of a loaded entity that reports a write's outcome. */
 interface Writer {
   readonly failure: Reply | undefined
   whenDurable(waiter: (failure?: Reply) => void): void
@@ -41,7 +41,7 @@ export class Recorder {
     this.#timers = timers
   }
 
-  /** A call or a send. */
+  /** Begins the entry of a call, query or send. */
   call(subject: Subject, call: Call, isQuery = false): Recording {
     const own = `${call.caller}.${call.sequence}`
     const work = (call.attemptKey ?? call.key)?.id ?? own
@@ -56,7 +56,7 @@ export class Recorder {
     })
   }
 
-  /** A reminder, or an attempt of a task. */
+  /** Begins the entry of a reminder or task attempt. */
   work(subject: Subject, kind: 'reminder' | 'task', { name, key, callId }: Reminder): Recording {
     const args = JSON.stringify(key === '' ? [] : [key])
     return this.#begin(subject, { kind, name, args, work: callId, link: callId })
@@ -87,7 +87,7 @@ export class Recorder {
   }
 }
 
-/** One entry, until its outcome is known. */
+/** Records one timeline entry until its outcome is known. */
 export class Recording {
   readonly begun: Begun
   readonly #sink: TimelineSink
@@ -107,7 +107,7 @@ export class Recording {
     sink.add(begun)
   }
 
-  /** It makes the call with this id. */
+  /** Links a nested call to this entry by its id. */
   readonly calls = (link: string): void => {
     if (++this.#callCount <= STARTS_MAX) this.#sink.add({ run: this.begun.run, starts: [link] })
   }
@@ -116,7 +116,7 @@ export class Recording {
     this.#applied = applied
   }
 
-  /** The first outcome counts. `thrown` is the error behind a failure. */
+  /** Records the outcome, unless one is already recorded. `thrown` is the error behind a failure. */
   ended(reply: Reply, entity?: Writer, thrown?: unknown): void {
     if (this.#hasEnded) return
     this.#hasEnded = true
@@ -143,7 +143,7 @@ export class Recording {
     this.ended({ type: 'Retry', reason })
   }
 
-  /** The call got this reply without a run of its method. */
+  /** Records a reply that was given without running the method. */
   repeated(reply: Reply): void {
     this.#hasEnded = true
     if (reply.type === 'Result') this.#report({ status: 'repeated', result: bounded(reply.value) })
@@ -191,7 +191,7 @@ function cut(text: string): string {
   return text.length > 2_000 ? `${text.slice(0, 2_000)}…` : text
 }
 
-/** A refusal by the app, or the consequence of a crash, partition or outage. */
+/** Checks for a `UserError`, or a transient error from a crash, partition or outage. */
 function isExpected(error: unknown): boolean {
   const isTransient = (each: unknown): boolean =>
     each instanceof TroupeError && TRANSIENT.has(each.code)

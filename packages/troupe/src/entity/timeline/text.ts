@@ -1,4 +1,4 @@
-/** A timeline in words, for the dashboard and for the report of a failing test. */
+/** Formats a timeline as text, for the dashboard and for test failure reports. */
 import { inspect } from 'node:util'
 import type { ActorEntry, TimelineChange } from './types.ts'
 
@@ -33,7 +33,7 @@ export function shown({ args, caller, result, changes, ...entry }: ActorEntry): 
   }
 }
 
-/** One line for each entry, and an indented one for each change. Times count from `origin`. */
+/** Formats one line per entry, plus an indented line per change. Times are relative to `origin`. */
 export function timelineLines(entries: readonly ActorEntry[], origin: number): string[] {
   return entries.map(shown).flatMap((entry) => {
     const { seq, at, node, kind, type, id, name, args, attempt, causedBy } = entry

@@ -11,20 +11,20 @@ import type {
   TimelineEvent,
 } from './types.ts'
 
-/** Which entries to list. Without any field, all. */
+/** A timeline filter. Omitted fields match everything. */
 export interface Selection {
   readonly type?: string | undefined
   readonly id?: string | undefined
-  /** The method, message or consistency. */
+  /** Selects entries by method, message or consistency name. */
   readonly name?: string | undefined
   /** Includes the messages of behaviors and the writes of replicated data. */
   readonly withActors?: boolean | undefined
   readonly onlyFailures?: boolean | undefined
-  /** The first cause of this entry. */
+  /** Selects the root cause of the entry with this `seq`. */
   readonly rootOf?: number | undefined
-  /** Adds what the selected entries have caused, and the events of nodes since the first of them. */
+  /** Also includes the selected entries' effects, and node events since the first entry. */
   readonly withEffects?: boolean | undefined
-  /** Only so many of the latest. */
+  /** The maximum number of entries, keeping the latest. */
   readonly last?: number | undefined
 }
 
@@ -45,12 +45,12 @@ interface Run {
 
 interface History {
   readonly runs: Set<Run>
-  /** The latest run of each piece of work. */
+  /** The latest attempt of each call, send, reminder or task. */
   readonly latest: Map<string, Run>
 }
 
 export class Timeline {
-  /** Entries that were removed to stay within the bounds, and events that a node could not report. */
+  /** The number of entries evicted here, plus events dropped by nodes. */
   dropped = 0
   readonly #runs = new Map<string, Run>()
   readonly #entities = new Map<string, History>()
@@ -60,7 +60,7 @@ export class Timeline {
   #seq = 0
 
   add(event: TimelineEvent): void {
-    // A node repeats the beginning of a message or write with each change to it.
+    // Ignore duplicates: a node resends a message's or write's start event with each update.
     if ('kind' in event && event.flow !== undefined && this.#runs.has(event.run)) return
     const run = 'kind' in event ? this.#begin(event) : this.#runs.get(event.run)
     if (run === undefined) return
@@ -78,7 +78,7 @@ export class Timeline {
       this.#drop(this.#runs.values(), () => this.#bytes > 0.9 * BYTES_MAX)
   }
 
-  /** Records what has happened to a node, or with an empty name to the cluster. */
+  /** Records an event of a node, or of the cluster if `node` is empty. */
   note(at: number, node: string, name: string): void {
     const run = `node#${this.#seq}`
     this.add({
@@ -96,7 +96,7 @@ export class Timeline {
     this.add({ run, status: 'done' })
   }
 
-  /** The node has stopped, and reports no further outcomes. */
+  /** Marks a stopped node's unfinished entries as interrupted. */
   interrupt(node: string): void {
     const error = { name: '', message: `node ${node} stopped` }
     for (const { begun, progress } of this.#runs.values()) {
@@ -113,7 +113,7 @@ export class Timeline {
     )
   }
 
-  /** Oldest first. */
+  /** Returns the matching entries, oldest first. */
   select(selection: Selection = {}): Selected {
     const {
       type,
@@ -163,7 +163,7 @@ export class Timeline {
     if (begun.work !== '') history.latest.set(begun.work, run)
     this.#runs.set(begun.run, run)
     const { runs } = history
-    // A task that is still running stays, although its commits may fill the history.
+    // Evict only finished calls, so that a running task is not displaced by its own commits.
     if (runs.size >= ENTITY_RUNS_MAX) {
       const ended = [...runs].filter(({ progress }) => progress.status !== undefined)
       this.#drop(
@@ -201,19 +201,19 @@ export class Timeline {
   }
 }
 
-/** Calls are bounded for each entity, and messages and writes for each kind of flow. */
+/** Returns the key under which an entry's history is limited: its entity, or its kind of flow. */
 function historyOf({ type, id, flow }: Begun): string {
   return flow === undefined ? qualified(type, id) : FLOW + flow
 }
 
-/** The order in which the messages of a flow are dropped: oldest first, but the latest failures last. */
+/** Sorts entries for eviction: oldest first, but recent failures last. */
 function failuresLast(runs: ReadonlySet<Run>): Run[] {
   const byTime = [...runs].sort((a, b) => a.begun.at - b.begun.at)
   const kept = new Set(byTime.filter(({ progress }) => progress.error).slice(-FAILURES_KEPT))
   return [...byTime.filter((run) => !kept.has(run)), ...kept]
 }
 
-/** Messages are collected late, and node by node. Within one millisecond, each node keeps its order, and causes come first. */
+/** Sorts entries by time, because messages are collected late. Ties keep each node's order, with causes first. */
 function inOrder(all: readonly Run[], causeOf: (run: Run) => Run | undefined): Run[] {
   const [previous, latest] = [new Map<Run, Run | undefined>(), new Map<string, Run>()]
   const byTime = all.toSorted((a, b) => a.begun.at - b.begun.at)
@@ -234,7 +234,7 @@ function inOrder(all: readonly Run[], causeOf: (run: Run) => Run | undefined): R
   return ordered
 }
 
-/** For each entry: how many writes of replicated data it has caused, directly or not. `ordered` has causes first. */
+/** Counts each entry's direct and indirect replicated writes. `ordered` must list causes first. */
 function writeCounts(
   ordered: readonly Run[],
   causeOf: (run: Run) => Run | undefined,
@@ -274,7 +274,7 @@ function addEffects(
   all: readonly Run[],
   effects: ReadonlyMap<unknown, readonly Run[]>,
 ): void {
-  // The loop also visits what it adds.
+  // Iterating a growing Set also visits the additions, so this is transitive.
   for (const run of chosen) for (const effect of effects.get(run) ?? []) chosen.add(effect)
   const first = all.findIndex((run) => chosen.has(run))
   for (const run of first < 0 ? [] : all.slice(first))
@@ -321,7 +321,7 @@ function changeOf({ path, before, after }: EncodedChange): TimelineChange {
   }
 }
 
-/** An estimate of the heap that plain data takes. */
+/** Estimates the heap size of plain data. */
 export function sizeOf(value: unknown): number {
   if (typeof value === 'string') return 24 + 2 * value.length
   if (typeof value !== 'object' || value === null) return 8
@@ -330,9 +330,9 @@ export function sizeOf(value: unknown): number {
   return bytes
 }
 
-/** No entity type begins with it. */
+/** The prefix of flow keys, which no entity type starts with. */
 const FLOW = '#'
 const FAILURES_KEPT = 100
 const BYTES_MAX = 32 * 1024 * 1024
-/** Keeps a busy entity from displacing all others. */
+/** The entry limit per entity, so that a busy one cannot displace all others. */
 const ENTITY_RUNS_MAX = 1_000

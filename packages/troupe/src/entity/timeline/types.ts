@@ -1,6 +1,6 @@
 /** One attempt of a call, send, reminder or task, or an event of a node. A value over 2 kB is cut to a string. */
 export interface TimelineEntry {
-  /** Counts from 1. */
+  /** The entry's number, from 1. */
   readonly seq: number
   /** The `seq` of the entry that made this call or send, or scheduled this reminder or task. */
   readonly causedBy: number | undefined
@@ -10,7 +10,7 @@ export interface TimelineEntry {
   readonly at: number
   /** The name of the node that ran it. */
   readonly node: string
-  /** `commit` is a transaction of a task. `load` appears only when stored work cannot read its entity. */
+  /** What ran. `commit` is a task's transaction; `load` appears only when stored work cannot read its entity. */
   readonly kind: 'call' | 'query' | 'send' | 'reminder' | 'task' | 'commit' | 'load' | 'node'
   /** The entity's type. Empty for the event of a node. */
   readonly type: string
@@ -22,11 +22,11 @@ export interface TimelineEntry {
   readonly args: readonly unknown[]
   /** The user on whose behalf it ran. */
   readonly caller: unknown
-  /** Counts the entries of one call, send, reminder or task from 1. */
+  /** The attempt number of this call, send, reminder or task, from 1. */
   readonly attempt: number
   /**
-   * `interrupted`: it was stopped before it could commit. `unconfirmed`: the store has not confirmed the write, which
-   * may or may not be applied. `repeated`: the method did not run, because an earlier attempt had the reply.
+   * The outcome. `interrupted`: stopped before it could commit. `unconfirmed`: the write may or may not be applied.
+   * `repeated`: an earlier attempt's reply was returned without running the method.
    */
   readonly status: 'running' | 'done' | 'failed' | 'interrupted' | 'unconfirmed' | 'repeated'
   /** What a call or query returned. */
@@ -35,15 +35,18 @@ export interface TimelineEntry {
   readonly error: TimelineError | undefined
   /** The first 20 changes to the state, collections and streams. */
   readonly changes: readonly TimelineChange[]
-  /** Its sends, reminders and tasks in words, and how much was left out. */
+  /** Descriptions of its sends, reminders and tasks, with a note on any omitted. */
   readonly effects: readonly string[]
-  /** Includes the write. Undefined until it has ended, and if its node stopped first. */
+  /** The duration, including the write. Undefined while running, or if the node stopped first. */
   readonly durationMs: number | undefined
 }
 
 /** An entry of the dashboard's timeline, which also has the messages of behaviors and the writes of replicated data. */
 export interface ActorEntry extends Omit<TimelineEntry, 'kind'> {
-  /** The only argument of a `message` is its text. A `write` has the key as `id`, and the consistency as `name`. */
+  /**
+   * What ran. A `message` has its text as the only argument. A `write` has the key as `id`, and the consistency as
+   * `name`.
+   */
   readonly kind: TimelineEntry['kind'] | 'message' | 'write'
   /** The actor that has sent the message or made the write. `node` is empty if it is not known. */
   readonly from?: { readonly name: string; readonly node: string } | undefined
@@ -52,7 +55,7 @@ export interface ActorEntry extends Omit<TimelineEntry, 'kind'> {
   readonly acknowledgements?: readonly Acknowledgement[] | undefined
 }
 
-/** Another node has confirmed a write. A node reports its address, and the launcher replaces that with its name. */
+/** Another node's confirmation of a write. `node` is its address, until the launcher substitutes its name. */
 export interface Acknowledgement {
   readonly node: string
   readonly afterMs: number
@@ -64,17 +67,17 @@ export interface TimelineError {
   readonly name: string
   /** Its message. */
   readonly message: string
-  /** Only for unexpected errors. */
+  /** The stack trace, only for unexpected errors. */
   readonly stack?: string | undefined
 }
 
 /** One changed value. */
 export interface TimelineChange {
-  /** Such as `state.items[2].cents`, `stock["tea"]` for a collection, or `sales[12]` for a stream. */
+  /** The value's location, such as `state.items[2].cents`, `stock["tea"]` (collection) or `sales[12]` (stream). */
   readonly path: string
-  /** Missing for an added value, and for every row. */
+  /** The old value. Absent for additions, and for collections and streams. */
   readonly before?: unknown
-  /** Missing for a removed value. */
+  /** The new value. Absent for removals. */
   readonly after?: unknown
 }
 
@@ -91,13 +94,13 @@ export interface Begun extends Pick<
   ActorEntry,
   'at' | 'node' | 'kind' | 'type' | 'id' | 'name' | 'from'
 > {
-  /** Set for a message or write: the kind of message that began its flow. */
+  /** For a message or write, the kind of message that began its causal chain. */
   readonly flow?: string
-  /** Unique across nodes and restarts. */
+  /** The entry's id, unique across nodes and restarts. */
   readonly run: string
-  /** The same for all attempts on one entity. */
+  /** An id shared by all attempts of the same work on one entity. */
   readonly work: string
-  /** Its cause has this among its `starts`, or as its `run`. */
+  /** Identifies the entry's cause, by matching its `run` or one of its `starts`. */
   readonly link: string
   readonly args: string
   readonly caller?: string | undefined
@@ -109,13 +112,13 @@ export interface Progress extends Partial<
   readonly run: string
   readonly result?: string | undefined
   readonly changes?: readonly EncodedChange[]
-  /** Further links of what it has caused. */
+  /** The `link` values of further entries that this run caused. */
   readonly starts?: readonly string[]
 }
 
 /** Receives the events of a node. */
 export interface TimelineSink {
   add(event: TimelineEvent): void
-  /** Stored work has failed because of a fault in the app. No caller gets this error. */
+  /** Reports an app error in stored work, which no caller would see. */
   unexpected?(error: unknown, run: Begun): void
 }
