@@ -1,4 +1,4 @@
-/** The prefix of figures that attribute heap memory to the app's variables and fields. */
+/** Attributes heap memory to the app's variables and fields. */
 import { basename } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Figures } from './footprint.ts'

@@ -1,4 +1,4 @@
-/** A subscription of one of this node's clients. It buffers at most one result, and no stream entries. */
+/** The subscriptions of this node's clients. Each buffers at most one result, and no stream entries. */
 import { TroupeError } from '../../errors.ts'
 import { CALL_TIMEOUT_MS } from '../../client/handles.ts'
 import { fillEntry, windowOf } from '../../record/data/layout.ts'
