@@ -2,6 +2,7 @@ import { type Link, type LinkHandlers, type Network } from '@troupe/actor'
 import { type ClusterSettings } from '@troupe/cluster'
 import { webSocketNetwork } from '@troupe/cluster/spi'
 import { describe, expect, it } from 'vitest'
+import { bindOnlyLoopback } from '../support/loopback.ts'
 import { freePorts, type RealNode, startNode, until, upMembers } from '../support/real-nodes.ts'
 
 const OLD = 'the old secret of the cluster'
@@ -157,6 +158,7 @@ describe('a node with a cluster secret that receives notice of its own removal',
 
 describe('the security checks at node startup', () => {
   it('log a warning at each start of an insecure node that listens on all interfaces', async () => {
+    bindOnlyLoopback()
     for (let start = 0; start < 2; start++) {
       await using node = await startNode({
         host: '0.0.0.0',

@@ -4,6 +4,7 @@ import { type ClusterSettings } from '@troupe/cluster'
 import { webSocketNetwork } from '@troupe/cluster/spi'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { WebSocket } from 'ws'
+import { bindOnlyLoopback } from '../support/loopback.ts'
 import {
   freePorts,
   type RealNode,
@@ -211,8 +212,10 @@ describe('the tls setting', () => {
 
   it('allows a node without a secret to listen on a non-loopback address', async () => {
     const tls = authority.issue(['127.0.0.1'])
+    const hosts = bindOnlyLoopback()
     await using node = await startNode({ host: '0.0.0.0', advertisedHost: '127.0.0.1', tls })
 
     expect(node.cluster.settings.host).toBe('0.0.0.0')
+    expect(hosts).toEqual(['0.0.0.0'])
   })
 })

@@ -1,0 +1,17 @@
+import { Server } from 'node:net'
+import { onTestFinished, vi } from 'vitest'
+
+/** Makes each server of this test bind loopback in place of all interfaces. Returns the hosts that were requested. */
+export function bindOnlyLoopback(): string[] {
+  const hosts: string[] = []
+  const listen = Reflect.get(Server.prototype, 'listen') as (...args: unknown[]) => Server
+  const spy = vi.spyOn(Server.prototype, 'listen').mockImplementation(function (
+    this: Server,
+    ...[port, host, ...rest]: unknown[]
+  ) {
+    hosts.push(String(host))
+    return listen.call(this, port, '127.0.0.1', ...rest)
+  })
+  onTestFinished(() => spy.mockRestore())
+  return hosts
+}
