@@ -285,9 +285,7 @@ describe.each(RULES)('the downing strategy $name', { timeout: 600_000 }, (rules)
       }
 
       expect(report(failures)).toEqual([])
-      expect(verdicts.has('Stay') && verdicts.has('Go')).toBe(
-        rules.name !== 'StaticQuorum, too small' || true,
-      )
+      expect(verdicts.has('Stay') && verdicts.has('Go')).toBe(true)
     },
   )
 
