@@ -122,6 +122,22 @@ describe('a receive timeout', () => {
     expect(f.notes).toEqual(['40 tick', '80 other', '120 tick', '180 quiet'])
   })
 
+  it('is not reset by messages that match its ignoring predicate if the handler is async', async () => {
+    await using f = fixture(
+      (context) =>
+        context.setReceiveTimeout(100, 'quiet', { ignoring: (message) => message === 'tick' }),
+      async () => Behaviors.same,
+    )
+
+    for (const message of ['tick', 'other', 'tick']) {
+      await f.kit.clock.advance(40)
+      f.ref.tell(message)
+    }
+    await f.kit.clock.advance(60)
+
+    expect(f.notes).toEqual(['40 tick', '80 other', '120 tick', '180 quiet'])
+  })
+
   it('does not fire while an async handler is pending, and restarts when the handler settles', async () => {
     let open: () => void = () => {}
     const gate = new Promise<void>((resolve) => (open = resolve))
@@ -344,7 +360,7 @@ describe('a receive timeout', () => {
     expect(notes).toEqual(['150 quiet'])
   })
 
-  it('causes no dead letter and displaces no message if the mailbox is full at its deadline', async () => {
+  it('is delivered, and displaces no message, if the mailbox is full at its deadline', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     let open: () => void = () => {}
@@ -369,7 +385,7 @@ describe('a receive timeout', () => {
     open()
     await kit.settle()
 
-    expect(notes.slice(0, 2)).toEqual(['slow', 'a'])
+    expect(notes).toEqual(['slow', 'a', 'quiet'])
     expect(kit.deadLetters).toEqual([])
   })
 

@@ -296,7 +296,7 @@ export const supervisionMutants: readonly Mutant[] = [
   {
     name: 'a receive timeout does not wait for async handlers',
     file: lifecycle,
-    search: '      cell.extras?.silence?.restart()\n',
+    search: '      cell.extras?.silence?.settled()\n',
     replacement: '',
     tests: ['test/actor/receive-timeout'],
   },

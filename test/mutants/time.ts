@@ -110,8 +110,8 @@ export const timeMutants: readonly Mutant[] = [
   {
     name: 'a receive timeout waits anew after messages it should ignore',
     file: silence,
-    search: 'if (this.#ignoring?.(message) !== true) this.restart()',
-    replacement: 'this.restart()',
+    search: 'this.#isIgnored = this.#ignoring?.(message) === true',
+    replacement: 'this.#isIgnored = false',
     tests: ['test/actor/receive-timeout'],
   },
   {

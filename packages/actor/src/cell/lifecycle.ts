@@ -64,7 +64,7 @@ export function handleSystemMessage(cell: ActorCell, message: SystemMessage): vo
     case 'Settled': {
       const taken = cell.extras?.awaited
       if (!endWait(cell, message.wait)) return
-      cell.extras?.silence?.restart()
+      cell.extras?.silence?.settled()
       cell.become(message.detail, taken)
       return
     }

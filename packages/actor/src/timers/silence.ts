@@ -14,6 +14,8 @@ export class Silence implements TimerTask {
   /** Counts resets. A queued timeout is delivered only if this is unchanged since it fired. */
   #heard = 0
   #isOver = false
+  /** Whether `ignoring` matched the latest message. */
+  #isIgnored = false
   deadlineMs = 0
   previous: TimerTask | null = null
   next: TimerTask | null = null
@@ -35,12 +37,19 @@ export class Silence implements TimerTask {
   restart(): void {
     if (this.#isOver) return
     this.#heard++
+    this.#isIgnored = false
     this.#cell.system.platform.timers.start(this, this.#delayMs)
   }
 
   /** Resets the timeout before a message is handled, unless `ignoring` matches it. */
   broken(message: unknown): void {
-    if (this.#ignoring?.(message) !== true) this.restart()
+    this.#isIgnored = this.#ignoring?.(message) === true
+    if (!this.#isIgnored) this.restart()
+  }
+
+  /** Resets the timeout after an async handler, unless its message was ignored. */
+  settled(): void {
+    if (!this.#isIgnored) this.restart()
   }
 
   end(): void {
