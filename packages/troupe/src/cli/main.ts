@@ -9,7 +9,11 @@ import type { Connection } from './remote.ts'
 import { printableLines, withoutPasswords } from '../terminal.ts'
 
 const program = new Command('troupe')
-  .description('Durable entities on a cluster of Node.js processes')
+  .description(
+    'Actors, stored entities and replicated data on a cluster of Node.js processes.\n' +
+      'State that must survive a crash goes into entity(), and state that can be rebuilt into an actor.\n' +
+      'Start with node_modules/troupe/docs/one-page.md.',
+  )
   .version(installation().version)
   .showHelpAfterError('(add --help for usage)')
 
