@@ -7,7 +7,7 @@ import { root } from './lib/run.mjs'
 
 const VERSION = /^(0|[1-9]\d*)\.(0|[1-9]\d*)\.(0|[1-9]\d*)(-dev)?$/
 const TARBALL = /\b(troupe(?:-[a-z]+)*)-\d+\.\d+\.\d+(?:-dev)?\.tgz/g
-const PAGES = ['README.md', 'docs/install.md']
+const PAGES = ['docs/install.md', 'docs/reference/installs.md']
 
 const version = process.argv.slice(2).join(' ')
 if (!VERSION.test(version)) {

@@ -9,7 +9,7 @@ const FILES = [
   'package.json',
   'package-lock.json',
   'test/package.json',
-  'README.md',
+  'docs/reference/installs.md',
   'docs/install.md',
   ...['packages', 'apps']
     .flatMap((parent) =>

@@ -390,9 +390,9 @@ describe('the code in the guides', async () => {
     },
   )
 
-  const meter = await manualApp('actor-apps', 'context.pipeToSelf(')
+  const meter = await manualApp('recipes', 'context.pipeToSelf(')
   survives(
-    'the meter in actor-apps.md charges a trip once',
+    'the meter in recipes.md charges a trip once',
     meter.app,
     {},
     async (t: Untyped, faults) => {
@@ -409,9 +409,9 @@ describe('the code in the guides', async () => {
     },
   )
 
-  const publisher = await manualApp('actor-apps', "entity('publisher'")
+  const publisher = await manualApp('recipes', "entity('publisher'")
   survives(
-    'the publisher in actor-apps.md publishes a committed price to every node',
+    'the publisher in recipes.md publishes a committed price to every node',
     publisher.app,
     { needsAllFaults: true },
     async (t: Untyped, faults) => {
@@ -463,18 +463,17 @@ describe('the code in the guides', async () => {
     },
   )
 
-  const choosing = await manualApp('choosing', "EntityType.create<Add>('durable'")
+  const counter = await manualApp('persistence', 'DurableState.behavior({')
   survives(
-    'the stored and durable counters in choosing.md keep their counts',
-    choosing.app,
+    'the counter in persistence.md keeps its stored count',
+    counter.app,
     {},
     async (t: Untyped, faults) => {
       let durable = 0
-      for (const count of [1, 2]) {
+      for (let round = 0; round < 2; round++) {
         await faults.pause()
-        expect(await t.client.stored('x', PATIENT).add()).toBe(count)
         const next = await repeated(t, () =>
-          request(t.client.durable('x'), { type: 'Add' } as Untyped),
+          request(t.client.counter('x'), { type: 'Add' } as Untyped),
         )
         expect(next).toBeGreaterThan(durable)
         durable = next as number
