@@ -53,7 +53,7 @@ export default defineApp({
   setup: ({ client, deps }) => deps.ads.sync.follow(client.catalog),
 
   async http({ system, client, deps: { settings, ads: node } }) {
-    await node.sync.open(settings.catalog, settings.isSimulated !== true)
+    await node.sync.open(settings.catalog, settings.isSimulated !== true, settings.checkRoom)
     const signingSecret = await client.secret('signing').agree(newSecret())
     const adminToken = settings.adminToken ?? (await client.secret('admin').agree(newSecret()))
     if (settings.adminToken === undefined)

@@ -10,6 +10,8 @@ export interface Settings {
   readonly adminToken?: string | undefined
   /** The catalog to import when the node starts. */
   readonly catalog?: CatalogData | undefined
+  /** Throws if the heap has no room to import `catalog` beside the stored one. */
+  readonly checkRoom?: (catalog: CatalogData, stored: CatalogData) => Promise<void>
   /** Whether the simulator runs this node. Its catalog then replaces the stored one at each start. */
   readonly isSimulated?: boolean
   /** The most candidates that the index holds for a slot. Default 50. */
@@ -48,6 +50,11 @@ export async function readSettings(): Promise<Settings> {
     readyWhenCutOff: readyWhenCutOff(),
     adminToken: token?.trim() || undefined,
     catalog: await readCatalogFile(),
+    checkRoom: async (...catalogs) =>
+      (await import('./catalog/catalog-file.ts')).checkRoom(
+        process.env['AD_CATALOG'] ?? '',
+        ...catalogs,
+      ),
     isSimulated: Boolean(clock),
     origin: clock ? (JSON.parse(clock) as ScenarioOrigin) : realTime,
   }

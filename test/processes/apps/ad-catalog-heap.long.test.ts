@@ -9,10 +9,10 @@ const folder = mkdtempSync(join(tmpdir(), 'troupe-catalog-'))
 const file = join(folder, 'ads')
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
-function start(text: string, heapMb = 64): Command {
+function start(text: string, heapMb = 64, store = mkdtempSync(join(folder, 'store-'))): Command {
   writeFileSync(file, text)
   const flags = 'node --host 127.0.0.1 --port 0 --admin-token t --catalog'.split(' ')
-  const node = startBuilt([...flags, file, '--store', mkdtempSync(join(folder, 'store-'))], {
+  const node = startBuilt([...flags, file, '--store', store], {
     NODE_OPTIONS: `--max-old-space-size=${heapMb}`,
   })
   onTestFinished(async () => {
@@ -131,6 +131,22 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
     expect(await (await admin('/catalog')).json()).toHaveProperty('sites.0.pages.length', 24_000)
   })
 
+  it('restarts with an unchanged catalog, but rejects a changed one that does not fit beside the stored one', async () => {
+    const store = mkdtempSync(join(folder, 'store-'))
+    for (let run = 0; run < 2; run++) {
+      const node = start(creatives(19_000), 64, store)
+      const admin = await adminOf(node)
+      expect(await (await admin('/campaigns/c94/creatives')).text()).toContain('ad-18999')
+      node.process.kill('SIGINT')
+      expect((await node.ended).code).toBe(0)
+    }
+    const { code, stderr } = await start(creatives(19_200), 64, store).ended
+    expect(code).toBe(1)
+    expect(stderr).toContain(
+      `beside the current one, the catalog is too large for a heap of 64 MB; remove items, or ${RAISE}`,
+    )
+  })
+
   it('rejects a YAML catalog whose expanded aliases would fill the heap, and suggests a higher heap limit', async () => {
     const sites = times(1_000, (i) => `- { siteId: s${i}, pages: *pages }\n`).join('')
     expect(await refusalOf(yaml(1_000) + sites)).toEqual([
@@ -139,7 +155,8 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
   })
 
   it('rejects a YAML catalog that passes the size estimate but exhausts the heap during parsing', async () => {
-    const text = `campaigns:\n- categories: [${'a,'.repeat(70_000)}]`
+    // The estimate does not count the maps that are nested in a map.
+    const text = times(12_000, (i) => `k${i}:\n a:\n  b:\n   c:\n    d:\n`).join('')
     expect(mayFitAsYaml(text, 64 * 2 ** 20)).toBe(true)
     expect(await refusalOf(text)).toEqual([AS_YAML])
   })

@@ -27,6 +27,15 @@ export async function readCatalog(file: string, current?: CatalogData): Promise<
 
 /** The hash of the last large file that was accepted. Its reload usually changes nothing, and so needs less room. */
 let lastSum: string | undefined
+/** The heap limit, which only the worker can determine. It stays infinite while no large file has been read. */
+let heapBytes = Infinity
+
+/** Throws INVALID_SCENARIO if a starting node cannot import the catalog of `file` beside the stored one. */
+export function checkRoom(file: string, catalog: CatalogData, stored: CatalogData): void {
+  const heldBytes = importBytes(stored)
+  if (!mayFitImported(catalog, heldBytes, heapBytes))
+    throw new AdServerError('INVALID_SCENARIO', `${file}: ${importRefusal(heldBytes, heapBytes)}`)
+}
 
 function unreadable(file: string, cause: Error): AdServerError {
   const message = `cannot read the catalog ${file}: ${cause.message}`
@@ -44,7 +53,7 @@ function parseInWorker(file: string, bytes: Buffer, heldBytes: number): Promise<
   })
   return new Promise((resolve, reject) => {
     let outcome: CatalogData | string
-    worker.on('message', (latest: typeof outcome) => (outcome = latest))
+    worker.on('message', (message: [typeof outcome, number]) => ([outcome, heapBytes] = message))
     worker.on('error', (error: NodeJS.ErrnoException) => {
       if (error.code !== 'ERR_WORKER_OUT_OF_MEMORY') reject(unreadable(file, error))
     })

@@ -90,17 +90,18 @@ export class CatalogStore {
     for (;;) {
       const head = await this.#head(deadline)
       if (head === undefined || head.revision <= this.revision) return this.latest as Version
-      const catalog = head.catalog
-        ? gunzipped(head.catalog)
-        : await this.#fetch(head.parts ?? [], deadline)
-      if (catalog !== undefined) return this.#keep({ head, catalog })
+      if (head.catalog) return this.#keep({ head, catalog: gunzipped(head.catalog) })
+      const parts = await this.#fetch(head.parts ?? [], deadline)
+      // A concurrent read may have finished first, and a second copy may not fit in the heap.
+      if (head.revision <= this.revision) return this.latest as Version
+      if (parts !== undefined) return this.#keep({ head, catalog: fromParts(parts) })
     }
   }
 
   /** If a later import has replaced the file, the edit that uses the result cannot commit. */
   async #readImport({ imported }: Head, deadline: number): Promise<CatalogData> {
     if (imported !== undefined)
-      return (await this.#fetch(imported.parts, deadline)) ?? fromParts([])
+      return fromParts((await this.#fetch(imported.parts, deadline)) ?? [])
     const bytes = await this.#entity(deadline).gzippedImport()
     return bytes === undefined ? fromParts([]) : gunzipped(bytes)
   }
@@ -147,13 +148,13 @@ export class CatalogStore {
   }
 
   /** Undefined if a part has been replaced meanwhile. */
-  async #fetch(keys: readonly string[], deadline: number): Promise<CatalogData | undefined> {
+  async #fetch(keys: readonly string[], deadline: number): Promise<PackedPart[] | undefined> {
     const parts = await inGroups(keys, async (key) => {
       const part = this.#parts.get(key) ?? pack(await this.#entity(deadline).part(key))
       if (part !== undefined) this.#parts.set(key, part)
       return part
     })
-    return parts.every((part) => part !== undefined) ? fromParts(parts) : undefined
+    return parts.every((part) => part !== undefined) ? parts : undefined
   }
 
   #keep(version: Version): Version {

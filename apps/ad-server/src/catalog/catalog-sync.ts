@@ -6,7 +6,7 @@ import type { CatalogData } from './catalog-data.ts'
 import { catalogEntity } from './catalog-entity.ts'
 import { type CatalogClient, CatalogStore, type Editor } from './catalog-store.ts'
 import { applyChange, type Change, hasItem, itemOf } from './changes.ts'
-import { fileTakedownsOf, importEdit } from './imports.ts'
+import { fileId, fileTakedownsOf, importEdit, isSettled } from './imports.ts'
 import { followOldOwner, importAfterUpgrade } from './mixed-cluster.ts'
 import type { NodeCopies } from './node-copies.ts'
 import { type Retired, retiredAfter } from './retired.ts'
@@ -55,12 +55,21 @@ export class CatalogSync {
   }
 
   /** Loads the catalog when the node starts, with the changes of its file. */
-  async open(file: CatalogData | undefined, isRestart: boolean): Promise<void> {
-    const { head } = await this.#store.read(START_MS)
+  async open(
+    file: CatalogData | undefined,
+    isRestart: boolean,
+    checkRoom?: (file: CatalogData, stored: CatalogData) => Promise<void>,
+  ): Promise<void> {
+    // Hashing needs room, so it precedes the stored catalog.
+    const id = file === undefined ? '' : fileId(file)
+    const { head, catalog } = await this.#store.read(START_MS)
     if (file === undefined) return
-    if (head.catalog === undefined) await this.import(file, isRestart, START_MS)
+    if (head.imported?.files.includes(id) === false) await checkRoom?.(file, catalog)
+    if (head.catalog === undefined) await this.import(file, isRestart, START_MS, id)
     else
-      await importAfterUpgrade(this.#node.system, this.#store, () => this.import(file, isRestart))
+      await importAfterUpgrade(this.#node.system, this.#store, () =>
+        this.import(file, isRestart, undefined, id),
+      )
   }
 
   /** Catches up with every confirmed change. A node that is cut off keeps its last copy. */
@@ -69,10 +78,17 @@ export class CatalogSync {
   }
 
   /** Applies what has changed in a catalog file since the last import. */
-  async import(file: CatalogData, isRestart = false, timeoutMs = 3 * CALL_MS): Promise<void> {
+  async import(
+    file: CatalogData,
+    isRestart = false,
+    timeoutMs = 3 * CALL_MS,
+    id = fileId(file),
+  ): Promise<void> {
     const { name: node, system, takedowns } = this.#node
     await takedowns.readConfirmed()
     await this.#write(timeoutMs, async (from, readImport) => {
+      // Checked first, because `readImport` makes another copy of the catalog.
+      if (isRestart && isSettled(from.head, id, node)) return undefined
       const edit = importEdit(from, await readImport(), { file, node, isRestart })
       if (edit === 'Outdated') system.log.warn({}, OUTDATED)
       if (typeof edit === 'string') return undefined

@@ -1,6 +1,6 @@
 /**
- * Parses a large catalog file. Its last message is the outcome: the catalog, or the text of a refusal. It sends a
- * refusal before each step that may fill the heap.
+ * Parses a large catalog file. Its last message holds the heap limit and the outcome: the catalog, or the text of a
+ * refusal. It sends a refusal before each step that may fill the heap.
  */
 import { parentPort, workerData } from 'node:worker_threads'
 import { AdServerError } from '../errors.ts'
@@ -8,6 +8,7 @@ import { decodeText } from '../text-file.ts'
 import type { CatalogData } from './catalog-data.ts'
 import { parseCatalog } from './catalog-file.ts'
 import {
+  HEAP_BYTES,
   heapRefusal,
   importRefusal,
   mayFitAsJson,
@@ -27,7 +28,7 @@ const text = decodeText(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length
 // A small file goes to the YAML parser, which also refuses duplicate keys and ambiguous amounts.
 const isLargeJson = text.length > 100_000 && /^\s*[{[]/.test(text)
 // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a port has no origin
-const send = (outcome: CatalogData | string): void => parentPort?.postMessage(outcome)
+const send = (outcome: CatalogData | string): void => parentPort?.postMessage([outcome, HEAP_BYTES])
 
 function parse(): void {
   send(`${file}: ${importRefusal(heldBytes)}`)

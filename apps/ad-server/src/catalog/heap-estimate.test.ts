@@ -1,10 +1,22 @@
 import { describe, expect, it } from 'vitest'
 import { importBytes, mayFitAsJson, mayFitAsYaml, mayFitImported } from './heap-estimate.ts'
 
-const HEAP_BYTES = 21_000_000
+const HEAP_BYTES = 22_000_000
 const WORDS = 'a: [b, c] '.repeat(10_000)
 
 describe('mayFitAsYaml', () => {
+  // The sizes are those that the parser keeps for one item, on Node.js 20 and 26.
+  it.each([
+    ['a block map with one pair', '  - url: /1000\n', 2_110],
+    ['a pair of a long block map', '  key1000: 1\n', 1_130],
+    ['an item of a flow list', 'c1000,', 880],
+  ])('estimates %s at 90 to 102 %% of its size', (_, item, bytes) => {
+    const text = `list:${item.endsWith(',') ? ' [' : '\n'}${item.repeat(10_000)}`
+    const heapFor = (share: number): number => ((20_000_000 + share * 10_000 * bytes) * 25) / 24
+    expect(mayFitAsYaml(text, heapFor(0.9))).toBe(false)
+    expect(mayFitAsYaml(text, heapFor(1.02))).toBe(true)
+  })
+
   it.each([
     ['a comment', `# ${WORDS}`],
     ['a block of text', `name: >\n  ${WORDS}`],

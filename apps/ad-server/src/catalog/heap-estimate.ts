@@ -14,14 +14,27 @@ export function mayFitAsJson(text: string, heapBytes: number = HEAP_BYTES): bool
   return bytes < heapBytes
 }
 
-/** Counts the tokens. The length of a comment or an unquoted string costs nothing, since they refer to the text. */
+/**
+ * Estimates the YAML parser's syntax tree and document from the tokens. For 23 layouts, it gives 80 to 100 % of their
+ * size. The length of a comment or an unquoted string costs nothing, since they refer to the text.
+ */
 export function mayFitAsYaml(text: string, heapBytes: number = HEAP_BYTES): boolean {
-  let bytes = CODE_BYTES
+  // V8 gives up slightly before the heap is full.
+  let bytes = CODE_BYTES + Math.min(heapBytes / 25, 10_000_000)
+  let previous = ''
+  let indicator = ''
   for (const token of new Lexer().lex(text)) {
-    bytes += token === CST.SCALAR ? SCALAR_BYTES : TOKEN_BYTES
-    if (token[0] === '"' || token[0] === "'") bytes += SCALAR_BYTES
+    // The text of an unquoted string follows its marker.
+    const type = previous === CST.SCALAR ? null : CST.tokenType(token)
+    previous = token
+    bytes += TOKEN_BYTES.get(type) ?? 0
+    if (type !== null && token.length === 1 && '-:,[]{}'.includes(token)) {
+      if (indicator === '-' && token === ':') bytes += BLOCK_MAP_BYTES
+      if (indicator === ',' && token === ',') bytes += FLOW_ITEM_BYTES
+      indicator = token
+    }
     // The parser builds a double-quoted string piece by piece, and V8 keeps the pieces from the 13th on.
-    if (token[0] === '"' && token.length > 14)
+    if (type === 'double-quoted-scalar' && token.length > 14)
       bytes += PIECE_BYTES * (token.replaceAll(/\\[uUx]\w+|\\.|\s+/g, '.').length - 14)
     if (bytes > heapBytes) return false
   }
@@ -61,20 +74,19 @@ function hasSlotsOnPages({ pages }: Record<string, unknown>): boolean {
 }
 
 /** The refusal of a catalog for which `mayFitImported` is false. */
-export function importRefusal(heldBytes: number): string {
-  return heldBytes > HEAP_BYTES / 100
-    ? heapRefusal('beside the current one, the catalog is too large', 'remove items')
-    : heapRefusal('the catalog is too large', 'remove items')
+export function importRefusal(heldBytes: number, heapBytes: number = HEAP_BYTES): string {
+  const beside = heldBytes > heapBytes / 100 ? 'beside the current one, ' : ''
+  return heapRefusal(`${beside}the catalog is too large`, 'remove items', heapBytes)
 }
 
 /** Completes an error message with the heap limit, and how to raise it. */
-export function heapRefusal(problem: string, cure: string): string {
-  const mb = Math.round(HEAP_BYTES / 2 ** 20)
+export function heapRefusal(problem: string, cure: string, heapBytes: number = HEAP_BYTES): string {
+  const mb = Math.round(heapBytes / 2 ** 20)
   return `${problem} for a heap of ${mb} MB; ${cure}, or raise the limit, as with NODE_OPTIONS=--max-old-space-size=${2 * mb}`
 }
 
 /** The limit of the old generation. Only a worker thread knows the young one's size, which V8's limit includes. */
-const HEAP_BYTES =
+export const HEAP_BYTES: number =
   getHeapStatistics().heap_size_limit - (resourceLimits.maxYoungGenerationSizeMb ?? 0) * 2 ** 20
 /** What a node holds before it reads its catalog. */
 const CODE_BYTES = 20_000_000
@@ -85,6 +97,18 @@ const LIST_BYTES = 32
 /** Below what release 0.9.0 needs for an item, so that every catalog that it can import passes. */
 const ITEM_BYTES = new Map(Object.entries({ creatives: 985, sites: 1_280, pages: 865, slots: 545 }))
 const CHARACTER_BYTES = 4.5
-const TOKEN_BYTES = 72
-const SCALAR_BYTES = 450
+const TOKEN_BYTES = new Map<CST.TokenType | null, number>([
+  ['scalar', 395],
+  ['single-quoted-scalar', 395],
+  ['double-quoted-scalar', 395],
+  ['alias', 395],
+  ['space', 110],
+  ['newline', 110],
+  ['comment', 110],
+  ['comma', 170],
+  ['flow-map-start', 730],
+  ['flow-seq-start', 730],
+])
+const BLOCK_MAP_BYTES = 860
+const FLOW_ITEM_BYTES = 315
 const PIECE_BYTES = 32

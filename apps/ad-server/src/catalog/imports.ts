@@ -23,14 +23,25 @@ export interface Import {
   readonly isRestart: boolean
 }
 
+export const fileId = (file: CatalogData): string => digest(JSON.stringify(file))
+
+/** Returns true if the last import was of this file, and `node` has made no takedown through a reload. */
+export function isSettled(
+  { imported, fileTakedowns = [] }: Head,
+  id: string,
+  node: string,
+): boolean {
+  return imported?.files.at(-1) === id && fileTakedowns.every(([, origin]) => origin !== node)
+}
+
 /** `previous` is the file of the last import. */
 export function importEdit(
   { head, catalog }: Version,
   previous: CatalogData,
   { file, node, isRestart }: Import,
 ): Edit | 'Unchanged' | 'Outdated' {
-  const id = digest(JSON.stringify(file))
-  const files = head.imported?.files ?? [digest(JSON.stringify(previous))]
+  const id = fileId(file)
+  const files = head.imported?.files ?? [fileId(previous)]
   if (isDeepStrictEqual(file, previous)) return 'Unchanged'
   const fileTakedowns = new Map(head.fileTakedowns)
   const hasReloaded = [...fileTakedowns.values()].includes(node)
