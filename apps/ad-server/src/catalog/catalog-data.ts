@@ -1,11 +1,11 @@
 /** The content of a catalog: campaigns, and the sites that show them. `catalog/schema.ts` validates it. */
 export interface CatalogData {
   readonly name: string
-  /** Where the figures come from, for people. */
+  /** A human-readable note on the origin of the figures. */
   readonly source: string
   readonly campaigns: readonly CampaignData[]
   readonly sites: readonly SiteData[]
-  /** Relative traffic of each hour of the day, UTC: 24 figures > 0. Absent: flat. */
+  /** The relative traffic of each UTC hour: 24 positive numbers. Default: flat. */
   readonly trafficByHour?: readonly number[]
 }
 
@@ -16,12 +16,12 @@ export interface CampaignData {
   readonly status: 'Active' | 'Paused'
   /** What the campaign bids for 1,000 impressions, in micro-dollars. */
   readonly maxCpmMicros: number
-  /** The bid by hour of the day (24 figures) where it changes; replaces `maxCpmMicros`. */
+  /** The bid for each of the 24 hours of the day, in micro-dollars. Overrides `maxCpmMicros`. */
   readonly cpmMicrosByHour?: readonly number[]
   readonly dailyBudgetMicros: number
-  /** Content categories it wants; none means any. */
+  /** The targeted content categories. An empty list targets all. */
   readonly categories: readonly string[]
-  /** Sites it is limited to; none means any. */
+  /** The ids of the allowed sites. An empty list allows all. */
   readonly siteAllowlist: readonly string[]
   readonly creatives: readonly CreativeData[]
 }
@@ -34,7 +34,7 @@ export interface CreativeData {
   readonly width: number
   readonly height: number
   readonly landingUrl: string
-  /** How often it is clicked in truth, 0 to 1. For the traffic driver: no node reads it. */
+  /** The true click rate, 0 to 1. Only the traffic simulator reads it. */
   readonly clickRate?: number
 }
 
@@ -57,6 +57,6 @@ export interface SlotData {
   readonly slotId: string
   readonly width: number
   readonly height: number
-  /** Lowest price; the site's floor when absent. */
+  /** The lowest price, in micro-dollars. Default: the site's floor. */
   readonly floorCpmMicros?: number
 }

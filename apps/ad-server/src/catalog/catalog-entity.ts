@@ -6,24 +6,24 @@ import type { Retired } from './retired.ts'
 /** One version of the catalog. */
 export interface Head {
   readonly revision: number
-  /** The keys of its parts, in order. */
+  /** The keys of the catalog's parts, in order. */
   readonly parts?: readonly string[]
-  /** In place of `parts`, until the first change after release 0.2.0: gzipped JSON. */
+  /** The whole catalog as gzipped JSON, as release 0.2.0 stored it. The next change replaces it with `parts`. */
   readonly catalog?: Uint8Array
   /** The ids of the latest takedowns, so that each is applied once. */
   readonly takedowns: readonly string[]
-  /** Hashes of the latest removed items, which a restart brings back only if they are in `fileTakedowns`. */
+  /** Hashes of the latest removed items. A starting node's file restores only those in `fileTakedowns`. */
   readonly removed?: readonly string[]
-  /** Missing if a release up to 0.3.0 has written this version. */
+  /** The takedowns that only a file has made. Missing in versions written by release 0.3.0 or earlier. */
   readonly fileTakedowns?: readonly FileTakedown[]
   readonly imported?: Imported
-  /** Missing if a release up to 0.8.0 has written this version. */
+  /** Recently removed campaign entities. Missing in versions written by release 0.8.0 or earlier. */
   readonly retired?: readonly Retired[]
 }
 
 /**
- * The hash of an item that only a file has paused or removed, so that the file of a starting node may undo that.
- * After a reload only that `node` may, since the other nodes' copies may never have had the takedown.
+ * The hash of an item that only a file has paused or removed, which a starting node's file may undo. After a reload,
+ * only the reloading `node` may, since other nodes' files may never have had the takedown.
  */
 export type FileTakedown = readonly [item: string, node: string | null]
 
@@ -37,7 +37,7 @@ export interface Imported {
 
 export interface CatalogState {
   current: Head
-  /** Parts that were added for the next revision. */
+  /** The keys of parts added for the next revision. */
   added?: string[]
   /** The last import of release 0.2.0: gzipped JSON. */
   imported?: Uint8Array
@@ -51,14 +51,14 @@ export const catalogEntity = entity('catalog', {
   state: { current: { revision: 0, parts: [], takedowns: [] } } as CatalogState,
   collections: { parts: [] as Part },
   queries: {
-    /** Undefined unless it is newer than the revision that the caller has. */
+    /** Returns the current head if it is newer than revision `known`. */
     head: ({ state }, known: number) =>
       state.current.revision > known ? state.current : undefined,
     revision: ({ state }) => state.current.revision,
     gzippedImport: ({ state }) => state.imported,
   },
   methods: {
-    /** Undefined if a later revision has replaced it. */
+    /** Returns a part, or undefined if a later revision has deleted it. */
     part: (self, key: string) => self.collection('parts').get(key),
 
     add(self, revision: number, key: string, part: Part) {
@@ -77,7 +77,7 @@ export const catalogEntity = entity('catalog', {
       return true
     },
 
-    // Nodes on 0.2.0 read through these two during an upgrade. Their takedowns stay pending until it is over.
+    // During an upgrade, nodes on 0.2.0 read through these two methods. Their takedowns stay pending until it ends.
     update: ({ state }, _takedowns: unknown, change?: unknown) =>
       change === undefined && state.current.catalog ? state.current : refuseUntilUpgraded(),
     import: ({ state }, file: Uint8Array) =>

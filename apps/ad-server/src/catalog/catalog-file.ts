@@ -17,7 +17,7 @@ export async function readCatalog(file: string, current?: CatalogData): Promise<
   const bytes = await readFile(file).catch((cause: Error) => {
     throw unreadable(file, cause)
   })
-  // A small file fills the heap only through aliases.
+  // A small file can fill the heap only through YAML aliases (`*`), so it needs no worker.
   if (bytes.length <= 100_000 && !bytes.includes('*')) return parseCatalog(file, decodeText(bytes))
   const sum = hash('sha256', bytes)
   const catalog = await parseInWorker(file, bytes, importBytes(current) / (sum === lastSum ? 2 : 1))
@@ -69,7 +69,7 @@ export function parseCatalog(file: string, pasted: string, heldBytes = 0): Catal
   try {
     return parseExactly(file, text, heldBytes)
   } catch (error) {
-    // Only now, so that a valid file keeps its meaning.
+    // Paste marks are removed only after a failure, so that a valid file keeps its meaning.
     const cleaned = withoutPasteMarks(text)
     if (cleaned === text) throw error
     return parseExactly(file, cleaned, heldBytes)
@@ -86,13 +86,13 @@ function parseExactly(file: string, text: string, heldBytes: number): CatalogDat
     })
     throw new AdServerError('INVALID_SCENARIO', lines.join('\n'))
   }
-  // A tab also causes errors in the lines before it.
+  // A tab also causes errors in earlier lines, so its own error is reported first.
   const syntax = document.errors.find(({ code }) => code === 'TAB_AS_INDENT') ?? document.errors[0]
   const fence = syntax ? text.search(/^(```|~~~)/m) : -1
   if (fence >= 0)
     refuse([[fence, 'this is a Markdown fence; keep only the catalog that is inside it']])
   if (syntax) refuse([[syntax.pos[0], `${syntax.message}; expected JSON or YAML`]])
-  // `Alias.resolve` would walk the whole document for each alias.
+  // Anchors are collected here, because `Alias.resolve` would walk the whole document for each alias.
   const anchors = new Set<string | undefined>()
   visit(document, {
     Collection: (_, { anchor }) => void anchors.add(anchor),

@@ -17,14 +17,14 @@ export interface Version {
 /** The next version of the catalog. */
 export interface Edit {
   readonly catalog: CatalogData
-  /** The ids of the takedowns that it includes. */
+  /** The ids of the takedowns that this version includes. */
   readonly takedowns?: readonly string[]
   readonly fileTakedowns?: Head['fileTakedowns']
   readonly retired?: Head['retired']
   readonly imported?: Omit<Imported, 'parts'> & { readonly file: CatalogData }
 }
 
-/** Undefined changes nothing. `readImport` gives the file of the last import. */
+/** Returns the next version, or undefined for no change. `readImport` reads the last imported file. */
 export type Editor = (
   from: Version,
   readImport: () => Promise<CatalogData>,
@@ -66,7 +66,7 @@ export class CatalogStore {
     return this.#read(this.#clock.monotonicMs() + timeoutMs)
   }
 
-  /** Runs `edit` again whenever another node has committed first. */
+  /** Commits the result of `edit`, and runs it again if another node has committed first. */
   write(timeoutMs: number, edit: Editor): Promise<void> {
     const deadline = this.#clock.monotonicMs() + timeoutMs
     const attempts = async (): Promise<void> => {
@@ -98,7 +98,7 @@ export class CatalogStore {
     }
   }
 
-  /** If a later import has replaced the file, the edit that uses the result cannot commit. */
+  /** Reads the last imported file. If a later import has replaced it, the caller's edit cannot commit. */
   async #readImport({ imported }: Head, deadline: number): Promise<CatalogData> {
     if (imported !== undefined)
       return fromParts((await this.#fetch(imported.parts, deadline)) ?? [])
@@ -134,7 +134,7 @@ export class CatalogStore {
     )
     if (!(await this.#entity(deadline).commit(head))) return undefined
     for (const [key, part] of added) this.#parts.set(key, part)
-    // From its parts, as on the other nodes.
+    // The catalog is rebuilt from its parts, so that it equals the other nodes' copies.
     return this.#keep({ head, catalog: fromParts(parts.map(([, part]) => part)) })
   }
 
@@ -147,7 +147,7 @@ export class CatalogStore {
       })
   }
 
-  /** Undefined if a part has been replaced meanwhile. */
+  /** Fetches the parts, or returns undefined if one has been deleted meanwhile. */
   async #fetch(keys: readonly string[], deadline: number): Promise<PackedPart[] | undefined> {
     const parts = await inGroups(keys, async (key) => {
       const part = this.#parts.get(key) ?? pack(await this.#entity(deadline).part(key))
@@ -176,7 +176,10 @@ export class CatalogStore {
   }
 }
 
-/** A function of its own, so that the validated copy is freed before the parts are sent. */
+/**
+ * Splits `after` into parts and lists the removed items. As a separate function, it frees the validated copy before the
+ * parts are sent.
+ */
 function compared(
   before: CatalogData,
   after: CatalogData,

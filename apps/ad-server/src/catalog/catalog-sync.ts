@@ -60,7 +60,7 @@ export class CatalogSync {
     isRestart: boolean,
     checkRoom?: (file: CatalogData, stored: CatalogData) => Promise<void>,
   ): Promise<void> {
-    // Hashing needs room, so it precedes the stored catalog.
+    // Hashing needs heap, so it runs before the stored catalog is loaded.
     const id = file === undefined ? '' : fileId(file)
     const { head, catalog } = await this.#store.read(START_MS)
     if (file === undefined) return
@@ -131,7 +131,7 @@ export class CatalogSync {
       await this.#write(timeoutMs, () => undefined)
   }
 
-  /** Applies the pending takedowns and then `edit`, so that a resume always follows its pause. */
+  /** Writes the pending takedowns and then `edit`, so that a resume always follows its pause. */
   #write(timeoutMs: number, edit: Editor): Promise<void> {
     return this.#store.write(timeoutMs, async ({ head, catalog: stored }, readImport) => {
       const takedowns = [...this.#node.takedowns.pending.keys()]

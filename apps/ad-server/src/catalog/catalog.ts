@@ -8,11 +8,11 @@ import type { Retired } from './retired.ts'
 
 export interface CatalogCampaign {
   readonly campaign: CampaignData
-  /** Changes with the configuration. */
+  /** A hash of the campaign's configuration. */
   readonly hash: number
 }
 
-/** What the auctions of one site depend on. `site` is undefined if the catalog lacks it. */
+/** Hashes of a site's auction inputs. `site` is undefined if the catalog lacks the site. */
 export interface CatalogHashes {
   readonly site: number | undefined
   readonly campaigns: number
@@ -26,7 +26,6 @@ interface SiteEntry {
 
 /** This node's copy of the campaigns and sites, indexed by id. */
 export class Catalog {
-  /** Undefined until the first load. */
   data: CatalogData | undefined
   readonly #listeners = new Set<() => void>()
   readonly #campaigns = new Map<string, CatalogCampaign>()
@@ -38,7 +37,7 @@ export class Catalog {
   readonly #retired = new Map<string, Retired[]>()
   #campaignsHash = 0
 
-  /** Empty until the first load. */
+  /** Returns the catalog, which is empty until the first load. */
   get current(): CatalogData {
     return this.data ?? validated({})
   }
@@ -108,7 +107,10 @@ export class Catalog {
     return () => void this.#listeners.delete(listener)
   }
 
-  /** The takedown fence: whether a candidate of this slot may still be shown, whatever the index holds. */
+  /**
+   * Returns whether the catalog still allows a candidate in this slot. This enforces takedowns even if the index is
+   * stale.
+   */
   allows(siteId: string, slotId: string, view: Candidate): boolean {
     const ad = this.#creatives.get(view.creativeId)
     const place = this.slot(siteId, slotId)

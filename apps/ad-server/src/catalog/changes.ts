@@ -17,12 +17,12 @@ export interface Change extends Target {
   readonly value?: Item
 }
 
-/** The items of one kind. Throws NOT_FOUND for an unknown parent. */
+/** Lists the items of one kind. Throws NOT_FOUND for an unknown parent. */
 export function itemsOf(catalog: CatalogData, target: Omit<Target, 'id'>): Item[] {
   return listsOf(catalog, target).flat()
 }
 
-/** Throws NOT_FOUND. */
+/** Finds an item, or throws NOT_FOUND. */
 export function itemOf(catalog: CatalogData, target: Target): Item {
   const item = itemsOf(catalog, target).find((each) => each[KINDS[target.kind].key] === target.id)
   if (item !== undefined) return item
@@ -60,7 +60,7 @@ export function applyChange(catalog: CatalogData, change: Change): void {
     for (const list of lists) if (list.includes(item)) list.splice(list.indexOf(item), 1)
     return
   }
-  // These would otherwise override or contradict the new value.
+  // The old hourly bids or MIME type would override or contradict the new value.
   if ('maxCpmMicros' in value) delete item['cpmMicrosByHour']
   if ('assetUrl' in value) delete item['mime']
   for (const [field, each] of Object.entries(value)) {
@@ -69,7 +69,7 @@ export function applyChange(catalog: CatalogData, change: Change): void {
   }
 }
 
-/** A takedown of an item that is already gone has nothing left to do. */
+/** Applies a takedown, unless its item is already gone. */
 export function applyTakedown(catalog: CatalogData, takedown: Change): void {
   try {
     applyChange(catalog, takedown)
@@ -78,19 +78,19 @@ export function applyTakedown(catalog: CatalogData, takedown: Change): void {
   }
 }
 
-/** Throws CONFLICT when valid items do not fit together. */
+/** Validates a whole catalog. Throws CONFLICT if its items contradict each other. */
 export function validated(catalog: unknown): CatalogData {
   const { data, error } = catalogSchema.safeParse(catalog)
   if (data !== undefined) return data
   throw new UserError('CONFLICT', error.issues.slice(0, 3).map(describeIssue).join('; '))
 }
 
-/** Unique in the catalog. */
+/** Returns an item's name, which is unique in the catalog. */
 export function nameOf({ kind, parent, id }: Target): string {
   return `${kind}|${kind === 'campaign' || kind === 'site' ? undefined : parent}|${id}`
 }
 
-/** Every item, by its name. */
+/** Returns every item, by its name. */
 export function targetsOf({ campaigns, sites }: CatalogData): Map<string, Target> {
   const targets = new Map<string, Target>()
   const add = (kind: Kind, id: string, parent?: string): unknown =>
@@ -109,7 +109,7 @@ export function targetsOf({ campaigns, sites }: CatalogData): Map<string, Target
   return targets
 }
 
-/** The hashed names of the items that `after` lacks. A removed campaign or site stands for its children. */
+/** Returns the hashed names of the items that `after` lacks, without the children of a removed parent. */
 export function removedItems(before: CatalogData, after: CatalogData): string[] {
   const kept = targetsOf(after)
   const hasParent = ({ kind, parent }: Target): boolean =>

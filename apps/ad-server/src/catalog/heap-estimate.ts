@@ -6,7 +6,7 @@ import { getHeapStatistics } from 'node:v8'
 import { resourceLimits } from 'node:worker_threads'
 import { CST, Lexer } from 'yaml'
 
-/** Counts the objects of a JSON text, before it is parsed. */
+/** Estimates from the number of objects whether a JSON text can be parsed in the heap. */
 export function mayFitAsJson(text: string, heapBytes: number = HEAP_BYTES): boolean {
   const object = /\{\s*"/g
   let bytes = CODE_BYTES + text.length
@@ -15,8 +15,8 @@ export function mayFitAsJson(text: string, heapBytes: number = HEAP_BYTES): bool
 }
 
 /**
- * Estimates the YAML parser's syntax tree and document from the tokens. For 23 layouts, it gives 80 to 100 % of their
- * size. The length of a comment or an unquoted string costs nothing, since they refer to the text.
+ * Estimates from the tokens whether the YAML parser fits in the heap. For 23 layouts, the estimate is 80 to 100 % of
+ * the real size. The length of a comment or unquoted string costs nothing, since they refer to the text.
  */
 export function mayFitAsYaml(text: string, heapBytes: number = HEAP_BYTES): boolean {
   // V8 gives up slightly before the heap is full.
@@ -24,7 +24,7 @@ export function mayFitAsYaml(text: string, heapBytes: number = HEAP_BYTES): bool
   let previous = ''
   let indicator = ''
   for (const token of new Lexer().lex(text)) {
-    // The text of an unquoted string follows its marker.
+    // The token after a scalar marker is the text of an unquoted string, and not syntax.
     const type = previous === CST.SCALAR ? null : CST.tokenType(token)
     previous = token
     bytes += TOKEN_BYTES.get(type) ?? 0
@@ -68,12 +68,12 @@ export function importBytes(input: unknown, bytesMax: number = HEAP_BYTES): numb
   return bytes
 }
 
-/** Such a site's own `slots` may only repeat those of its pages, as in the reply of `GET /sites`. */
+/** Returns whether a site's pages have slots. Its own `slots` then only repeat them, as in `GET /sites`. */
 function hasSlotsOnPages({ pages }: Record<string, unknown>): boolean {
   return Array.isArray(pages) && pages.some((page) => page?.slots?.length > 0)
 }
 
-/** The refusal of a catalog for which `mayFitImported` is false. */
+/** Returns the error message for a catalog that `mayFitImported` refuses. */
 export function importRefusal(heldBytes: number, heapBytes: number = HEAP_BYTES): string {
   const beside = heldBytes > heapBytes / 100 ? 'beside the current one, ' : ''
   return heapRefusal(`${beside}the catalog is too large`, 'remove items', heapBytes)
@@ -85,16 +85,16 @@ export function heapRefusal(problem: string, cure: string, heapBytes: number = H
   return `${problem} for a heap of ${mb} MB; ${cure}, or raise the limit, as with NODE_OPTIONS=--max-old-space-size=${2 * mb}`
 }
 
-/** The limit of the old generation. Only a worker thread knows the young one's size, which V8's limit includes. */
+/** The old generation's limit. V8's limit includes the young generation, whose size only a worker knows. */
 export const HEAP_BYTES: number =
   getHeapStatistics().heap_size_limit - (resourceLimits.maxYoungGenerationSizeMb ?? 0) * 2 ** 20
-/** What a node holds before it reads its catalog. */
+/** The heap that a node uses before reading its catalog. */
 const CODE_BYTES = 20_000_000
-/** What a running node holds without a catalog. */
+/** The heap of a running node without a catalog. */
 const NODE_BYTES = 27_000_000
 const OBJECT_BYTES = 400
 const LIST_BYTES = 32
-/** Below what release 0.9.0 needs for an item, so that every catalog that it can import passes. */
+/** Bytes for each item. They are below what release 0.9.0 needs, so every catalog that it can import passes. */
 const ITEM_BYTES = new Map(Object.entries({ creatives: 985, sites: 1_280, pages: 865, slots: 545 }))
 const CHARACTER_BYTES = 4.5
 const TOKEN_BYTES = new Map<CST.TokenType | null, number>([

@@ -4,11 +4,10 @@ export const ID_LENGTH_MAX = 128
 export const URL_LENGTH_MAX = 1_024
 
 /**
- * Why `text` cannot be an id, or undefined when it can. The answer never repeats the text: it may
- * come from a stranger and end in a log.
+ * Returns why `text` is not a valid id, or undefined. The result omits the text, which is untrusted and may be logged.
  *
- * Ids become parts of keys, urls and log lines. The bar separates them in keys; control characters
- * and marks that turn the direction of writing would let one line pretend to be another.
+ * Ids become parts of keys, URLs and log lines. A bar separates them in keys, and control characters or direction marks
+ * could forge a log line.
  */
 export function identifierFault(text: string): string | undefined {
   if (/^[\w.-]{1,128}$/.test(text)) return undefined
@@ -18,7 +17,7 @@ export function identifierFault(text: string): string | undefined {
   return textFault(text)
 }
 
-/** The same for web addresses: `http` or `https`, or a path that starts with a slash. */
+/** Returns why `text` is neither an HTTP(S) URL nor an absolute path, or undefined. */
 export function urlFault(text: string): string | undefined {
   if (text.length === 0) return 'is empty'
   if (text.length > URL_LENGTH_MAX) return `is longer than ${URL_LENGTH_MAX} characters`
@@ -29,7 +28,7 @@ export function urlFault(text: string): string | undefined {
   return textFault(text)
 }
 
-/** Characters that have no place in an id, an address or a log line. */
+/** Returns which characters make `text` unsafe in an id, URL or log line, or undefined. */
 function textFault(text: string): string | undefined {
   // oxlint-disable-next-line no-control-regex -- finding control characters is what it is for
   if (/[\u0000-\u001f\u007f-\u009f\u2028\u2029]/.test(text)) return 'contains control characters'

@@ -1,4 +1,4 @@
-/** What the import of a catalog file changes. Pure. */
+/** Computes the changes of a catalog import. Pure. */
 import { isDeepStrictEqual } from 'node:util'
 import type { CatalogData } from './catalog-data.ts'
 import type { FileTakedown, Head } from './catalog-entity.ts'
@@ -19,7 +19,7 @@ export interface Import {
   readonly file: CatalogData
   /** The name of the importing node. */
   readonly node: string
-  /** The node is starting, so its file may be an older copy. */
+  /** Whether the node is starting, in which case its file may be outdated. */
   readonly isRestart: boolean
 }
 
@@ -34,7 +34,7 @@ export function isSettled(
   return imported?.files.at(-1) === id && fileTakedowns.every(([, origin]) => origin !== node)
 }
 
-/** `previous` is the file of the last import. */
+/** Returns the edit that imports `file`. `previous` is the last imported file. */
 export function importEdit(
   { head, catalog }: Version,
   previous: CatalogData,
@@ -70,27 +70,27 @@ export function importEdit(
   }
 }
 
-/** The takedowns that only a file has made, once the API's `pending` ones are applied. */
+/** Returns the takedowns that only a file has made, without those that the API has `pending`. */
 export function fileTakedownsOf(
   head: Head,
   stored: CatalogData,
   pending: Iterable<Target>,
 ): FileTakedown[] {
   const byApi = new Set(Array.from(pending, (target) => digest(nameOf(target))))
-  // Earlier releases stored no origin, so it is known only if the API has never taken anything down.
+  // Earlier releases stored no origin of takedowns. A file is assumed only if the API has made none.
   const inferred = head.takedowns.length > 0 ? [] : [...pausedIn(stored), ...(head.removed ?? [])]
   const all = head.fileTakedowns ?? inferred.map((item): FileTakedown => [item, null])
   return all.filter(([item]) => !byApi.has(item))
 }
 
-/** The hashed names of the paused campaigns. */
+/** Returns the hashed names of the paused campaigns. */
 function pausedIn({ campaigns }: CatalogData): string[] {
   return campaigns
     .filter(({ status }) => status === 'Paused')
     .map(({ campaignId: id }) => digest(nameOf({ kind: 'campaign', id })))
 }
 
-/** The file without what would undo a takedown that must stay. A reload of the same file then finds those differences. */
+/** Returns `file` with the takedowns that must stay applied to it. A later reload of the original still undoes them. */
 function keepingTakedowns(
   file: CatalogData,
   previous: CatalogData,
@@ -101,7 +101,7 @@ function keepingTakedowns(
   const removed = new Set(head.removed)
   const known = new Set([...targetsOf(previous).keys(), ...targetsOf(catalog).keys()])
   const [wasPaused, isPaused] = [new Set(pausedIn(previous)), new Set(pausedIn(catalog))]
-  // The merge takes a slot that has moved to another page for a new one.
+  // The merge treats a slot that has moved to another page as new.
   const existing = targetsOf(catalog)
   for (const [name, { kind }] of targetsOf(merged(previous, file, catalog) as CatalogData))
     if (kind === 'slot' && !existing.has(name)) known.delete(name)

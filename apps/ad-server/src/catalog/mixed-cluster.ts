@@ -1,4 +1,7 @@
-/** For a cluster that still has nodes on release 0.2. Delete it, and its uses, when support for that upgrade ends. */
+/**
+ * Supports clusters that still have nodes on release 0.2. Delete this file and its uses when that upgrade is no longer
+ * supported.
+ */
 import { TroupeError, UserError } from 'troupe'
 import type { ActorSystem } from 'troupe/actor'
 import { keepRunning } from '../keep-running.ts'
@@ -11,7 +14,7 @@ interface Store {
   read(timeoutMs: number): Promise<unknown>
 }
 
-/** A catalog entity on 0.2 has only `update` and `import`. */
+/** Returns whether the catalog entity runs on release 0.2, which has only `update` and `import`. */
 export function isOldOwner(error: unknown): boolean {
   return error instanceof TroupeError && error.code === 'UNKNOWN_METHOD'
 }
@@ -23,7 +26,7 @@ export function refuseUntilUpgraded(): never {
   )
 }
 
-/** A catalog entity on 0.2 cannot be watched, but the node that changes it announces the new revision. */
+/** Polls the revisions that nodes announce, because a catalog entity on 0.2 cannot be watched. */
 export function followOldOwner(system: ActorSystem, copies: NodeCopies, store: Store): void {
   keepRunning(system, 'fetch-the-catalog', async () => {
     if (store.latest?.head.catalog && copies.list().some((each) => each.revision > store.revision))
@@ -31,7 +34,7 @@ export function followOldOwner(system: ActorSystem, copies: NodeCopies, store: S
   })
 }
 
-/** The catalog cannot change until all nodes are upgraded, so a node that cannot import its file starts without. */
+/** Imports the file now, or in the background once all nodes are upgraded, so that the node can start meanwhile. */
 export async function importAfterUpgrade(
   system: ActorSystem,
   store: Store,

@@ -12,16 +12,16 @@ interface CopyingNode {
   isMember(uid: string): boolean
 }
 
-/** What one node holds. */
+/** A summary of one node's catalog and index. */
 export interface NodeCopy {
   readonly name: string
   readonly revision: number
   readonly pendingTakedowns: number
-  /** Entries in its ServeIndex, by `advertiser|campaign`. */
+  /** The number of its ServeIndex entries, by `advertiser|campaign`. */
   readonly entries: Readonly<Record<string, number>>
 }
 
-/** By node uid. */
+/** Each node's summary, by node uid. */
 const KEY = LWWMapKey.create<string, NodeCopy>('node-copies')
 
 /** Tells all nodes which catalog and index entries each of them has. */
@@ -45,7 +45,7 @@ export class NodeCopies {
       .toSorted((a, b) => (a.name < b.name ? -1 : 1))
   }
 
-  /** Also forgets the takedowns that every member has in its stored catalog. */
+  /** Publishes this node's summary, and forgets the takedowns that every member has stored. */
   async announce(revision: number): Promise<void> {
     const { name, cluster, data, flat, takedowns, isReady } = this.#node
     if (!isReady) return

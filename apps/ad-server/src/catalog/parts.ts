@@ -6,7 +6,7 @@ import { fnv1a32 } from '../fnv-1a.ts'
 
 export type Item = Record<string, unknown>
 
-/** Consecutive items, each with its list of children emptied. Those follow it. */
+/** Consecutive catalog items. Each item's list of children is emptied, and the children follow as separate entries. */
 export type Part = readonly Entry[]
 
 type Entry = readonly [list: 'catalog' | 'campaigns' | 'creatives' | 'sites' | 'pages', item: Item]
@@ -92,8 +92,8 @@ const PARENTS = {
 } as const
 const ITEMS_MEAN = 64
 const PART_BYTES = 200_000
-/** A part is the argument of one call. */
+/** An item's size limit, since its part must fit in one call. */
 const ITEM_BYTES_MAX = 900_000
-/** One transaction may have to delete the parts of a catalog and of an import. */
+/** The limit on parts, since one transaction may delete those of both a catalog and an import. */
 const PARTS_MAX = 4_000
 const BYTES_MAX = 64_000_000

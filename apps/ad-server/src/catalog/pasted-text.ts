@@ -1,11 +1,11 @@
-/** What a catalog picks up from web pages, chats and source code, and neither JSON nor YAML allows. */
+/** Removes marks that pasting leaves in a catalog, and that JSON and YAML reject. */
 
-/** Lines keep their numbers. */
+/** Removes a surrounding Markdown fence, keeping line numbers. */
 export function withoutFence(text: string): string {
   return text.replace(FENCED, '$1$3')
 }
 
-/** Without JavaScript comments and no-break spaces between tokens. Lines keep their numbers. */
+/** Removes JavaScript comments and no-break spaces between tokens, keeping line numbers. */
 export function withoutPasteMarks(text: string): string {
   const bare = text.replaceAll(
     SPACES,
@@ -15,7 +15,7 @@ export function withoutPasteMarks(text: string): string {
   return withoutComments(bare, isJson ? JSON_COMMENTS : YAML_COMMENTS)
 }
 
-/** Names a mark that is left in a refused line. */
+/** Returns a hint if a refused line has a JavaScript comment or no-break space. */
 export function pasteHint(line: string): string {
   if (/\s\/[/*]\s/.test(line)) return '; in YAML, start a comment with #'
   return /[^\S \t]/.test(line) ? '; replace the no-break space in this line with a space' : ''
@@ -33,7 +33,7 @@ function outsideQuotes({ source }: RegExp): RegExp {
 const FENCED = /^(\s*)(`{3,}|~{3,})[^\n]*(\n[^]*\n)[^\S\n]*\2\s*$/
 const SPACES = outsideQuotes(/(?<=^|[-:,[{])[^\S\n]+|(?<!\s)[^\S\n]+(?=[:,\]}#/]|$)/)
 const JSON_COMMENTS = outsideQuotes(/(?=\/)(?<=^|[\s,"[\]{}]|": *[\d.]+)(?:\/\/.*|\/\*[^]*?\*\/)/)
-/** After unquoted text, `//` may be part of the value. */
+/** Matches JavaScript comments in YAML, except after unquoted text, where `//` may be part of the value. */
 const YAML_COMMENTS = outsideQuotes(
   /(?=\/)(?<=^ *|(?:^ *|[-:] +)(?:["'[{].*)?["'\]}],? +|(?:Micros|width|height): +[\d_.]+,? +|: +(?=\/\/ ))(?:\/\/.*|\/\*[^]*?\*\/)/,
 )

@@ -3,7 +3,7 @@ import { DAY_MS } from '../scenario-clock.ts'
 import { campaignEntityId } from '../shared/campaign-record.ts'
 import type { CatalogData } from './catalog-data.ts'
 
-/** The entity of a campaign that was removed or got another advertiser, and when, in scenario time. */
+/** The entity id of a campaign that was removed or changed advertiser, and the scenario time of that. */
 export type Retired = readonly [entityId: string, atMs: number]
 
 /** Adds the entities that `after` lacks, and drops those that are listed again or have expired. */
@@ -24,7 +24,7 @@ export function retiredAfter(
     .reverse()
 }
 
-/** A lease that is open at midnight is charged to the next day. */
+/** Entries stay for two days, because a lease open at midnight is charged to the next day. */
 const KEPT_MS = 2 * DAY_MS
-/** The catalog's head is the argument of one call. The oldest entries are dropped first. */
+/** The list's size limit, since the catalog's head must fit in one call. The oldest entries go first. */
 const BYTES_MAX = 250_000

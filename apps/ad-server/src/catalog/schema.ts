@@ -56,7 +56,7 @@ const campaign = z.strictObject({
   advertiserId: id.max(100, 'expected at most 100 characters').default('house'),
   name: z
     .string()
-    // Not a pattern, since validators of OpenAPI outside JavaScript do not know these classes.
+    // A regex check would enter the OpenAPI document, and validators outside JavaScript lack these character classes.
     .refine(
       (text) => /^[^\p{Cc}\p{Cs}\uFFFE\uFFFF]{1,200}$/u.test(text),
       'expected one line of up to 200 characters',
@@ -144,7 +144,6 @@ export const KINDS = {
   },
 } as const
 
-/** A catalog in a reply. */
 export const storedCatalog = z
   .object({
     name: z.string(),
@@ -159,7 +158,6 @@ export type Kind = keyof typeof KINDS
 
 const ISSUES_MAX = 10
 
-/** A whole catalog. */
 export const catalogSchema = z
   .strictObject({
     name: z.string().default('catalog'),
@@ -198,7 +196,7 @@ export const catalogSchema = z
     return catalog as CatalogData
   })
 
-/** A catalog file, whose allowlists may name only its own sites. */
+/** The schema of a catalog file, whose allowlists may name only its own sites. */
 const importSchema = catalogSchema.transform((catalog, context) => {
   const known = new Set(catalog.sites.map(({ siteId }) => siteId))
   catalog.campaigns.forEach(({ siteAllowlist }, i) => {
@@ -213,7 +211,7 @@ const importSchema = catalogSchema.transform((catalog, context) => {
   return catalog
 })
 
-/** Returns the catalog in the content of a file, or else its first issues. */
+/** Validates a parsed file, and returns the catalog or its first issues. */
 export function checkImport(input: unknown): { data?: CatalogData; issues: z.core.$ZodIssue[] } {
   // Zod collects every issue, and one in each row would fill the heap. So each item is first checked alone.
   const issues: z.core.$ZodIssue[] = []
@@ -235,12 +233,12 @@ export function checkImport(input: unknown): { data?: CatalogData; issues: z.cor
 /** The name of each list of items, with the schema of an item. */
 const LISTS = Object.entries(KINDS).map(([kind, { create }]) => [`${kind}s`, create] as const)
 
-/** `campaigns[2].maxCpmMicros: expected …` */
+/** Formats an issue as `campaigns[2].maxCpmMicros: expected …`. */
 export function describeIssue({ path, message }: z.core.$ZodIssue): string {
   return (path.length === 0 ? message : `${z.core.toDotPath(path)}: ${message}`).slice(0, 400)
 }
 
-/** All fields but `fixed`, without defaults. Null clears an optional field. */
+/** Builds a PATCH schema of all fields but `fixed`, without defaults. Null clears an optional field. */
 function patchOf(title: string, schema: z.ZodObject, ...fixed: string[]) {
   const fields = Object.entries<z.ZodType>(schema.shape)
     .filter(([name]) => !fixed.includes(name))

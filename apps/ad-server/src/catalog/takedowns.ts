@@ -5,7 +5,7 @@ import type { CatalogData } from './catalog-data.ts'
 import { withMajority } from '../shared/majority.ts'
 import { applyTakedown, type Change } from './changes.ts'
 
-/** Durable, so that takedowns outlive a downed node. */
+/** The replicated takedowns. The key is durable, so they outlive a downed node. */
 const KEY = LWWMapKey.create<string, Change>('takedowns')
 
 /**
@@ -13,7 +13,7 @@ const KEY = LWWMapKey.create<string, Change>('takedowns')
  * effect on each node that they reach, without the catalog entity.
  */
 export class Takedowns {
-  /** By id. */
+  /** The pending takedowns, by id. */
   readonly pending: Map<string, Change> = new Map()
   readonly #system: ActorSystem
   readonly #data: DistributedData
@@ -31,7 +31,7 @@ export class Takedowns {
     this.#read()
   }
 
-  /** Applies it on this node at once. The promise rejects with UNCONFIRMED unless a majority has stored it. */
+  /** Applies a takedown on this node at once. Rejects with UNCONFIRMED unless a majority has stored it. */
   add(takedown: Change): Promise<void> {
     if (this.pending.size >= PENDING_MAX)
       throw new UserError('BUSY', `${PENDING_MAX} takedowns are waiting for the store; retry later`)
@@ -41,7 +41,7 @@ export class Takedowns {
     const put = async (consistency: typeof writeLocal): Promise<boolean> =>
       (await this.#data.update(KEY, (map) => map.put(id, takedown), { consistency })).type ===
       'UpdateSuccess'
-    // A local write needs only the store, which tells the two causes of a failure apart.
+    // A local write needs only the store, so its outcome distinguishes a store outage from a missing majority.
     let isStored = false
     return withMajority(this.#system, async (majority) => {
       if (!isStored) void put(writeLocal).then((isDone) => (isStored ||= isDone))
@@ -50,26 +50,26 @@ export class Takedowns {
     })
   }
 
-  /** A majority read finds every confirmed takedown. */
+  /** Fetches every confirmed takedown with a majority read. */
   async readConfirmed(): Promise<void> {
     await this.#data.get(KEY, { consistency: readMajority({ timeoutMs: 800 }) })
     this.#read()
   }
 
-  /** The catalog less the pending takedowns. Does not change `stored`. */
+  /** Returns the catalog with the pending takedowns applied, without changing `stored`. */
   appliedTo(stored: CatalogData): CatalogData {
     const catalog = this.pending.size > 0 ? structuredClone(stored) : stored
     for (const takedown of this.pending.values()) applyTakedown(catalog, takedown)
     return catalog
   }
 
-  /** This node now has a catalog that includes these. */
+  /** Marks these takedowns as included in this node's stored catalog. */
   stored(ids: readonly string[]): void {
     this.#stored = new Set(ids)
     for (const id of ids) this.pending.delete(id)
   }
 
-  /** Call it when every member has this node's catalog. */
+  /** Removes stored takedowns from the replicated map. Call it when every member has this node's catalog. */
   forgetStored(): void {
     const ids = [...(this.#data.read(KEY)?.keys() ?? [])].filter((id) => this.#stored.has(id))
     if (ids.length > 0) void this.#data.update(KEY, (map) => ids.forEach((id) => map.remove(id)))
