@@ -89,7 +89,7 @@ export const Behaviors: {
   /**
    * Creates a behavior that calls `onMessage` for each message, one at a time. The handler returns the next behavior,
    * usually {@link Behaviors.same}. If it is async, later messages wait until it has finished. `onSignal` gets
-   * lifecycle signals such as {@link PostStop}.
+   * lifecycle signals such as `PostStop`.
    *
    * @example
    * ```ts

@@ -90,7 +90,7 @@ export const PNCounterKey: {
   create: (name) => keyOf(name, PNCounter),
 }
 
-/** Creates keys for counters that never go below 0; see {@link grantOnDemand}. */
+/** Creates keys for counters that never go below 0; see `grantOnDemand`. */
 export const BoundedCounterKey: {
   /** Creates a key with this cluster-wide name. */
   create(name: string): Key<BoundedCounter, ReadonlyBoundedCounter>
