@@ -304,7 +304,7 @@ describe('failures of message adaptation', () => {
     expect(kit.system.metrics.failures).toBe(0)
   })
 
-  it('an unhandled MessageAdaptionFailure fails the actor with the original error, which selects the supervisor strategy', async () => {
+  it("an unhandled MessageAdaptionFailure fails the actor with the adapter's error, and the strategy for that error class applies", async () => {
     await using kit = ActorTestKit.create()
     const adapters: ActorRef<number>[] = []
     const heard: string[] = []

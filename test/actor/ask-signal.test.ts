@@ -42,7 +42,7 @@ describe('an ask with an AbortSignal', () => {
     expect(made).toBe(0)
   })
 
-  it('settles, and leaves no timer or abort listener, if the abort or the reply happens inside the message factory', async () => {
+  it('settles, and leaves no timer or abort listener, if it is aborted or replied to while its message is being created', async () => {
     await using kit = ActorTestKit.create()
     const silent = kit.spawn<Question>(Behaviors.ignore)
     const [aborted, answered] = [new AbortController(), new AbortController()]

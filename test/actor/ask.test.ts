@@ -44,7 +44,7 @@ describe('an ask', () => {
     expect(await open).toMatchObject({ code: 'ASK_TIMED_OUT' })
   })
 
-  it('resolves in the order in which the replies arrive, when several asks are pending', async () => {
+  it('settles in reply order when several asks are pending', async () => {
     await using kit = ActorTestKit.create()
     const refs = [1, 2, 3].map(() => kit.spawn(doubling))
     await kit.settle()
@@ -58,7 +58,7 @@ describe('an ask', () => {
     expect(heard).toEqual([0, 1, 2])
   })
 
-  it('fails at its timeout and not before, naming the target, the message type and the time (akka #29376)', async () => {
+  it('fails at its timeout and not before, with an error that names the target, the message type and the wait (akka #29376)', async () => {
     await using kit = ActorTestKit.create()
     const silent = kit.spawn<Question>(Behaviors.ignore, 'silent')
     let outcome: unknown = 'open'

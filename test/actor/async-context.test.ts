@@ -53,16 +53,16 @@ const askAsEach = (ref: ActorRef<Request>) =>
   )
 
 describe.each(Object.entries(BEHAVIORS))(
-  'the AsyncLocalStorage context in a %s',
+  'the AsyncLocalStorage context in which an actor handles a request (%s)',
   (kind, behavior) => {
-    it('is empty by default, and each caller keeps its own context after the reply', async () => {
+    it('is empty by default, and each caller still has its own context after the reply', async () => {
       const ref = tenant.run('creator', () => realSystem().system.systemActorOf(behavior, 'actor'))
       for (let round = 0; round < 3; round++) {
         expect(await askAsEach(ref)).toEqual(TENANTS.map((name) => ['none', name]))
       }
     })
 
-    it('is never the context of another request when an observer propagates contexts', async () => {
+    it('is never the context of another request when an Observer propagates contexts', async () => {
       const ref = realSystem({ observer }).system.systemActorOf(behavior, 'actor')
       expect(await askAsEach(ref)).toEqual(
         TENANTS.map((name) => [kind === 'timer' ? 'none' : name, name]),
@@ -83,16 +83,16 @@ it('withCarried sends a buffered message in the async context that captureCarrie
   expect(await Promise.all(replies)).toEqual(['sender', 'none', 'flusher'])
 })
 
-it('detached does not inherit the async context of the request that first imported the module', async () => {
+it('a function run by detached() does not inherit the async context of the request that first imported the module', async () => {
   const freshCopy = '../../packages/actor/src/node/detached.ts?in-request'
   const { detached } = await tenant.run('importer', () => import(freshCopy))
   const turn = () => Promise.resolve().then(() => tenant.getStore())
   expect(await tenant.run('caller', () => detached(turn))).toBeUndefined()
 })
 
-describe.each(['point to point', 'work pulling'])('reliable delivery, %s', (kind) => {
+describe.each(['point to point', 'work pulling'])('reliable delivery (%s)', (kind) => {
   it.each(['plain', 'chunked', 'durable'])(
-    'delivers each buffered %s message in the context of its sender',
+    'delivers each buffered message in the async context of its sender (mode: %s)',
     async (mode) => {
       const { system } = realSystem({ observer })
       const codec = jsonCodec<string>()

@@ -112,7 +112,7 @@ describe('an async handler', () => {
     await probe.expectMessage('PostStop')
   })
 
-  it('is only logged, and does not fail the actor again, if it rejects after its timeout', async () => {
+  it('has its error logged, without failing the actor a second time, if it rejects after its timeout', async () => {
     await using f = fixture((behavior) =>
       Behaviors.supervise(behavior).onFailure(SupervisorStrategy.resume),
     )
@@ -131,7 +131,7 @@ describe('an async handler', () => {
     ).toHaveLength(1)
   })
 
-  it('is logged if it rejects after its timeout, even when the error is an ask timeout', async () => {
+  it('has its error logged if it rejects after its timeout, even when that error is an ask timeout', async () => {
     await using kit = ActorTestKit.create()
     const silent = kit.spawn<ActorRef<string>>(Behaviors.ignore)
     const ref = kit.spawn(

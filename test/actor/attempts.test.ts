@@ -39,8 +39,8 @@ function setUp() {
 const thrice = { timeoutMs: 100, attempts: 3 }
 const soon = { timeoutMs: 1_000, startWithinMs: 50 }
 
-describe('a retry that waits in a mailbox', () => {
-  it('is skipped and gets the reply of the first attempt, without waiting for other queued messages', async () => {
+describe("a request's retry that is queued in the target's mailbox", () => {
+  it("is skipped once the first attempt has been handled, and the caller gets that attempt's reply without waiting for other messages", async () => {
     const { kit, attempts, ran, busy, outcome } = setUp()
     const worker = busy(250)
     const asked = request(worker, { name: 'job', data: {} }, thrice)
@@ -52,7 +52,7 @@ describe('a retry that waits in a mailbox', () => {
     expect([...kit.system.deadLetters.counts]).toEqual([['LateReply', 1]])
   })
 
-  it('is handled if the first attempt sent no reply, and the next retry is then skipped', async () => {
+  it('is handled if the first attempt sent no reply, and a further retry is then skipped', async () => {
     const { ran, busy, outcome } = setUp()
     expect(await outcome(request(busy(250), { name: 'silent' }, thrice))).toBe('silent')
     expect(ran).toEqual(['busy', 'silent', 'silent'])
@@ -62,7 +62,7 @@ describe('a retry that waits in a mailbox', () => {
     [true, ['job', 'busy']],
     [false, ['job', 'job']],
   ])(
-    'is skipped only behind a backlog if it arrives while the first attempt runs (backlog: %s, handled: %j)',
+    'is skipped, if it arrived while the first attempt ran, only when other messages are ahead of it (backlog: %s, handled: %j)',
     async (backlog, runs) => {
       const { kit, ran, behavior, busy, outcome } = setUp()
       const worker = kit.spawn(behavior)
@@ -73,14 +73,14 @@ describe('a retry that waits in a mailbox', () => {
     },
   )
 
-  it('is skipped by another routee of a pool once the first attempt has received a reply', async () => {
+  it('is skipped by its pool routee if another routee has already replied to the first attempt', async () => {
     const { kit, ran, behavior, busy, outcome } = setUp()
     const pool = busy(900, busy(150, kit.spawn(Routers.pool(2, behavior))))
     expect(await outcome(request(pool, { name: 'job' }, thrice))).toBe('job')
     expect(ran).toEqual(['busy', 'busy', 'job'])
   })
 
-  it('is handled instead of the first attempt if it overtakes that attempt in a pool', async () => {
+  it("is handled instead of the first attempt if its pool routee becomes free before the first attempt's routee", async () => {
     const { kit, ran, behavior, busy, outcome } = setUp()
     const pool = busy(1, busy(900, kit.spawn(Routers.pool(2, behavior))))
     expect(await outcome(request(pool, { name: 'job' }, thrice))).toBe('job')
@@ -102,7 +102,7 @@ describe('a retry that waits in a mailbox', () => {
     },
   )
 
-  it('is removed from the retry tracking when a full mailbox drops it', async () => {
+  it('leaves no tracking state behind when a full mailbox drops it, and the request fails with OUTCOME_UNKNOWN', async () => {
     const { kit, behavior, busy, outcome } = setUp()
     const worker = busy(900, kit.spawn(behavior, 'worker', { mailboxCapacity: 2 }))
     expect(await outcome(request(worker, { name: 'job' }, thrice))).toMatch(
@@ -117,7 +117,7 @@ describe('a retry that waits in a mailbox', () => {
     ['a changing primitive', () => count++, 3],
     ['an object', () => list, 3],
   ])(
-    'is skipped for askAgain only if the message fields are equal primitives: %s',
+    "is skipped under askAgain only if its message's fields are primitives equal to those of the first attempt: %s",
     async (_, data, runs) => {
       const { ran, busy, outcome } = setUp()
       const create = (replyTo: ActorRef<string>) => ({ name: 'job', data: data(), replyTo })
@@ -135,13 +135,13 @@ describe('startWithinMs', () => {
     expect([ran, attempts.expired, kit.system.deadLetters.counts.size]).toEqual([['busy'], 1, 0])
   })
 
-  it('applies behind a router, even if the reply ref field is not named replyTo', async () => {
+  it('also expires a request that waits behind a router, even if its reply ref field is not named replyTo', async () => {
     const { kit, behavior, busy, outcome } = setUp()
     const pool = busy(100, kit.spawn(Routers.pool(1, behavior)))
     expect(await outcome(pool.ask((data) => ({ name: 'job', data }), soon))).toMatch(/Expired/)
   })
 
-  it('applies in a plain actor system, without the message inspection of the test kit', async () => {
+  it("also expires a request in a plain actor system, which lacks the test kit's message inspection", async () => {
     const { kit, behavior, busy, outcome } = setUp()
     const { platform, log: logger } = kit.system
     const system = ActorSystem.create(Routers.pool(1, behavior), 'plain', { platform, logger })
@@ -149,7 +149,7 @@ describe('startWithinMs', () => {
       expect(await outcome(request(busy(100, ref), { name: 'job' }, soon))).toMatch(/Expired/)
   })
 
-  it('reports an unknown outcome if an earlier attempt may have run', async () => {
+  it('makes the request fail with OUTCOME_UNKNOWN if a retry expires after an earlier attempt may have run', async () => {
     const { kit, ran, behavior, outcome } = setUp()
     const options = { timeoutMs: 100, attempts: 2, startWithinMs: 20 }
     const asked = request(kit.spawn(behavior), { name: 'silent', ms: 150 }, options)
@@ -171,7 +171,7 @@ describe('startWithinMs', () => {
     expect(ran).toEqual(['busy', 'busy', 'job', 'job'])
   })
 
-  it('does not expire a request whose reply ref is nested', async () => {
+  it('does not expire a request whose reply ref is nested inside another object of the message', async () => {
     const { kit, busy, outcome } = setUp()
     const topic = kit.spawn(Topic.create<Job>('jobs'))
     topic.tell({ type: 'Subscribe', subscriber: busy(100) })

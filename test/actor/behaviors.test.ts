@@ -57,7 +57,7 @@ describe('a behavior', () => {
     }
   })
 
-  it('created with Behaviors.setup runs its factory once per spawned actor, not when it is created', async () => {
+  it('created with Behaviors.setup runs its factory once per spawned actor, not when the behavior is defined', async () => {
     await using kit = ActorTestKit.create()
     let starts = 0
     const behavior = Behaviors.setup<number>(() => {
@@ -128,7 +128,7 @@ describe('a behavior', () => {
     ])
   })
 
-  it('reports the user-level message when a message from a timer, adapter, watchWith or pipeToSelf is unhandled', async () => {
+  it('reports an unhandled timer, adapter, watchWith or pipeToSelf message as the message itself, not as an internal wrapper', async () => {
     await using kit = ActorTestKit.create()
     const target = kit.spawn<never>(Behaviors.empty, 'target')
     let adapter: ActorRef<number> | undefined

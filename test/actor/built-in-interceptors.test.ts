@@ -40,7 +40,7 @@ describe('Behaviors.monitor', () => {
     await probe.expectNoMessage()
   })
 
-  it('sends a copy to each of several nested monitors', async () => {
+  it('sends a copy of each message to every monitor when several are nested', async () => {
     await using kit = ActorTestKit.create()
     const probes = [kit.createProbe<string>(), kit.createProbe<string>()] as const
     const ref = kit.spawn(
@@ -243,7 +243,7 @@ describe('log fields of an actor', () => {
     expect(kit.logs.withPhrase('at last').map(({ fields }) => fields['id'])).toEqual([1, 2])
   })
 
-  it("setLoggerName adds the name to the actor's lines as the field logger", async () => {
+  it("setLoggerName adds the name to the actor's log lines in the `logger` field", async () => {
     await using kit = ActorTestKit.create()
     kit.spawn(
       Behaviors.setup<never>((context) => {

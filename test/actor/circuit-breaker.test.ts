@@ -111,7 +111,7 @@ describe('a closed circuit breaker', () => {
     expect(f.breaker.metrics).toMatchObject({ succeeded: 0, failed: 0, timedOut: 1, opened: 1 })
   })
 
-  it('provides an aborted signal to a call that first reads its signal after the timeout', async () => {
+  it('gives a call an already aborted AbortSignal if the call first reads `signal` after its timeout', async () => {
     await using f = fixture()
     let work: CircuitCall | undefined
     const outcome = f.outcomeOf((call) => {

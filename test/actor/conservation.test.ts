@@ -63,7 +63,7 @@ function strategyOf(place: number): SupervisorStrategy {
 describe.each(SEEDS)(
   `${TELLS / SEEDS.length} messages sent to actors that randomly stop, restart, stash and drop messages (seed %i)`,
   (seed) => {
-    it('are each processed or reported as lost exactly once, and keep the order of each sender in FIFO mailboxes', async () => {
+    it("are each either processed or reported as lost, exactly once, and FIFO mailboxes keep each sender's order", async () => {
       const sent = Math.floor(TELLS / SEEDS.length)
       const platform = manualPlatform({ seed })
       const { clock } = platform

@@ -101,7 +101,7 @@ describe('the types of ActorContext', () => {
     })
   })
 
-  it("messageAdapter returns a ref typed by its input, and must produce the actor's own message type", () => {
+  it("messageAdapter returns a ref of the adapter's input type, and its function must return the actor's own message type", () => {
     compiles((context: ActorContext<Own>) => {
       const explicit = context.messageAdapter<Reply>((reply) =>
         reply.type === 'Full' ? { type: 'Failed' } : { type: 'Got', value: reply.space },

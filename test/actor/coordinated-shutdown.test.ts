@@ -211,7 +211,7 @@ describe('shutdown tasks', () => {
     })
   })
 
-  it('get twice the default timeout in the phases that wait for other nodes or for all actors', async () => {
+  it('get twice the default timeout in the phases that stop shard regions, exit the cluster and terminate the actor system', async () => {
     const kit = ActorTestKit.create({ settings: { shutdownPhaseTimeoutMs: 100 } })
     const { coordinatedShutdown } = kit.system
     for (const phase of SHUTDOWN_PHASES) {
@@ -322,7 +322,7 @@ describe('a shutdown phase with recovery disabled', () => {
     expect(kit.system.terminate('again')).toBe(run)
   })
 
-  it('does not abort the shutdown if its tasks succeed, or if recovery is enabled again', async () => {
+  it('does not abort the shutdown if its tasks succeed, or if its recovery is re-enabled before a task fails', async () => {
     const kit = ActorTestKit.create()
     const { coordinatedShutdown } = kit.system
     coordinatedShutdown.phaseRecover('service-unbind', false)
@@ -356,7 +356,7 @@ describe('a shutdown phase with recovery disabled', () => {
 })
 
 describe('the phases of a coordinated shutdown', () => {
-  it('are skipped before the starting phase passed to run, even if a second call requests a full shutdown', async () => {
+  it('start at the phase passed to run(), skipping earlier phases even if a second call requests a full shutdown', async () => {
     const kit = ActorTestKit.create()
     const { coordinatedShutdown } = kit.system
     const ran: ShutdownPhase[] = []
@@ -384,7 +384,7 @@ describe('the phases of a coordinated shutdown', () => {
   })
 })
 
-it('a task in the first shutdown phase that calls terminate() joins the running shutdown', async () => {
+it('terminate() called by a task in the first shutdown phase joins the running shutdown instead of starting another', async () => {
   const { system } = ActorTestKit.create()
   const calls: Promise<void>[] = []
   system.coordinatedShutdown.addTask(

@@ -39,7 +39,7 @@ describe('dead letters', () => {
     expect(kit.system.metrics.deadLetters).toBe(kit.system.deadLetters.counts)
   })
 
-  it('are logged up to ten times and then not for five minutes, without the message content', async () => {
+  it('are logged, without the message content, up to ten times and then not for five minutes', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn<{ type: 'Secret'; password: string }>(Behaviors.stopped, 'gone')
     await kit.settle()
@@ -86,7 +86,7 @@ describe('dead letters', () => {
     expect(typesAfter(Array.from({ length: 200 }, (_, i) => ({ type: `${i}` })))).toHaveLength(98)
   })
 
-  it('that were not logged are counted in the first log line after the quiet period', async () => {
+  it('that were left out of the log are counted in the first log line after the five-minute logging pause', async () => {
     await using f = await gone()
     for (let i = 0; i < 25; i++) f.ref.tell('x')
 
@@ -99,7 +99,7 @@ describe('dead letters', () => {
     expect(second?.fields).not.toHaveProperty('unlogged')
   })
 
-  it('are logged up to ten times again after each quiet period', async () => {
+  it('are logged up to ten times again after each five-minute logging pause', async () => {
     await using f = await gone()
 
     for (let minutes = 0; minutes < 15; minutes++) {
@@ -114,16 +114,19 @@ describe('dead letters', () => {
     [{ deadLettersLoggedMax: 2, deadLettersQuietMs: 1_000 }, 4],
     [{ deadLettersLoggedMax: 0 }, 0],
     [{ deadLettersLoggedMax: Infinity }, 20],
-  ])('are logged according to the settings %j', async (settings, count) => {
-    await using f = await gone(settings)
+  ])(
+    'are logged as often as deadLettersLoggedMax and deadLettersQuietMs allow: %j',
+    async (settings, count) => {
+      await using f = await gone(settings)
 
-    for (let i = 0; i < 10; i++) f.ref.tell('x')
-    await f.kit.clock.advance('1s')
-    for (let i = 0; i < 10; i++) f.ref.tell('x')
+      for (let i = 0; i < 10; i++) f.ref.tell('x')
+      await f.kit.clock.advance('1s')
+      for (let i = 0; i < 10; i++) f.ref.tell('x')
 
-    expect(f.logged()).toHaveLength(count)
-    expect(f.kit.system.deadLetters.total).toBe(20)
-  })
+      expect(f.logged()).toHaveLength(count)
+      expect(f.kit.system.deadLetters.total).toBe(20)
+    },
+  )
 
   it.each([
     [{}, 0],
@@ -182,7 +185,7 @@ describe('dead letters', () => {
     expect(f.kit.deadLetters).toHaveLength(11)
   })
 
-  it("do not cause a loop at a subscriber's full mailbox, even if messageCheck replaces messages with copies", async () => {
+  it("do not cause a loop of further dead letters at a subscriber's full mailbox, even if messageCheck copies each message", async () => {
     const platform = manualPlatform()
     const system = ActorSystem.create(
       Behaviors.setup<string>((context) => {

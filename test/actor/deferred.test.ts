@@ -64,7 +64,7 @@ describe('Behaviors.setup', () => {
     expect(kit.logs.withPhrase('actor failed')).toEqual([])
   })
 
-  it('sends PostStop once to the previous behavior if a handler returns a setup that yields Behaviors.stopped', async () => {
+  it('sends PostStop once to the previous behavior if a handler returns a setup whose factory returns Behaviors.stopped', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(
@@ -211,7 +211,7 @@ describe('a signal handler', () => {
     expect(notes).toEqual(['start', 'PreRestart', 'start'])
   })
 
-  it('receives PreRestart and PostStop in the current behavior, not in the initial behavior', async () => {
+  it('of the current behavior receives PreRestart and PostStop, rather than that of the initial behavior', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const second = heard(notes, 'second', (message) => {

@@ -168,7 +168,7 @@ describe('ConsumerController', () => {
     await f.producer.expectNoMessage()
   })
 
-  it('reports a confirmation at once if the message was sent with ack: true', async () => {
+  it("sends the consumer's confirmation to the producer at once if the message was sent with ack: true", async () => {
     await using f = await consumerFixture()
     f.arrives(1)
     await f.asks()
@@ -192,7 +192,7 @@ describe('ConsumerController', () => {
     expect(await f.consume()).toBe('m8')
   })
 
-  it('registers once, and delivers nothing, when it receives messages from the middle of a stream', async () => {
+  it('registers with the producer once, and delivers nothing, if its first messages come from the middle of a stream', async () => {
     await using f = await consumerFixture()
 
     f.arrives(7)
@@ -238,7 +238,7 @@ describe('ConsumerController', () => {
     expect(await f.consume()).toBe('from q')
   })
 
-  it('accepts another producer after its producer stops, and delivers the buffered messages first', async () => {
+  it("delivers a stopped producer's buffered messages, and then the messages of another producer", async () => {
     await using f = await consumerFixture()
     const next = f.kit.createProbe<FromConsumer>('next')
     f.arrives(1)
@@ -304,7 +304,7 @@ describe('ConsumerController with chunked messages', () => {
     await f.consumer.expectNoMessage()
   })
 
-  it('extends the window for a message with more chunks than the window, without confirming any chunk', async () => {
+  it('requests further chunks, without confirming any, for a message with more chunks than the flow control window', async () => {
     await using f = await consumerFixture({ flowControlWindow: 4 })
     const parts = cut('a text of some length', 2)
 

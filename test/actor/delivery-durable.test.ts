@@ -239,21 +239,24 @@ describe('DiskProducerQueue', () => {
       'returns a DataView',
       { encode: (m: string) => new DataView(new TextEncoder().encode(`x"${m}"`).buffer, 1) },
     ],
-  ])('warns once but still stores complete messages if its codec %s', async (_, codec) => {
-    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    onTestFinished(() => warn.mockRestore())
-    const disk = new MemoryDisk()
-    const queue = new DiskProducerQueue<string>(disk, FILE, codec as never)
-    await queue.load()
-    await queue.storeSent([entry(1), entry(2)])
+  ])(
+    'stores complete messages, and warns once, if its codec does not return a Uint8Array (the codec %s)',
+    async (_, codec) => {
+      const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+      onTestFinished(() => warn.mockRestore())
+      const disk = new MemoryDisk()
+      const queue = new DiskProducerQueue<string>(disk, FILE, codec as never)
+      await queue.load()
+      await queue.storeSent([entry(1), entry(2)])
 
-    expect(warn.mock.calls).toEqual([
-      [expect.stringContaining(FILE), { code: 'TROUPE_QUEUE_CODEC' }],
-    ])
-    await expect(queue.load()).rejects.toMatchObject({ code: 'QUEUE_DAMAGED' })
-    const { unconfirmed } = await new DiskProducerQueue(disk, FILE, jsonCodec()).load()
-    expect(unconfirmed).toEqual([entry(1), entry(2)])
-  })
+      expect(warn.mock.calls).toEqual([
+        [expect.stringContaining(FILE), { code: 'TROUPE_QUEUE_CODEC' }],
+      ])
+      await expect(queue.load()).rejects.toMatchObject({ code: 'QUEUE_DAMAGED' })
+      const { unconfirmed } = await new DiskProducerQueue(disk, FILE, jsonCodec()).load()
+      expect(unconfirmed).toEqual([entry(1), entry(2)])
+    },
+  )
 
   it('rejects a message if its codec returns a plain object instead of bytes', async () => {
     const codec = { encode: () => ({}) }
@@ -328,7 +331,7 @@ describe('ProducerController with a durable queue', () => {
     ])
   })
 
-  it('replies to askNextTo once the message is stored, before the consumer confirms it', async () => {
+  it('replies to a message sent through askNextTo once the message is stored, before the consumer confirms it', async () => {
     const disk = new MemoryDisk()
     await using f = await life(disk)
     const receipts = f.kit.createProbe<number>()

@@ -192,7 +192,7 @@ describe('ProducerController', () => {
     expect(await f.next()).toMatchObject({ message: 'd', seqNr: 4 })
   })
 
-  it('does not reply to askNextTo for messages that may have been lost under onlyFlowControl', async () => {
+  it('sends no reply for a message sent through askNextTo if onlyFlowControl may have lost that message', async () => {
     await using f = await producerFixture()
     const receipts = f.kit.createProbe<number>()
     const ask = async (message: string): Promise<void> =>

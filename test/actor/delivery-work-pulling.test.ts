@@ -108,7 +108,7 @@ describe('WorkPullingProducerController', () => {
     await slow.probe.expectNoMessage()
   })
 
-  it('replies to askNextTo only after a worker has confirmed the message', async () => {
+  it('replies to a message sent through askNextTo only after a worker has confirmed that message', async () => {
     await using f = fixture()
     const worker = f.worker()
     const receipts = f.kit.createProbe<number>()
@@ -223,7 +223,7 @@ describe('WorkPullingProducerController', () => {
     expect((await b.expectMessageType('Delivery')).message).toBe(first.message)
   })
 
-  it('buffers a message that it requested before the last worker stopped, and drops a message that it did not request', async () => {
+  it('buffers a message that it requested before its last worker stopped, but drops an unrequested message', async () => {
     await using f = fixture()
     const lost = f.worker()
     const { sendNextTo } = await f.producer.expectMessageType('RequestNext')
@@ -301,7 +301,7 @@ describe('WorkPullingProducerController with a durable queue', () => {
     expect([...messages, await worker.consume()]).toEqual(['b', 'c', 'd', 'e'])
   })
 
-  it('replies to askNextTo once the message is stored, before a worker confirms it', async () => {
+  it('replies to a message sent through askNextTo once the message is stored, before a worker confirms it', async () => {
     await using f = fixture(durable(new MemoryDisk()))
     f.worker()
     const receipts = f.kit.createProbe<number>()

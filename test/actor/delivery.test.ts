@@ -138,7 +138,7 @@ describe('ProducerController and ConsumerController together', () => {
     expect(refused.map(({ message }) => (message as Job).n)).toContain(60)
   })
 
-  it('reply to askNextTo only after the consumer has confirmed the message', async () => {
+  it('reply to a message sent through askNextTo only after the consumer has confirmed that message', async () => {
     await using f = fixture()
     const [producer, consumer] = [f.producer(), f.consumer()]
     const receipts = f.kit.createProbe<number>()
@@ -162,7 +162,7 @@ describe('ProducerController and ConsumerController together', () => {
     await receipts.expectMessage(2)
   })
 
-  it('stop independently, each when the producer or consumer actor that it serves stops', async () => {
+  it('stop independently: each controller stops when the producer or consumer actor that it serves stops', async () => {
     await using f = fixture()
     const [producer, consumer] = [f.kit.spawn(eagerProducer(0)), f.kit.spawn(Behaviors.ignore)]
     const [from, to] = [f.producerController(), f.consumerController()]
@@ -219,7 +219,7 @@ describe('a restarted consumer', () => {
     expect((await second.expectMessageType('Delivery')).message).toEqual({ n: 2 })
   })
 
-  it('with a new controller receives only the messages that were not confirmed before', async () => {
+  it('receives only the unconfirmed and later messages if it has a new ConsumerController', async () => {
     await using f = fixture()
     const [producer, first, second] = [f.producer(), f.consumer(), f.consumer()]
     const from = f.producerController()
@@ -272,7 +272,7 @@ describe('a restarted consumer', () => {
 })
 
 describe('a restarted producer', () => {
-  it('with a new controller starts again at sequence number 1, and the consumer accepts its messages', async () => {
+  it('starts again at sequence number 1 if it has a new ProducerController, and the consumer accepts its messages', async () => {
     await using f = fixture()
     const consumer = f.consumer()
     const [producer, next] = [f.producer(), f.producer()]

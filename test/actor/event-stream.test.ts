@@ -152,7 +152,7 @@ describe('a subscriber of the event stream', () => {
     expect(kit.system.eventStream.subscriberCount(Door)).toBe(0)
   })
 
-  it('is watched once while it has any subscription, and unwatched after its last unsubscribe', async () => {
+  it('is watched by the event stream once, however many subscriptions it has, and is unwatched after its last unsubscribe', async () => {
     await using kit = ActorTestKit.create()
     const { eventStream } = kit.system
     const Window = eventKind<string>('window')
@@ -179,7 +179,7 @@ describe('a subscriber of the event stream', () => {
     expect(eventStream.subscriberCount(Door)).toBe(0)
   })
 
-  it('loses the events that exceed its mailbox capacity as dead letters', async () => {
+  it('misses the events that exceed its mailbox capacity, which become dead letters', async () => {
     await using kit = ActorTestKit.create()
     const slow = kit.spawn(
       Behaviors.receive<string>(() => new Promise(() => {})),

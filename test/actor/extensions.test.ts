@@ -102,7 +102,7 @@ describe('an extension', () => {
     await system.terminate()
   })
 
-  it('can register an instance from its create function, which then takes precedence over the return value', async () => {
+  it("uses the instance that its create function passes to registerExtension, rather than the function's return value", async () => {
     await using kit = ActorTestKit.create()
     const inner: Clock = { hour: 1 }
     const extension: Extension<Clock> = {

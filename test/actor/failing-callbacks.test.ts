@@ -44,7 +44,7 @@ it.each(BOTH)(
 )
 
 it.each(BOTH)(
-  'a user callback (observer, setup, signal handler, priority function or event filter) that %s is logged',
+  'the error of a user callback (observer, setup, signal handler, priority function or event filter) is logged when the callback %s',
   async (_, broken) => {
     const { system, logs } = realSystem({
       observer: { told: broken, started: broken, stopped: broken, failed: broken },

@@ -83,7 +83,7 @@ describe('an actor failure', () => {
     expect(f.kit.system.metrics).toMatchObject({ failures: 1, restarts: 1 })
   })
 
-  it('is logged at criticalLogLevel after criticalAfter consecutive failures, until a quiet period resets the count', async () => {
+  it('is logged at criticalLogLevel once consecutive failures reach the criticalAfter count, until a failure-free period resets it', async () => {
     await using f = fixture(
       SupervisorStrategy.withLogLevel(
         SupervisorStrategy.restartWithBackoff({

@@ -88,7 +88,7 @@ describe('a state machine made of behaviors', () => {
     await batches.expectMessage({ type: 'Batch', items: ['c'] })
   })
 
-  it('leaves a state on a timeout that is measured from the most recent entry into that state', async () => {
+  it('leaves a state after a timeout that is measured from the most recent entry into that state', async () => {
     await using kit = ActorTestKit.create()
     const { fsm, batches, queue } = fixture(kit)
     fsm.tell({ type: 'SetTarget', target: batches.ref })

@@ -30,7 +30,7 @@ function counting(notes: string[], before = 0): Behavior<string> {
   })
 }
 
-describe('a Gatekeeper', () => {
+describe("a Gatekeeper in front of an actor's behavior", () => {
   it('holds messages back while it is closed, and passes them in order to the current behavior when it opens', async () => {
     await using kit = ActorTestKit.create()
     const [door, notes] = [new Door(), [] as string[]]

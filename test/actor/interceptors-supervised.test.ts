@@ -97,7 +97,7 @@ describe('an interceptor with supervision', () => {
     }
   })
 
-  it('runs aroundStart again on a restart, whether it is inside or outside the supervisor', async () => {
+  it('has its aroundStart hook run again on a restart, whether the interceptor is inside or outside the supervisor', async () => {
     await using kit = ActorTestKit.create()
     const starts: string[] = []
     const interceptor = (name: string): Interceptor<string> => ({

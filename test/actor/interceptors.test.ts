@@ -82,7 +82,7 @@ describe('an interceptor', () => {
     expect(notes.slice(-3)).toEqual(['i before hello', 'changed: hello', 'i after hello'])
   })
 
-  it('runs outside the interceptors that were applied to the behavior earlier', async () => {
+  it('wraps any interceptor that was applied to the behavior earlier, and so sees each message first', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(
@@ -281,7 +281,7 @@ describe('an interceptor', () => {
 })
 
 describe('an interceptor that is applied again by a running behavior', () => {
-  it('is not nested if it is the same object', async () => {
+  it('still runs only once per message if it is the same object as the existing interceptor', async () => {
     await using kit = ActorTestKit.create()
     let passes = 0
     const counting: Interceptor<string> = {
@@ -327,7 +327,7 @@ describe('an interceptor that is applied again by a running behavior', () => {
     expect(passes).toEqual([0, 1, 2, 3, 4])
   })
 
-  it('is nested if it is a different interceptor', async () => {
+  it('runs in addition to the existing interceptor if the two are different objects', async () => {
     await using kit = ActorTestKit.create()
     let passes = 0
     const fresh = (): Interceptor<string> => ({

@@ -4,7 +4,7 @@ import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
 
 describe('cleanup of actor resources', () => {
-  it('an actor that restarts 1,000 times retains only the one message adapter that is being watched', async () => {
+  it('an actor that creates a message adapter on each of 1,000 restarts retains only the one adapter that is being watched', async () => {
     await using kit = ActorTestKit.create()
     const handed: ActorRef<string>[] = []
     const actor = kit.spawn<string>(

@@ -35,7 +35,7 @@ describe('child actors', () => {
     expect(children[0]?.equals(children[1] as ActorRef<never>)).toBe(false)
   })
 
-  it('need a valid, unique name, which is free again only after the child has stopped', async () => {
+  it('need a valid name that no running or stopping sibling has', async () => {
     await using kit = ActorTestKit.create()
     const codes: unknown[] = []
     const parent = kit.spawn(willing(), 'parent')
@@ -191,7 +191,7 @@ describe('an actor that stops', () => {
     expect(notes).toEqual(['/user/top/a/b PostStop', '/user/top/a PostStop', '/user/top PostStop'])
   })
 
-  it('counts as a failure if its setup throws, but not if its initial behavior is Behaviors.stopped', async () => {
+  it('is counted as a failure if it stops because its setup throws, but not if its initial behavior is Behaviors.stopped', async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
 
@@ -249,7 +249,7 @@ describe('an actor that stops', () => {
     expect(kit.deadLetters.map(({ message }) => message)).toEqual([null, null, null])
   })
 
-  it('handles context.stop ahead of its queued messages, which become dead letters', async () => {
+  it('skips its queued messages, which become dead letters, if its parent stops it with context.stop', async () => {
     await using kit = ActorTestKit.create()
     const heard: number[] = []
     const parent = kit.spawn(willing(), 'parent')
@@ -314,7 +314,7 @@ describe('an actor that stops', () => {
     expect(kit.logs.withPhrase('signal handler failed')).toHaveLength(1)
   })
 
-  it('has a ref that does not reach a later actor with the same name', async () => {
+  it('leaves a ref whose messages become dead letters, even after a new actor has taken the same name', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     const refs: ActorRef<string>[] = []

@@ -261,7 +261,7 @@ describe('a mailbox', () => {
     expect(kit.system.metrics.mailboxHighWater).toBeLessThanOrEqual(500)
   })
 
-  it('with a long backlog delays another actor by only one turn of `throughput` messages', async () => {
+  it('with a long backlog delays another actor by only one turn, whose length is the `throughput` setting', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     const named = (name: string): Behavior<unknown> =>

@@ -50,7 +50,7 @@ function numbering() {
 }
 
 describe('an Observer', () => {
-  it('is called when a message is sent, and the value it returns is passed to its handling hook', async () => {
+  it("has its told() hook called for each sent message, and that hook's return value is passed to its handling() hook", async () => {
     const seen: unknown[] = []
     await using f = fixture({
       told(message, recipient) {
@@ -80,7 +80,7 @@ describe('an Observer', () => {
     ])
   })
 
-  it('can implement only the told hook', async () => {
+  it('works if it implements only the told() hook', async () => {
     const told: unknown[] = []
     await using f = fixture({ told: (message) => void told.push(message) })
     const heard: string[] = []
@@ -271,7 +271,7 @@ describe('an Observer', () => {
     ])
   })
 
-  it('is logged if its told hook throws, and the message is still sent and handled', async () => {
+  it('does not prevent a message from being sent and handled if its told() hook throws, and the error is logged', async () => {
     await using f = fixture({
       told: () => {
         throw new Error('bad observer')
@@ -296,7 +296,7 @@ describe('an Observer', () => {
     })
   })
 
-  it('fails the actor with INVALID_BEHAVIOR if its handling hook does not call the handler', async () => {
+  it("fails the actor with INVALID_BEHAVIOR if its handling() hook does not call the actor's handler", async () => {
     await using f = fixture({ handling: () => undefined })
     const ref = f.spawn(Behaviors.receive<string>(() => Behaviors.same))
 

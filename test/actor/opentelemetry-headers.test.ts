@@ -4,7 +4,7 @@ import { openTelemetryObserver } from '@troupe/actor/opentelemetry'
 import { expect, it, onTestFinished } from 'vitest'
 import { realSystem } from './real-system.ts'
 
-it('openTelemetryObserver converts a context to and from headers with the global propagator, even for a forwarded message', () => {
+it('openTelemetryObserver converts a trace context to and from headers with the global propagator, and forwards received headers as is', () => {
   const key = createContextKey('request')
   context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
   propagation.setGlobalPropagator({

@@ -190,7 +190,7 @@ describe('Behaviors.orElse', () => {
 })
 
 describe('context.delegate', () => {
-  it("lets another behavior handle the message, and the behavior that it returns becomes the actor's behavior", async () => {
+  it("lets another behavior handle the message, and the behavior returned by that delegate becomes the actor's behavior", async () => {
     await using kit = ActorTestKit.create()
     const notes: string[] = []
     const ref = kit.spawn(

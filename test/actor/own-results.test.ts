@@ -7,7 +7,7 @@ it.each([
   ['DropNew', 'busy piped one failed'],
   ['DropOldest', 'busy piped adapted failed'],
 ] as const)(
-  'a full mailbox with %s keeps the results of pipeToSelf and context.ask, but counts adapter messages against its capacity',
+  'a full mailbox (overflow: %s) still accepts the results of pipeToSelf and context.ask, but not extra messages from adapters',
   async (overflow, expected) => {
     const kit = ActorTestKit.create()
     const silent = kit.createProbe<string>().ref

@@ -4,7 +4,7 @@ import { CapturedLogs } from '@troupe/testkit'
 import { Registry } from 'prom-client'
 import { expect, it } from 'vitest'
 
-it('the Prometheus dead letter counter lists reasons that have occurred before reasons with a count of 0', async () => {
+it('the Prometheus dead letter counter lists reasons with a nonzero count before reasons with a count of 0', async () => {
   const system = ActorSystem.create(Behaviors.ignore, 'shop', { logger: new CapturedLogs().logger })
   const registry = new Registry()
   registerActorMetrics(registry, system)

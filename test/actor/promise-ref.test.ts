@@ -46,7 +46,7 @@ describe('the reply ref of an ask', () => {
   })
 
   it.each(['reply', 'timeout'])(
-    'terminates on the %s, and notifies current and later watchers',
+    'terminates when the ask ends (by %s), and notifies both current and later watchers',
     async (end) => {
       await using kit = ActorTestKit.create()
       const { replyTo } = await openAsk(kit)
@@ -75,7 +75,7 @@ describe('the reply ref of an ask', () => {
     },
   )
 
-  it('rejects an ask with TARGET_TERMINATED once it has received its reply', async () => {
+  it('counts as terminated once it has received its reply, so an ask sent to the reply ref fails with TARGET_TERMINATED', async () => {
     await using kit = ActorTestKit.create()
     const { replyTo } = await openAsk(kit)
     replyTo.tell(1)
@@ -120,7 +120,7 @@ describe('the reply ref of an ask', () => {
     expect(await outcome).toBeNull()
   })
 
-  it("reports the actual wait and the caller's stack trace when its timeout timer fires late", async () => {
+  it("reports the actual wait and the caller's stack trace in the timeout error when the timer fires late", async () => {
     await using kit = ActorTestKit.create()
     const { inner } = await openAsk(kit)
     const asked = ActorSystem.create(Behaviors.ignore, 'other', { platform: kit.system.platform })

@@ -108,7 +108,7 @@ describe('a receive timeout', () => {
     expect(f.notes).toEqual(['60 strange', '160 quiet'])
   })
 
-  it('is not reset by messages that match its ignoring predicate', async () => {
+  it('is not reset by messages that match its `ignoring` predicate', async () => {
     await using f = fixture((context) =>
       context.setReceiveTimeout(100, 'quiet', { ignoring: (message) => message === 'tick' }),
     )
@@ -122,7 +122,7 @@ describe('a receive timeout', () => {
     expect(f.notes).toEqual(['40 tick', '80 other', '120 tick', '180 quiet'])
   })
 
-  it('is not reset by messages that match its ignoring predicate if the handler is async', async () => {
+  it('is not reset by messages that match its `ignoring` predicate, even if the handler is async', async () => {
     await using f = fixture(
       (context) =>
         context.setReceiveTimeout(100, 'quiet', { ignoring: (message) => message === 'tick' }),
@@ -195,7 +195,7 @@ describe('a receive timeout', () => {
     expect(f.notes).toEqual(['0 set', '60 hello', '120 Terminated', '220 late'])
   })
 
-  it('fires once, and passes an interceptor once, after being set and cancelled 2,000 times', async () => {
+  it('is delivered only once, both to an interceptor and to the behavior, after 2,000 calls that set or cancel it', async () => {
     await using kit = ActorTestKit.create()
     const seen: string[] = []
     const ref = kit.spawn(

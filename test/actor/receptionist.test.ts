@@ -214,7 +214,7 @@ describe('Receptionist', () => {
     expect(found.serviceInstances).toEqual([])
   })
 
-  it('does not affect refs from earlier listings when an actor is deregistered', async () => {
+  it('does not stop a deregistered actor from replying through a ref that came from an earlier listing', async () => {
     await using kit = ActorTestKit.create()
     const { receptionist, start } = fixture(kit)
     const service = start()

@@ -113,7 +113,7 @@ describe('supervision regressions from other actor libraries', () => {
     )
   })
 
-  it('the restart count is kept when a behavior recreates an equal strategy on every message (actor-ts #1241)', async () => {
+  it('the restart count is kept when a behavior wraps itself in a new but equal supervisor strategy on every message (actor-ts #1241)', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
     const recursive = (): Behavior<'go' | 'fail'> =>

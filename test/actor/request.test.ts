@@ -10,7 +10,7 @@ type Command =
   | { readonly type: 'Add'; readonly amount: number }
   | 'Tick'
 
-test('request adds replyTo to a copy of the message, and resolves with the reply', async () => {
+test('request() adds replyTo to a copy of the message, and resolves with the reply', async () => {
   const probe = ActorTestKit.create().createProbe<Extract<Command, { type: 'Get' }>>()
   const reply = request(probe.ref, Object.freeze({ type: 'Get', currency: 'EUR' }))
   const { replyTo, ...fields } = await probe.receiveMessage()
@@ -21,7 +21,7 @@ test('request adds replyTo to a copy of the message, and resolves with the reply
 test.each([
   [undefined, 10_000],
   [{ timeoutMs: 50 }, 50],
-])('request with the options %j times out after %i ms', async (options, timeoutMs) => {
+])('request() with the options %j times out after %i ms', async (options, timeoutMs) => {
   const kit = ActorTestKit.create()
   let error: unknown
   request(kit.createProbe<Command>().ref, { type: 'Get' }, options).catch((each) => (error = each))
@@ -31,7 +31,7 @@ test.each([
   expect(error).toMatchObject({ code: 'ASK_TIMED_OUT' })
 })
 
-test('request rejects if its signal is aborted or the message is not an object', async () => {
+test('request() rejects if its signal is aborted or the message is not an object', async () => {
   const { ref } = ActorTestKit.create().createProbe<Command>()
   const signal = AbortSignal.abort('cancelled')
   await expect(request(ref, { type: 'Get' }, { signal })).rejects.toBe('cancelled')
@@ -40,7 +40,7 @@ test('request rejects if its signal is aborted or the message is not an object',
   }
 })
 
-test('request resends the original message after a timeout, even if the caller has since modified the message', async () => {
+test('request() resends the message as first passed after a timeout, even if the caller has since modified the object', async () => {
   const kit = ActorTestKit.create()
   const probe = kit.createProbe<Extract<Command, { type: 'Get' }>>()
   const message = { type: 'Get' as const, currency: 'EUR' }
@@ -57,7 +57,7 @@ test.each([
   [undefined, 1],
   [1, 1],
   [3, 3],
-])('request with attempts: %s gives up after %i attempts', async (attempts, expected) => {
+])('request() with attempts: %s gives up after %i attempts', async (attempts, expected) => {
   const kit = ActorTestKit.create()
   let count = 0
   const silent = kit.spawn(Behaviors.receive<Command>(() => (count++, Behaviors.same)))
@@ -67,7 +67,7 @@ test.each([
 })
 
 test.each([0, -1, 1.5, NaN, Infinity, '2', null])(
-  'request rejects an invalid number of attempts: %s',
+  'request() rejects an invalid number of attempts: %s',
   async (attempts) => {
     const probe = ActorTestKit.create().createProbe<Command>()
     await expect(request(probe.ref, { type: 'Get' }, { attempts } as never)).rejects.toMatchObject({

@@ -53,13 +53,13 @@ it('withResource keeps the resource open when the actor resumes after a failure,
   )
 })
 
-it('withResource opens its resource when a message handler returns it, and closes the resource when the actor stops', async () => {
+it('a withResource behavior returned by a message handler opens its resource, and closes it when the actor stops', async () => {
   const { holding, worker, run } = fixture()
   const idle = Behaviors.receive<string>(() => holding('a', worker))
   expect(await run(idle, 'connect', 'stop')).toBe('open a, stop, PostStop, close a')
 })
 
-it("a shutdown closes a child's resource before its parent's, and waits for it beyond the phase timeout", async () => {
+it("a system shutdown closes a child actor's resource before its parent's, and waits for a close that outlasts the phase timeout", async () => {
   const { kit, notes, holding, run } = fixture()
   const parent = Behaviors.setup<string>((context) => {
     context.spawn(holding('child', Behaviors.ignore))
@@ -114,7 +114,7 @@ it('withResource works in BehaviorTestKit if the resource opens and closes synch
   expect(lines).toEqual(['one', 'closed'])
 })
 
-it("withResource closes each resource once, before the next open or the actor's termination, under random faults", async () => {
+it('under random faults, withResource closes each resource exactly once, before it opens the next and before the actor terminates', async () => {
   const LIMIT_MS = 100
   const totals = { late: 0, handled: 0 }
   for (let seed = 1; seed <= sized(300, 30); seed++) {

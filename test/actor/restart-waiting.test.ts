@@ -270,7 +270,7 @@ describe('a restart with backoff', () => {
     expect(await startsOf(backoff(100, 500), 5)).toEqual([0, 100, 300, 700, 1_200, 1_700])
   })
 
-  it('gives up once consecutive restarts have reached the limit', async () => {
+  it('is not attempted again once the number of consecutive restarts has reached the `limit` option', async () => {
     expect(await startsOf(backoff(100, 500, { limit: 2 }), 10)).toEqual([0, 100, 300])
   })
 

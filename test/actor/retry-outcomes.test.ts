@@ -35,7 +35,7 @@ describe.each<[string, (target: Askable<Get>, options: Options) => Promise<strin
   }
 
   it.each(['MAILBOX_FULL', 'NOT_DELIVERED', 'NO_ROUTEES', 'TARGET_TERMINATED'])(
-    'fails with %s only if no earlier attempt may have been handled, and otherwise with OUTCOME_UNKNOWN',
+    "fails with the last attempt's error (%s) if no earlier attempt can have been handled, and otherwise with OUTCOME_UNKNOWN",
     async (code) => {
       expect((await run(['NOT_DELIVERED', code])).result).toBe(code)
       expect((await run(['silence', code])).result).toBe('OUTCOME_UNKNOWN')
@@ -75,7 +75,7 @@ describe.each<[string, (target: Askable<Get>, options: Options) => Promise<strin
   )
 })
 
-it('request retries after a short delay when sharding has routed the message to a removed node', async () => {
+it('request() retries after a short delay when sharding has routed the message to a removed node', async () => {
   await using kit = ActorTestKit.create()
   const probe = kit.createProbe<Get>()
   const { path } = probe.ref

@@ -254,7 +254,7 @@ describe('RoutingStrategy', () => {
       )
   })
 
-  it('can be a custom strategy, which is never updated with an empty list of routees', async () => {
+  it('can be user-defined, and a pool never passes an empty list of routees to its update method', async () => {
     await using kit = ActorTestKit.create()
     const heard = kit.createProbe<string>()
     const counts: number[] = []

@@ -107,7 +107,7 @@ describe('the types of behavior wrappers', () => {
     compiles((): Behavior<Public> => Behaviors.orElse(garage, leave))
   })
 
-  it('withLogFields types its perMessage argument, and logMessages rejects an unknown level', () => {
+  it('withLogFields types the message that its perMessage function receives, and logMessages rejects an unknown level', () => {
     const logged = Behaviors.withLogFields(garage, {
       perMessage: (message) => ({ plate: message.plate }),
     })
@@ -156,7 +156,7 @@ describe('the types of services and routers', () => {
     )
   })
 
-  it('routers keep the message type of their routees, and reject a strategy for a narrower type', () => {
+  it('routers have the message type of their routees, and reject a routing strategy that handles only some of those messages', () => {
     const strategy = RoutingStrategy.consistentHashing((message: Public) => message.plate)
     expectTypeOf(Routers.pool(2, garage, { strategy })).toEqualTypeOf<Behavior<Public>>()
     expectTypeOf(Routers.group(Garage, { strategy })).toEqualTypeOf<Behavior<Public>>()
@@ -232,7 +232,7 @@ describe('the types of the event stream', () => {
 })
 
 describe('the types of system utilities', () => {
-  it('extensions keep their instance type, and CircuitBreaker.call keeps the result type of its work', () => {
+  it("system.extension returns the extension's instance type, and CircuitBreaker.call resolves to its callback's result type", () => {
     compiles((system: ActorSystem, extension: Extension<Map<string, number>>) => {
       expectTypeOf(system.extension(extension)).toEqualTypeOf<Map<string, number>>()
       // @ts-expect-error: another instance than the extension's

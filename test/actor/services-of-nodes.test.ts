@@ -121,7 +121,7 @@ describe('services registered on several nodes', () => {
   }
   const keys = Array.from({ length: 30 }, (_, i) => `-${i}`)
 
-  it("receive the same keys under consistent hashing, whichever node's group router sends them", async () => {
+  it("get each hash key routed to the same service under consistent hashing, whichever node's group router sends the message", async () => {
     await using cluster = await linked()
     const { send } = await fixture(cluster)
     const strategy = RoutingStrategy.consistentHashing<Job>(({ key }) => key)

@@ -69,7 +69,7 @@ describe('unstashing', () => {
     expect(f.heard).toEqual(['none', 'many', 'a', 'b', 'many'])
   })
 
-  it('delivers the first message to the given behavior, and follows behavior changes for the remaining messages', async () => {
+  it('delivers the first message to the behavior passed to unstashAll, and each later message to the behavior returned before it', async () => {
     await using f = await stashing((message, stash) => {
       const report = (name: string, next: Behavior<string>): Behavior<string> =>
         Behaviors.receive((each) => {
@@ -85,7 +85,7 @@ describe('unstashing', () => {
     expect(f.heard).toEqual(['open', 'first a', 'second b', 'third c'])
   })
 
-  it('runs the setup of the given behavior before it delivers the first message', async () => {
+  it('runs the setup of the behavior passed to unstashAll before it delivers the first message', async () => {
     await using f = await stashing((_, stash) =>
       stash.unstashAll(
         Behaviors.setup((context) => {
@@ -264,7 +264,7 @@ describe('stashed messages', () => {
     expect(heard).toEqual(falsy)
   })
 
-  it('become dead letters in order, ahead of the mailbox, if the actor stops partway through unstashing', async () => {
+  it("become dead letters in order, before the mailbox's messages do, if the actor stops partway through unstashing", async () => {
     await using f = await stashing((message, stash) => {
       if (message === 'open') return stash.unstashAll(Behaviors.same)
       return message === 'stop' ? Behaviors.stopped : Behaviors.same

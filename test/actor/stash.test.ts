@@ -51,7 +51,7 @@ describe('a stash', () => {
     expect(f.heard).toEqual(['1', '2', '3', '4'])
   })
 
-  it('takes the remaining messages back if an unstashed message switches to a stashing behavior', async () => {
+  it('accepts the remaining unstashed messages again if one of them switches the actor back to a stashing behavior', async () => {
     await using f = fixture(5)
 
     await f.tell('1', 'close', '2', 'open')
@@ -187,7 +187,7 @@ describe('the stash of an actor that fails', () => {
     expect(kit.deadLetters.map(({ message }) => message)).toEqual(['a', 'b', 'later'])
   })
 
-  it('stays usable and loses no messages if it was created outside the supervisor that restarts', async () => {
+  it('stays usable and loses no messages across restarts if it was created outside Behaviors.supervise', async () => {
     await using kit = ActorTestKit.create()
     const heard: string[] = []
     const ref = kit.spawn(
@@ -213,7 +213,7 @@ describe('the stash of an actor that fails', () => {
     expect(kit.deadLetters.map(({ message }) => message)).toEqual(['d', 'e'])
   })
 
-  it('has the capacity that was requested after the latest restart', async () => {
+  it('has the capacity that the actor passed to context.stash after its latest restart', async () => {
     await using kit = ActorTestKit.create()
     const seen: unknown[] = []
     let starts = 0

@@ -122,7 +122,7 @@ describe('a supervisor strategy', () => {
     expect(notes).toEqual(['start', 'start'])
   })
 
-  it('that resumes still stops an actor that fails during startup', async () => {
+  it('of `resume` still stops an actor that fails during startup', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
 
@@ -137,7 +137,7 @@ describe('a supervisor strategy', () => {
     await probe.expectTerminated(ref)
   })
 
-  it('that stops the actor on a startup failure reports the cause to the watching parent', async () => {
+  it('of `stop` reports the cause of a startup failure to the watching parent', async () => {
     await using kit = ActorTestKit.create()
     const causes: unknown[] = []
     kit.spawn(
@@ -160,7 +160,7 @@ describe('a supervisor strategy', () => {
     expect(causes).toEqual([new Broken('cannot start')])
   })
 
-  it('with a restart limit retries a failed startup, even inside an unlimited restart strategy', async () => {
+  it('with a restart limit retries a failed startup, even when it is nested inside a restart strategy without a limit', async () => {
     await using kit = ActorTestKit.create()
     let starts = 0
 
@@ -207,7 +207,7 @@ describe('a behavior that wraps itself in Behaviors.supervise again', () => {
     expect(kit.system.metrics.restarts).toBe(0)
   })
 
-  it('restarts from the most recently wrapped behavior', async () => {
+  it('restarts as the behavior that was wrapped most recently, not as the initial behavior', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const ref = kit.spawn(twice(probe.ref))
@@ -231,7 +231,7 @@ describe('a behavior that wraps itself in Behaviors.supervise again', () => {
     expect(kit.system.metrics.restarts).toBe(2)
   })
 
-  it('uses the newer strategy if the two strategies differ', async () => {
+  it('uses the newly applied supervisor strategy if it differs from the original strategy', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const failing: Behavior<Command> = Behaviors.receive((message) => {
@@ -272,7 +272,7 @@ describe('restart limits', () => {
     [0, 100, [0], 0],
     [2, undefined, [0, 1_000_000, 2_000_000], 2_000_000],
   ])(
-    'a limit of %i within %s ms, with failures at the times %j, stops the actor at time %i',
+    'a limit of %i restarts within %s ms stops an actor that fails at the times %j at time %i',
     async (limit, withinMs, failures, end) => {
       await using kit = ActorTestKit.create()
       const probe = kit.createProbe<never>()

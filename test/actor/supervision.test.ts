@@ -214,7 +214,7 @@ describe('an actor that fails', () => {
     expect(await probe.receiveMessages(2)).toEqual([1, 2])
   })
 
-  it('during startup is stopped under an unlimited restart strategy, instead of being retried forever', async () => {
+  it('is stopped, instead of being retried forever, if it fails during startup and its restart strategy has no limit', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
     let starts = 0
@@ -231,7 +231,7 @@ describe('an actor that fails', () => {
     expect(starts).toBe(1)
   })
 
-  it('during startup is retried up to the restart limit, and keeps its queued messages', async () => {
+  it('is retried up to the restart limit, and keeps its queued messages, if it fails during startup', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     let starts = 0

@@ -126,7 +126,7 @@ describe('a message in a system with messageCheck', () => {
 })
 
 describe('an event stream event in a system with messageCheck', () => {
-  it('is not checked, so that subscribers also receive dead letters whose message is not serializable', async () => {
+  it('bypasses messageCheck, so subscribers also receive dead letters whose message is not serializable', async () => {
     const noFunctions = (message: unknown): unknown => {
       if (Object.values(message as object).some((each) => typeof each === 'function')) {
         throw new Error('no codec for functions')

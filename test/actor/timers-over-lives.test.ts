@@ -164,7 +164,7 @@ describe('the timers of an actor that stops', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it('do not include scheduleOnce, whose message is still sent and becomes a dead letter', async () => {
+  it('do not include a scheduleOnce message, which is still sent after the stop and becomes a dead letter', async () => {
     await using f = fixture()
     const ref = f.unsupervised()
     ref.tell((context) => context.scheduleOnce(50, context.self, 'much later'))

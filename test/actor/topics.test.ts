@@ -193,7 +193,7 @@ describe('several instances of the same topic', () => {
     expect(kit.deadLetters).toEqual([])
   })
 
-  it('are registered with the receptionist only while they have subscribers of their own', async () => {
+  it('are each registered with the receptionist only while that instance has subscribers of its own', async () => {
     await using kit = ActorTestKit.create()
     const { a, b, one, two } = await fixture(kit)
     const registered = async (): Promise<readonly string[]> => {
@@ -220,7 +220,7 @@ describe('several instances of the same topic', () => {
     expect(await stats(b)).toEqual([0, 0])
   })
 
-  it('deliver to their own new subscriber at once, before the other instances know of the subscription', async () => {
+  it('deliver a message at once to a new subscriber of the publishing instance, before the other instances know of the subscription', async () => {
     await using kit = ActorTestKit.create()
     const { a, b, one, two } = await fixture(kit)
     b.tell({ type: 'Subscribe', subscriber: two.ref })
@@ -234,7 +234,7 @@ describe('several instances of the same topic', () => {
     await two.expectMessage('apple')
   })
 
-  it('receive a message that is published to a new instance right after it is spawned', async () => {
+  it('deliver a message that is published to a new instance right after that instance is spawned', async () => {
     await using kit = ActorTestKit.create()
     const { a, one } = await fixture(kit)
     a.tell({ type: 'Subscribe', subscriber: one.ref })
@@ -259,7 +259,7 @@ describe('several instances of the same topic', () => {
     await one.expectNoMessage()
   })
 
-  it('stop counting an instance after it has stopped', async () => {
+  it('leave a stopped instance out of the instance count in their statistics', async () => {
     await using kit = ActorTestKit.create()
     const { a, b, one } = await fixture(kit)
     a.tell({ type: 'Subscribe', subscriber: one.ref })

@@ -36,7 +36,7 @@ function compiles(misuse: (...given: never[]) => unknown): void {
 }
 
 describe('the Behavior type', () => {
-  it('allows a behavior for more message types where fewer are required, but not the reverse', () => {
+  it('makes Behavior<A | B> assignable to Behavior<A>, but not the reverse', () => {
     expectTypeOf<Behavior<Public | Private>>().toExtend<Behavior<Public>>()
     expectTypeOf<Behavior<Public>>().not.toExtend<Behavior<Public | Private>>()
     expectTypeOf<Behavior<unknown>>().toExtend<Behavior<Public>>()
@@ -56,7 +56,7 @@ describe('the Behavior type', () => {
     expectTypeOf(garage).returns.toEqualTypeOf<Behavior<Public>>()
   })
 
-  it('allows same, unhandled, stopped, stoppedWith, empty and ignore for any message type', () => {
+  it('accepts Behaviors.same, unhandled, stopped, stoppedWith, empty and ignore for any message type', () => {
     for (const each of ['same', 'unhandled', 'stopped', 'empty', 'ignore'] as const) {
       expectTypeOf(Behaviors[each]).toExtend<Behavior<Public>>()
       expectTypeOf(Behaviors[each]).toExtend<Behavior<never>>()
@@ -159,14 +159,14 @@ describe('the Behavior type', () => {
 })
 
 describe('the ActorRef type', () => {
-  it('allows a ref that accepts more message types where fewer are sent, but not the reverse', () => {
+  it('makes ActorRef<A | B> assignable to ActorRef<A>, but not the reverse', () => {
     expectTypeOf<ActorRef<Public | Private>>().toExtend<ActorRef<Public>>()
     expectTypeOf<ActorRef<Public>>().not.toExtend<ActorRef<Public | Private>>()
     expectTypeOf<ActorRef<Public>>().toExtend<ActorRef<never>>()
     expectTypeOf<ActorRef<unknown>>().toExtend<ActorRef<Public>>()
   })
 
-  it('has the same contravariance as ActorSystem, Askable and EntityRef, and keeps it inside arrays and objects', () => {
+  it('is contravariant in its message type even inside arrays and objects, as are ActorSystem, Askable and EntityRef', () => {
     expectTypeOf<ActorSystem<Leave>>().toExtend<ActorRef<Leave>>()
     expectTypeOf<ActorSystem<Leave>>().not.toExtend<ActorRef<Public>>()
     expectTypeOf<ActorSystem<Public>>().toExtend<ActorSystem>()
@@ -220,7 +220,7 @@ describe('the types of ask', () => {
     expectTypeOf(fromWanted).returns.toEqualTypeOf<Promise<Reply>>()
   })
 
-  it('askAgain and askWithStatus infer the reply type from the message factory, and check it', () => {
+  it('askAgain and askWithStatus infer the reply type from the message factory, and askAgain rejects a mismatched type', () => {
     const again = { ...options, attempts: 2 }
     type Refusable = { readonly type: 'Try'; readonly replyTo: ActorRef<StatusReply<number>> }
     const repeated = (ref: ActorRef<Public>, entity: EntityRef<Public>) => [

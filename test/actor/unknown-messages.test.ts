@@ -36,22 +36,25 @@ const patient = (): Behavior<Command> =>
 /** What a newer node may send, in the eyes of this one. */
 const unknown = { type: 'Reset', tag: 'new' } as unknown as Command
 
-describe('a message that a handler returns from its `satisfies never` default case', () => {
+describe('an unknown message that a handler returns with `default: return message satisfies never`', () => {
   it.each([
     ['a handler', counter()],
     ['an async handler', patient()],
     ['both halves of an orElse', Behaviors.orElse(counter(), patient())],
-  ])('is reported as unhandled by %s, and the actor keeps its state', async (_, behavior) => {
-    await using kit = ActorTestKit.create()
-    const probe = kit.createProbe<number>()
-    const ref = kit.spawn(behavior)
+  ])(
+    'is reported as unhandled, and the actor keeps its state, when it is returned by %s',
+    async (_, behavior) => {
+      await using kit = ActorTestKit.create()
+      const probe = kit.createProbe<number>()
+      const ref = kit.spawn(behavior)
 
-    ref.tell(unknown)
-    ref.tell({ type: 'Get', replyTo: probe.ref })
+      ref.tell(unknown)
+      ref.tell({ type: 'Get', replyTo: probe.ref })
 
-    await probe.expectMessage(0)
-    expect(kit.unhandled.map(({ message }) => message)).toEqual([unknown])
-  })
+      await probe.expectMessage(0)
+      expect(kit.unhandled.map(({ message }) => message)).toEqual([unknown])
+    },
+  )
 
   it('is logged at info level the first time its type occurs, and at debug level afterward', async () => {
     await using kit = ActorTestKit.create()

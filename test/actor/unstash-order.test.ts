@@ -6,7 +6,7 @@ describe.each([
   ['plain', {}],
   ['bounded', { mailboxCapacity: 10 }],
   ['priority', { priority: () => 0 }],
-])('unstashing into a %s mailbox', (_, options) => {
+])('unstashing with the mailbox type: %s', (_, options) => {
   // `a`, `b` and `c` are stashed, and another `a` waits in the mailbox. Each inner list is the calls of one handler.
   it.each<[(number | 'all')[][], string]>([
     [[[1, 1, 1]], 'abca'],
@@ -16,7 +16,7 @@ describe.each([
     [[[1], [1, 1]], 'abca'],
     [[[2], [1]], 'acba'],
   ])(
-    'with the unstash counts %j per handler delivers the messages in the order %s',
+    'given the unstash counts %j in successive handlers, delivers the messages in the order %s',
     async (handlers, expected) => {
       await using kit = ActorTestKit.create()
       let seen = ''

@@ -36,7 +36,7 @@ describe('watching an actor', () => {
     expect(codes).toEqual(['WATCHED_OTHERWISE', 'WATCHED_OTHERWISE'])
   })
 
-  it('throws if watchWith is repeated with a Map that has different entries', async () => {
+  it('throws if watchWith is called again with a different message, where both messages are Maps with different entries', async () => {
     await using kit = ActorTestKit.create()
     const target = kit.spawn(Behaviors.empty)
     const outcome = kit.createProbe<unknown>()
@@ -68,7 +68,7 @@ describe('watching an actor', () => {
     await f.probe.expectNoMessage()
   })
 
-  it('with watchWith does not fail the watcher if it leaves the custom message unhandled', async () => {
+  it('with watchWith does not fail the watcher if the watcher leaves the custom message unhandled', async () => {
     await using f = watching()
     const ref = f.kit.spawn(
       Behaviors.setup<string>((context) => {
@@ -185,7 +185,7 @@ describe('watching an actor', () => {
     await f.probe.expectMessage('Terminated /user/watcher/child')
   })
 
-  it('can be cancelled with unwatch even if no watch exists, without any effect', async () => {
+  it('is not required before unwatch, which has no effect on an actor that is not watched', async () => {
     await using f = watching()
 
     f.ref.tell((context) => context.unwatch(f.target))
@@ -222,7 +222,7 @@ describe('watching an actor', () => {
     expect(f.kit.system.metrics.failures).toBe(0)
   })
 
-  it('delivers Terminated once if the watcher unwatches and watches again while the actor stops', async () => {
+  it('delivers Terminated once if the watcher unwatches and watches again while the watched actor is stopping', async () => {
     await using f = watching()
     f.ref.tell((context) => context.watch(f.target))
     await f.kit.settle()

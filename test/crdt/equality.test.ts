@@ -50,14 +50,17 @@ describe.each([...C.crdtTypes.map(({ typeName }) => typeName), 'ORMap<ORSet>'])(
       return value
     }
 
-    it.each(Object.entries(CHECKS))('is decided by content when compared with %s', (_, check) => {
-      const [a, b] = [written('a', 1), written('b', 2)]
-      check(a, written('c', 1))
-      expect(() => check(a, b)).toThrow(/equal|expected/)
-      C.mergeState(a, C.encodeState(b))
-      C.mergeState(b, C.encodeState(a))
-      check(a, b)
-    })
+    it.each(Object.entries(CHECKS))(
+      'is decided by content when the assertion is %s',
+      (_, check) => {
+        const [a, b] = [written('a', 1), written('b', 2)]
+        check(a, written('c', 1))
+        expect(() => check(a, b)).toThrow(/equal|expected/)
+        C.mergeState(a, C.encodeState(b))
+        C.mergeState(b, C.encodeState(a))
+        check(a, b)
+      },
+    )
   },
 )
 

@@ -30,7 +30,7 @@ describe('CRDTs compared with reference models on random histories', { timeout: 
   })
   const name = fc.constantFrom('a', 'b', 'c')
 
-  it('an ORSet holds exactly the elements with an addition that no remover had seen', () => {
+  it('an ORSet holds an element exactly if some addition of it was not observed by any removal', () => {
     const add = fc.record({ type: fc.constant('Add' as const), at: replica, name })
     const remove = fc.record({ type: fc.constant('Remove' as const), at: replica, name })
     const steps = fc.array(fc.oneof(add, remove, exchange), { maxLength: 40, size: 'max' })
@@ -180,7 +180,7 @@ describe('CRDTs compared with reference models on random histories', { timeout: 
     },
   )
 
-  it('a BoundedCounter never allows more decrements than increments, and one replica can obtain all remaining rights', () => {
+  it('a BoundedCounter never allows more decrements than increments, and one replica can obtain the rights to the whole remaining value', () => {
     const kind = fc.constantFrom('Add', 'Take', 'Request', 'Grant', 'Transfer')
     const change = fc.record({ type: kind, at: replica, to: replica, by: fc.nat({ max: 5 }) })
     const steps = fc.array(fc.oneof(change, change, exchange), { maxLength: 40, size: 'max' })

@@ -12,7 +12,7 @@ import { dataOf, replicatedCluster } from './fixture.ts'
 const Seats = BoundedCounterKey.create('seats')
 
 describe('a replicated BoundedCounter', () => {
-  it('transfers rights on demand, so that only one of two nodes can take 6 of 10 seats', async () => {
+  it('transfers decrement rights on demand, so that only one of two nodes can subtract 6 from a value of 10', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     for (const node of cluster.nodes) grantOnDemand(dataOf(node), Seats)
@@ -28,7 +28,7 @@ describe('a replicated BoundedCounter', () => {
     expect(cluster.nodes.map((node) => dataOf(node).read(Seats)?.value)).toEqual([4, 4, 4])
   })
 
-  it('decrementOnDemand returns false at once if the value is too low, and after its timeout if no node grants rights', async () => {
+  it('decrementOnDemand returns false at once if the value is too low, and after its timeout if no node grants decrement rights', async () => {
     const logs = new CapturedLogs()
     await using cluster = await replicatedCluster({ logger: () => logs.logger })
     const [a, b] = cluster.nodes
@@ -52,7 +52,7 @@ describe('a replicated BoundedCounter', () => {
     [100, 30],
     [20, 20],
   ])(
-    'serves 30 concurrent decrements as far as the stock allows: %i seats, %i sold',
+    'allows 30 concurrent decrements only as far as the value permits (initial value: %i, successful: %i)',
     async (stock, sold) => {
       await using cluster = await replicatedCluster()
       const [a, b] = cluster.nodes
@@ -68,7 +68,7 @@ describe('a replicated BoundedCounter', () => {
     },
   )
 
-  it('decrementOnDemand requests rights again if their holder has transferred them to a third node', async () => {
+  it('decrementOnDemand still succeeds if the node that it asked has transferred its decrement rights to a third node', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     grantOnDemand(dataOf(a), Seats)
@@ -81,7 +81,7 @@ describe('a replicated BoundedCounter', () => {
   })
 
   it(
-    'sells all seats before any timeout when three nodes compete for them',
+    'is decremented all the way to 0 by three competing nodes, without any decrementOnDemand call timing out',
     { tags: 'long' },
     async () => {
       for (let seed = 1; seed <= 20; seed++) {
@@ -104,7 +104,7 @@ describe('a replicated BoundedCounter', () => {
     },
   )
 
-  it('restores only the unsold rights of a crashed node whose sales used writeMajority', async () => {
+  it("passes on a crashed node's decrement rights, minus the decrements that the node had confirmed with writeMajority", async () => {
     await using cluster = await replicatedCluster({ replicator: { pruneAfterMs: 30_000 } })
     const [a, , c] = cluster.nodes
     await cluster.run(

@@ -57,7 +57,7 @@ it.each([
   [1, 'by a launcher', false],
   [3, 'by a launcher', false],
 ] as const)(
-  '%i nodes that were stopped %s regain all bounded counter rights within 5 s of their restart (arbiter: %s)',
+  'restarted nodes regain all decrement rights of a bounded counter within 5 s (nodes: %i, stopped %s, arbiter: %s)',
   { tags: 'long' },
   async (nodes, how, arbiter) => {
     await using cluster = await shop({ nodes, arbiter, isLaunched: how === 'by a launcher' })
@@ -77,7 +77,7 @@ it.each([
   },
 )
 
-it('a node that restarts after a crash does not take over its previous bounded counter rights within 10 s', async () => {
+it('a node that restarts after a crash does not reclaim its decrement rights of a bounded counter within 10 s', async () => {
   await using cluster = await shop({ nodes: 1 })
   cluster.nodes[0].crash()
   await cluster.form()
@@ -86,7 +86,7 @@ it('a node that restarts after a crash does not take over its previous bounded c
   expect(rightsOf(cluster.nodes)).toBe(0)
 })
 
-it('a restarted node takes no bounded counter rights from its store if a peer may have spent them in the meantime', async () => {
+it("a restarted node does not reclaim a bounded counter's decrement rights from its store if a peer may have spent them meanwhile", async () => {
   let seed = 'b:2551'
   await using cluster = await shop({
     nodes: 2,
@@ -106,7 +106,7 @@ it('a restarted node takes no bounded counter rights from its store if a peer ma
   expect([dataOf(a).read(Stock)?.value, rightsOf([a])]).toEqual([20, 0])
 })
 
-it('two nodes that start from clones of one store do not both take over its bounded counter rights', async () => {
+it("two nodes that start from clones of one store do not both claim the bounded counter's decrement rights recorded in that store", async () => {
   const disks = new Map<string, MemoryStore>()
   await using cluster = await TestCluster.start({
     start({ name, system }) {
@@ -136,7 +136,7 @@ it('two nodes that start from clones of one store do not both take over its boun
   expect(most).toBeLessThanOrEqual(10)
 })
 
-it("a node started from an old backup takes no rights while a peer's newer store restores a counter that can expire", async () => {
+it("a node restored from an old backup does not reclaim a bounded counter's spent decrement rights, even if the key has an expiry", async () => {
   let most = 0
   await using cluster = await TestCluster.start({
     // With this seed, the announcement of the newer copy arrives before its counter.

@@ -79,7 +79,7 @@ describe(
       { use: 'reads', added: 0 },
       { use: 'writes', added: 10 },
     ])(
-      'keep only their new counts when a node with the old counters returns and $use them before its initial sync',
+      'do not regain their old counts when a node with the old counters returns (before its initial sync, it $use them)',
       async ({ use, added }) => {
         await using cluster = await createdAgain('expired')
         const [, , c] = cluster.nodes
@@ -97,7 +97,7 @@ describe(
     )
 
     it.each(['expired', 'deleted'] as const)(
-      'keep only their new counts when a full restart begins with a store from before they were %s',
+      'do not regain their old counts when a full restart begins with a store from before they were %s',
       async (end) => {
         await using cluster = await createdAgain(end)
         const [a, b, c] = cluster.nodes

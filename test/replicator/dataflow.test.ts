@@ -58,7 +58,7 @@ describe('a derived value', () => {
     end()
   })
 
-  it('skips an element for which its function throws, and logs and counts the error', async () => {
+  it('skips a source element for which the mapping function throws, and logs and counts the error', async () => {
     const [error, ignore] = [vi.fn<() => void>(), () => {}]
     const log = {
       trace: ignore,
@@ -180,7 +180,7 @@ describe('invariant and enforceOnce', () => {
     expect(b.metrics.refused.get('FunctionFailed')).toBe(1)
   })
 
-  it('enforceOnce runs its action only on the first node, and on the next node after the first has crashed', async () => {
+  it('enforceOnce runs its action on only one node, and on another node once that node has crashed', async () => {
     await using cluster = await replicatedCluster()
     const enforced: string[] = []
     const datas = datasOf(cluster)

@@ -25,7 +25,7 @@ describe('a deleted key', () => {
   })
 
   it(
-    "cannot be created again until a partitioned member is reachable, and does not regain that member's old entries",
+    "cannot be created again until a partitioned member is reachable, and then does not regain that member's old entries",
     { tags: 'long' },
     async () => {
       await using cluster = await replicatedCluster({ settings: { stableAfterMs: 3_600_000 } })
@@ -69,7 +69,7 @@ describe('a deleted key', () => {
     expect(dataOf(a).read(Prices)?.toJSON()).toEqual({ pear: 2 })
   })
 
-  it('keeps its new value when a node returns that was down while the key was created again', async () => {
+  it('keeps its new value after being recreated, when a node that was down during the recreation returns', async () => {
     await using cluster = await replicatedCluster({
       replicator: (node) => ({
         tombstoneMs: 60_000,
@@ -92,7 +92,7 @@ describe('a deleted key', () => {
   })
 
   it(
-    'stays deleted when a node returns whose store still has the value',
+    "stays deleted when a node returns with the key's old value in its store",
     { tags: 'long' },
     async () => {
       await using cluster = await replicatedCluster({
@@ -136,7 +136,7 @@ describe('a deleted key', () => {
   })
 })
 
-it('a node that writes to a deleted key learns of the deletion from a member other than the one that deleted it', () => {
+it('a node that missed a deletion and writes to the key learns of the deletion from a third node, after the deleting node has left', () => {
   const { nodes, a, b, c } = three()
   a.put('apple', 1)
   nodes.deliver()

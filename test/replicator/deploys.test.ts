@@ -69,7 +69,7 @@ describe('key expiry', () => {
     },
   )
 
-  it('is postponed by a read that a leaving node makes after its handover', async () => {
+  it('is postponed by a read that a leaving node makes after it has already reported its key usage to the other nodes', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: expiring })
     const [a, b] = cluster.nodes
     await cluster.run(dataOf(a).update(Session, (hits) => hits.increment()))
@@ -89,7 +89,7 @@ describe('key expiry', () => {
   })
 
   it(
-    'removes 3,000 idle keys on time, and keeps 3,000 keys that only another node has read',
+    'removes 3,000 idle keys on time, but keeps 3,000 keys that were read only on a node other than their writer',
     { tags: 'long' },
     async () => {
       await using cluster = await replicatedCluster({ nodes: 2, replicator: expiring })
@@ -125,7 +125,7 @@ describe('key expiry', () => {
   })
 
   it(
-    'is not undone when a node that had left returns with the key in its store',
+    'is not undone when a node that left before the expiry returns with the key in its store',
     { tags: 'long' },
     async () => {
       await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
@@ -170,7 +170,7 @@ describe('key expiry', () => {
   )
 
   it(
-    'keeps a key that only a crashed node has stored, if the key was written after expireAfterMs was removed',
+    'does not drop a key that only a crashed node has stored, if the key was written after the expireAfterMs setting was removed',
     { tags: 'long' },
     async () => {
       let settings: Partial<ReplicatorSettings> = expiring
@@ -242,7 +242,7 @@ describe('key expiry', () => {
   })
 
   it.each(['before', 'after'])(
-    'does not restore an expired key that an isolated node showed to a prefix subscriber registered %s the store was loaded',
+    'is not undone when an isolated node shows its stored key to a prefix subscriber (subscribed %s the store was loaded)',
     { tags: 'long' },
     async (when) => {
       await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
@@ -298,7 +298,7 @@ describe('key expiry', () => {
   })
 
   it.each(['key', 'prefix'])(
-    'hides an expired stored key from a %s subscriber when the node rejoins without delay',
+    "hides an expired key in a restarted node's store from a subscriber if the node rejoins at once (subscription: %s)",
     { tags: 'long' },
     async (kind) => {
       await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
@@ -320,7 +320,7 @@ describe('key expiry', () => {
     },
   )
 
-  it('is not undone when a subscriber reads the expired key from the store of a node that cannot join yet', async () => {
+  it('is not undone when a restarted node that cannot rejoin yet serves the expired key from its store to a subscriber', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
     const [a, b] = cluster.nodes
     await cluster.run(dataOf(b).update(Session, (hits) => hits.increment()))
@@ -344,7 +344,7 @@ describe('key expiry', () => {
     expect(copies.size, 'the stored value is decoded once').toBe(1)
   })
 
-  it('keeps a key that one node has stored when the cluster forms again and the other node has lost its disk', async () => {
+  it('keeps an unexpired key after a full restart in which only one of two nodes still has its disk', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
     const [a, b] = cluster.nodes
     await cluster.run(dataOf(a).update(Session, (hits) => hits.increment()))
@@ -357,7 +357,7 @@ describe('key expiry', () => {
   })
 })
 
-describe('the rights of a bounded counter', () => {
+describe('the decrement rights of a bounded counter', () => {
   it('are available again right after a rolling restart', async () => {
     await using cluster = await replicatedCluster({ nodes: 2 })
     await cluster.run(dataOf(cluster.nodes[0]).update(Stock, (stock) => stock.increment(100)))
@@ -387,18 +387,21 @@ describe('the rights of a bounded counter', () => {
     ['a member that grants this counter', grants, grantsSeats, [100, 0]],
     ['a member that still grants', endsOneOfTwo, hasGranted, [100, 0]],
     ['a member with its own policy, before one that reads', hasPolicy, reads, [100, 0]],
-  ])('pass from a leaving node to %s', async (_, oldest, youngest, expected) => {
-    await using cluster = await replicatedCluster({})
-    const [a, b, c] = cluster.nodes
-    await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
-    await cluster.clock.advance('1s')
-    oldest(dataOf(a))
-    youngest(dataOf(c))
-    await cluster.clock.advance('1s')
-    await b.stop()
+  ])(
+    'pass from a leaving node to the preferred heir: %s',
+    async (_, oldest, youngest, expected) => {
+      await using cluster = await replicatedCluster({})
+      const [a, b, c] = cluster.nodes
+      await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
+      await cluster.clock.advance('1s')
+      oldest(dataOf(a))
+      youngest(dataOf(c))
+      await cluster.clock.advance('1s')
+      await b.stop()
 
-    expect(rightsOf(a, c)).toEqual(expected)
-  })
+      expect(rightsOf(a, c)).toEqual(expected)
+    },
+  )
 
   it('pass from a leaving node to a member that called grantOnDemand before the leaving node joined', async () => {
     await using cluster = await replicatedCluster({})
@@ -413,7 +416,7 @@ describe('the rights of a bounded counter', () => {
     expect(rightsOf(a, c)).toEqual([100, 0])
   })
 
-  it('are announced as grantable to an unresponsive member one message at a time, ending with the current state', () => {
+  it('are announced as grantable one message at a time, so that an unresponsive member gets only the first and last of 50 changes', () => {
     const { nodes, a, b } = three()
     const announced: string[] = []
     let isSilent = true
@@ -435,7 +438,7 @@ describe('the rights of a bounded counter', () => {
   })
 
   it(
-    'are not duplicated when a node that was stopped during a partition returns',
+    'are not duplicated when a node that shut down during a partition rejoins the cluster',
     { tags: 'long' },
     async () => {
       await using cluster = await replicatedCluster({
@@ -461,7 +464,7 @@ describe('the rights of a bounded counter', () => {
     },
   )
 
-  it('are not taken over from the store of a node that left before they were spent', async () => {
+  it('are not reclaimed from the stale store of a node that left before the rights were spent', async () => {
     await using cluster = await replicatedCluster({
       nodes: 2,
       replicator: durable({ pruneAfterMs: 10_000 }),
@@ -483,7 +486,7 @@ describe('the rights of a bounded counter', () => {
     ['its own', 0],
     ["another member's", 1],
   ] as const)(
-    'are not taken over from a stale store that records them as %s',
+    'are not reclaimed from a stale store after another node has taken them over (holder in that store: %s)',
     { tags: 'long' },
     async (_, holder) => {
       await using cluster = await replicatedCluster({
@@ -514,7 +517,7 @@ describe('the rights of a bounded counter', () => {
   )
 
   it(
-    'are taken over after a full restart without waiting for a member that was removed while another node was joining',
+    'are reclaimed after a full restart without waiting for a former member that was removed while another node was joining',
     { tags: 'long' },
     async () => {
       await using cluster = await replicatedCluster({
@@ -535,7 +538,7 @@ describe('the rights of a bounded counter', () => {
     },
   )
 
-  it('are taken over if all nodes crash and a majority returns', async () => {
+  it('are reclaimed from the old processes if all nodes crash and a majority of them restarts', async () => {
     await using cluster = await replicatedCluster({
       seedNodes,
       replicator: durable({ pruneAfterMs: 10_000 }),
@@ -550,7 +553,7 @@ describe('the rights of a bounded counter', () => {
     expect(rightsOf(a, b)).toEqual([100, 0])
   })
 
-  it('are requested from a current member rather than from an absent replica that holds more', async () => {
+  it('are requested from a current member rather than from a non-member replica that holds more rights', async () => {
     await using cluster = await replicatedCluster({ nodes: 2 })
     const [a, b] = cluster.nodes
     grantOnDemand(dataOf(a), Stock)
@@ -564,7 +567,7 @@ describe('the rights of a bounded counter', () => {
     )
   })
 
-  it('are taken over if all nodes stop together and only one node returns', async () => {
+  it('are reclaimed from the old processes if all nodes stop together and only one node restarts', async () => {
     await using cluster = await replicatedCluster({
       seedNodes,
       replicator: durable({ pruneAfterMs: 10_000 }),
@@ -579,7 +582,7 @@ describe('the rights of a bounded counter', () => {
   })
 
   it.each(['a handover', 'a handover to an earlier release', 'a grant'])(
-    'are not duplicated by %s that was stored but never replicated',
+    'are not duplicated by a transfer that the sender stored but never replicated (%s)',
     { tags: 'long' },
     async (transfer) => {
       await using cluster = await replicatedCluster({
@@ -612,7 +615,7 @@ describe('the rights of a bounded counter', () => {
     },
   )
 
-  it('are not handed over to a node of an earlier release if the key is durable', async () => {
+  it('are not handed over by a leaving node to a node on an earlier release if the key is durable', async () => {
     await using cluster = await replicatedCluster({
       nodes: 2,
       replicator: durable({}),
@@ -625,7 +628,7 @@ describe('the rights of a bounded counter', () => {
     expect(rightsOf(a)).toEqual([0])
   })
 
-  it('pass from a retired replica to the node that called retire', async () => {
+  it('pass from a replica id that is passed to retire() to the node that made the call', async () => {
     await using cluster = await replicatedCluster({
       nodes: 2,
       replicator: { pruneAfterMs: 20_000 },
@@ -640,7 +643,7 @@ describe('the rights of a bounded counter', () => {
     expect(rightsOf(a, b)).toEqual([30, 70])
   })
 
-  it('are not taken over from a departed member while the leader is cut off from the remaining member', () => {
+  it('are not taken over from a departed member by the leader while the leader is cut off from the only other member', () => {
     const { nodes, a, b, c } = three({ pruneAfterMs: 1_000 })
     c.update(Stock, (stock) => stock.increment(100))
     nodes.deliver()
@@ -671,7 +674,7 @@ describe('the rights of a bounded counter', () => {
     expect(dataOf(c).read(Stock)?.rights).toBe(100)
   })
 
-  it('are taken over from an unknown replica only once, even if two nodes call retire for it', async () => {
+  it('of a non-member replica are taken over only once, even if two nodes call retire() for that replica', async () => {
     await using cluster = await replicatedCluster({
       nodes: 2,
       replicator: { pruneAfterMs: 20_000 },
@@ -693,7 +696,7 @@ describe('the rights of a bounded counter', () => {
 })
 
 describe('garbage collection across restarts', { tags: 'long' }, () => {
-  it('drops tombstones and deleted keys although no process or store lasts as long as tombstoneMs', async () => {
+  it('drops tombstones and deleted keys even if every process and store is replaced more often than tombstoneMs', async () => {
     await using cluster = await replicatedCluster({
       nodes: 2,
       replicator: durable({ tombstoneMs: 100_000 }),
@@ -714,7 +717,7 @@ describe('garbage collection across restarts', { tags: 'long' }, () => {
   })
 
   it.each(['wrote', 'loads'])(
-    'forgets a departed replica without counting it twice, despite a store that an earlier release %s',
+    "forgets a departed replica's id without double-counting, although a node on an earlier release %s one of the stores",
     async (verb) => {
       let isEarlier = verb === 'wrote'
       await using cluster = await replicatedCluster({

@@ -12,7 +12,7 @@ const EXPIRY_DIFFERS =
 const NEIGHBOURS_DIFFER =
   'areNeighbours differs between two nodes; replication may take seconds. Use the same symmetric function on all nodes'
 
-it('both nodes of a pair log the mismatch when their tombstoneMs settings differ', async () => {
+it('two nodes with different tombstoneMs settings both log the mismatch', async () => {
   const logs = new CapturedLogs()
   await using cluster = await replicatedCluster({
     logger: () => logs.logger,
@@ -32,7 +32,7 @@ it('both nodes of a pair log the mismatch when their tombstoneMs settings differ
   )
 })
 
-it('both nodes of a pair log the mismatch when their expireAfterMs settings differ', async () => {
+it('two nodes with different expireAfterMs settings both log the mismatch', async () => {
   const logs = new CapturedLogs()
   const expireAfterMs = { 'session-*': 60_000, token: 1_000 }
   await using cluster = await replicatedCluster({
@@ -82,7 +82,7 @@ describe('the areNeighbours setting', () => {
     expect(await named(() => (a, b) => [a, b].map(nameOf).includes('b'))).toEqual([])
   })
 
-  it('is logged as a mismatch by both nodes of a pair when the function is not symmetric', async () => {
+  it('is logged as a mismatch if the function is not symmetric, by both nodes of each pair that disagrees', async () => {
     expect(await named(() => (a) => nameOf(a) !== 'a')).toEqual([
       'a:2551 NotYou b:2551 You',
       'a:2551 NotYou c:2551 You',

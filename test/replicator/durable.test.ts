@@ -79,7 +79,7 @@ describe('a durable key', () => {
     expect(dataOf(cluster.nodes[0]).read(Prices)?.toJSON()).toEqual({ apple: 1, pear: 2 })
   })
 
-  it('leaves no data records after its deletion, even from a write that was stored but reported as failed', async () => {
+  it('leaves no stored data records after its deletion, even from a write that the store applied but reported as failed', async () => {
     const records = new Map<number, Uint8Array>()
     let isFailing = true
     const store = {
@@ -203,7 +203,7 @@ describe('a durable key', () => {
 })
 
 describe('a failing durable store', () => {
-  it('gives the writer StoreFailure, but the update is still replicated, and is stored once the disk recovers', async () => {
+  it('makes an update return StoreFailure, but the update is still replicated, and is stored once the disk recovers', async () => {
     await using cluster = await replicatedCluster({ replicator: (node) => durable(node) })
     const [a, b] = cluster.nodes
     const full = a.troubleDisk({ type: 'Full' })
@@ -248,7 +248,7 @@ describe('a failing durable store', () => {
     expect(await write(writeAll({ timeoutMs }))).toMatchObject({ type: 'StoreFailure' })
   })
 
-  it('only delays a read at startup if the load fails for a few seconds', async () => {
+  it('delays a read at startup, without failing it, if loading the store fails for only a few seconds', async () => {
     await using cluster = await replicatedCluster({
       nodes: 1,
       replicator: (node) => durable(node),
@@ -266,7 +266,7 @@ describe('a failing durable store', () => {
   })
 
   it(
-    'makes requests fail and the node unhealthy while it cannot be loaded, and loses no data once it can',
+    'makes requests fail and the node unhealthy while the store cannot be loaded, and loses no data once the load succeeds',
     { tags: 'long' },
     async () => {
       await using cluster = await replicatedCluster({
@@ -354,7 +354,7 @@ describe('a store whose node was down for longer than tombstoneMs', () => {
     expect(dataOf(c).read(Prices)?.toJSON() ?? {}).toEqual({})
   })
 
-  it('does not restore a removed entry, even if its node ran in isolation in between', async () => {
+  it('does not restore a removed entry, even if its node ran briefly, cut off from the cluster, during that time', async () => {
     await using cluster = await replicatedCluster({ replicator: forgetful })
     const [a, , c] = cluster.nodes
     const all = { consistency: writeAll({ timeoutMs }) }
@@ -375,7 +375,7 @@ describe('a store whose node was down for longer than tombstoneMs', () => {
     expect(dataOf(a).read(Prices)?.toJSON()).toEqual({})
   })
 
-  it('does not restore a removed entry, even if its node joined in between without finishing its initial sync', async () => {
+  it('does not restore a removed entry, even if its node briefly rejoined during that time without finishing its initial sync', async () => {
     await using cluster = await replicatedCluster({ replicator: forgetful })
     const [a, , c] = cluster.nodes
     const all = { consistency: writeAll({ timeoutMs }) }
@@ -398,7 +398,7 @@ describe('a store whose node was down for longer than tombstoneMs', () => {
     expect(dataOf(a).read(Prices)?.toJSON()).toEqual({})
   })
 
-  it('does not restore a removed entry if its node restarts within tombstoneMs but reaches the cluster only later', async () => {
+  it('also does not restore a removed entry if its node restarts within tombstoneMs but stays cut off until after tombstoneMs', async () => {
     await using cluster = await replicatedCluster({ replicator: forgetful })
     const [a, b, c] = cluster.nodes
     const all = { consistency: writeAll({ timeoutMs }) }
@@ -418,7 +418,7 @@ describe('a store whose node was down for longer than tombstoneMs', () => {
     expect(dataOf(c).metrics.refused.get('AwayTooLong')).toBe(1)
   })
 
-  it('is merged normally if all other nodes were down for as long', async () => {
+  it('is merged normally if all other nodes were down just as long', async () => {
     await using cluster = await replicatedCluster({ replicator: forgetful })
     const [a, b, c] = cluster.nodes
     await cluster.clock.advance('12s')

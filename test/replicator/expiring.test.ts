@@ -27,7 +27,7 @@ it('an unused key expires on all nodes, and can be created again immediately', a
 })
 
 it(
-  'a key does not expire while one node reads it, and the restart of another node does not delay its later expiry',
+  'a key does not expire while one node keeps reading it, and expires on time afterward even if another node restarts',
   { tags: 'long' },
   async () => {
     await using cluster = await replicatedCluster({ replicator })

@@ -7,7 +7,7 @@ it.each([
   { step: 'Expire', sharesAges: true, sent: ['StepTaken to a', 'Delta to a', 'Delta to c'] },
   { step: 'Ask', sharesAges: true, sent: ['StepTaken to a'] },
 ] as const)(
-  'a member that refuses a cleanup step for a key in use sends the follow-up messages for that step: %j',
+  'a member that vetoes the cleanup of a key in use sends its vote and, depending on the step, its last-use time or the value: %j',
   ({ step, sharesAges, sent }) => {
     const { nodes, a, b } = three({ expireAfterMs: { views: 60_000 } })
     b.update(Views, (views) => views.increment())
@@ -21,7 +21,7 @@ it.each([
   },
 )
 
-it("the leader proposes a key for expiry again only when another member's last read is expireAfterMs old", () => {
+it("after a member vetoes a key's expiry, the leader proposes the expiry again only once that member's last read is expireAfterMs old", () => {
   const { nodes, a, b } = three({ expireAfterMs: { views: 60_000 } })
   const proposedAt: number[] = []
   nodes.loses = (_from, to, message) => {
@@ -41,7 +41,7 @@ it("the leader proposes a key for expiry again only when another member's last r
   expect([...b.replicator.names()]).toEqual([])
 })
 
-it('a write between the Idle and Expire steps preserves a restored counter, even if another member creates it again', () => {
+it("a write to a restored counter in the middle of its expiry keeps the writer's old count, even if another member recreates the key", () => {
   const { nodes, a, b, c } = three({ expireAfterMs: { views: 60_000 } })
   for (const { replicator } of nodes.all) replicator.table.isDurable = () => true
   for (const node of [b, c, a]) {

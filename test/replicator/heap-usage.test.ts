@@ -56,7 +56,7 @@ it.each<[string, unknown]>([
   ['records a value', (ms: number) => recorded.push(ms)],
   ['is a field', 7],
 ])(
-  "heapUsageOf estimates a custom CRDT without using the CRDT's own sample property, which %s",
+  "heapUsageOf estimates a custom CRDT's size without using the CRDT's own unrelated `sample` member (which %s)",
   (_, sample) => {
     const node = new Node('a')
     const create = (replica: Replica) =>

@@ -27,7 +27,7 @@ function written() {
   return { map, state: writer.finish(), layout: writer.layout() }
 }
 
-it('a delta rewritten for release 0.1.0 has the same bytes, and its map the same digest, as in that release', () => {
+it('a delta rewritten for nodes on release 0.1.0 has the same bytes as in that release, and the map has the same digest', () => {
   const { map, state, layout } = written()
   const codec = replicatorProtocol.codec(undefined as never)
   const delta = {
@@ -69,7 +69,7 @@ it.each([
   },
 )
 
-it("a corrupted value layout is either rejected as MALFORMED or leaves the value's content unchanged", () => {
+it("corrupted layout metadata (a value's property order and classes) is either rejected as MALFORMED or leaves the content unchanged", () => {
   const { state, layout } = written()
   for (let i = 0; i < layout.length * 128; i += 3) {
     const [copy, writer] = [mapOf('b'), new LayoutWriter()]
@@ -84,7 +84,7 @@ it("a corrupted value layout is either rejected as MALFORMED or leaves the value
   }
 })
 
-it('a cluster converges without repairs when one node has the ValueLayouts feature disabled', async () => {
+it('a cluster converges without anti-entropy repairs when one node has the ValueLayouts feature disabled', async () => {
   await using cluster = await replicatedCluster({
     settings: ({ name }) =>
       name === 'c' ? { disabledFeatures: ['FrameMac', 'ValueLayouts'] } : {},
@@ -123,7 +123,7 @@ const sparse = (id: number, bytes: number) => ({ id, [String(id).padEnd(bytes, '
 const toAll = { consistency: writeAll({ timeoutMs: 5_000 }) }
 
 it(
-  'small map entries keep their undefined properties when their layout metadata is too large for one delta',
+  'map values keep their undefined properties on another node even if the metadata that records them is too large for one delta',
   { tags: 'long' },
   async () => {
     await using cluster = await replicatedCluster()
@@ -138,7 +138,7 @@ it(
   },
 )
 
-it("a quorum read succeeds when the value and its layout metadata together exceed the connection's send queue", async () => {
+it("a quorum read succeeds even if the value plus its layout metadata (property order and classes) exceeds the connection's send queue", async () => {
   await using cluster = await replicatedCluster({
     replicator: { areNeighbours: () => false, gossipIntervalMs: 600_000 },
   })
@@ -156,7 +156,7 @@ it("a quorum read succeeds when the value and its layout metadata together excee
   expect(dataOf(b).read(Values)?.get('149')).toStrictEqual(entry(149))
 })
 
-it('the size of layout metadata counts toward the compaction of a durable key', async () => {
+it("a durable key's stored records are compacted even if their size is mostly layout metadata, such as names of undefined properties", async () => {
   const records = new Map<number, Uint8Array | undefined>()
   const store = {
     load: async () => new Map(),

@@ -29,7 +29,7 @@ const Views = GCounterKey.create('views')
 const Names = ORSetKey.create<string>('names')
 
 describe('a subscriber to a key', () => {
-  it('receives the current value at once, then one notification per turn with changes, until it unsubscribes', async () => {
+  it('receives the current value at once, and then one notification for all the changes of a turn, until it unsubscribes', async () => {
     await using cluster = await replicatedCluster()
     const [a, b] = cluster.nodes
     const heard: unknown[] = []

@@ -85,7 +85,7 @@ it('the convergenceMs metric stops growing soon after a partition heals, even wi
   expect(dataOf(a).metrics.convergenceMs).toBeLessThan(20_000)
 })
 
-it('the convergenceMs metric is measured even when keysMax has been reached', async () => {
+it('the convergenceMs metric is measured even when the node is at its keysMax limit', async () => {
   await using cluster = await replicatedCluster({
     replicator: { keysMax: 1, probeIntervalMs: 30_000 },
   })
@@ -97,7 +97,7 @@ it('the convergenceMs metric is measured even when keysMax has been reached', as
   expect(dataOf(a).metrics.convergenceMs).toBeLessThan(50)
 })
 
-it('keysMax rejects the creation of more keys with TOO_MANY_KEYS, but keys from other nodes are still accepted', async () => {
+it('a node at its keysMax limit refuses to create more keys with TOO_MANY_KEYS, but still accepts keys from other nodes', async () => {
   await using cluster = await replicatedCluster({
     replicator: ({ name }) => ({ keysMax: name.startsWith('a') ? 2 : 100 }),
   })

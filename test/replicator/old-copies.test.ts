@@ -43,7 +43,7 @@ describe('a restart after all nodes were down', { tags: 'long' }, () => {
     { newer: 'is set aside as old', downMs: TOMBSTONE_MS, settings: {} },
     { newer: 'can expire', downMs: 0, settings: { expireAfterMs: { wishes: 3_600_000 } } },
   ])(
-    'does not let an old stored deletion remove a later value, if the newer store $newer',
+    "does not let one store's old deletion of a key remove the key's newer value in another store (the newer value $newer)",
     async ({ downMs, settings }) => {
       await using cluster = await durableCluster(settings)
       const [a, b, c] = cluster.nodes
@@ -68,7 +68,7 @@ describe('a restart after all nodes were down', { tags: 'long' }, () => {
     },
   )
 
-  it('keeps a recreated key when reads during the initial sync reach a node with an old deletion of that key', async () => {
+  it("keeps a recreated key even if reads during the initial sync reach a node whose store still has the key's old deletion", async () => {
     await using cluster = await durableCluster()
     const [a, b, c] = cluster.nodes
     await cluster.run(dataOf(b).delete(Wishes, ALL))
@@ -90,7 +90,7 @@ describe('a restart after all nodes were down', { tags: 'long' }, () => {
   })
 
   it.each(['first', 'last'])(
-    "does not restore a deleted key from a store that is almost tombstoneMs older than its peer's and starts %s",
+    "does not resurrect a deleted key from a store that is almost tombstoneMs older than the other node's store (older node starts %s)",
     async (order) => {
       const tombstoneMs = 200_000
       await using cluster = await durableCluster({ tombstoneMs })
@@ -111,11 +111,11 @@ describe('a restart after all nodes were down', { tags: 'long' }, () => {
   )
 })
 
-describe('the counters in the store of a crashed node', { tags: 'long' }, () => {
+describe('the old counters in the store of a crashed node that returns', { tags: 'long' }, () => {
   const Hits = GCounterKey.create('hits')
 
   it.each(['has left', 'went down with all others'])(
-    'do not hide the counts that were added after the keys expired, by a process that %s',
+    'do not hide the counts that another node added after the keys expired (that node %s)',
     async (end) => {
       await using cluster = await durableCluster({
         tombstoneMs: 3_600_000,
@@ -146,7 +146,7 @@ describe('the counters in the store of a crashed node', { tags: 'long' }, () => 
     },
   )
 
-  it('keep the increments of another node that was on the same side of a partition', async () => {
+  it('still contribute the increments that only the minority side of a partition had seen before it crashed', async () => {
     await using cluster = await replicatedCluster({
       nodes: 5,
       replicator: ({ disk }) => ({

@@ -7,7 +7,7 @@ import { OVERLAYS, play, WORKLOADS } from './overlays.ts'
 
 describe.each(OVERLAYS)('replication over the topology $name', (overlay) => {
   it.each(WORKLOADS)(
-    'converges without sending any element redundantly, for the workload $name',
+    'converges without sending any element more often than necessary (workload: $name)',
     { tags: 'long' },
     (workload) => {
       const { written, sent, remembered, areEqual: isSame } = play(overlay, workload, 4)
@@ -19,7 +19,7 @@ describe.each(OVERLAYS)('replication over the topology $name', (overlay) => {
   )
 })
 
-describe('replication over a line of four nodes', () => {
+describe('replication over four nodes connected in a line', () => {
   const place = ({ node }: Member): number => node.address.charCodeAt(0)
   const line = { areNeighbours: (a: Member, b: Member) => Math.abs(place(a) - place(b)) === 1 }
   const Views = GCounterKey.create('views')
@@ -82,7 +82,7 @@ describe('replication over a line of four nodes', () => {
     expect(await cluster.run(written)).toMatchObject({ type: 'UpdateSuccess' })
   })
 
-  it('reaches the far end through repair when a node in the middle has crashed', async () => {
+  it('reaches the last node through anti-entropy repair when a node in the middle has crashed', async () => {
     await using cluster = await replicatedCluster({
       nodes: 4,
       replicator: line,

@@ -71,7 +71,7 @@ it(
 )
 
 it(
-  "a client's replica id stays in a counter until retire is called, and is then pruned without changing the value",
+  "a non-member client's replica id stays in a counter until retire() is called, and is then pruned without changing the value",
   { tags: 'long' },
   async () => {
     await using cluster = await replicatedCluster({ replicator: { pruneAfterMs: 60_000 } })
@@ -95,7 +95,7 @@ it(
   },
 )
 
-it('a durable counter does not grow with every restart of the whole cluster', async () => {
+it("a durable counter's encoded state does not grow with every restart of the whole cluster", async () => {
   await using cluster = await replicatedCluster({
     nodes: 2,
     replicator: ({ disk }) => ({

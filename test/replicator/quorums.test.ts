@@ -25,7 +25,7 @@ describe('a replicated write', () => {
     expect(toB).toBe(toC)
   })
 
-  it('is sent and acknowledged before the end of the turn if it waits for a majority', () => {
+  it('is sent, and is acknowledged by the peer, without waiting for the end of the turn if it uses writeMajority', () => {
     const { a, b } = three()
     a.put('apple', 1, writeMajority({ timeoutMs }))
     a.hurry()
@@ -36,7 +36,7 @@ describe('a replicated write', () => {
     expect(b.types()).toEqual(['Ack to a'])
   })
 
-  it('that closely follows another is sent only to as many peers as its quorum needs, and to the rest 5 ms later', () => {
+  it('with writeMajority, right after another write, goes first only to enough peers for its quorum, and to the others 5 ms later', () => {
     const { nodes, a, b } = three()
     const majority = writeMajority({ timeoutMs })
     const put = (value: number) => a.put('apple', value, majority)
@@ -88,7 +88,7 @@ describe('a replicated write', () => {
     expect(results).toEqual([{ type: 'Success' }])
   })
 
-  it('does not count the acknowledgment of an earlier change to the same key', () => {
+  it('does not count the acknowledgment of an earlier change to the same key toward its quorum', () => {
     const { nodes, a, b, c } = three()
     nodes.loses = (_from, to) => to === c
     a.put('apple', 1)
@@ -130,7 +130,7 @@ describe('a replicated write', () => {
     ])
   })
 
-  it('that changes nothing waits until the previous write has reached a majority, and sends nothing after that', () => {
+  it('with writeMajority that changes nothing succeeds only once an earlier local write to the key has reached a majority', () => {
     const { nodes, a } = three()
     const first = a.put('apple', 1, writeLocal)
     const nothing = a.update(Prices, () => undefined, writeMajority({ timeoutMs }))
@@ -143,7 +143,7 @@ describe('a replicated write', () => {
     expect([a.sent, a.wantsFlush]).toEqual([[], false])
   })
 
-  it('that changes nothing waits until a majority has the value that another node wrote', () => {
+  it('with writeMajority that changes nothing succeeds only once a majority has the current value, which another node wrote', () => {
     const nodes = new Nodes('abcde')
     const [a, b, c] = nodes.all as [Node, Node, Node]
     nodes.loses = (_from, to) => to !== b
@@ -167,7 +167,7 @@ describe('a replicated write', () => {
     expect([putUnlessThere(), b.sent, b.wantsFlush]).toEqual([[{ type: 'Success' }], [], false])
   })
 
-  it("that changes nothing fails with NotEnoughReplicas while all peers reject the existing value's timestamp", () => {
+  it("with writeMajority that changes nothing fails with NotEnoughReplicas while all peers reject the current value's timestamp", () => {
     const { nodes, a, b, c } = three()
     a.now += 120_000
     const put = () =>
@@ -191,7 +191,7 @@ describe('a replicated write', () => {
     expect(b.prices()).toEqual({ apple: 1 })
   })
 
-  it('with writeMajority overtakes the backlog of a lagging peer', () => {
+  it('with writeMajority reaches a lagging peer ahead of the older changes that are still queued for that peer', () => {
     const { nodes, a, b } = three({ messageBytesMax: 2_000, windowBytes: 2_000 })
     nodes.loses = () => true
     for (let i = 0; i < 500; i++) a.put(`key-${i}`, i)
@@ -329,7 +329,7 @@ describe('a majority read', () => {
     nodes.deliver()
   })
 
-  it('can miss a writeMajority update from a node unaware of two new members, but not a writeMajorityPlus update', () => {
+  it('can miss a writeMajority update, but not a writeMajorityPlus update, if the writer is unaware of two new members', () => {
     const nodes = new Nodes('abcde')
     const [a, , c, , e] = nodes.all as [Node, Node, Node, Node, Node]
     const members = nodes.all.map((node) => memberOf(node))
@@ -354,7 +354,7 @@ describe('a majority read', () => {
     expect(e.prices()).toMatchObject({ pear: 1 })
   })
 
-  it('returns a majority write even after two of the three members that had it were restarted', () => {
+  it('returns a value written with writeMajority even after two of the three members that had the value were restarted', () => {
     const nodes = new Nodes('abcde')
     const [a, b, c, d, e] = nodes.all as [Node, Node, Node, Node, Node]
     nodes.loses = (_from, to) => to === d || to === e

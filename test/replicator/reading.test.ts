@@ -92,7 +92,7 @@ describe('DistributedData.get', () => {
 })
 
 describe('DistributedData.delete', () => {
-  it('deletes the key on all nodes despite a concurrent update, after which requests return DataDeleted', async () => {
+  it('deletes the key on all nodes despite a concurrent update, and later requests for the key return DataDeleted', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     await cluster.run(dataOf(a).update(Prices, (map) => map.put('apple', 3)))

@@ -47,7 +47,7 @@ describe('a lost update', () => {
     expect(b.replicator.counters.repairs).toBe(2)
   })
 
-  it('is repaired in both directions in one gossip round, as is a lost deletion', () => {
+  it('is repaired by one gossip round, whichever of the two nodes lacks it, and so is a lost deletion', () => {
     const nodes = new Nodes('ab')
     const [a, b] = nodes.all as [Node, Node]
     nodes.loses = () => true
@@ -74,7 +74,7 @@ describe('a lost update', () => {
   })
 })
 
-describe('the removal of an element that a node never had', () => {
+describe('the removal of an element that a node never received', () => {
   const Tags = ORSetKey.create<string>('tags')
 
   /** What `a` writes reaches `b` alone; then `a` is gone for good, and the others compare once. */
@@ -99,7 +99,7 @@ describe('the removal of an element that a node never had', () => {
     return { b, c }
   }
 
-  it('reaches that node by repair after the remover has left, and wins over an older put that arrives later', () => {
+  it('reaches that node by anti-entropy repair after the removing node has left, and wins over an older put that arrives later', () => {
     const late = new Node('d')
     late.put('apple', 1)
     const { b, c } = heardOfByOne((a) => {
@@ -111,7 +111,7 @@ describe('the removal of an element that a node never had', () => {
     expect(c.prices()).toEqual(b.prices())
   })
 
-  it('reaches that node by repair in an ORSet, so that a delayed add does not restore the element', () => {
+  it("reaches that node's ORSet by anti-entropy repair, so that a delayed add does not restore the element", () => {
     let added: ReplicatorMessage | undefined
     const { b, c } = heardOfByOne((a) => {
       a.update(Tags, (tags) => tags.add('new'))
@@ -124,7 +124,7 @@ describe('the removal of an element that a node never had', () => {
     expect(c.replicator.table.find('tags')?.value?.toJSON()).toHaveLength(20)
   })
 
-  it('causes no repair traffic while the nodes drop their tombstones at different times', () => {
+  it('causes no anti-entropy repair traffic although the nodes drop their tombstones at different times', () => {
     const { nodes, a, b, c } = three({ tombstoneMs: 24_000 })
     const said = new Set<string>()
     for (let second = 1; second <= 100; second++) {
@@ -143,7 +143,7 @@ describe('the removal of an element that a node never had', () => {
     expect(map.tombstones).toBeLessThan(30)
   })
 
-  it('causes no digest mismatch once the replica that added the element is forgotten', () => {
+  it('causes no digest mismatch after the id of the replica that added the element has been pruned', () => {
     const { nodes, a, b, c } = three()
     c.update(Tags, (tags) => tags.add('new'))
     a.update(Tags, (tags) => tags.add('old'))
@@ -172,7 +172,7 @@ function deltaOf({ replicator: { table } }: Node, name: string): ReplicatorMessa
   return { type: 'Delta', number: 1, name, valueType, pieces: 0, state }
 }
 
-it('an update that arrives during a digest comparison is not requested again as a repair', () => {
+it('an update that arrives during a digest comparison is not requested a second time by anti-entropy repair', () => {
   const nodes = new Nodes('ab')
   const [a, b] = nodes.all as [Node, Node]
   const late: ReplicatorMessage[] = []
@@ -196,7 +196,7 @@ it('an update that arrives during a digest comparison is not requested again as 
   expect(nodes.areEqual()).toBe(true)
 })
 
-it('a gossip round between equal replicas sends only one Root message of less than 16 bytes', () => {
+it('a gossip round between equal replicas sends only one digest message (Root) of less than 16 bytes', () => {
   const { nodes, a } = three()
   for (let i = 0; i < 100; i++) a.put(`key-${i}`, i)
   nodes.deliver()
@@ -214,7 +214,7 @@ it('a gossip round between equal replicas sends only one Root message of less th
 })
 
 it.each([1, 1_024])(
-  'repair finds and fixes 100 differing entries among 100,000 in %i maps with less than 64 KB of traffic',
+  'anti-entropy repair fixes 100 differing entries among 100,000 with less than 64 KB of traffic (maps: %i)',
   { tags: 'long' },
   (maps) => {
     const nodes = new Nodes('ab')
@@ -302,7 +302,7 @@ describe('a new node', () => {
   })
 })
 
-it('a new node receives the full state from one member, and only the remaining differences from the other', () => {
+it('a new node receives the full state from one member, and only the remaining differences from a second member', () => {
   const { nodes, a, b, c } = three()
   for (let i = 0; i < 500; i++) a.put(`key-${i}`, i)
   nodes.deliver()
@@ -334,7 +334,7 @@ it('a new node receives the full state from one member, and only the remaining d
 })
 
 describe('data that the replicator cannot accept or send', () => {
-  it('a delta of the wrong type is refused and counted, and fails its majority write without affecting other keys', () => {
+  it('a peer refuses and counts a delta of the wrong CRDT type, which fails that majority write without affecting other keys', () => {
     const nodes = new Nodes('ab')
     const [a, b] = nodes.all as [Node, Node]
     nodes.loses = () => true
@@ -382,7 +382,7 @@ describe('data that the replicator cannot accept or send', () => {
   })
 })
 
-it('a node that writes to a key deleted during a partition deletes the key too once the partition heals', () => {
+it('a node that writes to a key during a partition drops the key once the partition heals, if the other side deleted it', () => {
   const nodes = new Nodes('ab')
   const [a, b] = nodes.all as [Node, Node]
   let isCut = true
@@ -402,7 +402,7 @@ it('a node that writes to a key deleted during a partition deletes the key too o
 })
 
 it(
-  'a joining node receives each of 5,000 keys only once, and gets Complete only after the last key',
+  'a joining node receives each of 5,000 keys only once, and is told that its sync is Complete only after the last key',
   { tags: 'long' },
   () => {
     const nodes = new Nodes('ab')

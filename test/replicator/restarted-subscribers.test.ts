@@ -80,7 +80,7 @@ it.each([
   ['listing', true],
   ['cluster', true],
 ] as const)(
-  'an actor restart replaces only the subscriptions that the restarted setup made: %s',
+  "an actor restart replaces the subscriptions made in the restarted setup, and keeps the actor's other subscriptions (source: %s)",
   async (name, hasValue) => {
     const { system, publishers, seen, after } = await fixture()
     const [subscribe, publish] = publishers[name]
@@ -143,7 +143,7 @@ it.each([
   ['is corrected', true, ['second']],
   ['fails only for a while', false, ['first']],
 ])(
-  'a supervised subscriber survives repeated failures on a value that %s, and then receives the current value',
+  "a supervised subscriber that keeps failing on a key's value is not stopped, and receives the current value once %s",
   async (_, isCorrected, expected) => {
     const { system, publishers, seen, after } = await fixture()
     const [subscribe, publish] = publishers.key

@@ -83,36 +83,39 @@ const ENDS = {
 
 const valueOf = (node: Node) => node.replicator.table.find('k')!.value!
 
-describe.each(['expired', 'deleted'] as const)('a key that was %s and is written again', (end) => {
-  it.each(TYPES)(
-    'keeps the new value when states from before are merged into it: $type',
-    ({ key, first, second }) => {
+describe.each(['expired', 'deleted'] as const)(
+  'a key that is written again after it was %s',
+  (end) => {
+    it.each(TYPES)(
+      "keeps the new value when the key's states from before its removal are merged into it: $type",
+      ({ key, first, second }) => {
+        const node = new Node('a')
+        const states = [1, 2].map(() => {
+          const old = first.map((write) => (node.update(key, write), encodeState(valueOf(node))))
+          ENDS[end](node)
+          return old.at(-1)!
+        })
+        node.update(key, second)
+        const written = valueOf(node).toJSON()
+        for (const state of states) mergeState(valueOf(node), state)
+
+        expect(valueOf(node).toJSON()).toEqual(written)
+      },
+    )
+
+    it('has a different digest than before its removal if it is an MVRegister that is set to a different value', () => {
       const node = new Node('a')
-      const states = [1, 2].map(() => {
-        const old = first.map((write) => (node.update(key, write), encodeState(valueOf(node))))
+      const digests = ['tea', 'lamp'].map((item) => {
+        node.update(MVRegisterKey.create<string>('k'), (register) => register.set(item))
+        const { digest } = valueOf(node)
         ENDS[end](node)
-        return old.at(-1)!
+        return digest
       })
-      node.update(key, second)
-      const written = valueOf(node).toJSON()
-      for (const state of states) mergeState(valueOf(node), state)
 
-      expect(valueOf(node).toJSON()).toEqual(written)
-    },
-  )
-
-  it('has a different digest than before if its MVRegister holds a different value', () => {
-    const node = new Node('a')
-    const digests = ['tea', 'lamp'].map((item) => {
-      node.update(MVRegisterKey.create<string>('k'), (register) => register.set(item))
-      const { digest } = valueOf(node)
-      ENDS[end](node)
-      return digest
+      expect(digests[0]).not.toEqual(digests[1])
     })
-
-    expect(digests[0]).not.toEqual(digests[1])
-  })
-})
+  },
+)
 
 it('a write to an ORSet after its expiry removes no elements from a replica on which the key did not expire', () => {
   const node = new Node('a')
@@ -126,7 +129,7 @@ it('a write to an ORSet after its expiry removes no elements from a replica on w
   expect(kept.toJSON()).toEqual(expect.arrayContaining(['tea', 'lamp']))
 })
 
-it('the store of a crashed node neither hides counts made after an expiry nor loses its own unsent increments', async () => {
+it("a crashed node's store does not hide counts added after a key expired, and its unsent increments to another key still count", async () => {
   await using cluster = await replicatedCluster({
     nodes: 2,
     replicator: ({ disk }) => ({
@@ -164,7 +167,7 @@ it('the store of a crashed node neither hides counts made after an expiry nor lo
   expect(JSON.stringify(shown)).toBe('[[3,3,3,6],[3,3,3,6]]')
 })
 
-describe('a durable counter that expired and was created again while one member kept a stored copy', () => {
+describe('a durable counter that expired and was recreated while one member kept the old value from its store', () => {
   const Hits = GCounterKey.create('k')
   const store = { load: async () => new Map(), write: async () => {}, close: async () => {} }
 
@@ -199,7 +202,7 @@ describe('a durable counter that expired and was created again while one member 
     expect(shown()).toEqual([8, 8, 8])
   })
 
-  it('drops its metadata about a departed replica once that replica is forgotten, without changing its value', () => {
+  it("drops its metadata about a departed replica once that replica's id is forgotten, without changing the counter's value", () => {
     const { a, c } = afterExpiry()
     const { table } = c.replicator
     const markBytes = () => table.changesOf(table.find('k')!, 0).layout!.length

@@ -30,7 +30,7 @@ async function writeAndLeave(cluster: TestCluster): Promise<string> {
 const removeGuest = (cluster: TestCluster) =>
   cluster.run(dataOf(cluster.nodes[1]).update(Room, (room) => room.remove('ann')))
 
-it("an ORSet drops a departed replica's id pruneAfterMs after its last element is removed, without affecting another set", async () => {
+it("an ORSet forgets a departed replica's id once pruneAfterMs has passed since the last element added by that replica was removed", async () => {
   await using cluster = await replicatedCluster({ replicator: PRUNING })
   const id = await writeAndLeave(cluster)
   await cluster.clock.advance('2m')
@@ -64,7 +64,7 @@ it(
 )
 
 it.each(['is durable', 'was durable'])(
-  'an old store does not restore a removed element of a departed replica to an ORSet that %s',
+  "a returning node's old store does not resurrect a removed ORSet element that a departed replica had added (the key %s)",
   { tags: 'long' },
   async (kind) => {
     let keys = ['room']
@@ -113,7 +113,7 @@ it(
 )
 
 it.each(['source', 'target'])(
-  'an element removed from the %s set stays removed when one ORSet key is merged into another after a rolling restart',
+  'a removed ORSet element stays removed when one key is merged into another again after a rolling restart (removed from: %s)',
   { tags: 'long' },
   async (where) => {
     await using cluster = await replicatedCluster({ replicator: PRUNING })

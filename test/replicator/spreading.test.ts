@@ -145,7 +145,7 @@ it('a node that stops gracefully replicates its last changes first', async () =>
   expect([...dataOf(b).keys()]).toHaveLength(301)
 })
 
-it('equal replicas exchange digests but send no deltas or repairs', async () => {
+it('equal replicas exchange digests but send no deltas or anti-entropy repairs', async () => {
   await using cluster = await replicatedCluster()
   const [a] = cluster.nodes
   fill(dataOf(a))

@@ -98,7 +98,7 @@ describe('an update in a cluster', () => {
     expect(cluster.clock.now - before).toBeCloseTo(timeoutMs, 0)
   })
 
-  it('wins over a missed write from a node whose clock is ahead only if it uses readFirst', async () => {
+  it('wins over an unseen write from a node whose clock is ahead only if the update uses the readFirst option', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     const consistency = writeMajority({ timeoutMs })
@@ -231,7 +231,7 @@ describe('the modify function of an update', () => {
 })
 
 describe('a replicated key', () => {
-  it('fails and counts each read, subscribe, update, get or delete that uses the wrong type, with KEY_HAS_OTHER_TYPE', async () => {
+  it('throws KEY_HAS_OTHER_TYPE, and counts the error, when read, subscribe, update, get or delete uses the wrong CRDT type', async () => {
     await using cluster = await replicatedCluster()
     const data = dataOf(cluster.nodes[0])
     const wrong = GCounterKey.create('prices')
@@ -249,7 +249,7 @@ describe('a replicated key', () => {
     expect(data.read(Prices)?.toJSON()).toEqual({ apple: 3 })
   })
 
-  it('keeps separate values on two nodes that use different types for it, while other keys still replicate', async () => {
+  it('keeps separate values on two nodes that use different CRDT types for its name, while other keys still replicate', async () => {
     await using cluster = await replicatedCluster()
     const [a, b, c] = cluster.nodes
     cluster.network.partition([a, c], [b])
@@ -285,7 +285,7 @@ describe('a replicated key', () => {
   })
 })
 
-it('update rejects a misspelled consistency option with a suggestion, and writes nothing', async () => {
+it('DistributedData.update rejects a misspelled `consistency` option with a suggestion, and writes nothing', async () => {
   await using cluster = await replicatedCluster()
   const data = dataOf(cluster.nodes[0])
   const options = { consistancy: writeAll({ timeoutMs }) } as object

@@ -51,7 +51,7 @@ async function start<M>(
   return { cluster, clock: cluster.clock, a, b, near, far, logged, [Symbol.asyncDispose]: dispose }
 }
 
-describe('an entity backlog that takes longer than handOffTimeoutMs', () => {
+describe("an entity's message backlog that takes longer than handOffTimeoutMs to process", () => {
   const worker = (done: number[]) => (sleep: (ms: number) => Promise<void>) =>
     Behaviors.receive<number>(async (n) => {
       await sleep(100)
@@ -82,7 +82,7 @@ describe('an entity backlog that takes longer than handOffTimeoutMs', () => {
   )
 
   it.each([{}, { stopMessage: { n: -1 } }, { rememberEntities: true }])(
-    'moves to the new owner when the node leaves, ahead of messages buffered later (%j)',
+    "moves to the shard's new owner when the node leaves, and is processed there before messages that were sent later (%j)",
     { tags: 'long' },
     async (options) => {
       type Job = { n: number; raw?: string; replyTo?: ActorRef<string> }
@@ -131,7 +131,7 @@ describe('an entity backlog that takes longer than handOffTimeoutMs', () => {
   )
 
   it(
-    'can still send its results to entities of another type while the last node shuts down',
+    "is processed completely during the last node's shutdown, and entities of another type still receive the results",
     { tags: 'long' },
     async () => {
       const done: number[] = []
@@ -184,7 +184,7 @@ describe('an entity backlog that takes longer than handOffTimeoutMs', () => {
     [1, 1],
     [2, 2],
   ])(
-    'is also processed completely by a cluster singleton at shutdown (%i nodes, %i stop)',
+    'is also processed completely at shutdown if the actor is a cluster singleton (nodes: %i, stopping: %i)',
     { tags: 'long' },
     async (nodes, stopping) => {
       const done: number[] = []
@@ -204,7 +204,7 @@ describe('an entity backlog that takes longer than handOffTimeoutMs', () => {
 })
 
 it.each([false, true])(
-  'commands stashed by a persistent entity move with it to the new owner (pipelining: %s)',
+  "commands that a persistent entity has stashed move with the entity to the shard's new owner (pipelining: %s)",
   async (pipelining) => {
     const store = memoryStore()
     let stored: readonly number[] = []
@@ -274,7 +274,7 @@ describe.each(['leave', 'eviction'])(
     )
 
     it.each([{}, { stopMessage: 'Stop' }])(
-      'receives a pending timer of the previous incarnation once and on time (%j)',
+      "receives the message of the previous incarnation's pending timer once and on time (%j)",
       { tags: 'long' },
       async (options) => {
         const fired: number[] = []
@@ -299,7 +299,7 @@ describe.each(['leave', 'eviction'])(
     )
 
     it.each(['same key', 'same message', 'after loading'])(
-      'gets no duplicate of a pending timer that it starts again itself: %s',
+      'gets only one timer message if it starts the same timer that the previous incarnation left pending: %s',
       { tags: 'long' },
       async (how) => {
         const fired: string[] = []
@@ -374,7 +374,7 @@ it('passivate() lets the entity receive a pending pipeToSelf result before it st
 })
 
 it.each(['near', 'far'] as const)(
-  'a handoff under load serves asks that an entity makes indirectly through an external service (%s node)',
+  'a shard handoff under load still serves asks that an entity sends to its own shard through an external service (%s node)',
   { tags: 'long' },
   async (side) => {
     type Request = { type: string; replyTo: ActorRef<string> }
@@ -408,7 +408,7 @@ it.each(['near', 'far'] as const)(
   },
 )
 
-it("a leaving node waits for an entity's pipeToSelf results and the messages stashed until they arrive", async () => {
+it('a leaving node lets an entity handle its pending pipeToSelf results, and the messages that it stashed while waiting for them', async () => {
   const done: number[] = []
   await using pair = await start<number | 'Saved'>((sleep) =>
     Behaviors.setup((context) => {
@@ -442,7 +442,7 @@ it("a leaving node waits for an entity's pipeToSelf results and the messages sta
 })
 
 it.each([false, true])(
-  'a handoff serves the asks that a stopping entity awaits from its own shard (rememberEntities: %s)',
+  'a shard handoff still serves the asks that a stopping entity sends to another entity of the same shard (rememberEntities: %s)',
   async (rememberEntities) => {
     type Request = { readonly replyTo: ActorRef<string> }
     const ask = (from: 'near' | 'far', id: string): Promise<string> =>
@@ -488,7 +488,7 @@ describe("an entity's pending single timer", () => {
     ['new keys', {}],
     ['one key', ONE.settings],
   ])(
-    'does not prevent idle passivation if the entity keeps restarting it (%s, %j)',
+    'does not prevent idle passivation if the entity starts a new timer each time one fires (%s, %j)',
     { tags: 'long' },
     async (keys, settings) => {
       let ticks = 0
@@ -508,7 +508,7 @@ describe("an entity's pending single timer", () => {
     },
   )
 
-  it('is named in a warning if its message cannot be sent to the new owner', async () => {
+  it('is named in a warning if its message cannot be serialized when the entity moves to another node', async () => {
     await using pair = await start<unknown>(() =>
       Behaviors.receive((_, { timers }) => {
         timers.startSingleTimer('expire', { run: () => {} }, 10_000)
@@ -526,47 +526,55 @@ describe("buffered messages that exceed the connection's send queue", () => {
   type Reading = { readonly n: number; readonly raw?: string }
   const raw = 'x'.repeat(20_000)
 
-  it('arrive completely and in order from a region that is leaving', { tags: 'long' }, async () => {
-    const got: number[] = []
-    await using pair = await start<Reading>((sleep) =>
-      Behaviors.receive(({ n }) => {
-        if (n < 0) return sleep(1_000).then(() => Behaviors.same)
-        got.push(n)
-        return Behaviors.same
-      }),
-    )
-    pair.cluster.network.limitBandwidth(10e6, 'a', 'b')
-    const ref = pair.near.entityRef('x')
-    ref.tell({ n: -1 })
-    const leaving = pair.a.stop()
-    await pair.clock.advance(500)
-    for (const n of range(500)) ref.tell({ n, raw })
-    await pair.clock.until(() => got.length > 0)
-    ref.tell({ n: 500 })
-    await pair.cluster.run(leaving)
+  it(
+    'arrive completely and in order when a leaving shard region forwards them',
+    { tags: 'long' },
+    async () => {
+      const got: number[] = []
+      await using pair = await start<Reading>((sleep) =>
+        Behaviors.receive(({ n }) => {
+          if (n < 0) return sleep(1_000).then(() => Behaviors.same)
+          got.push(n)
+          return Behaviors.same
+        }),
+      )
+      pair.cluster.network.limitBandwidth(10e6, 'a', 'b')
+      const ref = pair.near.entityRef('x')
+      ref.tell({ n: -1 })
+      const leaving = pair.a.stop()
+      await pair.clock.advance(500)
+      for (const n of range(500)) ref.tell({ n, raw })
+      await pair.clock.until(() => got.length > 0)
+      ref.tell({ n: 500 })
+      await pair.cluster.run(leaving)
 
-    expect(got).toEqual(range(501))
-  })
+      expect(got).toEqual(range(501))
+    },
+  )
 
-  it('arrive completely and in order from a singleton proxy', { tags: 'long' }, async () => {
-    const got: number[] = []
-    await using cluster = await TestCluster.start({ nodes: 2 })
-    const [a, b] = cluster.nodes
-    cluster.network.limitBandwidth(10e6, 'b', 'a')
-    const init = ({ system }: SimulatedNode) =>
-      ClusterSingleton.get(system).init({
-        name: 'meter',
-        behavior: () => Behaviors.receive<Reading>(({ n }) => (got.push(n), Behaviors.same)),
-      })
-    const proxy = init(b)
-    for (const n of range(500)) proxy.tell({ n, raw })
-    init(a)
-    await cluster.clock.until(() => got.length > 0)
-    proxy.tell({ n: 500 })
-    await cluster.clock.advance('5s')
+  it(
+    'arrive completely and in order when a singleton proxy forwards them',
+    { tags: 'long' },
+    async () => {
+      const got: number[] = []
+      await using cluster = await TestCluster.start({ nodes: 2 })
+      const [a, b] = cluster.nodes
+      cluster.network.limitBandwidth(10e6, 'b', 'a')
+      const init = ({ system }: SimulatedNode) =>
+        ClusterSingleton.get(system).init({
+          name: 'meter',
+          behavior: () => Behaviors.receive<Reading>(({ n }) => (got.push(n), Behaviors.same)),
+        })
+      const proxy = init(b)
+      for (const n of range(500)) proxy.tell({ n, raw })
+      init(a)
+      await cluster.clock.until(() => got.length > 0)
+      proxy.tell({ n: 500 })
+      await cluster.clock.advance('5s')
 
-    expect(got).toEqual(range(501))
-  })
+      expect(got).toEqual(range(501))
+    },
+  )
 })
 
 describe('an entity that moves to another node with a long backlog', () => {
@@ -575,7 +583,7 @@ describe('an entity that moves to another node with a long backlog', () => {
     ['tell', { type: 'Tick' }],
     ['pipe', { type: 'Tick' }],
   ])(
-    'does not forward the messages that it sent to itself (%s %j)',
+    'does not take the messages that it sent to itself along to the new node (%s %j)',
     { tags: 'long' },
     async (how, tick) => {
       const done: number[] = []
@@ -603,7 +611,7 @@ describe('an entity that moves to another node with a long backlog', () => {
   )
 
   it.each([false, true])(
-    'gets its timers back before the backlog runs, so a queued message can cancel one (rememberEntities: %s)',
+    'has its timers restored before it processes the backlog, so a queued message can still cancel a timer (rememberEntities: %s)',
     { tags: 'long' },
     async (rememberEntities) => {
       const fired: string[] = []
@@ -691,7 +699,7 @@ it.each(['deadline', 'another key'])(
 )
 
 it.each(['tell', 'timer'])(
-  'an entity that keeps sending to itself does not delay the shutdown of the last node (%s)',
+  'an entity that keeps sending messages to itself does not delay the shutdown of the last node (%s)',
   async (how) => {
     await using pair = await start<string>((sleep) =>
       Behaviors.receive(async (_, { self, timers }) => {
@@ -710,7 +718,7 @@ it.each(['tell', 'timer'])(
   },
 )
 
-it('a singleton that exceeds stopTimeoutMs fails the running ask as stopped by force, and its successor serves the next ask', async () => {
+it("when a singleton is force-stopped after stopTimeoutMs, the ask in progress fails and the singleton's successor serves the next ask", async () => {
   await using cluster = await TestCluster.start({ nodes: 2, settings: localClusterSettings() })
   let requests = 0
   const behavior = () =>
@@ -734,7 +742,7 @@ it('a singleton that exceeds stopTimeoutMs fails the running ask as stopped by f
   ])
 })
 
-it("askAgain retries on the new owner when a leaving node abandons the request's handler", async () => {
+it("askAgain retries on the shard's new owner when a leaving node stops waiting for the handler of the first attempt", async () => {
   await using pair = await start<{ replyTo: ActorRef<string> }>((sleep, _, { name }) =>
     Behaviors.receive(async ({ replyTo }) => {
       if (name === 'a') await sleep(12_000)
@@ -752,7 +760,7 @@ it("askAgain retries on the new owner when a leaving node abandons the request's
 })
 
 it.each(['leave', 'handoff'])(
-  "an entity's stash that is larger than mailboxCapacity survives a %s",
+  "an entity's stashed messages all reach its next incarnation even if they exceed mailboxCapacity (cause: %s)",
   { tags: 'long' },
   async (cause) => {
     const done: number[] = []
@@ -810,7 +818,7 @@ it.each([
   ['for a quick result before its successor starts', 900, true, ['Saved at 900', 'Next at 900']],
   ['only a second for a result while a message waits', 3_000, true, ['Next at 1000']],
 ])(
-  'an entity that passivates itself with a pipeToSelf pending waits %s',
+  'an entity that passivates itself while a pipeToSelf result is pending waits before it stops: %s',
   async (_, saveMs, hasNext, expected) => {
     const got: string[] = []
     let startedAt = 0

@@ -24,7 +24,7 @@ describe('shard allocation strategies', { timeout: 60_000 }, () => {
     expect(Object.values(orders.hosted).every((count) => count > 0)).toBe(true)
   })
 
-  it('externalAllocation places shards at the addresses in shardLocations, and moves them when those change', async () => {
+  it('externalAllocation places shards at the addresses in shardLocations, and moves shards when those addresses change', async () => {
     await using sharded = await ShardedCluster.start({ settings, allocation: externalAllocation })
     const { cluster } = sharded
     const putAll = (address: string) =>
@@ -49,7 +49,7 @@ describe('shard allocation strategies', { timeout: 60_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('asyncAllocation uses the result of allocate, and falls back to another node if it throws or times out', async () => {
+  it('asyncAllocation uses the node returned by allocate, and still allocates the shard if allocate throws or times out', async () => {
     const asked: number[] = []
     const allocation = asyncAllocation({
       timeoutMs: 500,
@@ -77,7 +77,7 @@ describe('shard allocation strategies', { timeout: 60_000 }, () => {
 
 /** RollingUpdateShardAllocationSpec */
 describe('shard allocation during a rolling update', { timeout: 60_000 }, () => {
-  it("sends a leaving node's shards to the newest appVersion, and does not rebalance while versions differ", async () => {
+  it("moves a leaving node's shards to a node with the newest appVersion, and does not rebalance while versions differ", async () => {
     const versions: Record<string, string> = { a: '1.0.0', b: '1.0.0', c: '1.0.0' }
     await using sharded = await ShardedCluster.start({
       settings,

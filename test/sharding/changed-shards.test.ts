@@ -69,7 +69,7 @@ async function feeds(seed = 1, nodes = 3) {
 }
 
 it.each([1, 2, 3, 4, 5, 6])(
-  'each remembered entity runs exactly once after shardBy or spread changes and a node crashes (seed %d)',
+  'each remembered entity runs exactly once after the shardBy or `spread` option is changed and a node crashes (seed %d)',
   async (seed) => {
     await using f = await feeds(seed)
     const { t } = f
@@ -87,7 +87,7 @@ it.each([1, 2, 3, 4, 5, 6])(
   },
 )
 
-it('a remembered entity stored under two shards runs once, and is not restarted after it has passivated itself', async () => {
+it('a remembered entity whose id is stored under two shards runs only once, and is not restarted after it has passivated itself', async () => {
   await using f = await feeds()
   const key = ORSetKey.create<string>('shard-feed|8|3')
   const { data } = f.t.nodes[0]

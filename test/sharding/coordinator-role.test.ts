@@ -10,7 +10,7 @@ const options: ShardedClusterOptions = {
 }
 
 describe(
-  'nodes with only the coordinatorRole (ClusterShardingCoordinatorRoleSpec)',
+  'nodes that have the coordinatorRole but not the hosting role (ClusterShardingCoordinatorRoleSpec)',
   { timeout: 30_000 },
   () => {
     it.each([false, true])(
@@ -29,7 +29,7 @@ describe(
       },
     )
 
-    it('hand the coordinator over when one leaves, without delaying the leave of a hosting node', async () => {
+    it('pass the coordinator on when its node leaves, without delaying a hosting node that leaves next', async () => {
       await using sharded = await ShardedCluster.start(options)
       for (const id of ids) await sharded.where('worker-1', id)
       const address = sharded.on('worker-1').state.coordinator?.address ?? ''

@@ -19,7 +19,7 @@ function compiles(misuse: (...given: never[]) => unknown): void {
 }
 
 describe('the types of reliable delivery to entities', () => {
-  it("infer an entity's delivered and plain message types from its consumer behavior", () => {
+  it("infer from an entity's consumer behavior which message types are delivered reliably and which are plain messages", () => {
     const shop = ShardingConsumerController.create(
       Behaviors.receive((message: Delivery<Order | Refund> | Ask) => {
         if (message.type === 'Ask') message.replyTo.tell(1)
@@ -35,7 +35,7 @@ describe('the types of reliable delivery to entities', () => {
     >()
   })
 
-  it('reject a message that the entities do not accept, and a producer for entities without deliveries', () => {
+  it('reject a message that the entities do not accept, and a producer for entities that accept no reliable deliveries', () => {
     compiles((shops: Shards<Deliverable<Order | Refund> | Ask>) => {
       const controller = ShardingProducerController.create('p', shops)
       expectTypeOf(controller).toEqualTypeOf<Behavior<ShardingProducerCommand<Order | Refund>>>()

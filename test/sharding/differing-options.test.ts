@@ -45,20 +45,20 @@ describe('a node that starts an entity type with different options than its peer
       'coordinatorRole is "host" here and "old" there',
     ],
   ])(
-    'is logged once by the coordinator, with the differing option: %j',
+    'is logged once by the coordinator, in a line that names the differing option: %j',
     async (common, onC, expected) => {
       expect(await differences(common, onC)).toEqual([expected])
     },
   )
 
-  it('is not logged if it is only a proxy and the option matters only to hosts', async () => {
+  it('is not logged if the node is only a proxy and the differing option matters only to nodes that host shards', async () => {
     expect(await differences({ role: 'host', rememberEntities: true }, { role: 'host' })).toEqual(
       [],
     )
   })
 })
 
-it('a node with a different shardBy is named in the log of the node that receives its messages', async () => {
+it('a node logs the address of a peer whose messages show that the peer uses a different shardBy function', async () => {
   const logs = new CapturedLogs()
   const shards = new Map<string, Shards<string>>()
   await using cluster = await TestCluster.start({

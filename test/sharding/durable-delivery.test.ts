@@ -40,7 +40,7 @@ describe('reliable delivery to entities with a durable queue', { timeout: 30_000
     ])
   })
 
-  it('rejects a message that the queue cannot encode and delivers the next one', async () => {
+  it('drops a message that the queue cannot encode as a dead letter, and delivers the next message', async () => {
     await using desks = await OrderDesks.start()
     const { ref } = desks.shop('a', 'shop', { durableQueue: queueOf(desks) })
     const message = { n: 1, items: new Map() }
@@ -77,7 +77,7 @@ describe('reliable delivery to entities with a durable queue', { timeout: 30_000
     expect([replies, desks.of('desk')]).toEqual([[{ type: 'Success', value: 1 }], [1]])
   })
 
-  it('replies with an error if the queue contains a chunked message from a point-to-point producer', async () => {
+  it('replies to the sender with an error if the loaded queue contains a chunk, which only a point-to-point producer writes', async () => {
     await using desks = await OrderDesks.start()
     const { system } = desks.node('a')
     const part = { type: 'Chunk', index: 0, isLast: true, bytes: new Uint8Array(1) } as const

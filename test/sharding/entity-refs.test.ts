@@ -61,7 +61,7 @@ describe('an EntityRef sent to another node', { timeout: 30_000 }, () => {
     expect(world.heard).toEqual(['42: from b'])
   })
 
-  it('still arrives on a node that has not started its type, where messages to it become dead letters', async () => {
+  it('still arrives on a node that has not started the entity type, but messages sent to it there become dead letters', async () => {
     await using world = await cluster()
     const [a, , c] = world.nodes
     let count = 0
@@ -160,7 +160,7 @@ describe('an ask to an entity', { timeout: 30_000 }, () => {
     )
   })
 
-  it('fails without a retry when the local or remote entity throws while handling it', async () => {
+  it('fails, and askAgain does not retry it, when the local or remote entity throws while handling the request', async () => {
     let failures = 0
     const fragile = EntityType.create<Question>('fragile', () =>
       Behaviors.receive(() => {
@@ -224,31 +224,34 @@ describe('an ask to an entity', { timeout: 30_000 }, () => {
   it.each<[string, Duration]>([
     ['crashes', '100ms'],
     ['is partitioned and removed', '60s'],
-  ])("fails with OUTCOME_UNKNOWN when the entity's node %s, within %s", async (fate, within) => {
-    await using world = await TestCluster.start({
-      nodes: 3,
-      start: ({ system }) => void ClusterSharding.get(system).start(Silent),
-    })
-    const [a, b, c] = world.nodes
-    const ended: unknown[] = []
-    for (let id = 0; id < 30; id++) {
-      ClusterSharding.get(a.system)
-        .entityRef(Silent, `${id}`)
-        .ask((replyTo: ActorRef<number>) => ({ replyTo }), { timeoutMs: 600_000 })
-        .catch(({ code }: ActorError) => ended.push(code))
-    }
-    await world.clock.advance('10s')
-    const { entities } = ClusterSharding.get(b.system).start(Silent).state
+  ])(
+    "fails with OUTCOME_UNKNOWN when the entity's node %s (time allowed: %s)",
+    async (fate, within) => {
+      await using world = await TestCluster.start({
+        nodes: 3,
+        start: ({ system }) => void ClusterSharding.get(system).start(Silent),
+      })
+      const [a, b, c] = world.nodes
+      const ended: unknown[] = []
+      for (let id = 0; id < 30; id++) {
+        ClusterSharding.get(a.system)
+          .entityRef(Silent, `${id}`)
+          .ask((replyTo: ActorRef<number>) => ({ replyTo }), { timeoutMs: 600_000 })
+          .catch(({ code }: ActorError) => ended.push(code))
+      }
+      await world.clock.advance('10s')
+      const { entities } = ClusterSharding.get(b.system).start(Silent).state
 
-    if (fate === 'crashes') b.crash()
-    else world.network.isolate(b, [a, c])
-    await world.clock.advance(within)
+      if (fate === 'crashes') b.crash()
+      else world.network.isolate(b, [a, c])
+      await world.clock.advance(within)
 
-    expect(entities).toBeGreaterThan(0)
-    expect(ended).toEqual(Array.from({ length: entities }, () => 'OUTCOME_UNKNOWN'))
-  })
+      expect(entities).toBeGreaterThan(0)
+      expect(ended).toEqual(Array.from({ length: entities }, () => 'OUTCOME_UNKNOWN'))
+    },
+  )
 
-  it('fails with OUTCOME_UNKNOWN once a node that crashed before the send is removed, and later asks succeed', async () => {
+  it("sent after the entity's node crashed fails with OUTCOME_UNKNOWN once that node is removed, and later asks succeed", async () => {
     const where = EntityType.create<Question>('where', ({ id }) =>
       Behaviors.receive(({ replyTo }) => {
         replyTo.tell(Number(id))
@@ -286,7 +289,7 @@ describe('an ask to an entity', { timeout: 30_000 }, () => {
     expect(await askAll(60, 1_000)).toEqual(ids)
   })
 
-  it('fails with NOT_DELIVERED and the reason when the region cannot route it', async () => {
+  it('fails with NOT_DELIVERED, and an error message that gives the reason, when the shard region cannot route the request', async () => {
     await using world = await TestCluster.start({
       nodes: 3,
       start: ({ name, system }) => {

@@ -23,7 +23,7 @@ it.each<[string, unknown]>([
   expect(sharded.cluster.isFormed()).toBe(true)
 })
 
-it("a shardBy that throws drops only that entity's messages, and rejects an ask with the error", async () => {
+it("if shardBy throws for one entity id, only that entity's messages are dropped, and an ask to it rejects with the error", async () => {
   const type = { shardBy: (id: string) => (id === 'bad' ? fail() : id) }
   await using sharded = await ShardedCluster.start({ type })
   sharded.ref('a', 'bad').tell({ type: 'Note', from: 'a', n: 1 })
@@ -43,7 +43,7 @@ it('a singleton whose factory throws is started again', async () => {
   expect(calls).toBe(3)
 })
 
-it('an entity that throws on a message held back after a process pause does not stop the node', async () => {
+it('a node keeps running when an entity throws on a message that was buffered after a process pause', async () => {
   await using cluster = await TestCluster.start({ nodes: 3 })
   let calls = 0
   const type = EntityType.create<string>('x', () => Behaviors.receive(() => (calls++, fail())))

@@ -104,7 +104,7 @@ describe('a sharded actor whose handler throws', () => {
     expect(seen).toEqual([0, ...range(9).slice(3)])
   })
 
-  it('does not receive an ask again that it stashed just before throwing, and the ask fails with NOT_DELIVERED', async () => {
+  it('does not get an ask redelivered if it stashed that ask just before throwing, and the ask fails with NOT_DELIVERED', async () => {
     const seen: number[] = []
     const { t, ask } = await start(() =>
       Behaviors.receive((job, context) => {
@@ -120,7 +120,7 @@ describe('a sharded actor whose handler throws', () => {
   })
 
   it.each(['handoff', 'leave', 'last node'])(
-    'processes its whole backlog in order while it is being stopped: %s',
+    'still processes its whole backlog in order if it throws while it is being stopped (cause of the stop: %s)',
     async (event) => {
       const seen: number[] = []
       const isBad = (n: number) => n % 7 === 3
@@ -145,7 +145,7 @@ describe('a sharded actor whose handler throws', () => {
   })
 
   it.each([SupervisorStrategy.stop, SupervisorStrategy.restart({ limit: 0, withinMs: 1_000 })])(
-    'loses its mailbox if its supervisor stops it (%j)',
+    'loses its queued messages if its supervisor strategy stops it (%j)',
     async (strategy) => {
       const { t, ask } = await start(() =>
         Behaviors.supervise(worker([], (n) => n === 0)).onFailure(strategy),
@@ -172,7 +172,7 @@ describe('a sharded actor that fails before it has consumed a message', () => {
   }
 
   it.each(Object.keys(failing))(
-    'fails an ask at once, and drops a tell after five failed starts: %s',
+    'makes an ask fail at once, and has a tell dropped after five failed starts (it fails %s)',
     async (how) => {
       const { t, ref, ask, starts, logged } = await start(failing[how]!)
       ref.tell({ n: 0 })
@@ -184,14 +184,14 @@ describe('a sharded actor that fails before it has consumed a message', () => {
     },
   )
 
-  it('gives up after five starts even if each setup sends a message to its own ref', async () => {
+  it("is not started more than five times, even if each setup sends a message to the actor's own ref", async () => {
     const { t, ref, starts } = await start(() => (ref.tell({ n: 1 }), failing['in open']!()))
     ref.tell({ n: 0 })
     await t.clock.advance('10s')
     expect(starts).toHaveLength(5)
   })
 
-  it('receives the tells of about the last second once a start succeeds', async () => {
+  it('receives, once a start succeeds, only the tells that were sent in about the last second', async () => {
     const seen: number[] = []
     let isDown = true
     const inner = worker(seen, () => false)
@@ -222,7 +222,7 @@ describe('a sharded actor that fails before it has consumed a message', () => {
     expect(starts[1]! - starts[0]!).toBeLessThan(50)
   })
 
-  it('does not count a mailbox overflow as a consumed message, so the queued asks fail after one start', async () => {
+  it('is started only once for queued asks, which all fail, even if one of them overflowed the mailbox', async () => {
     const { t, ask, starts } = await start(failing['in open']!, {
       settings: { mailboxCapacity: 2 },
     })
@@ -251,7 +251,7 @@ describe('a sharded actor that fails before it has consumed a message', () => {
     expect(seen).toEqual([0, 1, 2])
   })
 
-  it('is still retried, and handles its message, while the last node shuts down', async () => {
+  it('is still restarted, and handles its message, while the last node shuts down', async () => {
     const seen: number[] = []
     const inner = worker(seen, () => false)
     const open = () => starts.length < 3 && refuse()
@@ -268,7 +268,7 @@ it.each([
   [0, 29_000, 34_400],
   [25_000, 25_000, 50_000],
 ])(
-  "an entity's backlog survives a leave when its resource takes %i ms to open and %i ms to close",
+  'an entity loses no queued messages when its node leaves, even if its resource takes %i ms to open and %i ms to close',
   { tags: 'long' },
   async (openMs, closeMs, stopMs) => {
     const seen: number[] = []
@@ -300,7 +300,7 @@ it.each([
 )
 
 it(
-  "a leaving node that has waited for an entity's resource to close still transfers the backlog over a slow link",
+  "a leaving node that has waited for an entity's resource to close still transfers the entity's queued messages over a slow link",
   { tags: 'long' },
   async () => {
     const seen: number[] = []
@@ -325,7 +325,7 @@ it(
 )
 
 it(
-  "a node that leaves during another node's slow handoff passes on its buffered messages in order",
+  "a node that leaves while buffering messages for another node's slow shard handoff passes those messages on in order",
   { tags: 'long' },
   async () => {
     const seen: number[] = []

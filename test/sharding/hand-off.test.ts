@@ -142,7 +142,7 @@ describe('a shard handoff', { timeout: 30_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('delivers messages buffered for a passivating entity before later ones (akka #26957, #29124, actor-ts #893)', async () => {
+  it('delivers messages buffered for a passivating entity before messages sent later (akka #26957, #29124, actor-ts #893)', async () => {
     await using sharded = await ShardedCluster.start()
     const { clock } = sharded.cluster
     const { node: home } = await sharded.where('a', '42')
@@ -165,7 +165,7 @@ describe('a shard handoff', { timeout: 30_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it("keeps messages buffered for a passivating entity ahead of later ones even if the old owner's links are slow", async () => {
+  it("keeps messages buffered for a passivating entity ahead of messages sent later, even if the old owner's links are slow", async () => {
     await using sharded = await ShardedCluster.start()
     const { clock, network } = sharded.cluster
     const { node: home } = await sharded.where('a', '42')
@@ -279,7 +279,7 @@ describe('a graceful leave', { timeout: 30_000 }, () => {
     },
   )
 
-  it("does not lose the messages that the leaving node has buffered for a shard in another node's handoff", async () => {
+  it('does not lose the messages that the leaving node has buffered for a shard that another node is handing off', async () => {
     await using sharded = await ShardedCluster.start({ nodes: 4 })
     const { clock } = sharded.cluster
     const { node: home } = await sharded.where('a', '42')
@@ -300,7 +300,7 @@ describe('a graceful leave', { timeout: 30_000 }, () => {
   })
 
   it(
-    'of two nodes at once, including the coordinator, takes less than 3 s and moves their shards (akka #30362)',
+    'of two nodes at once, one of which runs the coordinator, takes less than 3 s and moves their shards (akka #30362)',
     { tags: 'long' },
     async () => {
       await using sharded = await ShardedCluster.start()
@@ -319,7 +319,7 @@ describe('a graceful leave', { timeout: 30_000 }, () => {
   )
 
   it.each(['0ms', '500ms', '2s'] as const)(
-    'of the last two nodes, %s after the coordinator has left, takes less than 5 s',
+    "of the last two nodes takes less than 5 s when it starts %s after the coordinator's node has left",
     { tags: 'long' },
     async (later) => {
       await using sharded = await ShardedCluster.start()
@@ -361,7 +361,7 @@ describe('a graceful leave', { timeout: 30_000 }, () => {
     await sharded.cluster.run(leaving)
   })
 
-  it('of the last node takes less than 100 ms, although new remembered entities keep being requested (pekko #3552)', async () => {
+  it('of the last node takes less than 100 ms, even while messages for new remembered entities keep arriving (pekko #3552)', async () => {
     await using sharded = await ShardedCluster.start({ nodes: 1, rememberEntities: true })
     const { clock, world } = sharded.cluster
     for (const id of ids) await sharded.where('a', id)

@@ -31,7 +31,7 @@ async function held(isolated: string) {
 }
 
 describe('a partition while downing is suspended', () => {
-  it('does not cause the isolated node to be fenced after a process pause', async () => {
+  it('does not make the isolated node fence itself when it resumes from a process pause', async () => {
     await using t = await held('c')
     const undo = t.sharded.node('c').pause()
     await t.cluster.clock.advance('10s')
@@ -40,7 +40,7 @@ describe('a partition while downing is suspended', () => {
     expect(t.members[2]!.isFenced).toBe(false)
   })
 
-  it('is resolved by downing only a full stable period after the suspension ends', async () => {
+  it('is resolved by downing the isolated node, but only after a new stableAfterMs period once the suspension ends', async () => {
     await using t = await held('c')
     t.resume(...t.members)
     await t.cluster.clock.advance(t.members[0]!.settings.stableAfterMs / 2)

@@ -101,7 +101,7 @@ describe('a node that joins as a shard host', () => {
     },
   )
 
-  it('keeps the shards that it took while no node had finished its setup', async () => {
+  it('keeps the shards that it was given while all nodes were still running their app setup, even after another node becomes ready', async () => {
     await using t = fleet(['setup1', 'setup2'])
     await t.form()
     expect(distinct(await t.getAll(), 'node').size).toBe(2)
@@ -111,7 +111,7 @@ describe('a node that joins as a shard host', () => {
   })
 
   it.each(SEEDS)(
-    'takes over the entity timers of the last ready node even while its own setup is running (seed %d)',
+    "takes over the entities' pending timers when the last ready node leaves, even while its own app setup is still running (seed %d)",
     async (seed) => {
       await using t = fleet(['a', 'setup'], seed)
       await t.form()

@@ -44,7 +44,7 @@ async function counters() {
   return Object.assign(cluster, { add })
 }
 
-it('persistent entities accept writes within seconds after a restart with all clocks set back, despite later stored epochs', async () => {
+it('persistent entities accept writes after a restart with all clocks set back a day, although their stored epochs are in the future', async () => {
   await using cluster = await counters()
   const ids = ['a', 'b', 'c', 'd', 'e']
   for (const id of ids) await cluster.add(id, 1)

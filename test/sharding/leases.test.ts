@@ -45,7 +45,7 @@ describe('a shard that needs a lease (ClusterShardingLeaseSpec)', { timeout: 30_
     expect(sharded.drops).toEqual([])
   })
 
-  it('stops its entities when the lease is lost, and serves them again in a later epoch once it is regained', async () => {
+  it('stops its entities when the lease is lost, and restarts them in a later epoch once the lease is regained', async () => {
     const { sharded, leases } = await leased()
     await using _ = sharded
     const { clock } = sharded.cluster
@@ -87,7 +87,7 @@ describe('a shard that needs a lease (ClusterShardingLeaseSpec)', { timeout: 30_
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('moves to another node when its owner cannot reach the lease store, and that owner hosts again after it recovers', async () => {
+  it('moves to another node when its owner cannot reach the lease store, and the old owner gets shards again once it can', async () => {
     const { sharded, leases } = await leased()
     await using _ = sharded
     const { clock } = sharded.cluster

@@ -4,7 +4,7 @@ import { ShardedCluster } from './sharded-cluster.ts'
 const ids = Array.from({ length: 20 }, (_, i) => `account-${i}`)
 
 describe('the entities on the last of three nodes', { timeout: 30_000 }, () => {
-  it('keep running when one node has crashed and the other stops before its leave can complete', async () => {
+  it('keep running when a second node has crashed and the third node shuts down before its graceful leave can complete', async () => {
     // Longer than it takes to leave: the crash of b is not decided before c is gone.
     await using sharded = await ShardedCluster.start({ clusterSettings: { stableAfterMs: 20_000 } })
     const { clock } = sharded.cluster

@@ -51,7 +51,7 @@ describe('a region that has no coordinator', { timeout: 30_000 }, () => {
     expect(onB).toMatchObject({ isHealthy: false, reason: expect.stringContaining('majority') })
   })
 
-  it('logs that no member has the coordinating role', async () => {
+  it('logs that no member has the role needed to run the coordinator', async () => {
     const complaints = new Complaints()
     await using sharded = await start(complaints, { role: 'host' })
     await sharded.cluster.clock.advance('30s')
@@ -59,7 +59,7 @@ describe('a region that has no coordinator', { timeout: 30_000 }, () => {
     expect(complaints.phrases).toEqual(['no member has the role that coordinates the entity type'])
   })
 
-  it('logs that the coordinator is not responding when no node with the role has started the entity type', async () => {
+  it('logs that the coordinator is not responding when no node with the required role has started the entity type', async () => {
     const complaints = new Complaints()
     const type = EntityType.create('desk', () => Behaviors.empty)
     await using cluster = new TestCluster({

@@ -12,7 +12,7 @@ async function pause(sharded: ShardedCluster, names: readonly string[], ms: numb
 
 describe('a cluster whose nodes are paused together', () => {
   it.each([0, 3, 10, 30, 100, 255, 270, 400, 510, 760, 1_000, 1_500, 3_100, 6_000])(
-    'recovers within seconds from a pause %i ms after its start',
+    'recovers within seconds from a 30 s pause that begins %i ms after the cluster starts',
     { tags: 'long' },
     async (afterMs) => {
       await using sharded = await ShardedCluster.start({}, [])
@@ -30,7 +30,7 @@ describe('a cluster whose nodes are paused together', () => {
     },
   )
 
-  it('unfences a paused majority after the remaining node has shut down', async () => {
+  it('lifts the fencing of two paused nodes out of three once they resume and the third node has shut down', async () => {
     await using sharded = await ShardedCluster.start()
     await pause(sharded, ['a', 'b'], 30_000)
     await sharded.cluster.clock.advance('2s')
@@ -40,7 +40,7 @@ describe('a cluster whose nodes are paused together', () => {
     expect(sharded.node('b').cluster.isFenced).toBe(false)
   })
 
-  it('keeps a paused majority fenced if the downing strategy may have removed it', async () => {
+  it('keeps a paused majority fenced after it resumes if the downing strategy (KeepOldest) may have removed those nodes', async () => {
     const downing = { strategy: 'KeepOldest', downIfAlone: false } as const
     await using sharded = await ShardedCluster.start({ clusterSettings: { downing } })
     sharded.cluster.network.partition(['a'], ['b', 'c'])
@@ -52,7 +52,7 @@ describe('a cluster whose nodes are paused together', () => {
   })
 })
 
-describe('repeated pauses below stallLimitMs', () => {
+describe('repeated process pauses that are each shorter than stallLimitMs', () => {
   const { stallLimitMs, stableAfterMs, heartbeatIntervalMs, acceptablePauseMs } =
     defaultClusterSettings
   const clusterSettings = { stallLimitMs, stableAfterMs, heartbeatIntervalMs, acceptablePauseMs }
@@ -61,27 +61,30 @@ describe('repeated pauses below stallLimitMs', () => {
     [3, ['c'], 8_900],
     [3, ['c'], 2_500],
     [5, ['d', 'e'], 8_900],
-  ])('fence a partitioned minority (%i nodes, %j, %i ms)', async (nodes, minority, ms) => {
-    await using sharded = await ShardedCluster.start({ nodes, clusterSettings })
-    const { clock, network, world } = sharded.cluster
-    const name = minority[0] ?? ''
-    let own = ''
-    for (const id of ids) if ((await sharded.where(name, id)).node === name) own = id
-    await clock.advance('2s')
-    const names = sharded.cluster.nodes.map((node) => node.name)
-    network.partition(minority, names.slice(0, -minority.length))
-    const cutAt = world.now
+  ])(
+    'still make a partitioned minority stop serving its entities (nodes: %i, minority: %j, pause: %i ms)',
+    async (nodes, minority, ms) => {
+      await using sharded = await ShardedCluster.start({ nodes, clusterSettings })
+      const { clock, network, world } = sharded.cluster
+      const name = minority[0] ?? ''
+      let own = ''
+      for (const id of ids) if ((await sharded.where(name, id)).node === name) own = id
+      await clock.advance('2s')
+      const names = sharded.cluster.nodes.map((node) => node.name)
+      network.partition(minority, names.slice(0, -minority.length))
+      const cutAt = world.now
 
-    while (world.now - cutAt < 40_000) {
-      await pause(sharded, minority, ms)
-      sharded.ref(name, own).tell({ type: 'Note', from: name, n: world.now - cutAt })
-      await clock.advance(50)
-    }
+      while (world.now - cutAt < 40_000) {
+        await pause(sharded, minority, ms)
+        sharded.ref(name, own).tell({ type: 'Note', from: name, n: world.now - cutAt })
+        await clock.advance(50)
+      }
 
-    const servedAt = sharded.books.of(own, name)
-    expect(servedAt.length).toBeGreaterThan(0)
-    expect(Math.max(...servedAt)).toBeLessThan(stallLimitMs + 2 * heartbeatIntervalMs)
-  })
+      const servedAt = sharded.books.of(own, name)
+      expect(servedAt.length).toBeGreaterThan(0)
+      expect(Math.max(...servedAt)).toBeLessThan(stallLimitMs + 2 * heartbeatIntervalMs)
+    },
+  )
 
   it('do not fence a node that can still reach a majority', async () => {
     await using sharded = await ShardedCluster.start({ clusterSettings })

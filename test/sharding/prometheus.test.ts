@@ -19,7 +19,7 @@ const Account = EntityType.create<Deposit>('account', ({ id, epoch }) =>
   }),
 )
 
-it('registerActorMetrics exposes the metrics of the cluster, sharding, persistence and replicator, even if they start later', async () => {
+it('registerActorMetrics exposes cluster, sharding, persistence and replicator metrics, even if those components start after the call', async () => {
   const registry = new Registry()
   const options = { settings: { shards: 2 } }
   await using cluster = await TestCluster.start({

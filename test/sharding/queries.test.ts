@@ -31,7 +31,7 @@ describe('sharding statistics and health', { timeout: 30_000 }, () => {
     expect(sharded.on('b').state.entities).toBeGreaterThan(0)
   })
 
-  it('include the responsive nodes in clusterStats, and no counts for a paused node', async () => {
+  it('include counts for the responsive nodes in clusterStats, but none for a paused node', async () => {
     await using sharded = await ShardedCluster.start()
     for (const id of ids) await sharded.where('a', id)
     sharded.node('c').pause()
@@ -43,7 +43,7 @@ describe('sharding statistics and health', { timeout: 30_000 }, () => {
     expect(counts['b']).toBe(sharded.on('b').state.entities)
   })
 
-  it("report the type as unhealthy, listing a crashed node's shards, until those shards can be reallocated", async () => {
+  it("report an entity type as unhealthy, listing a crashed node's shards, until those shards can be reallocated", async () => {
     await using sharded = await ShardedCluster.start()
     const { clock } = sharded.cluster
     const health = () => sharded.cluster.run(sharded.on('b').health({ timeoutMs: 1_000 }))

@@ -23,7 +23,7 @@ async function slowestAnswer(sharded: ShardedCluster, name: string): Promise<num
   return Math.max(...(await sharded.cluster.run(Promise.all(ids.map(ask)))))
 }
 
-describe('a node that is downed for a broken link and then partitioned before it learns of that', () => {
+describe('a node that is downed because of a broken link, and is partitioned before it learns that it was downed', () => {
   it(
     'stops its entities before they start on other nodes (akka #22870, #17200)',
     { tags: 'long' },
@@ -70,7 +70,7 @@ describe('a downed node', () => {
 
 describe('sharding after a node crash', { timeout: 30_000 }, () => {
   it(
-    "restarts the node's entities on other nodes within 11 s, never running one twice (akka #29131, #29034, #32892)",
+    "restarts the node's entities on other nodes within 11 s, and never runs an entity twice (akka #29131, #29034, #32892)",
     { tags: 'long' },
     async () => {
       await using sharded = await ShardedCluster.start()
@@ -88,7 +88,7 @@ describe('sharding after a node crash', { timeout: 30_000 }, () => {
   )
 
   it(
-    'reports the removed node, its waiting shards and the remaining wait in the log and in clusterStats',
+    'logs the removed node and the time until its shards are reallocated, and lists those shards as waiting in clusterStats',
     { tags: 'long' },
     async () => {
       const logs = new CapturedLogs()
@@ -120,7 +120,7 @@ describe('sharding after a node crash', { timeout: 30_000 }, () => {
     [10_000, 30_000],
     [7_000, 24_000],
   ])(
-    'with stableAfterMs %i gets a reply from every entity within about %i ms',
+    'with stableAfterMs set to %i, serves every entity again within about %i ms',
     { tags: 'long' },
     async (stableAfterMs, withinMs) => {
       const clusterSettings = { ...defaultClusterSettings, stableAfterMs }
@@ -134,7 +134,7 @@ describe('sharding after a node crash', { timeout: 30_000 }, () => {
   )
 
   it(
-    'gets a reply from every entity within 2 s if the node restarts at once',
+    'serves every entity again within 2 s if the node restarts at once',
     { tags: 'long' },
     async () => {
       await using sharded = await ShardedCluster.start()
@@ -146,7 +146,7 @@ describe('sharding after a node crash', { timeout: 30_000 }, () => {
     },
   )
 
-  it('gets a reply from every entity within 2 s if the requests start 100 ms after the node restarts', async () => {
+  it('serves every entity again within 2 s if the requests start 100 ms after the node restarts', async () => {
     await using sharded = await ShardedCluster.start()
     for (const id of ids) await sharded.where('a', id)
     await sharded.node('b').restart()
@@ -156,7 +156,7 @@ describe('sharding after a node crash', { timeout: 30_000 }, () => {
   })
 
   it(
-    'ends the removal margin early when the node restarts after its removal',
+    "reallocates the node's shards before the removal margin ends if the node restarts after its removal",
     { tags: 'long' },
     async () => {
       const clusterSettings = { ...localClusterSettings(), stableAfterMs: 10_000 }
@@ -174,7 +174,7 @@ describe('sharding after a node crash', { timeout: 30_000 }, () => {
   )
 
   it(
-    'does not make a later coordinator wait out the same removal margin again',
+    'does not make a later coordinator wait again for a removal margin that has already passed',
     { tags: 'long' },
     async () => {
       const clusterSettings = { ...localClusterSettings(), stableAfterMs: 10_000 }
@@ -199,7 +199,7 @@ describe('sharding after a node crash', { timeout: 30_000 }, () => {
   )
 
   it(
-    "keeps other nodes' shards in place if the coordinator crashed, and reallocates its shards in later epochs (actor-ts #1188)",
+    "reallocates a crashed coordinator node's shards in later epochs, and keeps the other nodes' shards in place (actor-ts #1188)",
     { tags: 'long' },
     async () => {
       await using sharded = await ShardedCluster.start()
@@ -218,7 +218,7 @@ describe('sharding after a node crash', { timeout: 30_000 }, () => {
     },
   )
 
-  it('recovers within 4 s when a region reports the term of a later coordinator that has left no stored state', async () => {
+  it('serves every entity within 4 s after a region reports a later coordinator term for which no state is stored', async () => {
     await using sharded = await ShardedCluster.start({ settings: { shards: 100 } })
     const { clock } = sharded.cluster
     await sharded.where('c', ids[0] ?? '')
@@ -252,7 +252,7 @@ describe('sharding after a node crash', { timeout: 30_000 }, () => {
   })
 
   it(
-    'gets a reply from every entity within 4 s when the nodes crash and restart in turn every few seconds',
+    'serves every entity again within 4 s when the nodes crash and restart in turn every few seconds',
     { tags: 'long' },
     async () => {
       await using sharded = await ShardedCluster.start()
@@ -294,15 +294,18 @@ describe('a coordinator whose wall clock is an hour ahead', { timeout: 30_000 },
   it.each([
     ['from the start', 0, HOUR_MS],
     ['since a moment ago', HOUR_MS, 0],
-  ])('allocates shards without delay: clock ahead %s', async (_, laterMs, earlierMs) => {
-    await using sharded = await ShardedCluster.start({}, [])
-    sharded.node('a').jumpWall(earlierMs)
-    await sharded.cluster.form()
-    expect(sharded.on('b').state.coordinator?.address).toBe('a:2551')
-    sharded.node('a').jumpWall(laterMs)
+  ])(
+    'allocates shards without delay (the clock has been ahead %s)',
+    async (_, laterMs, earlierMs) => {
+      await using sharded = await ShardedCluster.start({}, [])
+      sharded.node('a').jumpWall(earlierMs)
+      await sharded.cluster.form()
+      expect(sharded.on('b').state.coordinator?.address).toBe('a:2551')
+      sharded.node('a').jumpWall(laterMs)
 
-    expect(await slowestAnswer(sharded, 'b')).toBeLessThan(1_000)
-  })
+      expect(await slowestAnswer(sharded, 'b')).toBeLessThan(1_000)
+    },
+  )
 
   it('hands over to a successor that serves all entities within a second', async () => {
     await using sharded = await ShardedCluster.start()
@@ -353,7 +356,7 @@ describe('sharding during a network partition', { timeout: 30_000 }, () => {
   })
 
   it(
-    "stops a minority node's entities in time even if the minority's leader crashes before it decides",
+    "stops the minority's entities before the majority starts them, even if the minority's leader crashes before its downing decision",
     { tags: 'long' },
     async () => {
       await using sharded = await ShardedCluster.start({ nodes: 5 })

@@ -53,7 +53,7 @@ describe('reliable delivery to entities', { timeout: 30_000 }, () => {
     expect(await desks.cluster.run(asking)).toBe(1)
   })
 
-  it('reports to the producer which entities have demand and how many messages are buffered for the others', async () => {
+  it('tells the producer which entities can take more messages, and how many messages are buffered for each entity that cannot', async () => {
     await using desks = await OrderDesks.start()
     const { requests, send } = desks.shop('a', 'shop', { settings: { windowMax: 2 } })
     desks.isConfirming = false
@@ -111,7 +111,7 @@ describe('reliable delivery to entities', { timeout: 30_000 }, () => {
     expect(desks.of('desk')).toEqual([1, 2, 2, 2, 3])
   })
 
-  it('forgets an idle entity after forgetAfterMs, and still delivers a later message to it', async () => {
+  it('forgets an idle entity after forgetAfterMs, and still delivers a later message to that entity', async () => {
     await using desks = await OrderDesks.start()
     const { requests, send } = desks.shop('a', 'shop', { settings: { forgetAfterMs: 10_000 } })
     await desks.settle()
@@ -142,7 +142,7 @@ describe('reliable delivery to entities', { timeout: 30_000 }, () => {
     expect(desks.received.at(-1)).toMatchObject({ n: 6, seqNr: 1 })
   })
 
-  it('rejects direct sends beyond bufferMax with DeliveryBufferFull, but reserves room for a message requested from the producer', async () => {
+  it('rejects unrequested Deliver messages with DeliveryBufferFull at bufferMax, reserving room for the message that it has requested', async () => {
     await using desks = await OrderDesks.start()
     const { ref, send } = desks.shop('a', 'shop', { settings: { bufferMax: 3 } })
     const { system } = desks.node('a')
@@ -241,7 +241,7 @@ describe('an entity that receives reliable deliveries', { timeout: 30_000 }, () 
     ['restarts', SupervisorStrategy.restart()],
     ['goes on', SupervisorStrategy.resume],
   ])(
-    'receives a message again after a delay if it throws on that message and %s',
+    'receives a message again after a delay if it throws on that message (the entity then %s)',
     async (_, strategy) => {
       await using desks = await OrderDesks.start({ strategy })
       const { ref } = desks.shop('a', 'shop')

@@ -51,7 +51,7 @@ describe('remembered entities', { timeout: 60_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('restart after restartAfterMs when they fail or stop without passivating', async () => {
+  it('restart once restartAfterMs has passed if they fail or stop without passivating', async () => {
     await using sharded = await rememberingCluster()
     sharded.ref('a', 'account-1').tell({ type: 'Fail' })
     sharded.ref('a', 'account-2').tell({ type: 'Close' })
@@ -97,7 +97,7 @@ describe('remembered entities', { timeout: 60_000 }, () => {
   )
 
   it(
-    "run on other nodes while one node's disk is unreadable, and on that node again after it recovers",
+    "run on other nodes while one node's disk is unreadable, and on that node again once the disk recovers",
     { tags: 'long' },
     async () => {
       await using sharded = await rememberingCluster()
@@ -137,7 +137,7 @@ describe('remembered entities', { timeout: 60_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('all restart even if their node is paused and fenced while it is starting them', async () => {
+  it('all restart even if their node is paused and fenced in the middle of starting them', async () => {
     await using sharded = await ShardedCluster.start({
       rememberEntities: true,
       settings: { ...settings, startsPerSecond: 10 },
@@ -215,7 +215,7 @@ describe('the rememberEntities option', { timeout: 60_000 }, () => {
     expect(sharded.log.liveOf('account-1')).toHaveLength(1)
   })
 
-  it('restarts entities at startsPerSecond, but a requested entity at once (akka #20744, akka.net #7447)', async () => {
+  it('restarts remembered entities at the startsPerSecond rate, but at once if a message arrives for one (akka #20744, akka.net #7447)', async () => {
     await using sharded = await ShardedCluster.start({
       nodes: 1,
       rememberEntities: true,
@@ -235,7 +235,7 @@ describe('the rememberEntities option', { timeout: 60_000 }, () => {
   })
 
   it(
-    "does not block a leave or lose a new entity's message while all disks are full",
+    'does not block a graceful leave, or lose a message to a new entity, while all disks are full',
     { tags: 'long' },
     async () => {
       await using sharded = await rememberingCluster()

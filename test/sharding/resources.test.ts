@@ -85,10 +85,10 @@ async function fixture(kind: string, closeMs: number, passivateAfterMs = 600_000
 const IN_TURN = ['open', 'closing', 'closed', 'open']
 
 describe.each(['entity', 'singleton', 'entity child', 'singleton child'])(
-  'a resource held with withResource by: %s',
+  'a resource that an actor holds through withResource (actor: %s)',
   (kind) => {
     it.each([2_000, 28_000])(
-      'is opened on the next node only after the leaving node has closed it, which takes %i ms',
+      'is opened on the next node only after the leaving node has closed it (closing takes %i ms)',
       async (closeMs) => {
         const { notes, owner, other, getWhileClosing } = await fixture(kind, closeMs)
         const stopped = owner.stop()
@@ -97,7 +97,7 @@ describe.each(['entity', 'singleton', 'entity child', 'singleton child'])(
       },
     )
 
-    it('is reopened only after it has closed following a failure, and a message sent meanwhile is not lost', async () => {
+    it('is reopened after an actor failure only once it has closed, and a message sent in between is not lost', async () => {
       const { notes, ref, owner, getWhileClosing } = await fixture(kind, 3_000)
       ref.tell({ type: 'Fail' })
       expect([await getWhileClosing(), notes]).toEqual([owner.name, IN_TURN])
@@ -117,7 +117,7 @@ it('a passivating entity is not stopped by force while its resource closes', asy
   expect(logs.matching({ pattern: /by force/ })).toEqual([])
 })
 
-it('a singleton waits a bounded time for its pipeToSelf results before a handover', async () => {
+it('a singleton waits for its pending pipeToSelf results before it moves to another node, but only for a limited time', async () => {
   const { t, logs, ref, owner } = await fixture('singleton', 1)
   const replies = [4_000, 600_000].map((workMs) =>
     request(ref, { type: 'Get', workMs }).catch(() => 'lost'),

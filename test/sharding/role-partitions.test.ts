@@ -10,7 +10,7 @@ interface Where {
 }
 
 /** ClusterShardingRolePartitioningSpec */
-it('two entity types with different roles have separate coordinators, and each waits only for its own hostsMin', async () => {
+it('two entity types with different roles have separate coordinators, and each type waits only for its own hostsMin number of hosts', async () => {
   const hostsMin = { cat: 2, dog: 3 }
   const shards = new Map<string, Shards<Where>>()
   const cluster = new TestCluster({

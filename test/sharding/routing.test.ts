@@ -63,7 +63,7 @@ describe('an entity', { timeout: 30_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('that stops itself does not lose a message sent before the region has noticed the stop', async () => {
+  it('that stops itself does not lose a message sent before the shard region has noticed the stop', async () => {
     await using sharded = await ShardedCluster.start({ nodes: 1 })
     await sharded.where('a', '42')
     const ref = sharded.ref('a', '42')
@@ -145,7 +145,7 @@ describe('ClusterSharding.start', { timeout: 30_000 }, () => {
     )
   })
 
-  it('throws ENTITY_TYPE_STARTED_OTHERWISE naming the differences when it is repeated with other options', async () => {
+  it('throws ENTITY_TYPE_STARTED_OTHERWISE, naming the differing options, when it is called again with different options', async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const sharding = ClusterSharding.get(cluster.nodes[0].system)
     const type = EntityType.create<never>('account', () => Behaviors.empty)
@@ -184,7 +184,7 @@ describe('ClusterSharding.start', { timeout: 30_000 }, () => {
     )
   })
 
-  it('must be called before entityRef, which also rejects an empty id', async () => {
+  it('must be called before entityRef, which otherwise throws ENTITY_TYPE_NOT_STARTED', async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const sharding = ClusterSharding.get(cluster.nodes[0].system)
     const type = EntityType.create<never>('later', () => Behaviors.empty)
@@ -198,7 +198,7 @@ describe('ClusterSharding.start', { timeout: 30_000 }, () => {
     )
   })
 
-  it("with a different shard count than the coordinator's makes messages dead letters (akka #22289, actor-ts #633, #1026)", async () => {
+  it("with a shard count that differs from the coordinator's turns messages into dead letters (akka #22289, actor-ts #633, #1026)", async () => {
     await using cluster = await TestCluster.start({ nodes: 2, settings: localClusterSettings() })
     const [a, b] = cluster.nodes
     const type = EntityType.create<string>('odd', () => Behaviors.ignore)
@@ -214,7 +214,7 @@ describe('ClusterSharding.start', { timeout: 30_000 }, () => {
   })
 })
 
-describe('hostsMin', { timeout: 30_000 }, () => {
+describe('the hostsMin setting', { timeout: 30_000 }, () => {
   it('delays the first shard allocation until that many hosts have joined, and then spreads the shards evenly', async () => {
     await using sharded = await ShardedCluster.start(
       { settings: { hostsMin: 3, rebalanceMs: 3_600_000 } },

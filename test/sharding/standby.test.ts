@@ -56,7 +56,7 @@ describe('a node on standby', () => {
     },
   )
 
-  it('counts toward hostsMin in a new cluster, and then hands its shards to the ready node', async () => {
+  it('counts toward the hostsMin minimum in a new cluster, and then hands its shards to the node that is ready', async () => {
     await using sharded = await ShardedCluster.start({
       settings: { hostsMin: 3 },
       standby: ({ name }) => name !== 'a',

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { ShardedCluster } from './sharded-cluster.ts'
 
-it('messages held back on a node that is fenced after a process pause are reported as dropped when the node stops', async () => {
+it('messages buffered on a node that is fenced after a process pause are reported as dropped when the node stops', async () => {
   await using sharded = await ShardedCluster.start()
   const { clock, network } = sharded.cluster
   const { node: home } = await sharded.where('a', '42')

@@ -82,7 +82,7 @@ describe('Shards.stopShards (StopShardsSpec)', { timeout: 30_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('rejects if entities are remembered or a shard number is out of range', async () => {
+  it('rejects if the entity type uses rememberEntities, or if a shard number is out of range', async () => {
     await using remembered = await ShardedCluster.start({ nodes: ['a'], rememberEntities: true })
     await expect(remembered.on('a').stopShards([1], { timeoutMs: 1_000 })).rejects.toMatchObject({
       code: 'SHARDS_REMEMBERED',

@@ -10,7 +10,7 @@ it.each([
   { nodes: 2, victims: ['a'], afterMs: 4_000 },
   { nodes: 3, victims: ['a', 'b'], afterMs: 0 },
 ])(
-  'entities fail over within 2 s when a crashed node is downed with hasStopped: %j',
+  "a crashed node's entities fail over within 2 s when the node is downed with the hasStopped option (setup: %j)",
   async (setup) => {
     await using sharded = await ShardedCluster.start({ nodes: setup.nodes })
     const { clock, nodes, world } = sharded.cluster

@@ -15,7 +15,7 @@ function spread(...counters: readonly BoundedCounter[]): void {
 }
 
 describe('BoundedCounter', () => {
-  it('lets a replica decrement only as far as its own rights allow', () => {
+  it("lets a replica decrement only by its own share of the value (its rights), not by another replica's share", () => {
     const [a, b] = three()
     a.increment(10)
     spread(a, b)
@@ -28,7 +28,7 @@ describe('BoundedCounter', () => {
     expect([a.value, b.value]).toEqual([0, 0])
   })
 
-  it('grants requested rights from the replicas that hold the most first', () => {
+  it('serves a request for decrement rights first from the replica that holds the most rights', () => {
     const [a, b, c] = three()
     a.increment(10)
     b.increment(3)
@@ -45,7 +45,7 @@ describe('BoundedCounter', () => {
     expect(c.request(5)).toBe(2)
   })
 
-  it("transfers a departed replica's remaining rights to the heir named in prune, only once", () => {
+  it("prune transfers a departed replica's unused decrement rights to the named heir, and only once", () => {
     const [a, b] = three()
     a.increment(10)
     a.decrement(4)
@@ -75,7 +75,7 @@ it.each([
   ['a', 'b'],
   ['b', 'a'],
 ])(
-  'BoundedCounter does not duplicate rights that two replicas both took over, after pruning %s and then %s',
+  'BoundedCounter does not double the decrement rights that two replicas took over from one departed replica (prune %s, then %s)',
   (...order) => {
     const [a, b, c] = three()
     a.increment(10)
@@ -89,7 +89,7 @@ it.each([
   },
 )
 
-it('BoundedCounter lists a replica as active while it has an open request for rights', () => {
+it('BoundedCounter.activeReplicas includes a replica that has a pending request for decrement rights', () => {
   const [a, b] = three()
   a.increment(10)
   spread(a, b)

@@ -9,7 +9,7 @@ function knowing(...ranges: readonly (readonly [string, number, number])[]): Cau
 }
 
 describe('CausalContext', () => {
-  it('tracks ranges of changes with gaps, and joins them when a merge fills a gap', () => {
+  it("tracks each replica's change numbers as ranges, and joins two ranges when a merge fills the gap between them", () => {
     const context = knowing(['a', 1, 2], ['a', 5, 5])
     expect([context.has('a', 2), context.has('a', 3)]).toEqual([true, false])
 

@@ -68,7 +68,7 @@ describe('GCounter', () => {
   })
 })
 
-it("GCounter can forget a pruned replica whose final count it learned only from the heir's delta", () => {
+it('GCounter.forget accepts a pruned replica whose final count arrived only in a delta from the replica that took it over', () => {
   const create = (id: string) => GCounter.create(new HybridClock(id, { wallMs: () => 1 }))
   const [gone, heir, stale] = [create('gone'), create('heir'), create('stale')]
   gone.increment()

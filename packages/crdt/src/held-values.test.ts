@@ -28,7 +28,7 @@ function describeType<T extends Crdt>(
 ) {
   describe(create(replica('a')).typeName, () => {
     it.each(['writer', 'reader', 'alone'] as const)(
-      'is flagged by examine only on the replica whose stored value was mutated in place: %s',
+      'examine() detects an in-place mutation of a stored value only on the replica where it happened (%s)',
       (where) => {
         const all = {
           writer: create(replica('a')),
@@ -91,7 +91,7 @@ describeType(
   'tea',
 )
 
-it('examine reports no mutation for an ORSet element that is removed, modified and added again', () => {
+it('examine() reports no in-place mutation for an ORSet element that is removed, modified and added again', () => {
   const set = ORSet.create<Item>(replica('a'))
   set.add({ sizes: [] })
   encodeState(set)
@@ -102,7 +102,7 @@ it('examine reports no mutation for an ORSet element that is removed, modified a
   expect(changed(set)).toEqual([])
 })
 
-it('examine reports no mutation for an MVRegister that is set again before it was encoded', () => {
+it('examine() reports no in-place mutation for an MVRegister that is set twice without being encoded in between', () => {
   const register = MVRegister.create<Item>(replica('a'))
   for (const size of [1, 2]) {
     register.set({ sizes: [size] })
@@ -110,7 +110,7 @@ it('examine reports no mutation for an MVRegister that is set again before it wa
   }
 })
 
-it('examine reports a map value that was mutated so that it cannot be encoded', () => {
+it('examine() reports an LWWMap value that was mutated in place to contain a function, which cannot be encoded', () => {
   const map = LWWMap.create<string, Item>(replica('a'))
   map.put('tea', { sizes: [] })
   map.get('tea')!.sizes.push(() => {})

@@ -36,7 +36,7 @@ describe('HybridClock', () => {
     expect(compareStamps(clock.stamp(), seen)).toBeGreaterThan(0)
   })
 
-  it('rejects and counts a timestamp more than a minute ahead, without advancing to it', () => {
+  it('rejects a remote timestamp that is more than a minute ahead, counts it as refused, and does not advance to it', () => {
     const { clock, at } = fixture()
 
     expect(clock.observe({ wallMs: 1_060_001, counter: 0, replica: 'b' })).toBe(false)
@@ -55,7 +55,7 @@ describe('HybridClock', () => {
     expect(clock.stamp()).toEqual({ wallMs: 1_000_001, counter: 0, replica: 'a' })
   })
 
-  it('reads the wall clock only once per turn when given a soon callback', () => {
+  it('reuses one wall clock reading until the end of the turn when it is given a `soon` scheduler', () => {
     let now = 1_000_000
     let reads = 0
     const ends: (() => void)[] = []
@@ -76,7 +76,7 @@ describe('HybridClock', () => {
     expect(ends).toHaveLength(1)
   })
 
-  it('rereads the wall clock before rejecting a timestamp, even within a turn', () => {
+  it('rereads the wall clock, instead of using its cached reading, before it rejects a remote timestamp as too far ahead', () => {
     let now = 1_000_000
     const clock = new HybridClock('a', { wallMs: () => now, soon: () => {} })
     clock.stamp()

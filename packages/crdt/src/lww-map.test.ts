@@ -42,7 +42,7 @@ describe('LWWMap', () => {
     expect([a.get('k'), b.get('k')]).toEqual(['from b', 'from b'])
   })
 
-  it("lets a put win over a value that its writer has seen, even if the writer's clock is behind", () => {
+  it("lets a put overwrite a value that the writing replica has already merged, even if that replica's clock is behind", () => {
     const { map, replica } = fixture()
     const fast = map(replica('fast', 5_000))
     const slow = map(replica('slow', -5_000))
@@ -101,7 +101,7 @@ describe('LWWMap', () => {
     expect(a.toJSON()).toEqual({ now: 2 })
   })
 
-  it('includes a tombstone in its digest unless compareRemovalsSince excludes it or it is forgotten', () => {
+  it('includes a tombstone in its digest until the tombstone is older than the compareRemovalsSince cutoff or is forgotten', () => {
     const { a, b } = fixture()
     a.put('k', 1)
     merge(b, a)

@@ -16,7 +16,7 @@ const exchange = <T extends ORMultiMap<string, string> | PNCounterMap<string>>(a
 }
 
 describe('the removal of a key from an ORMultiMap or PNCounterMap', () => {
-  it('keeps only the elements that another replica added concurrently', () => {
+  it('keeps only the ORMultiMap elements that another replica added to that key concurrently', () => {
     const [a, b] = ['a', 'b'].map((id) => ORMultiMap.create<string, string>(replica(id))) as [
       ORMultiMap<string, string>,
       ORMultiMap<string, string>,
@@ -31,7 +31,7 @@ describe('the removal of a key from an ORMultiMap or PNCounterMap', () => {
     expect([a.toJSON(), b.toJSON()]).toEqual([{ ada: ['pear'] }, { ada: ['pear'] }])
   })
 
-  it("keeps the whole count of a replica that incremented the key concurrently, and drops the remover's count", () => {
+  it("drops the removing replica's count, but keeps the whole count of a replica that incremented the key concurrently", () => {
     const [a, b] = ['a', 'b'].map((id) => PNCounterMap.create(replica(id))) as [
       PNCounterMap<string>,
       PNCounterMap<string>,
@@ -48,7 +48,7 @@ describe('the removal of a key from an ORMultiMap or PNCounterMap', () => {
     expect([a.get('clicks'), b.get('clicks')]).toEqual([6, 6])
   })
 
-  it('makes a later count for that key start from zero', () => {
+  it('makes a later PNCounterMap update of that key start from zero', () => {
     const a = PNCounterMap.create(replica('a'))
     a.increment('clicks', 7)
     expect(a.remove('clicks')).toBe(true)
@@ -78,7 +78,7 @@ describe('ORMap', () => {
     expect([...map.changedSince(changes)]).toEqual(['site'])
   })
 
-  it('of a nested type can be recreated from its type name with crdtTypeNamed', () => {
+  it('can be recreated by crdtTypeNamed from a nested type name such as ORMap<ORMap<ORSet>>', () => {
     const map = type.create(replica('a'))
     map.update('site', (pages) => pages.update('home', (tags) => tags.add('news')))
     const copy = crdtTypeNamed(map.typeName)?.create(replica('b')) as Tags

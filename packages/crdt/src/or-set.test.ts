@@ -110,7 +110,7 @@ describe('ORSet', () => {
     },
   )
 
-  it('never drops an element on a receiving replica between the deltas that add it again', () => {
+  it('keeps an element on a receiving replica throughout, when a repeated add of that element arrives as minimal deltas', () => {
     const [a, b] = [set('a'), set('b')]
     a.add('x')
     merge(b, a)
@@ -135,7 +135,7 @@ describe('ORSet', () => {
     expect(new Set(a.changedSince(changes))).toEqual(new Set(['gone', 'new']))
   })
 
-  it('lists all removals in changedSince after nameRemovalsSince asks for them, and otherwise only 1,024', () => {
+  it('changedSince lists only 1,024 of 5,000 removed elements, unless nameRemovalsSince was called to retain them all', () => {
     const a = set('a')
     const removedOf5000 = (since: number): number => {
       a.nameRemovalsSince(since)
@@ -152,7 +152,7 @@ describe('ORSet', () => {
   })
 
   it(
-    'resends 30,000 scattered removals in about two bytes each after renewRemovals, and replicas converge',
+    'encodes 30,000 scattered removals in about two bytes each when renewRemovals marks them for resending',
     { tags: 'long' },
     () => {
       const [a, b] = [set('a'), set('b')]
@@ -195,7 +195,7 @@ describe('ORSet', () => {
 })
 
 it.each([ORSet, GSet, MVRegister])(
-  '%o throws INVALID_VALUE for a string with a lone surrogate or of excessive length',
+  '%o throws INVALID_VALUE for a string that contains a lone surrogate or is too long',
   (type) => {
     const value = type.create<string>(new HybridClock('a', { wallMs: () => 1 }))
     const put = (text: string) => (value instanceof MVRegister ? value.set(text) : value.add(text))
@@ -222,7 +222,7 @@ describe('ORSet.compactRemovals', () => {
     return { a, b, since }
   }
 
-  it('drops a removed element from changedSince on the second call, and a lagging replica still converges', () => {
+  it('drops a removed element from changedSince on the second call after the removal, and a lagging replica still converges', () => {
     const { a, b, since } = afterRemoval()
     a.compactRemovals()
     a.remove('y')
@@ -234,7 +234,7 @@ describe('ORSet.compactRemovals', () => {
     expect(b.digest).toEqual(a.digest)
   })
 
-  it('keeps a removed element in changedSince while nameRemovalsSince still asks for it', () => {
+  it('keeps a removed element in changedSince if it was removed after the change number passed to nameRemovalsSince', () => {
     const { a, since } = afterRemoval()
     a.nameRemovalsSince(since)
     a.compactRemovals()

@@ -41,7 +41,7 @@ describe('pruning a departed replica from a PNCounter', () => {
     return [a, b]
   }
 
-  it('takes effect only on the named heir and only once, and leaves the value unchanged', () => {
+  it("takes effect only once, only on the replica named as heir, and leaves the counter's value unchanged", () => {
     const [a, b] = threeWithOneGone()
 
     expect(b.prune('gone', 'a')).toBe(false)
@@ -52,7 +52,7 @@ describe('pruning a departed replica from a PNCounter', () => {
     expect(b.value).toBe(8)
   })
 
-  it('lets each replica forget the departed id in turn, after which the id is absent from the state', () => {
+  it("lets the remaining replicas forget the departed replica's id one after another, until it is absent from the encoded state", () => {
     const [a, b] = threeWithOneGone()
     expect(a.forget('gone')).toBe(false)
     a.prune('gone', 'a')
@@ -69,7 +69,7 @@ describe('pruning a departed replica from a PNCounter', () => {
     expect(encodeState(a)).toEqual(encodeState(b))
   })
 
-  it('counts it once if two heirs prune it concurrently, but then its id cannot be forgotten', () => {
+  it("counts the departed replica's total once if two replicas prune it concurrently, but forget then refuses its id", () => {
     const [a, b] = threeWithOneGone()
     a.prune('gone', 'a')
     b.prune('gone', 'b')
@@ -78,7 +78,7 @@ describe('pruning a departed replica from a PNCounter', () => {
     expect([a.value, a.forget('gone'), a.value]).toEqual([8, false, 8])
   })
 
-  it('passes on the counts that it had itself taken over from an earlier departed replica', () => {
+  it('keeps the value when the pruned replica had itself taken over the counts of an earlier departed replica', () => {
     const [a, b] = threeWithOneGone()
     a.prune('gone', 'a')
     merge(b, a)
@@ -93,7 +93,7 @@ describe('pruning a departed replica from a PNCounter', () => {
     expect(late.value).toBe(8)
   })
 
-  it('lets a replica forget the id again after a delta from a peer has reintroduced it', () => {
+  it("lets a replica forget the departed replica's id a second time after a peer's delta has reintroduced that id", () => {
     const [a, b] = threeWithOneGone()
     a.prune('gone', 'a')
     merge(b, a)
@@ -106,7 +106,7 @@ describe('pruning a departed replica from a PNCounter', () => {
     expect([a.value, Buffer.from(encodeState(a)).includes('gone')]).toEqual([9, false])
   })
 
-  it("still counts that replica's later increments if it turns out to be alive", () => {
+  it("still counts the pruned replica's later increments if that replica turns out to be alive", () => {
     const [a, b] = threeWithOneGone()
     a.prune('gone', 'a')
     const back = counter('gone')

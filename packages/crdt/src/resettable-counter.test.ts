@@ -23,7 +23,7 @@ function threeWithOneGone(): [Likes, Likes] {
 }
 
 describe('pruning a departed replica from a PNCounterMap', () => {
-  it('keeps the counts, and lets each replica forget the departed id in turn', () => {
+  it("keeps the counts, and lets the remaining replicas forget the departed replica's id one after another", () => {
     const [a, b] = threeWithOneGone()
     const content = { ada: 11, bob: -3 }
     expect([a.forget('gone'), b.prune('gone', 'a'), a.prune('gone', 'a')]).toEqual([
@@ -46,7 +46,7 @@ describe('pruning a departed replica from a PNCounterMap', () => {
     expect(text(b)).toBe(text(a))
   })
 
-  it('counts it once if two heirs prune it concurrently, even after they forget its id', () => {
+  it("counts the departed replica's totals once if two replicas prune it concurrently, even after both forget its id", () => {
     const [a, b] = threeWithOneGone()
     a.prune('gone', 'a')
     b.prune('gone', 'b')
@@ -61,7 +61,7 @@ describe('pruning a departed replica from a PNCounterMap', () => {
     ])
   })
 
-  it('passes on the counts that it had itself taken over from an earlier departed replica', () => {
+  it('keeps the counts when the pruned replica had itself taken over the counts of an earlier departed replica', () => {
     const [a, b] = threeWithOneGone()
     a.prune('gone', 'a')
     merge(b, a)
@@ -74,7 +74,7 @@ describe('pruning a departed replica from a PNCounterMap', () => {
     expect(encodeState(b).length).toBeLessThan(40)
   })
 
-  it("gives the same count in either merge order when the takeover record disagrees with the replica's own count", () => {
+  it('gives the same count in either merge order when the departed replica and its heir report different totals for it', () => {
     const said = (replica: string, value: unknown): Uint8Array => {
       const writer = new ByteWriter()
       const dots = new DotWriter(writer)

@@ -35,7 +35,7 @@ describe('VersionVector', () => {
     expect(merged.compareTo(of({ a: 2, b: 3, c: 1 }))).toBe('Same')
   })
 
-  it('drops a writer with without, and omits writers whose version is 0', () => {
+  it('without() removes a writer, and of() omits writers whose version is 0', () => {
     expect(
       of({ a: 1, b: 2 })
         .without('a')

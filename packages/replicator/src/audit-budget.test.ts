@@ -7,11 +7,11 @@ function audited(budget: AuditBudget, perSecond: number): number {
   return times.filter((now) => budget.admits(entry, now)).length
 }
 
-it('AuditBudget admits every audit at a rate of 200 per second', () => {
+it('AuditBudget, which rate-limits checks of written values, admits every check at a rate of 200 per second', () => {
   expect(audited(new AuditBudget(), 200)).toBe(50_000)
 })
 
-it('AuditBudget samples the audits of a busy key, and still admits consecutive audits of a quiet key', () => {
+it("AuditBudget admits only a sample of a busy key's value checks, but still admits consecutive checks of a rarely written key", () => {
   const budget = new AuditBudget()
   const quiet = { auditedAt: 0 }
 

@@ -36,7 +36,7 @@ function copy(from: ReplicaTable, to: ReplicaTable, key: AnyKey): number {
 }
 
 describe('ReplicaTable.update', () => {
-  it('applies the change at once, and reports the change number at which the new changes start', () => {
+  it("applies the change at once, and passes the key's previous change number to the change listener", () => {
     const { table, changed } = tableOf('A')
     put(table, 'apple', 3)
     put(table, 'pear', 4)
@@ -170,7 +170,7 @@ describe('a deleted key in a ReplicaTable', () => {
   })
 })
 
-it("ReplicaTable omits an empty map from its digest once the map's last removal is older than the comparison cutoff", () => {
+it("ReplicaTable omits an empty map from its digest once the map's last removal is older than the compareRemovalsSince cutoff", () => {
   const { table } = tableOf('A')
   const empty = table.tree.root
   put(table, 'apple', 3)
@@ -200,7 +200,7 @@ it('ReplicaTable.collect drops only the tombstones that are older than the cutof
   expect(table.find('prices')?.value).toMatchObject({ tombstones: 0 })
 })
 
-it('ReplicaTable.changesOf advances to the latest change number when the remaining changes were garbage collected', () => {
+it('ReplicaTable.changesOf reports the latest change number as upTo even if the requested changes were garbage collected', () => {
   const { table } = tableOf('A')
   put(table, 'apple', 3)
   const from = table.find('prices')?.changes ?? 0

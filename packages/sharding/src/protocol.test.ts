@@ -47,17 +47,23 @@ const traffic: RegionTraffic[] = [
 ]
 
 describe('the sharding wire protocol', () => {
-  it.each(fromRegion)('round-trips a $type message to the coordinator', (message) => {
-    const codec = protocols.toCoordinator.codec(noPayload)
+  it.each(fromRegion)(
+    'round-trips a message from a region to the coordinator: $type',
+    (message) => {
+      const codec = protocols.toCoordinator.codec(noPayload)
 
-    expect(decode(codec, encode(codec, message))).toEqual(message)
-  })
+      expect(decode(codec, encode(codec, message))).toEqual(message)
+    },
+  )
 
-  it.each(fromCoordinator)('round-trips a $type message to a region', (message) => {
-    const codec = protocols.toRegion.codec(noPayload)
+  it.each(fromCoordinator)(
+    'round-trips a message from the coordinator to a region: $type',
+    (message) => {
+      const codec = protocols.toRegion.codec(noPayload)
 
-    expect(decode(codec, encode(codec, message))).toEqual(message)
-  })
+      expect(decode(codec, encode(codec, message))).toEqual(message)
+    },
+  )
 
   it.each(traffic)('round-trips a $type message between regions', (message) => {
     const codec = protocols.envelopes.codec(noPayload)

@@ -40,7 +40,7 @@ it.each([
   [{ shards: 1_000, movesMax: 20 }, 20],
   [{ shards: 5 }, 1],
 ])(
-  'movesAtOnce limits concurrent shard moves by movesMax and the number of shards: %j gives %i',
+  'movesAtOnce limits concurrent shard moves to movesMax and to the fraction movesShareMax of all shards (settings: %j, moves: %i)',
   (overrides, moves) => {
     expect(movesAtOnce(shardingSettings(overrides))).toBe(moves)
   },

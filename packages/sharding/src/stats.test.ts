@@ -6,7 +6,7 @@ const b = { address: 'b:1', uid: 'B' }
 const c = { address: 'c:1', uid: 'C' }
 
 describe('StatsRound', () => {
-  it('is complete only when all nodes have replied, and reports undefined entities for a node that has not', () => {
+  it('is complete only when all nodes have replied, and until then reports `entities: undefined` for a node that has not replied', () => {
     const round = new StatsRound([a, b], [b, c])
     expect(round.nodes).toEqual([a, b, c])
     round.answered(a, { entities: new Map([[1, 10]]), waiting: new Map() })
@@ -24,7 +24,7 @@ describe('StatsRound', () => {
 })
 
 describe('withoutOwner', () => {
-  it('returns the shards in use or with waiting messages that no node has reported hosting', () => {
+  it('returns the shards that no node reports hosting, among those that are in use or have waiting messages', () => {
     const nodes = [
       { node: a, entities: new Map([[1, 0]]) },
       { node: b, entities: undefined },

@@ -67,7 +67,7 @@ describe('ConsumerWindow', () => {
     expect(delivered(window.started())).toEqual(['m1'])
   })
 
-  it('skips ahead to the first message of a later session, without requesting the messages in between', () => {
+  it('skips ahead to the first message of a newer producer session, without requesting the sequence numbers in between', () => {
     const window = started()
     window.received(message(1), 0, false)
     window.confirmed(1, 0)
@@ -78,7 +78,7 @@ describe('ConsumerWindow', () => {
     expect(asked(effects)).toEqual([[9, 59, 0]])
   })
 
-  it('does not skip ahead to a message that is marked as the first of an earlier session', () => {
+  it('does not deliver a message that is marked as first but belongs to an older producer session', () => {
     const window = started()
     window.received(message(1, { session: 2 }), 0, false)
 
@@ -87,7 +87,7 @@ describe('ConsumerWindow', () => {
     ).toEqual([])
   })
 
-  it('returns to a previous producer only if the consumer is registering with it and the session is new', () => {
+  it('switches back to a previous producer only while registering with it, and only for a new session', () => {
     const window = started()
     window.received(message(1), 0, false)
     window.confirmed(1, 0)
@@ -103,7 +103,7 @@ describe('ConsumerWindow', () => {
     expect(delivered(window.received(message(2, again), 0, true))).toEqual(['m2'])
   })
 
-  it('requests more from a new producer once the consumer confirms the last message of the previous producer', () => {
+  it("requests more messages from a new producer once the consumer confirms the previous producer's last message", () => {
     const window = started({ flowControlWindow: 2 })
     window.received(message(1), 0, false)
     window.producerLost()
@@ -122,7 +122,7 @@ describe('ConsumerWindow', () => {
     expect(asked(window.tick(2_000))).toEqual([[0, 50, 2]])
   })
 
-  it('reports a confirmed message to the producer once, on a timer tick, while the consumer is busy', () => {
+  it('sends a pending confirmation to the producer on the next timer tick, and only once, while the consumer is busy', () => {
     const window = started()
     for (const n of [1, 2, 3]) window.received(message(n), 0, false)
     window.confirmed(1, 0)

@@ -42,7 +42,7 @@ describe('ProducerWindow', () => {
     ])
   })
 
-  it('sends and requests nothing after the consumer is lost, even if demand was left, until a consumer registers', () => {
+  it('sends and requests no messages between the loss of its consumer and the next registration, despite remaining demand', () => {
     const window = connected()
     window.accept(partsOf(1, 1), false)
     window.request(demand(1, 0))
@@ -75,7 +75,7 @@ describe('ProducerWindow', () => {
     expect(window.resendFirst()).toEqual([])
   })
 
-  it('retains the first message for a new consumer, even if the previous consumer used onlyFlowControl', () => {
+  it('can resend the first message to a new consumer, even if the previous consumer used onlyFlowControl', () => {
     const window = connected()
     window.accept(partsOf(1, 1), false)
     window.request(demand(1, 0, { onlyFlowControl: true }))
@@ -88,7 +88,7 @@ describe('ProducerWindow', () => {
     expect(sent(window.resendFirst())).toEqual(['[3]'])
   })
 
-  it('requests more messages and resends none when a consumer with onlyFlowControl has lost the whole window', () => {
+  it('asks the producer for more messages, instead of resending, when an onlyFlowControl consumer has lost its whole window', () => {
     const window = connected()
     window.accept(partsOf(1, 1), false)
     const flow = { onlyFlowControl: true, requestUpToSeqNr: 3 }

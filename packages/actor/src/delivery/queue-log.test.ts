@@ -75,7 +75,7 @@ describe('the log of a durable queue', () => {
   const large = (isSnapshot: boolean, n: number) =>
     encodeRecord({ isSnapshot, currentSeqNr: n, sent: [entry(n, 2_000)], confirmed: [] })
 
-  it('is rejected if it is a truncated snapshot, has a newer format, or is another kind of file', () => {
+  it('is rejected if its snapshot record is truncated, its format is newer, or the file is not a queue log', () => {
     expect(() => readLog(large(true, 1).subarray(0, 900), 'f')).toThrow('damaged at byte 0')
     expect(() => readLog(large(false, 1).with(3, 0x32), 'f')).toThrow('f has format TPQ2')
     expect(() => readLog(Buffer.from('notes'), 'f')).toThrow('damaged at byte 0')

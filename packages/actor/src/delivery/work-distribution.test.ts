@@ -167,7 +167,7 @@ describe('WorkDistribution', () => {
     expect(town.to('a').map(({ n }) => n)).toEqual([1])
   })
 
-  it('marks only the last item as certainly processed when a worker with onlyFlowControl confirms several at once', () => {
+  it('sets isCertain only for the last work item when an onlyFlowControl worker confirms several items at once', () => {
     const town = new Town()
     town.perform(town.works.workerAdded('a'))
     town.produce()

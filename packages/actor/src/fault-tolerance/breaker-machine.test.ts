@@ -78,7 +78,7 @@ describe('BreakerMachine', () => {
     expect(machine.stateAt(2_200)).toBe('HalfOpen')
   })
 
-  it('backs off the reset timeout after each failed trial up to maxResetTimeoutMs, and resets the backoff on closing', () => {
+  it('lengthens the reset timeout after each failed trial call, up to maxResetTimeoutMs, and restores it on closing', () => {
     const machine = opened(0, { backoffFactor: 2, maxResetTimeoutMs: 5_000 })
     const pauses = [machine.remainingMs(0)]
     let now = 0

@@ -17,7 +17,7 @@ describe('RestartDecision', () => {
     })
   })
 
-  it('stops an actor that fails during startup if the strategy is resume or unlimited restart', () => {
+  it('stops an actor that fails during startup if the strategy is `resume`, or `restart` without a limit', () => {
     for (const strategy of [SupervisorStrategy.resume, SupervisorStrategy.restart()]) {
       expect(new RestartDecision(strategy).failed(0, 0, true)).toEqual({
         type: 'Stop',
@@ -97,7 +97,7 @@ describe('RestartDecision with backoff', () => {
     })
   })
 
-  it('resets the delay to minMs after resetAfterMs without a failure, measured from the restart', () => {
+  it('resets the restart delay to minMs once the restarted actor has run for resetAfterMs without a failure', () => {
     const decision = new RestartDecision(strategy)
     at(decision, 0)
 

@@ -15,7 +15,7 @@ it.each([
   // A program can change NODE_OPTIONS for its children.
   [20, '--max-old-space-size=8192', 4_144, 4_096],
 ])(
-  'oldGenerationLimit for Node.js %i with the flags "%s" and a heap limit of %i MB is %i MB',
+  'oldGenerationLimit, given Node.js %i, the flags "%s" and a heap limit of %i MB, returns %i MB',
   (nodeMajor, flags, limit, old) => {
     expect(
       oldGenerationLimit({ nodeMajor, flags, limitBytes: limit * MB, machineBytes: 1_024 * MB }),

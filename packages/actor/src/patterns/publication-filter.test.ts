@@ -16,7 +16,7 @@ it.each([
   },
 )
 
-it('PublicationFilter evicts an idle subscriber at the second sweep, and still filters out its duplicates', () => {
+it("PublicationFilter evicts an idle subscriber's entry at the second sweep, but still drops duplicates for that subscriber", () => {
   const filter = new PublicationFilter()
   filter.passes('ann', 1)
   filter.sweep()

@@ -6,7 +6,7 @@ it.each([
   [20, 10, ['b']],
   [10, 10, ['a']],
 ])(
-  'ClaimTable keeps one of two competing claims: with node a at time %i and node b at time %i, node %s loses',
+  'ClaimTable resolves two claims to one subscription: if node a claims at time %i and node b at time %i, node %s loses',
   (atA, atB, expected) => {
     const [a, b, ended] = [new ClaimTable('a'), new ClaimTable('b'), [] as string[]]
     const ofA = a.claim('x', atA, () => ended.push('a'))
@@ -20,7 +20,7 @@ it.each([
   },
 )
 
-it('ClaimTable lets a node end a subscription that it has seen on another node, even if its clock is behind', () => {
+it("ClaimTable lets a node cancel another node's subscription that it knows of, even if the canceling node's clock is behind", () => {
   const [a, b, ended] = [new ClaimTable('a'), new ClaimTable('b'), [] as string[]]
   const now = Date.UTC(2030, 0)
   a.claimedBy(

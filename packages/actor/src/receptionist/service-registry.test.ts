@@ -60,7 +60,7 @@ describe('ServiceRegistry', () => {
     expect([a, b, s].map((each) => registry.isUsed(each))).toEqual([false, false, false])
   })
 
-  it('reports an actor as used until both its registration and its subscription for a key are removed', () => {
+  it('returns true from isUsed until an actor is neither registered nor subscribed', () => {
     const registry = new ServiceRegistry()
     registry.register('k', a)
     registry.subscribe('k', a)
@@ -84,7 +84,7 @@ describe('ServiceRegistry', () => {
     expect(registry.localInstances('k')).toEqual([a])
   })
 
-  it('reports from replaceRemote whether the instances changed, only their reachability changed, or nothing changed', () => {
+  it('replaceRemote returns whether the service instances changed, only their reachability changed, or nothing changed', () => {
     const registry = new ServiceRegistry()
     const reachable = (each: ActorRef<never>, isReachable = true) => ({ ref: each, isReachable })
 

@@ -15,11 +15,11 @@ const shares = (names: readonly string[], virtualNodes: number): number[] => {
 }
 
 describe('HashRing', () => {
-  it('assigns every hash to the owner if there is only one', () => {
+  it('assigns every hash to the same owner if the ring has only one owner', () => {
     expect(shares(['a'], 1)).toEqual([HASHES.length])
   })
 
-  it('assigns hashes to the same owners regardless of the order of their names', () => {
+  it('assigns each hash to the same owner regardless of the order in which the owners are listed', () => {
     const names = ['a', 'b', 'c', 'd', 'e']
     const shuffled = ['d', 'a', 'e', 'c', 'b']
     const [one, other] = [new HashRing(names, 16), new HashRing(shuffled, 16)]
@@ -40,7 +40,7 @@ describe('HashRing', () => {
     expect(moved.length / HASHES.length).toBeLessThan(0.3)
   })
 
-  it('gives each of ten owners a share within 34 percent of the mean, with 128 virtual nodes', () => {
+  it('with 128 virtual nodes per owner, gives each of ten owners a share of the hashes within 34% of the mean', () => {
     const names = Array.from({ length: 10 }, (_, i) => `/user/worker-${i}`)
 
     expect(Math.max(...shares(names, 128))).toBeLessThan((HASHES.length / 10) * 1.34)

@@ -83,7 +83,7 @@ describe('RoundRobinLogic', () => {
     expect(robin.next(2)).toBe('ab')
   })
 
-  it('keeps its position when routees are added before it', () => {
+  it('keeps its position in the rotation when routees are inserted before that position', () => {
     const robin = start('b', 'd')
     expect(robin.next(1)).toBe('b')
 
@@ -157,7 +157,7 @@ describe('ConsistentHashingLogic', () => {
     expect(new Set(placed(routees('w@1', 'w@2', 'w@3')).values()).size).toBe(3)
   })
 
-  it('applies a change of routees from the next message on', () => {
+  it('selects from the new routees as soon as the list of routees is updated', () => {
     const logic = new ConsistentHashingLogic<string>((key) => key, 64)
     logic.update(routees('a', 'b', 'c'))
     for (const key of keys) logic.select(key)

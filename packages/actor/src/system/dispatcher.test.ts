@@ -6,7 +6,7 @@ import type { SystemCore } from './system-core.ts'
 const GUARDIAN = {}
 
 describe('Dispatcher', () => {
-  it('gives a system actor full turns ahead of slow user actors, without starving those actors', () => {
+  it("runs a system actor's full 32-message turns ahead of slow user actors, without starving the user actors", () => {
     const { dispatcher, turns, log } = world({ messageMs: 1 })
     for (let i = 0; i < 20; i++) new Busy(dispatcher, log, `a${i}`, 50)
     turns.runAll(200)
@@ -41,7 +41,7 @@ describe('Dispatcher', () => {
     },
   )
 
-  it('moves a system actor from the end of a short run queue to the front after a 50 ms delay', () => {
+  it('moves a system actor to the front of a short run queue once the queue has been delayed by 50 ms', () => {
     const { dispatcher, turns, log, world: at } = world({ messageMs: 0.1 })
     for (let i = 0; i < 256; i++) new Busy(dispatcher, log, `a${i}`, 1)
     turns.runAll(1)
@@ -97,7 +97,7 @@ describe('Dispatcher', () => {
     expect(dispatcher.processed).toBe(1_000)
   })
 
-  it('yields several event loop iterations after each slow handler, so that the process can accept connections', () => {
+  it('yields for several event loop iterations after each slow handler, so that the process can accept connections', () => {
     const { dispatcher, turns, log } = world({ messageMs: 3 })
     for (let i = 0; i < 100; i++) new Busy(dispatcher, log, `a${i}`, 1)
 
@@ -110,21 +110,24 @@ describe('Dispatcher', () => {
     ['runs in the same event loop iteration', {}, 0, 0],
     ['waits for I/O again after slow runs', { messageMs: 3 }, 6, 1],
     ['waits for I/O again on virtual time', { isVirtual: true }, 0, 1],
-  ])('when woken after a call of noteIo, %s', (_, settings, earlier, ioPasses) => {
-    const { dispatcher, turns, log, world: at } = world(settings)
-    for (let i = 0; i < earlier; i++) new Busy(dispatcher, log, 'earlier', 1)
-    turns.runAll()
-    const before = turns.ioPasses
-    at.now += 1_000
+  ])(
+    'runs an actor that is woken just after noteIo has reported I/O: %s',
+    (_, settings, earlier, ioPasses) => {
+      const { dispatcher, turns, log, world: at } = world(settings)
+      for (let i = 0; i < earlier; i++) new Busy(dispatcher, log, 'earlier', 1)
+      turns.runAll()
+      const before = turns.ioPasses
+      at.now += 1_000
 
-    dispatcher.noteIo()
-    new Busy(dispatcher, log, 'woken', 1)
-    turns.runAll()
+      dispatcher.noteIo()
+      new Busy(dispatcher, log, 'woken', 1)
+      turns.runAll()
 
-    expect([log.at(-1), turns.ioPasses - before]).toEqual(['woken 1', ioPasses])
-  })
+      expect([log.at(-1), turns.ioPasses - before]).toEqual(['woken 1', ioPasses])
+    },
+  )
 
-  it('grants only one time budget per call of noteIo, even if it is woken several times', () => {
+  it('starts only one new time budget per noteIo call, even if actors are woken several times afterward', () => {
     const { dispatcher, turns, log } = world({ messageMs: 0.15 })
     dispatcher.noteIo()
     for (let i = 0; i < 3; i++) {
@@ -134,7 +137,7 @@ describe('Dispatcher', () => {
     expect(turns.ioPasses).toBe(1)
   })
 
-  it('yields no extra event loop iterations during a short series of slow handlers', () => {
+  it('does not yield for extra event loop iterations during a short series of slow handlers', () => {
     const { dispatcher, turns, log } = world({ messageMs: 3 })
     for (let i = 0; i < 10; i++) new Busy(dispatcher, log, `a${i}`, 1)
 
@@ -147,7 +150,7 @@ describe('Dispatcher', () => {
     ['as long as the I/O that it has waited for', 100, 10],
     ['no longer because the system was idle', 0, 2],
   ])(
-    'sets the length of the next batch of messages after slow handlers: %s',
+    'adapts how long it runs slow handlers before it yields to I/O again: %s',
     (_, waiting, expectedMs) => {
       const { dispatcher, turns, log, world: at } = world({ messageMs: 1 })
       const add = (count: number) => {
@@ -181,7 +184,7 @@ describe('Dispatcher', () => {
     ['short', 0.01, 0.3],
     ['long', 10, 50],
   ])(
-    'yields to I/O during a continuous chain of %s turns, each of which schedules the next',
+    'yields to I/O during an unbroken chain of actor turns, each of which schedules the next (%s turns)',
     (_, turnMs, longestMs) => {
       const { dispatcher, turns, world: at } = world()
       let hops = 0
@@ -245,7 +248,7 @@ describe('Dispatcher', () => {
     expect(turns.longestMs).toBeLessThanOrEqual(0.3)
   })
 
-  it('increments its round counter for a round that is started by an ask', () => {
+  it('counts a scheduling round that an ask starts in its `rounds` counter', () => {
     const { dispatcher, turns, log } = world()
     new Busy(dispatcher, log, 'first', 1)
     turns.runAll()
@@ -294,7 +297,7 @@ describe('Dispatcher', () => {
   })
 })
 
-describe('the time budget of the dispatcher', () => {
+describe("the dispatcher's time budget between yields to I/O", () => {
   const CHEAP_MS = 0.000_1
 
   /** A dispatcher whose last messages were cheap, and the actors that a test adds to it. */
@@ -320,7 +323,7 @@ describe('the time budget of the dispatcher', () => {
     [1, 300],
     [10, 30],
   ])(
-    'yields to I/O within 2 ms when %i actors get %i slow messages each after a period of fast messages',
+    'makes the dispatcher yield within 2 ms when, after a period of fast messages, %i actors get %i slow messages each',
     (actors, messages) => {
       const { dispatcher, turns, add } = afterCheapMessages()
       for (let i = 0; i < actors; i++) add(`a${i}`, messages, 1)
@@ -338,7 +341,7 @@ describe('the time budget of the dispatcher', () => {
     [900, 300, 1, 32],
     [900, 1, 300, 128],
   ])(
-    'when %i fast messages precede %i actors with %i slow messages each, yields to I/O within %i slow messages',
+    'after %i fast messages, when %i actors get %i slow messages each, makes the dispatcher yield within %i slow messages',
     (cheap, actors, messages, most) => {
       const { dispatcher, turns, add } = afterCheapMessages()
       for (let i = 0; i < cheap; i++) add(`cheap${i}`, 1)
@@ -351,7 +354,7 @@ describe('the time budget of the dispatcher', () => {
     },
   )
 
-  it('yields to I/O within 32 turns when a chain of fast turns becomes slow', () => {
+  it('makes the dispatcher yield within 32 turns when a chain of fast actor turns becomes slow', () => {
     const { dispatcher, turns, world: at } = world()
     let hops = 0
     const actor: Runnable = {
@@ -368,7 +371,7 @@ describe('the time budget of the dispatcher', () => {
     expect(Math.floor(turns.longestMs)).toBeLessThanOrEqual(32)
   })
 
-  it('interrupts no turn in a new system, where handlers may be slow only because they have not warmed up', () => {
+  it("interrupts no actor's turn in a new system, where handlers may be slow only because they have not warmed up", () => {
     const { dispatcher, turns, log } = world({ messageMs: 1 })
     new Busy(dispatcher, log, 'a', 10)
 
@@ -377,7 +380,7 @@ describe('the time budget of the dispatcher', () => {
     expect(Math.round(turns.longestMs)).toBe(10)
   })
 
-  it('resumes an interrupted turn before the next actor runs', () => {
+  it('lets an actor finish its interrupted turn before the next actor runs', () => {
     const { turns, log, add } = afterCheapMessages()
     add('a', 20, 1)
     add('b', 1, 1)
@@ -404,7 +407,7 @@ describe('the time budget of the dispatcher', () => {
     },
   )
 
-  it('does not shorten later turns because of a slow actor that ran while no other actor was waiting', () => {
+  it('does not shorten later actor turns because of a slow actor that ran while no other actor was waiting', () => {
     const { turns, log, add } = afterCheapMessages()
     for (let i = 0; i < 8; i++) {
       add('alone', 30, 10)
@@ -432,7 +435,7 @@ describe('the time budget of the dispatcher', () => {
     expect(turns.longestMs).toBeCloseTo(2)
   })
 
-  it('shortens turns when a full turn exceeds the budget, even if each single message is within it', () => {
+  it('shortens actor turns when a full turn of 32 messages takes too long, even if each single message is fast', () => {
     const { turns, log, add } = afterCheapMessages()
     for (const name of ['a', 'b']) add(name, 5_000, 0.04)
 
@@ -441,7 +444,7 @@ describe('the time budget of the dispatcher', () => {
     expect(Math.max(...log.slice(-20, -1).map((turn) => Number(turn.slice(2))))).toBeLessThan(16)
   })
 
-  it("is enforced for an app's top-level actors, which still run ahead of a backlog", () => {
+  it("also applies to an app's top-level actors, which still run ahead of 300 other queued actors", () => {
     const { dispatcher, turns, log, add, addToApp } = afterCheapMessages()
     for (let i = 0; i < 300; i++) add(`sharded${i}`, 1, 1)
     for (const name of ['a', 'b', 'c']) addToApp(name, 100, 1)
@@ -453,7 +456,7 @@ describe('the time budget of the dispatcher', () => {
     expect(dispatcher.processed).toBe(1_600)
   })
 
-  it("gives an app's fast actor full turns between the slow handlers of other actors", () => {
+  it("lets an app's fast top-level actor handle 32 messages per turn between the slow handlers of other actors", () => {
     const { turns, log, add, addToApp } = afterCheapMessages()
     for (let i = 0; i < 250; i++) add(`sharded${i}`, 1, 1)
     while (log.length < 220) turns.runAll(1)
@@ -465,7 +468,7 @@ describe('the time budget of the dispatcher', () => {
   })
 
   it.each([0, 300])(
-    "gives a system actor a full turn within 32 messages of an app's slow actors, with %i other actors queued",
+    'lets a system actor run before slow app actors have handled 32 more messages (other queued actors: %i)',
     (others) => {
       const { turns, log, add, addToApp, world: at } = afterCheapMessages()
       at.messageMs = 20
@@ -484,7 +487,7 @@ describe('the time budget of the dispatcher', () => {
   )
 
   it.each([2, 3, 4, 5])(
-    'runs all %i actors when moving them to the urgent queue empties the regular run queue',
+    'loses none of %i slow app actors when all of them are moved from the regular run queue to the urgent queue',
     (actors) => {
       const { dispatcher, turns, addToApp } = afterCheapMessages()
       for (let i = 0; i < actors; i++) addToApp(`a${i}`, 50, 60)
@@ -495,7 +498,7 @@ describe('the time budget of the dispatcher', () => {
     },
   )
 
-  it('reads a virtual clock only every 128 messages, since test kits limit the readings', () => {
+  it('is checked only about every 128 messages on a virtual clock, because test kits limit the number of clock readings', () => {
     const { turns, add, world: at } = afterCheapMessages({ isVirtual: true })
     at.readings = 0
 
@@ -507,7 +510,7 @@ describe('the time budget of the dispatcher', () => {
     expect(at.readings).toBeLessThan(256 + 16)
   })
 
-  it('keeps full turns on virtual time, and runs app and system actors ahead of a backlog', () => {
+  it('does not shorten turns on a virtual clock, where app and system actors still run ahead of 300 other queued actors', () => {
     const { turns, log, add, addToApp } = afterCheapMessages({ isVirtual: true })
     for (let i = 0; i < 300; i++) add(`s${i}`, 1)
     addToApp('app', 40)

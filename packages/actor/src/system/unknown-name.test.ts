@@ -13,7 +13,7 @@ describe('unknownName', () => {
       'there is no setting jitter; there are minMs, maxMs, randomFactor, criticalLogLevel',
     ],
   ])(
-    'suggests a similar setting for the unknown name %s, or lists all settings if none is similar',
+    'suggests a similarly named setting, or lists all settings if none is similar (unknown name: %s)',
     (name, text) => {
       expect(unknownName(name, known)).toBe(text)
     },

@@ -47,7 +47,7 @@ it('SparingLog truncates a string field to 256 characters', () => {
 })
 
 it.each(['error', 'warn', 'info'] as const)(
-  'SparingLog limits repeated lines at level %s',
+  'SparingLog limits the repetitions of a log message at level %s',
   (level) => {
     const lines: object[] = []
     const logger = { [level]: (fields: object) => void lines.push(fields) } as unknown as Logger

@@ -3,7 +3,7 @@ import { type TimerTask, timerTask } from '../platform.ts'
 import { TimerWheel } from './timer-wheel.ts'
 
 describe('TimerWheel', () => {
-  it('never fires early, and fires at most 10 ms late, or 20 ms late for delays of 100 ms or more', () => {
+  it('fires no timer early, and none more than 10 ms late (20 ms for delays of 100 ms or more)', () => {
     const { wheel, host, task, fired } = world()
     for (const delayMs of [0, 1, 9, 10, 11, 95, 100, 101, 999, 1_000, 5_000, 41_000, 90_000]) {
       wheel.start(task(String(delayMs)), delayMs)
@@ -99,7 +99,7 @@ describe('TimerWheel', () => {
     expect(late).toEqual([5, 840])
   })
 
-  it('assigns deadlines to a burst of new timers after 1,024 starts, without waiting for the next tick', () => {
+  it('schedules the first 1,024 timers of a burst at once, and the remaining timers at the next tick', () => {
     const { wheel, host, task, fired } = world()
     for (let i = 0; i < 1_500; i++) wheel.start(task(String(i)), 200)
 
@@ -235,7 +235,7 @@ describe('TimerWheel', () => {
     expect(fired.map(({ name }) => name)).toEqual(['a', 'b', 'c', 'd'])
   })
 
-  it('cancels or restarts a long timer correctly before the first tick after its start', () => {
+  it("lets a long timer be cancelled or restarted before the wheel's first tick after the timer's start", () => {
     const { wheel, host, task, fired } = world()
     const [a, b, c] = [task('a'), task('b'), task('c')]
     wheel.start(a, 2_000)
@@ -250,7 +250,7 @@ describe('TimerWheel', () => {
     expect(fired[0]?.at).toBeLessThanOrEqual(15)
   })
 
-  it('releases its host timer within 100 ms after the last timer is cancelled', () => {
+  it('releases the underlying platform timer within 100 ms after its last timer is cancelled', () => {
     const { wheel, host, task } = world()
     const far = task('far')
     wheel.start(far, 60_000)

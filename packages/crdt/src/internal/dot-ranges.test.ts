@@ -15,7 +15,7 @@ describe('DotRanges', () => {
     expect(dots.ranges).toEqual([{ from: 1, to: 6 }])
   })
 
-  it('gives the same result for add on each range as for one addAll', () => {
+  it('holds the same ranges whether they are added one by one with add or together with addAll', () => {
     const distances = fc.array(fc.tuple(fc.integer({ min: 1, max: 4 }), fc.nat({ max: 3 })), {
       maxLength: 60,
     })
@@ -38,7 +38,7 @@ describe('DotRanges', () => {
     )
   })
 
-  it('returns from except the ranges that remain without the given numbers', () => {
+  it('except() returns the ranges that remain after the given numbers are excluded', () => {
     const dots = new DotRanges()
     dots.add(1, 10)
     dots.add(20, 20)

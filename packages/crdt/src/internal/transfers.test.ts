@@ -23,7 +23,7 @@ function withRetired(count: number): GCounter {
   return leader
 }
 
-it('a GCounter delta is the same size after taking over 2,000 departed replicas as after taking over 10', () => {
+it("a GCounter's delta is no larger after the counter has absorbed the counts of 2,000 departed replicas than of 10", () => {
   const bytes = [10, 2_000].map((count) => {
     const leader = withRetired(count)
     const since = leader.changes
@@ -36,7 +36,7 @@ it('a GCounter delta is the same size after taking over 2,000 departed replicas 
   expect(bytes[1]).toBe(bytes[0])
 })
 
-it("countsOf reports a replica's own and taken-over counts under its id, and mergeCounts does not count them twice", () => {
+it('PNCounter.countsOf includes the counts that a replica took over from departed replicas, and mergeCounts does not add them twice', () => {
   const leader = PNCounter.create(new HybridClock('leader', { wallMs: () => 1 }))
   for (const id of devices(10)) {
     leader.mergeCounts(id, { up: 5, down: 2 })
@@ -55,7 +55,7 @@ it("countsOf reports a replica's own and taken-over counts under its id, and mer
   expect(() => leader.mergeCounts('leader', { up: -1, down: 0 })).toThrow(/-1/)
 })
 
-it('takeOver and forget remove a replica together with the counts that it had taken over, keeping the value', () => {
+it("takeOver and forget keep a counter's value while they remove the id of a replica and of the replicas that it had taken over", () => {
   const next = counter('next')
   mergeState(next, encodeState(withRetired(10)))
   expect(next.activeReplicas()).toEqual(['leader'])
@@ -67,7 +67,7 @@ it('takeOver and forget remove a replica together with the counts that it had ta
   expect(new TextDecoder().decode(encodeState(next))).not.toMatch(/leader|device/)
 })
 
-it('dropEarlierLife discards the counts that a replica had taken over from departed replicas', () => {
+it("dropEarlierLife, which discards a replica's outdated counts, also discards those that it took over from departed replicas", () => {
   const leader = withRetired(10)
   for (const id of devices(10)) leader.forget(id)
 
@@ -77,7 +77,7 @@ it('dropEarlierLife discards the counts that a replica had taken over from depar
 })
 
 it(
-  'a GCounter never decreases or counts twice under random takeovers and partial deltas, and converges',
+  'GCounter replicas converge, and never decrease or overcount, under random partial deltas and pruning of departed replicas',
   { tags: 'long' },
   () => {
     const [node, ids] = [fc.nat({ max: 2 }), [...devices(8), 'node-0', 'node-1', 'node-2']]

@@ -124,12 +124,12 @@ describe('the value codec', () => {
     },
   )
 
-  it('accepts values just within the size and depth limits in checkValue', () => {
+  it('checkValue accepts values that are just within the size and depth limits', () => {
     checkValue('x'.repeat(9_997), { bytesMax: 10_000 })
     checkValue(deep(30), { bytesMax: 10_000 })
   })
 
-  it('either rejects random bytes with WireError or decodes a value that encodes to the same bytes', () => {
+  it('given random bytes, either throws WireError or decodes a value that encodes back to the same bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         let data: unknown
@@ -145,7 +145,7 @@ describe('the value codec', () => {
     )
   })
 
-  it('writes shared property names only once, even if the objects list them in different orders', () => {
+  it('writes a property name only once for objects with the same properties, even if their property order differs', () => {
     const list = [{ price: 1, currency: 'EUR' }, new Map([['x', { currency: 'USD', price: 2 }]])]
     const bytes = encode(codec, list)
 
@@ -154,7 +154,7 @@ describe('the value codec', () => {
   })
 
   it(
-    'either rejects a list of varied objects with one corrupted byte or decodes a value that encodes to the same bytes',
+    'given an encoded list with one corrupted byte, either throws WireError or decodes a value that encodes back to those bytes',
     { tags: 'long' },
     () => {
       const kinds = Array.from({ length: 20 }, (_, i) => ({ [`a${i}`]: i, b: { c: i } }))
@@ -203,17 +203,20 @@ it.each([
   ['an array', (items: object[]) => items],
   ['a Set', (items: object[]) => new Set(items)],
   ['a Map', (items: object[]) => new Map(items.entries())],
-])('checkValue stops reading the items of %s once the size limit is exceeded', (_, collect) => {
-  let reads = 0
-  const items = Array.from({ length: 1_000 }, () => ({
-    get text() {
-      return `${reads++}`.repeat(400)
-    },
-  }))
+])(
+  "checkValue stops reading a collection's items once the size limit is exceeded: %s",
+  (_, collect) => {
+    let reads = 0
+    const items = Array.from({ length: 1_000 }, () => ({
+      get text() {
+        return `${reads++}`.repeat(400)
+      },
+    }))
 
-  expect(() => checkValue(collect(items), { bytesMax: 1_000 })).toThrow('at most 1000 bytes')
-  expect(reads).toBeLessThan(10)
-})
+    expect(() => checkValue(collect(items), { bytesMax: 1_000 })).toThrow('at most 1000 bytes')
+    expect(reads).toBeLessThan(10)
+  },
+)
 
 it('the value codec copies decoded bytes instead of sharing memory with the input Buffer', () => {
   const frame = Buffer.from(encode(codec, Uint8Array.of(7)))

@@ -20,7 +20,7 @@ import {
 } from './index.ts'
 
 describe('ByteReader', () => {
-  it('skips a length-prefixed byte string with skip', () => {
+  it('skip() advances past a length-prefixed byte string and returns its length', () => {
     const writer = new ByteWriter()
     writer.bytes(Uint8Array.of(1, 2, 3))
     writer.uint(7)
@@ -31,7 +31,7 @@ describe('ByteReader', () => {
     expect(reader.uint()).toBe(7)
   })
 
-  it('advances with skipIf only when the next bytes match the expected bytes', () => {
+  it('skipIf() advances only when the next bytes match the expected bytes', () => {
     const reader = new ByteReader(Uint8Array.of(1, 2, 3))
 
     expect(reader.skipIf(Uint8Array.of(1, 2, 4))).toBe(false)
@@ -98,7 +98,7 @@ describe('the number and string codecs', () => {
     expect(() => new ByteReader(Uint8Array.of(0x80, 0x00)).uint()).toThrow(WireError)
   })
 
-  it('throw WireError when decoding a varint above 2^53 - 1 or without an end', () => {
+  it('throw WireError when decoding a varint that exceeds 2^53 - 1 or is not terminated', () => {
     const tooLarge = Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f)
 
     expect(() => new ByteReader(tooLarge).uint()).toThrow(WireError)
@@ -176,7 +176,7 @@ describe('composite codecs', () => {
     expect(decode(codec, encode(codec, 0))).toBe(0)
   })
 
-  it('leave no stray bytes in the next encode after an encode has failed midway', () => {
+  it('leave no stray bytes in the next encoded value after an encode call has failed midway', () => {
     expect(() => encode(list(uint(), { max: 2 }), [1, -1])).toThrow(WireError)
 
     expect(encode(uint(), 7)).toEqual(Uint8Array.of(7))

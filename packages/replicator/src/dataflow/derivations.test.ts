@@ -39,7 +39,7 @@ function fixture() {
 }
 
 describe('a derived set', () => {
-  it('from Derive.map loses a result only when the last source element that maps to it is removed', () => {
+  it('Derive.map removes a result only when the last source element that maps to it is removed', () => {
     const { read, add, remove } = fixture()
     const initials = Derive.map(Left, (name) => name.charAt(0))
     add(Left, 'apple', 'apricot', 'pear')
@@ -51,7 +51,7 @@ describe('a derived set', () => {
     expect(read(initials)).toEqual([])
   })
 
-  it('from Derive.filter calls its predicate once for each element, and only when the set is read', () => {
+  it('Derive.filter calls its predicate once for each source element, and only when the derived set is read', () => {
     const { read, add } = fixture()
     const isLong = vi.fn((name: string) => name.length > 4)
     const long = Derive.filter(Left, isLong)
@@ -88,7 +88,7 @@ describe('a derived set', () => {
     expect(read(all)).toEqual(['pear', 'plum'])
   })
 
-  it('from Derive.map skips and reports an element for which the function throws or returns something other than plain data', () => {
+  it('Derive.map skips an element and reports an error if the mapping function throws or does not return plain data', () => {
     const { errors, read, add, remove } = fixture()
     const upper = Derive.map(Left, (name) => {
       if (name === 'pear') throw new Error('no pears')
@@ -228,7 +228,7 @@ it('Derive.fold returns its last valid result while the accumulator is not plain
 })
 
 describe('a subscriber to a derived value', () => {
-  it('is notified at once, and then only once for a turn in which both sources changed', () => {
+  it('is notified on subscribing, and then only once when both sources change in the same turn', () => {
     const { subscriptions, derivations, add } = fixture()
     const heard: unknown[] = []
     const end = derivations.hear(
@@ -263,7 +263,7 @@ it('Derive.map accepts a GSet as its source', () => {
 
 describe('Derive.join', () => {
   it.each([Right, Left])(
-    'gives the same pairs as a nested loop after additions and removals, joining the set left with the set $name',
+    'gives the same pairs as a nested loop after additions and removals (sets: left and $name)',
     (other) => {
       const { entries, read, add, remove } = fixture()
       const initial = (name: string) => ({ initial: name[0] })
@@ -280,7 +280,7 @@ describe('Derive.join', () => {
     },
   )
 
-  it('computes one key for each of 20,000 elements and builds only the matching pairs', () => {
+  it('calls the key function once for each of 20,000 elements, and builds only the matching pairs', () => {
     const { derivations, add } = fixture()
     const names = Array.from({ length: 10_000 }, (_, i) => `ad-${i}`)
     let calls = 0
@@ -292,7 +292,7 @@ describe('Derive.join', () => {
     expect(calls).toBe(20_000)
   })
 
-  it('leaves out only the element whose key function throws', () => {
+  it('skips an element for which the key function throws, and still joins the other elements', () => {
     const { errors, read, add, remove } = fixture()
     const joined = Derive.join(Left, Right, (text) => JSON.parse(text), Number)
     add(Left, '{', '1')

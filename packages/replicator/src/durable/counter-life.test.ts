@@ -54,7 +54,7 @@ describe.each([GCounter, PNCounter, BoundedCounter])(
   'a durable $typeName after its key has expired',
   (type) => {
     it.each(['old', 'new'])(
-      'keeps only the count written after the expiry when a stale copy returns, with the %s state sent first',
+      'keeps only the count written after the expiry when it syncs with a replica stored before the expiry (%s state sent first)',
       (first) => {
         const { b, c } = afterExpiry(type)
         b.add(3)
@@ -63,7 +63,7 @@ describe.each([GCounter, PNCounter, BoundedCounter])(
       },
     )
 
-    it('keeps an increment that was made to a stale copy before the key was created again', () => {
+    it('keeps an increment that a node made to its restored pre-expiry replica before another node recreated the key', () => {
       const { b, c } = afterExpiry(type)
       c.add(10)
       b.add(3)
@@ -71,7 +71,7 @@ describe.each([GCounter, PNCounter, BoundedCounter])(
       expect(exchange(b, c)).toEqual([13, 13])
     })
 
-    it('keeps two concurrent first increments when one of the writers has already merged a stale copy', () => {
+    it('keeps the first increments of two nodes that recreate the key concurrently, even if one has merged a pre-expiry replica', () => {
       const { process, b, c } = afterExpiry(type)
       const d = process('d')
       d.add(10)
@@ -81,7 +81,7 @@ describe.each([GCounter, PNCounter, BoundedCounter])(
       expect(exchange(b, d, c)).toEqual([13, 13, 13])
     })
 
-    it('keeps a new increment from a replica whose clock is behind the writes from before the expiry', () => {
+    it('keeps a new increment from a node whose clock is earlier than the timestamps of the pre-expiry writes', () => {
       const { process, b, c } = afterExpiry(type, { d: -50_000 })
       const d = process('d')
       d.add(10)
@@ -91,7 +91,7 @@ describe.each([GCounter, PNCounter, BoundedCounter])(
       expect(exchange(c, b, d)).toEqual([20, 20, 20])
     })
 
-    it('discards a stale copy when an earlier writer has merged the new counter but has not written to it', () => {
+    it('discards a restored pre-expiry replica even if the node that wrote it has only merged, not incremented, the recreated counter', () => {
       const { process, b, c } = afterExpiry(type)
       const d = process('d')
       d.add(3)
@@ -100,7 +100,7 @@ describe.each([GCounter, PNCounter, BoundedCounter])(
       expect(exchange(c, b, d)).toEqual([3, 3, 3])
     })
 
-    it('discards no counts of a stored copy if the key did not expire in between', () => {
+    it('in the control case, where the key never expired, discards no counts of a replica restored from a store', () => {
       const process = processes(type)
       const [a, b, c] = [process('a'), process('b'), process('c')]
       a.add(5)
@@ -112,7 +112,7 @@ describe.each([GCounter, PNCounter, BoundedCounter])(
       expect(exchange(a, c)).toEqual([8, 8])
     })
 
-    it('keeps the old counts of a member that refused the expiry', () => {
+    it('keeps the pre-expiry count of a member that refused to expire the key', () => {
       const { b, c } = afterExpiry(type)
       c.entry().life?.keptAlive()
       b.add(6)
@@ -120,7 +120,7 @@ describe.each([GCounter, PNCounter, BoundedCounter])(
       expect(exchange(b, c)).toEqual([13, 13])
     })
 
-    it('keeps all counts of a copy that was incremented during recovery, set aside and then restored', () => {
+    it('loses no counts when a restored replica is incremented, unloaded and later merged back during startup recovery', () => {
       const { c } = afterExpiry(type)
       c.add(1)
       const aside = c.state()
@@ -131,7 +131,7 @@ describe.each([GCounter, PNCounter, BoundedCounter])(
       expect(c.value()).toBe(14)
     })
 
-    it('ignores a delta from a stale copy that arrives after the key was created again', () => {
+    it('ignores a delta from a pre-expiry replica that arrives after the key was recreated', () => {
       const { a, b, c } = afterExpiry(type)
       b.add(3)
       b.merge(c.state())
@@ -141,7 +141,7 @@ describe.each([GCounter, PNCounter, BoundedCounter])(
       expect(a.value()).toBe(3)
     })
 
-    it('rejects a state with damaged layout metadata, and merges a state that has none', () => {
+    it('rejects a received state whose `layout` metadata is corrupt, but merges a state without that metadata', () => {
       const { b, c } = afterExpiry(type)
       b.add(3)
 
@@ -151,7 +151,7 @@ describe.each([GCounter, PNCounter, BoundedCounter])(
       expect(b.value()).toBe(12)
     })
 
-    it('discards the counts that a stale copy took over by pruning a departed replica', () => {
+    it('also discards the pre-expiry counts that a stored replica had taken over from a pruned replica', () => {
       const process = processes(type)
       const [b, c, d] = [process('b'), process('c'), process('d')]
       d.add(5)
@@ -169,7 +169,7 @@ describe.each([GCounter, PNCounter, BoundedCounter])(
 )
 
 it.each([GCounter, PNCounter])(
-  'a $typeName keeps an increment to a restored copy of an expired key while another node creates the key again',
+  'an expired $typeName keeps an increment made to its restored pre-expiry replica while another node recreates the key',
   (type) => {
     const { a, b, c } = afterExpiry(type)
     a.merge(c.state())
@@ -180,7 +180,7 @@ it.each([GCounter, PNCounter])(
   },
 )
 
-it("the layout metadata of a durable counter's delta stays small even if the counter has 50 other writers", () => {
+it("the `layout` metadata sent with a durable counter's delta stays under 30 bytes even if the counter has 50 other writers", () => {
   const process = processes(GCounter)
   const a = process('a')
   for (let i = 0; i < 50; i++) {

@@ -36,7 +36,7 @@ describe('the record format of durable keys', () => {
   })
 
   it.each(['troupe replicated data 3 1750000000000 uid-1', 'something else', ''])(
-    'decodes the header of a later version or an unknown format as undefined: %j',
+    'decodeHeader returns undefined for a header with a later version or an unknown format: %j',
     (header) => expect(decodeHeader(text(header))).toBeUndefined(),
   )
 })

@@ -76,7 +76,7 @@ function comingBack(aliveAt: number, names: readonly string[], now: () => number
   return { disk, store, table, keys, pauses, recovery }
 }
 
-it('Recovery merges stored records into a key that is being rewritten, and the rewrite replaces those records', async () => {
+it("Recovery merges a key's old stored records while the store is rewriting that key, and the old records are then deleted", async () => {
   const { disk, table, keys, recovery } = comingBack(DAY, ['apple'])
   await recovery.load()
   const entry = put(table, 'pear')
@@ -93,7 +93,7 @@ it('Recovery merges stored records into a key that is being rewritten, and the r
   expect(disk.size).toBe(2)
 })
 
-it('a counter that is incremented before and after Recovery sets its stored copy aside keeps the stored counts after a crash', async () => {
+it("a counter's stored count survives a crash if it is incremented both before and after Recovery unloads it to wait for peers", async () => {
   const Hits = GCounterKey.create('hits')
   const add = (to: ReplicaTable, by: number) => to.update(Hits, (c: GCounter) => c.increment(by), 0)
   let now = 0

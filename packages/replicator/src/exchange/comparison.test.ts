@@ -60,7 +60,7 @@ function compare(a: ReplicaTable, b: ReplicaTable, late: () => void = () => {}) 
   return { differences, sizes, bytes: sizes.reduce((sum, size) => sum + size, 0) }
 }
 
-it('Comparison finds the 100 entries in which two maps of 10,000 entries differ, in less than 40 KiB of messages', () => {
+it('Comparison finds the 100 differing entries of two 10,000-entry maps by exchanging less than 40 KiB', () => {
   const [a, b] = twins(10_000)
   change(a, (map) => {
     for (let i = 0; i < 50; i++) map.put(`entry-${i * 199}`, -1)
@@ -77,7 +77,7 @@ it('Comparison finds the 100 entries in which two maps of 10,000 entries differ,
   expect(Math.max(...sizes)).toBeLessThan(64 * 1_024)
 })
 
-it('Comparison reports differing counters by key, and a difference in a large map by entry', () => {
+it('Comparison identifies differing counters by their key, and narrows a difference in a map down to the entry', () => {
   const [a, b] = twins(100)
   for (let i = 0; i < 2_000; i++) {
     a.update(GCounterKey.create(`count-${i}`), (counter: GCounter) => counter.increment(), 0)

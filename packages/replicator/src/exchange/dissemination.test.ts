@@ -18,7 +18,7 @@ function disseminationOf(table: object, env: Partial<Environment>) {
   return new Dissemination(all as Environment, table as ReplicaTable, new RemovalMemory(1_000, 0))
 }
 
-it('Dissemination sends Complete at once to a waiting peer whose only pending key has been dropped', () => {
+it('Dissemination tells a syncing peer at once that its sync is Complete when the only key left to send no longer exists', () => {
   const said: ReplicatorMessage['type'][] = []
   const dissemination = disseminationOf(
     { find: () => undefined },

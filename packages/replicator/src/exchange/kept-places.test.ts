@@ -19,8 +19,8 @@ function placesAfter(...views: readonly (readonly Member[])[]): KeptPlaces {
   return places
 }
 
-describe('KeptPlaces', () => {
-  it('keeps the quorum place of a replaced member until its successor is Up', () => {
+describe('KeptPlaces, which counts restarting members toward quorums', () => {
+  it("keeps counting a replaced member's address until the new process at that address is Up", () => {
     const places = placesAfter([a, member('b:1', 'Up')])
     const keptWith = (...there: readonly Member[]): readonly string[] => {
       places.update([a, ...there], 0)
@@ -35,7 +35,7 @@ describe('KeptPlaces', () => {
     expect(keptWith()).toEqual(['b:1'])
   })
 
-  it('keeps one place for a replaced member and its Joining successor, and none once the successor is Up', () => {
+  it('counts an address once while it has both a replaced member and a Joining successor, and stops when the successor is Up', () => {
     const before = [a, member('b:1', 'Up')]
 
     expect(placesAfter(before, [a, replaced('b:1'), successor('Joining')]).at(0)).toEqual(['b:1'])
@@ -43,7 +43,7 @@ describe('KeptPlaces', () => {
   })
 
   it.each(['Exiting', 'Down'] as const)(
-    'keeps no place for a member that is %s and has not been replaced',
+    'does not count the address of a member that is %s and has not been replaced by a new process',
     (end) => {
       const places = placesAfter([a, member('b:1', 'Up')], [a, member('b:1', end)])
       expect(places.at(0)).toEqual([])
@@ -53,21 +53,21 @@ describe('KeptPlaces', () => {
     },
   )
 
-  it('keeps no place for a member that left gracefully, even if this node never saw it Exiting', () => {
+  it('does not count the address of a member that left gracefully, even if this node never saw the member Exiting', () => {
     const leaving = [a, member('b:1', 'Leaving')]
 
     expect(placesAfter(leaving, [a]).at(0)).toEqual([])
     expect(placesAfter(leaving, [a, replaced('b:1')], [a]).at(0)).toEqual(['b:1'])
   })
 
-  it("releases a member's place when its successor is downed before becoming Up", () => {
+  it("stops counting a member's address when the new process at that address is downed before becoming Up", () => {
     const places = placesAfter([a, member('b:1', 'Up')], [a, successor('Joining')])
     places.update([a, successor('Down')], 0)
 
     expect(places.at(0)).toEqual([])
   })
 
-  it("releases a replaced member's place 20 s after its removal if no successor appears, even if other nodes join", () => {
+  it("stops counting a replaced member's address 20 s after its removal if no new process joins at that address", () => {
     const places = placesAfter([a, member('b:1', 'Up')], [a, replaced('b:1')])
     expect(places.at(1_000_000)).toEqual(['b:1'])
     places.update([a], 1_000_000)
@@ -77,7 +77,7 @@ describe('KeptPlaces', () => {
     expect(places.at(1_020_000)).toEqual([])
   })
 
-  it('keeps no place for a replaced member that was only ever Joining', () => {
+  it('does not count the address of a replaced member that was only ever Joining', () => {
     expect(placesAfter([a, successor('Joining')], [a, replaced('b:1')], [a]).at(0)).toEqual([])
   })
 })

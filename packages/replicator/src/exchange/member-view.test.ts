@@ -52,7 +52,7 @@ describe('MemberView', () => {
     expect(view.accepts('x:1#X')).toBe(false)
   })
 
-  it('reports a WeaklyUp member as joined, but does not wait for its data', () => {
+  it("reports a WeaklyUp member as joined, but completes the initial sync without that member's data", () => {
     const view = new MemberView(a)
 
     expect(view.update([member(a, 'Up'), member(b, 'WeaklyUp')], [], 0)).toEqual([
@@ -126,7 +126,7 @@ describe('MemberView.isClockBehind', () => {
     return view
   }
 
-  it('is true after this node rejects timestamps from most members, until they have sent their data again', () => {
+  it("is true after this node rejects most members' timestamps as too far ahead, until those members have resent their data", () => {
     const view = caughtUp(b, c)
     view.refusedStampOf(nodeKey(b), 0)
     expect(view.isClockBehind).toBe(false)
@@ -141,7 +141,7 @@ describe('MemberView.isClockBehind', () => {
     expect(view.isClockBehind).toBe(false)
   })
 
-  it('is false if timestamps from two members are rejected far apart in time, or there is only one other member', () => {
+  it("stays false if two members' timestamps are rejected 100 s apart, or if the cluster has only one other member", () => {
     const view = caughtUp(b, c)
     view.refusedStampOf(nodeKey(b), 0)
     view.refusedStampOf(nodeKey(c), 100_000)
@@ -160,13 +160,16 @@ describe('a majority read after two of five members are removed', () => {
   it.each([
     ['two replies if both were evicted', 'Up', [2, 0]],
     ['none if both left gracefully', 'Leaving', [0, 0]],
-  ] as const)('requires extra replies for 10 s only after an eviction: %s', (_, status, wanted) => {
-    const view = new MemberView(a)
-    view.keepsPlaces = false
-    view.update([...three, member(d, status), member(e, status)], [], 0)
-    for (const node of [b, c, d, e]) view.gotAllFrom(nodeKey(node))
-    view.update([...three, member(e, status)], [], 1_000)
-    view.update(three, [], 2_000)
-    expect([11_999, 12_000].map((now) => view.repliesAfterEviction(now))).toEqual(wanted)
-  })
+  ] as const)(
+    'needs extra replies for 10 s if the members were evicted rather than leaving gracefully: %s',
+    (_, status, wanted) => {
+      const view = new MemberView(a)
+      view.keepsPlaces = false
+      view.update([...three, member(d, status), member(e, status)], [], 0)
+      for (const node of [b, c, d, e]) view.gotAllFrom(nodeKey(node))
+      view.update([...three, member(e, status)], [], 1_000)
+      view.update(three, [], 2_000)
+      expect([11_999, 12_000].map((now) => view.repliesAfterEviction(now))).toEqual(wanted)
+    },
+  )
 })

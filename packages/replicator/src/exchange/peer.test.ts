@@ -14,7 +14,7 @@ function knownPeer(settings: Partial<{ windowBytes: number; resendMs: number }> 
   return known
 }
 
-describe('Peer, for a node that acknowledges promptly', () => {
+describe('Peer, when the remote node acknowledges promptly', () => {
   it('has no backlog and nothing in flight once the sent changes are acknowledged', () => {
     const b = knownPeer()
     b.needs('k', 3, 5)
@@ -71,7 +71,7 @@ describe('Peer, with an unacknowledged message', () => {
     expect(b.nextOf('k')).toBe(3)
   })
 
-  it('does not let the acknowledgment of a later message cover the missing changes', () => {
+  it("still resends that message's changes even if a later message is acknowledged", () => {
     const b = knownPeer()
     b.needs('k', 3, 5)
     b.sent('k', 3, 5, 10, 0)
@@ -123,7 +123,7 @@ describe('Peer, with an unacknowledged message', () => {
     expect(b.overdue(21_700)).toBe(true)
   })
 
-  it('allows an immediate resend when the node becomes reachable again', () => {
+  it('allows an immediate resend when the remote node becomes reachable again', () => {
     const b = knownPeer()
     b.needs('k', 0, 1)
     b.sent('k', 0, 1, 10, 0)
@@ -136,7 +136,7 @@ describe('Peer, with an unacknowledged message', () => {
   })
 })
 
-it('Peer.reachable does not resend in-flight changes to a node that has missed no acknowledgment', () => {
+it('Peer.reachable does not resend in-flight changes if no message to that peer has timed out', () => {
   const b = knownPeer()
   b.needs('k', 0, 1)
   const number = b.sent('k', 0, 1, 10, 0)
@@ -178,7 +178,7 @@ describe('the send window of a Peer', () => {
 })
 
 describe('Peer, during the initial sync of a new node', () => {
-  it('announces the end of the sync only after all keys are acknowledged, and again if the announcement is lost', () => {
+  it('announces the end of the sync only after all keys are acknowledged, and repeats the announcement if it is lost', () => {
     const b = peer()
     b.lacks('k', 0, 4)
     b.lacks('l', 0, 1)
@@ -210,7 +210,7 @@ describe('Peer, during the initial sync of a new node', () => {
   })
 })
 
-it('Peer resends a key from its first change for a repair, even if an earlier delta is acknowledged meanwhile', () => {
+it("Peer resends a key's whole state for an anti-entropy repair, even if an earlier delta is acknowledged meanwhile", () => {
   const b = knownPeer()
   b.needs('k', 3, 5)
   const number = b.sent('k', 3, 5, 10, 0)
@@ -223,8 +223,8 @@ it('Peer resends a key from its first change for a repair, even if an earlier de
   expect(b.has('k', 5)).toBe(true)
 })
 
-describe('Peer, for a node that has sent changes of its own', () => {
-  it("does not send the node's own changes back, even while an earlier message is unacknowledged", () => {
+describe('Peer, when the remote node has sent changes of its own', () => {
+  it('does not echo those changes back to the remote node, even while an earlier message is unacknowledged', () => {
     const b = knownPeer()
     b.needs('k', 0, 1)
     const first = b.sent('k', 0, 1, 10, 0)
@@ -240,7 +240,7 @@ describe('Peer, for a node that has sent changes of its own', () => {
     expect(b.behind).toBe(0)
   })
 
-  it("keeps the key due if changes from a third node precede the node's own changes", () => {
+  it("still sends a third node's changes to the key if they were merged before the remote node's own changes", () => {
     const b = knownPeer()
     b.needs('k', 0, 1)
     const first = b.sent('k', 0, 1, 10, 0)
@@ -251,7 +251,7 @@ describe('Peer, for a node that has sent changes of its own', () => {
     expect(b.nextOf('k')).toBe(1)
   })
 
-  it('resends from the first lost change after a timeout', () => {
+  it('still resends an earlier, unacknowledged local change after a timeout', () => {
     const b = knownPeer()
     b.needs('k', 0, 1)
     b.sent('k', 0, 1, 10, 0)
@@ -275,17 +275,20 @@ describe('Peer.behindSince', () => {
     ['a dropped key', (b) => (b.needs('k', 0, 1), b.sent('k', 0, 1, 10, 0), b.forget('k'))],
     ['a lost quorum write outside the backlog', (b) => (b.sent('k', 0, 1, 10, 0), b.overdue(500))],
     ['a repair', (b) => (b.lacks('k', 0, 9), b.acknowledged(b.sent('k', 0, 9, 10, 0), 1))],
-  ])('is Infinity after %s, and then the time of the next change', (_, act) => {
-    const { clock, b } = timedPeer()
-    act(b)
-    expect(b.behindSince).toBe(Infinity)
+  ])(
+    'is Infinity while no change is outstanding, and then becomes the time of the next change (after %s)',
+    (_, act) => {
+      const { clock, b } = timedPeer()
+      act(b)
+      expect(b.behindSince).toBe(Infinity)
 
-    clock.now = 60_000
-    b.needs('k', 9, 10)
-    expect(b.behindSince).toBe(60_000)
-  })
+      clock.now = 60_000
+      b.needs('k', 9, 10)
+      expect(b.behindSince).toBe(60_000)
+    },
+  )
 
-  it('keeps the time of an unsent or lost change while other keys are acknowledged', () => {
+  it('stays at the time of an unsent or lost change even while changes to other keys are acknowledged', () => {
     const { clock, b } = timedPeer()
     const acknowledgeOtherKey = () => {
       clock.now += 20_000
@@ -306,7 +309,7 @@ describe('Peer.behindSince', () => {
     { delay: 'a constant delay', acknowledged: (second: number) => second - 2, ageMs: 2_000 },
     { delay: 'a growing delay', acknowledged: (second: number) => second >> 1, ageMs: 50_000 },
   ])(
-    'tracks the age of the oldest unacknowledged change of a key that changes every second, with $delay',
+    'approximates the time of the oldest unacknowledged change when a key changes every second and acknowledgments have $delay',
     ({ acknowledged, ageMs }) => {
       const { clock, b } = timedPeer()
       for (let second = 1; second <= 100; second++) {

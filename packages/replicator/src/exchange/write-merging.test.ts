@@ -18,11 +18,11 @@ it('WriteMerging does not delay writes that arrive at 1,000 per second', () => {
   expect(sendTimes(() => 1, 1_000)).toHaveLength(1_000)
 })
 
-it('WriteMerging delays neither a single burst of writes nor the write after it', () => {
+it('WriteMerging delays neither a single burst of 10,000 writes nor the write that follows the burst', () => {
   expect(sendTimes((ms) => [10_000, 1][ms] ?? 0, 100)).toEqual([0, 1])
 })
 
-it('WriteMerging sends sustained writes once every MERGE_MS, and later isolated writes at once', () => {
+it('WriteMerging batches a sustained flood of writes into one send every MERGE_MS, and sends later isolated writes at once', () => {
   const times = sendTimes((ms) => (ms < 100 ? 100 : Number(ms === 200 || ms === 201)), 300)
 
   expect(times).toEqual([0, 1, ...[1, 2, 3, 4].map((i) => 1 + i * MERGE_MS), 200, 201])

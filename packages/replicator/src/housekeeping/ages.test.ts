@@ -17,7 +17,7 @@ it.each<[Age['kind'], string, Fact]>([
   ['Expires', '{"s*":5}', { kind: 'Expires', afterMs: { 's*': 5 }, at }],
   ['Copy', JSON.stringify(copy), { kind: 'Copy', copy, at }],
 ])(
-  'factOf and ageOf convert between an Age record and a Fact: kind %s, name %j',
+  'factOf and ageOf convert a housekeeping Fact from and to its serialized form, Age (kind %s, name %j)',
   (kind, name, fact) => {
     const age = { kind, name, ageMs: 30 }
 
@@ -26,13 +26,13 @@ it.each<[Age['kind'], string, Fact]>([
   },
 )
 
-it('ageOf encodes a Grants fact under a key name that never expires, so that an earlier release ignores it', () => {
+it('ageOf serializes a Grants fact as the use of a key that never expires, so that nodes on an earlier release ignore it', () => {
   const { name } = ageOf({ kind: 'Grants', names: ['stock'], at }, at)
 
   expect(new Expiry({ '*': 5 }, () => undefined).afterMs(name)).toBe(Infinity)
 })
 
-it('factOf and ageOf preserve unknown fields that a later release has added to a Copy record', () => {
+it("factOf and ageOf preserve unknown fields that a later release has added to a store's description (a Copy fact)", () => {
   const age: Age = { kind: 'Copy', name: JSON.stringify({ ...copy, later: 1 }), ageMs: 0 }
 
   expect(ageOf(factOf(age, 0), 0)).toEqual(age)

@@ -20,7 +20,7 @@ function tick(steps: Agreement<string>, names: readonly string[], reply: Partial
   return sent
 }
 
-it('Agreement advances each key by one cleanup step per tick, and starts new keys while others are in progress', () => {
+it("Agreement advances each key's cleanup by one step per tick, and starts the cleanup of new keys while others are in progress", () => {
   const steps = agreement()
 
   expect([['x'], ['x', 'y'], ['y'], [], []].map((names) => tick(steps, names))).toEqual([
@@ -48,7 +48,7 @@ it('Agreement sends 20,000 key names in one tick, split into messages of bounded
   expect(Math.max(...sent.map(({ length }) => length))).toBeLessThan(60_000)
 })
 
-it('Agreement repeats the first step when a member does not reply, and ignores replies to an earlier round', () => {
+it('Agreement repeats the first cleanup step when a member does not reply, and ignores replies to an earlier round', () => {
   const steps = agreement()
   steps.tick(others, ['x'])
   const round = steps.next()?.round ?? 0
@@ -57,7 +57,7 @@ it('Agreement repeats the first step when a member does not reply, and ignores r
   expect([tick(steps, ['x'], { round }), tick(steps, ['x'])]).toEqual([['Ask x'], ['Ask x']])
 })
 
-it('Agreement resumes the cleanup that an earlier leader left unfinished, even if it has no keys of its own to clean up', () => {
+it("Agreement resumes a key's cleanup that a previous leader left unfinished, even if the new leader has no keys to clean up", () => {
   const steps = agreement()
 
   expect([tick(steps, [], { leftOver: ['old'] }), tick(steps, [])]).toEqual([['Ask'], ['Ask old']])

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { Expiry } from './expiry.ts'
 
-it('Expiry.sweep drops the last-use times of absent keys in batches of 20,000 until none is left', () => {
+it('Expiry.sweep drops the last-use times of keys that no longer exist, 20,000 per call, until none is left', () => {
   const expiry = new Expiry({ 'visit-*': 1_000 }, () => undefined)
   for (let i = 0; i < 50_000; i++) expiry.used(`visit-${i}`, 0)
   const leftAfterSweep = (): number => (expiry.sweep(1_000), [...expiry.idle(1_000)].length)

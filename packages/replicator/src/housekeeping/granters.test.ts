@@ -13,7 +13,7 @@ it.each<[string, (Granted | undefined)[], string | undefined]>([
   ],
   ['a node that grants too many counters to list', [[], true], '1'],
 ])(
-  "Granters.heirOf chooses the node that inherits a bounded counter's rights: %s",
+  "Granters.heirOf chooses the node that inherits a leaving node's decrement rights for a bounded counter: %s",
   (_, members, expected) => {
     const granters = new Granters()
     const nodes = members.map((granted, index) => {
@@ -25,7 +25,7 @@ it.each<[string, (Granted | undefined)[], string | undefined]>([
   },
 )
 
-it('Granters announces up to 100 counter names, and only a wildcard while there are more', () => {
+it('Granters announces by name up to 100 bounded counters for which this node grants rights, and a wildcard if there are more', () => {
   const granters = new Granters()
 
   expect(names.filter((name) => granters.granting(name, 1))).toHaveLength(101)
@@ -34,7 +34,7 @@ it('Granters announces up to 100 counter names, and only a wildcard while there 
   expect(granters.own).toEqual(['k0'])
 })
 
-it('Granters.calledGrant records each key once, and only a bounded number of keys', () => {
+it('Granters.calledGrant records a bounded counter once however often it is called, and records at most 101 counters', () => {
   const granters = new Granters()
   for (const name of names) for (const _ of [1, 2]) granters.calledGrant(name)
   granters.granting('k0', -1)

@@ -22,7 +22,7 @@ it.each([
   [{ a: 'bc', b: 'c' }, ''],
   [{ a: 'bcd', b: 'acd' }, ''],
 ])(
-  'History.confirm uses the members that may have outlived each restored store to decide which stores are current: %j gives "%s"',
+  'History.confirm decides if a restored store is up to date from the nodes that may have outlived it (nodes %j, confirmed "%s")',
   (copies, expected) => {
     const confirmed = returned(copies).confirm((id) => id === 'm')
 
@@ -30,7 +30,7 @@ it.each([
   },
 )
 
-it('History reports an unconfirmed stored copy as overdue once, and forgets it only after that', () => {
+it('History reports a restored store that may be outdated as overdue once, and forgetBefore drops it only after that report', () => {
   const history = returned({ a: 'b' })
   history.learn({ kind: 'Outlived', name: 'c', at: 10 })
   expect(history.forgetBefore(20)).toEqual([])

@@ -32,7 +32,7 @@ it.each<[(keyof typeof EVENTS)[], unknown[]]>([
     [undefined, ['y'], ['new']],
   ],
 ])(
-  'OwnCopy records the writer, unsent keys and copies for the store header: events %j give %j',
+  "OwnCopy builds the store header's writer id, unsent keys and store descriptions from the lifecycle events %j (expected: %j)",
   (events, expected) => {
     const copy = new OwnCopy()
     for (const event of events) EVENTS[event](copy)
@@ -41,7 +41,7 @@ it.each<[(keyof typeof EVENTS)[], unknown[]]>([
   },
 )
 
-it('OwnCopy.written requests a new header for the first write during recovery, and for a write after the copy is superseded', () => {
+it("OwnCopy.written requests a new store header on the first write during recovery, and on a write after a leaving node's last sync", () => {
   const copy = new OwnCopy()
   EVENTS.loaded(copy)
   const before = [copy.written('a'), copy.written('b')]

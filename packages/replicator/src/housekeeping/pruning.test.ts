@@ -16,7 +16,7 @@ function departed(waitedMs: number): Pruning {
   return pruning
 }
 
-it('Pruning waits pruneAfterMs before it prunes a departed replica, counting the time that other members have waited', () => {
+it('Pruning waits pruneAfterMs before it prunes a departed replica, including the time that other members have already waited', () => {
   const pruning = departed(200)
   pruning.departed('old')
   pruning.waited(99)
@@ -32,7 +32,7 @@ it('Pruning waits pruneAfterMs before it prunes a departed replica, counting the
   expect(replicasByType(pruning.remnants)).toEqual(activeIn('GCounter', 'ORSet'))
 })
 
-it("Pruning tracks a departed replica's inactivity per CRDT type, and restarts the period when the replica is active again", () => {
+it('Pruning tracks per CRDT type since when a departed replica is inactive, and resets that time if the replica is active again', () => {
   const pruning = departed(300)
   pruning.scanned(activeIn('ORSet'), 10)
   pruning.scanned(activeIn('ORSet'), 20)
@@ -43,14 +43,14 @@ it("Pruning tracks a departed replica's inactivity per CRDT type, and restarts t
   expect([COUNTER, SET].map((each) => pruning.isInactiveSince(each, 30))).toEqual([false, true])
 })
 
-it('Pruning has no work left when a replica recorded as departed joins as a member', () => {
+it('Pruning has nothing left to prune when the only replica recorded as departed joins as a member', () => {
   const pruning = departed(300)
   pruning.joined('old')
 
   expect(pruning.hasWork).toBe(false)
 })
 
-it('Pruning drops and reports the oldest departed replica when it tracks more than 10,000', () => {
+it('Pruning forgets the oldest departed replica, and reports doing so, when it tracks more than 10,000 departed replicas', () => {
   const dropped = vi.fn<() => void>()
   const pruning = new Pruning(300, dropped)
   for (let i = 0; i <= 10_000; i++) pruning.departed(`node-${i}`)

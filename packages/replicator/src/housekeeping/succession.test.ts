@@ -26,7 +26,7 @@ it.each([
   ['b', { b: 'ac', c: 'b' }, false],
   ['b', { b: 'ac', c: 'ab' }, true],
 ])(
-  'Succession takes over the previous process\'s counter rights only if its peers\' stores agree (peers "%s", stores %j: %s)',
+  'Succession lets a restarted node reclaim its bounded counter rights only if all peers\' stores list it (peers "%s", stores %j: %s)',
   (peers, others, inherits) => {
     const announced = Object.entries<string>(others).map(([writer, ids]) => copyOf(writer, ids))
 
@@ -45,13 +45,13 @@ it.each<[string, Partial<Succession>, string | undefined]>([
   ['from an earlier release', { own: ofEarlierRelease, isPredecessorGone: true }, undefined],
   ['while the store has the old header', { isHeaderReplaced: false }, undefined],
 ])(
-  'Succession takes over counter rights only if the previous process has ended and its header is replaced (%s, %j: %s)',
+  'Succession reclaims bounded counter rights only once the old process has surely ended and its header is overwritten (%s, %j: %s)',
   (_, state, expected) => {
     expect(Object.assign(successionOf(copyOf('a', '')), state).predecessor).toBe(expected)
   },
 )
 
-it("Succession does not take over the previous process's counter rights if a peer has begun to prune that process", () => {
+it("Succession does not let a restarted node reclaim its bounded counter rights if a peer has begun to prune the node's old process", () => {
   const peer = { ...copyOf('b', 'a'), departed: [] }
 
   expect(successionOf(copyOf('a', 'b'), peer).predecessor).toBeUndefined()

@@ -18,7 +18,7 @@ it.each([
   },
 )
 
-it('Takeover completes a roll call once, when every member has replied in the current round', () => {
+it("Takeover.replied returns true only once, when the last member replies to the leader's current roll call", () => {
   const takeover = new Takeover()
   takeover.callRoll(2, ['b', 'c'])
   const replies = [
@@ -34,7 +34,7 @@ it('Takeover completes a roll call once, when every member has replied in the cu
   ])
 })
 
-it('Takeover.stop cancels the roll call and resets the waiting time', () => {
+it("Takeover.stop ignores later replies to the leader's roll call, and makes isDue false again", () => {
   const takeover = new Takeover()
   takeover.running(0)
   takeover.leading(0)

@@ -18,7 +18,7 @@ it.each([
   ['Expire', true, ['Agree', 'Refuse', 'Refuse', 'Expire']],
   ['Expire', false, ['Refuse', 'Refuse', 'Refuse', 'Refuse']],
 ] as const)(
-  'verdictOn accepts or refuses the cleanup step %s for an absent, a deleted, a used and an idle key (initial sync done: %s)',
+  "verdictOn returns a member's vote on the leader's cleanup step %s for absent, deleted, used and idle keys (initial sync done: %s)",
   (step, isComplete, expected) => {
     expect(KEYS.map(({ key, isIdle }) => verdictOn(step, key, isIdle, isComplete))).toEqual(
       expected,
@@ -31,7 +31,7 @@ it.each([
   [false, true, 'Refuse'],
   [true, false, 'Refuse'],
 ])(
-  'verdictOn agrees that a departed replica is inactive only if it is idle (%s) and the initial sync is done (%s): %s',
+  'verdictOn confirms a departed replica as inactive only if it is idle and this node has synced (idle: %s, synced: %s, vote: %s)',
   (isIdle, isComplete, expected) => {
     expect(verdictOn('Inactive', undefined, isIdle, isComplete)).toBe(expected)
   },

@@ -90,7 +90,7 @@ describe('neededAnswers', () => {
     [2, 2, 1, 2],
     [3, 1, 1, 3],
   ])(
-    'counts vacant places toward the majority, but not toward additional (%i others, %i vacant, additional %i: %i replies)',
+    'counts restarting members toward the majority, but not toward `additional` (%i others, %i restarting, additional %i: %i replies)',
     (others, kept, additional, needed) => {
       const replicas = { others, isMember: true, hasOwnAnswer: true, kept }
 
@@ -99,7 +99,7 @@ describe('neededAnswers', () => {
     },
   )
 
-  it('needs no replies for the local levels, n - 1 for writeTo and readFrom, and all for writeAll and readAll', () => {
+  it('needs no replies for writeLocal and readLocal, n - 1 for writeTo(n) and readFrom(n), and all for writeAll and readAll', () => {
     const replicas = { others: 4, isMember: true, hasOwnAnswer: true, kept: 0 }
 
     expect(neededAnswers(writeLocal, replicas)).toBe(0)

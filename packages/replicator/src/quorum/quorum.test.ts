@@ -107,14 +107,14 @@ it('Quorum succeeds at once when it needs no replies', () => {
   expect(new Quorum(others, 0, 4).start()).toEqual([{ type: 'Done', outcome: 'Success' }])
 })
 
-it('Quorum fails at once when there are too few nodes, but still sends to them', () => {
+it('Quorum fails at once when there are too few nodes, but still sends its request to the nodes that exist', () => {
   expect(new Quorum(['b'], 2, 1).start()).toEqual([
     { type: 'Send', to: 'b' },
     { type: 'Done', outcome: 'Failure' },
   ])
 })
 
-describe('a Quorum that holds back its success while this node is cut off', () => {
+describe('a Quorum that has enough replies but delays its success while this node is cut off from the cluster', () => {
   function held() {
     const node = { isCutOff: true }
     const quorum = new Quorum(['b', 'c', 'd', 'e'], 2, 4, () => node.isCutOff)
@@ -129,7 +129,7 @@ describe('a Quorum that holds back its success while this node is cut off', () =
     expect(held().check()).toEqual([{ type: 'Done', outcome: 'Success' }])
   })
 
-  it('resends to the remaining nodes only after a reply has stopped counting', () => {
+  it('resends to the nodes that have not replied only after a node that did reply is removed', () => {
     const quorum = held()
     expect(quorum.again()).toEqual([])
     quorum.refused('c')

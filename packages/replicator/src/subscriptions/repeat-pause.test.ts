@@ -9,7 +9,7 @@ it.each([
   ['v___', [0, 0, 0, 0]],
   ['vvv_v', [0, 1, 4, 0, 1]],
 ])(
-  'RepeatPause backs off only while a subscriber keeps failing on the same value: restarts %s give pauses of %j seconds',
+  'RepeatPause delays redelivery only while a subscriber keeps failing on the same value (failure pattern %s, pauses in seconds %j)',
   (restarts, expected) => {
     const pause = new RepeatPause()
     let now = 0

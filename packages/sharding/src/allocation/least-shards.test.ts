@@ -46,7 +46,7 @@ describe('leastShards().rebalance', () => {
     [{ a: 1, b: 1, c: 0 }, 0],
     [{ a: 2, b: 2, c: 0 }, 1],
   ])(
-    'moves only as many shards as needed for an even distribution: shard counts %j give %i moves',
+    'moves only as many shards as needed for an even distribution (shards per node: %j, moves: %i)',
     (counts, moves) => {
       expect(rebalance(hostsWith(counts))).toHaveLength(moves)
     },
@@ -80,7 +80,7 @@ describe('leastShards().rebalance', () => {
   })
 })
 
-it('leastShards gives a single node with a newer appVersion about a quarter more than an even share of the shards', () => {
+it('leastShards allocates to the only node with a newer appVersion about 25% more than an even share of the shards', () => {
   const hosts = hostsWith({ a: 10, b: 10, c: 10, d: 10, e: 10, f: 10, g: 10 }, { g: '2.0.0' })
   for (let shard = 70; shard < 100; shard++) {
     const chosen = leastShards({ shards: 100 }).allocate(shard, hosts)

@@ -32,7 +32,7 @@ describe('a shard handoff in the coordinator', () => {
     expect(script.epochOf(3)).toBeGreaterThan(before)
   })
 
-  it('is not started by a rebalance while another handoff runs or a node is unreachable', () => {
+  it('is not started by a rebalance while another handoff is running or a node is unreachable', () => {
     const script = beforeMove()
     script.do(script.coordinator.hostsChanged(hostsOf([a, b], { unreachable: [b] }), 0))
     expect(script.do(script.coordinator.rebalance(0)).said).toEqual([])
@@ -42,7 +42,7 @@ describe('a shard handoff in the coordinator', () => {
     expect(script.do(script.coordinator.rebalance(0)).said).toEqual([])
   })
 
-  it('resends BeginHandOff to a region that has not replied, and continues without it after the timeout', () => {
+  it("resends BeginHandOff to a region that has not replied, and proceeds without that region's reply after a timeout", () => {
     const script = beforeMove()
     script.do(script.coordinator.rebalance(0))
     script.drained(a, 3).drained(b, 3)
@@ -56,7 +56,7 @@ describe('a shard handoff in the coordinator', () => {
     expect(script.do(script.coordinator.tick(6_000)).said).toEqual(['A HandOff 3'])
   })
 
-  it('logs one line for several shards that time out waiting for the same regions', () => {
+  it('logs only one line when the handoffs of several shards time out waiting for the same regions', () => {
     const script = beforeMove()
     script.do(script.coordinator.leaving(a, 0))
     void script.said
@@ -102,7 +102,7 @@ describe('a shard handoff in the coordinator', () => {
     expect(script.drained(proxy, 3).said).toEqual(['B HandOff 3'])
   })
 
-  it('that ends before the coordinator may allocate is followed by a new allocation once all regions have registered', () => {
+  it('is followed by a new allocation once all regions have registered, if the shard stopped before they had', () => {
     const stored = new Map([[1, { home: { node: b, epoch: 7 }, epoch: 7 }]])
     const script = new Script({ stored, term: 2 })
     script.do(script.coordinator.hostsChanged(hostsOf([a]), 0)).registered(b, { isLeaving: true })
@@ -133,7 +133,7 @@ describe('a shard handoff in the coordinator', () => {
     expect([...script.coordinator.homes.values()].map(({ node }) => node)).toEqual([b, b])
   })
 
-  it('is replaced by a new allocation if the chosen node starts leaving before it was told to host the shard', () => {
+  it('is not needed if the chosen owner starts leaving before it is sent HostShard: the shard is allocated to another node', () => {
     const script = withNodes(a, b)
     script.holdsWrites = true
     script.do(script.coordinator.asked(b, 3)).do(script.coordinator.leaving(a, 0))
@@ -199,7 +199,7 @@ describe('a shard whose node was removed', () => {
     expect(script.said).toContain('B HostShard 3')
   })
 
-  it('waits for the removal margin even if the node had only reported hosting it, and that was not stored yet', () => {
+  it("is not reallocated before the removal margin even if the node's report of hosting the shard was not stored yet", () => {
     const script = withNodes(a, b)
     script.holdsWrites = true
     script.registered(a, { hosted: [[3, firstEpochOf(9)]] })
@@ -230,7 +230,7 @@ describe('a shard whose node was removed', () => {
     expect(script.do(script.coordinator.asked(b, 3)).said).toContain('B HostShard 3')
   })
 
-  it('causes no log entry if the removal margin is zero, and neither does the removal of a node without shards', () => {
+  it('causes no log entry about waiting if the removal margin is zero', () => {
     const left = withNodes(a, b)
     const replaced = beforeMove()
 
@@ -239,7 +239,7 @@ describe('a shard whose node was removed', () => {
     expect(said.filter((word) => word.startsWith('log'))).toEqual([])
   })
 
-  it('is not announced on that node when the write of the old allocation is acknowledged late', () => {
+  it('is not announced as hosted on the removed node when the store acknowledges that outdated allocation late', () => {
     const script = withNodes(a, b)
     script.holdsWrites = true
     script.do(script.coordinator.asked(b, 3))

@@ -80,7 +80,7 @@ describe('a coordinator that takes over from a predecessor', () => {
     [2, { home: undefined, epoch: 9 }],
   ])
 
-  it('serves stored allocations at once, but makes new ones only after all regions have registered', () => {
+  it('replies with stored allocations at once, but allocates other shards only after all regions have registered', () => {
     const script = new Script({ stored, term: 2 })
     script.do(script.coordinator.hostsChanged(hostsOf([a, b]), 0)).registered(a)
     script.do(script.coordinator.asked(a, 1)).do(script.coordinator.asked(a, 5))
@@ -98,7 +98,7 @@ describe('a coordinator that takes over from a predecessor', () => {
     expect(script.do(script.coordinator.tick(OPENS_AT), OPENS_AT).said).toContain('store 5 A')
   })
 
-  it('assigns epochs from its own term, above the stored epochs', () => {
+  it('gives a newly allocated shard an epoch from the range of its own term, above the stored epochs', () => {
     const script = new Script({ stored, term: 2 })
     script
       .do(script.coordinator.hostsChanged(hostsOf([a, b]), 0))
@@ -109,7 +109,7 @@ describe('a coordinator that takes over from a predecessor', () => {
     expect(script.epochOf(2)).toBeGreaterThanOrEqual(firstEpochOf(2))
   })
 
-  it('assigns an epoch above the stored one even if that exceeds the range of its own term', () => {
+  it("gives a shard a higher epoch than the stored epoch, even if that is beyond the epoch range of the coordinator's term", () => {
     const latest = firstEpochOf(9)
     const script = new Script({
       stored: new Map([[1, { home: undefined, epoch: latest }]]),
@@ -121,13 +121,13 @@ describe('a coordinator that takes over from a predecessor', () => {
     expect(script.epochOf(1)).toBe(latest + 1)
   })
 
-  it('sends HostShard to a stored owner that registers without the shard', () => {
+  it("sends HostShard to a shard's stored owner if that region registers without reporting the shard as hosted", () => {
     const script = new Script({ stored })
 
     expect(script.registered(b).said).toEqual(['B RegisterAck', 'B HostShard 1'])
   })
 
-  it("adopts a region's report that it hosts a shard in a later epoch than the stored one", () => {
+  it("makes a region a shard's owner if the region reports hosting the shard in a later epoch than the stored allocation", () => {
     const script = new Script({ stored })
     script.do(script.coordinator.hostsChanged(hostsOf([b, c]), 0))
     script.registered(c, { hosted: [[1, 8]] }).registered(b)
@@ -159,7 +159,7 @@ describe('a coordinator that takes over from a predecessor', () => {
     expect(script.said).toContain('B NobodyTakesOver')
   })
 
-  it('lists the stored shard owners that are not cluster members in homesWithout', () => {
+  it('homesWithout lists the stored shard owners that are not cluster members', () => {
     const script = new Script({ stored })
 
     expect(script.coordinator.homesWithout((node) => node.uid !== 'B')).toEqual([b])

@@ -45,7 +45,7 @@ describe('stored shard allocations', () => {
     })
   })
 
-  it('resolve to the entry of the later term, regardless of the order of the entries', () => {
+  it('resolve to the allocation from the later coordinator term, regardless of the order of the stored entries', () => {
     const map = new FakeMap()
     writeHomes(map, 4, [at(5, b, 401)])
     map.set('5|3', [399, a.address, a.uid])
@@ -54,7 +54,7 @@ describe('stored shard allocations', () => {
     expect(readHomes([...map].reverse()).homes.get(5)?.home?.node).toEqual(b)
   })
 
-  it('replace the entries of earlier terms for the same shards only', () => {
+  it('overwrite the allocations of earlier coordinator terms only for the shards that are written again', () => {
     const map = new FakeMap()
     writeHomes(map, 1, [at(5, a, 101), at(6, a, 102)])
     writeHomes(map, 2, [at(5, b, 201)])
@@ -70,14 +70,14 @@ describe('stored shard allocations', () => {
     expect(readHomes(map).homes.get(5)?.home?.node).toEqual(b)
   })
 
-  it("yield the term that wrote them even if that term's claim is missing", () => {
+  it('let readHomes report the coordinator term that wrote them, even if no coordinator claim is stored for that term', () => {
     const map = new FakeMap()
     writeHomes(map, 7, [at(5, a, 701)])
 
     expect(readHomes(map).term).toBe(7)
   })
 
-  it('are read without the malformed entries', () => {
+  it('are read with malformed entries skipped', () => {
     const nonsense: [string, unknown][] = [
       ['5|x', [1]],
       ['|1', [1]],
@@ -97,8 +97,8 @@ describe('stored shard allocations', () => {
   })
 })
 
-describe('stored coordinator claims', () => {
-  it('of two nodes coexist, and each replaces only the claims that it names as outdated', () => {
+describe('stored claims to the coordinator role', () => {
+  it('can coexist for two nodes, because writeClaim removes only the claims that are passed to it as outdated', () => {
     const map = new FakeMap()
     const old = { node: { address: 'a:1', uid: 'before' }, term: 2 }
     writeClaim(map, old, [])
@@ -115,7 +115,7 @@ describe('stored coordinator claims', () => {
 })
 
 describe('shard epochs', () => {
-  it('of a newly founded cluster start above those of an earlier cluster, because terms are based on the clock', () => {
+  it('start higher in a newly founded cluster than in an earlier cluster, because coordinator terms are based on the clock', () => {
     const founded = Date.UTC(2025, 0, 1) / 1_000
     const term = nextTerm(0, founded)
     expect(nextTerm(term, founded)).toBe(term + 1)
@@ -126,7 +126,7 @@ describe('shard epochs', () => {
     const inYear2240 = Date.UTC(2240, 0, 1) / 1_000
     expect(Number.isSafeInteger(firstEpochOf(nextTerm(0, inYear2240)))).toBe(true)
   })
-  it('map back to their term with termOf, which returns 0 for an impossible epoch', () => {
+  it('are mapped to their coordinator term by termOf, which returns 0 for an impossible epoch', () => {
     expect(termOf(firstEpochOf(7))).toBe(7)
     expect(termOf(firstEpochOf(8) - 2)).toBe(7)
     expect(termOf(Number.MAX_SAFE_INTEGER)).toBe(0)

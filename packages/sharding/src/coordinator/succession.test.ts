@@ -108,7 +108,7 @@ describe('coordinator succession', () => {
     ['two', [a, b], 12],
     ['three', [a, b, c], 9],
   ])(
-    'never has two coordinators and ends with one when %s nodes claim the role, over all interleavings of the first steps',
+    'never has two coordinators, and ends with one, when %s nodes claim the role concurrently (all orders of the first steps)',
     (_, nodes, steps) => {
       for (let order = 0; order < nodes.length ** steps; order++) {
         const world = new World(...nodes)
@@ -132,7 +132,7 @@ describe('coordinator succession', () => {
     },
   )
 
-  it('makes a coordinator that learns of a later term step down, withdraw its claim and record the new holder', () => {
+  it('makes a coordinator that learns of a later term step down, withdraw its claim and record the new coordinator', () => {
     const world = new World(a, b)
     world.do(a, world.at(a).membersChanged(true))
     while (world.step(a));

@@ -14,13 +14,13 @@ describe('the workers of a daemon process', () => {
     expect(correct(three, new Set(['0|3|0', '0|3|1', '0|3|2']))).toEqual({ end: [], begin: [] })
   })
 
-  it('are started after a change of their count only when all workers of the previous revision have stopped', () => {
+  it('are started after a rescale only once all workers of the previous revision have stopped', () => {
     expect(correct(two, new Set(['0|3|2', '1|2|0']))).toEqual({ end: ['0|3|2'], begin: [] })
     expect(correct(two, new Set())).toEqual({ end: [], begin: ['1|2|0', '1|2|1'] })
   })
 })
 
-it('workerAllocation chooses the node with the fewest workers, ignoring empty shards (actor-ts #951)', () => {
+it('workerAllocation chooses the node with the fewest workers, not counting shards that have no worker (actor-ts #951)', () => {
   const busy = { node: { address: 'a:1', uid: 'A' }, appVersion: '1', shards: [0] }
   const idle = { node: { address: 'b:1', uid: 'B' }, appVersion: '1', shards: [5, 6, 7] }
 

@@ -38,7 +38,7 @@ const upTo = (count: number): number[] => Array.from({ length: count }, (_, i) =
 const inOrder = ENTITIES.map((_, entity) => upTo(ALL).filter((n) => n % ENTITIES.length === entity))
 
 describe('reliable delivery to entities', () => {
-  it('delivers every message once and in order over a network that loses, duplicates and reorders', () => {
+  it('delivers every message once and in order over a network that loses, duplicates and reorders messages', () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
       const world = new LossyEntities(badNet(seed))
       post(world)
@@ -53,7 +53,7 @@ describe('reliable delivery to entities', () => {
     }
   })
 
-  it('delivers every message once and in order over an orderly link, although the entity stops repeatedly', () => {
+  it('delivers every message once and in order over an order-preserving link, although the entity stops repeatedly', () => {
     let lives = 0
     for (let seed = 1; seed <= SEEDS / 4; seed++) {
       const settings = { windowMax: 200 }
@@ -72,7 +72,7 @@ describe('reliable delivery to entities', () => {
     expect(lives).toBeGreaterThan(SEEDS * 8)
   })
 
-  it('delivers every message at least once, first deliveries in order, although entities stop, crash and fail', () => {
+  it('delivers every message at least once, with the first deliveries in order, although entities stop, crash and fail', () => {
     let lives = 0
     for (let seed = 1; seed <= SEEDS; seed++) {
       const world = new LossyEntities({ ...badNet(seed), ends: 0.2, fails: 0.1 })

@@ -24,7 +24,7 @@ describe('Inbox', () => {
     expect([told(inbox.next()), told(inbox.next())]).toEqual([[5], []])
   })
 
-  it('starts only with a message that has no predecessor, and requests a resend once until then', () => {
+  it('delivers nothing, and requests a resend only once, until a message without a predecessor arrives', () => {
     const inbox = new Inbox()
 
     expect(told(inbox.received(message(8, 7)))).toEqual(['0, again behind 0'])
@@ -40,7 +40,7 @@ describe('Inbox', () => {
     expect(told(inbox.received(message(4, 3)))).toEqual([])
   })
 
-  it('replies to a reminder with its confirmed number, and requests a resend only if a message is missing', () => {
+  it("replies to a producer's reminder with the last confirmed sequence number, and requests a resend only if a message is missing", () => {
     const inbox = new Inbox()
     inbox.received(message(1, 0))
     inbox.received(message(2, 1))
@@ -49,7 +49,7 @@ describe('Inbox', () => {
     expect(told(inbox.reminded(3))).toEqual(['0, again behind 2'])
   })
 
-  it('requests no resend after a consumer failure until it receives a reminder', () => {
+  it('requests no resend after a consumer failure until the producer sends a reminder', () => {
     const inbox = new Inbox()
     inbox.received(message(1, 0))
     inbox.confirmed(1)
@@ -62,7 +62,7 @@ describe('Inbox', () => {
     expect(told(inbox.reminded(4))).toEqual(['1, again behind 1'])
   })
 
-  it('requests a resend when it ends only if it holds unconfirmed messages', () => {
+  it('requests a resend when its consumer stops only if it still holds unconfirmed messages', () => {
     const [idle, busy] = [new Inbox(), new Inbox()]
     for (const inbox of [idle, busy]) {
       inbox.received(message(1, 0))

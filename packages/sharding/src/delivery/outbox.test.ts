@@ -25,7 +25,7 @@ const heard = (confirmedSeqNr: number, resendAfterSeqNr?: number, isAnswer = fal
 })
 
 describe('Outbox', () => {
-  it('links each message to the previous unconfirmed message for the same entity', () => {
+  it('tags each message with the sequence number of the previous unconfirmed message for the same entity', () => {
     const box = outbox()
 
     expect([post(box, 'a'), post(box, 'b'), post(box, 'a'), post(box, 'a')].flat()).toEqual([
@@ -60,7 +60,7 @@ describe('Outbox', () => {
     expect(sent(box.heard(heard(1, 2), 0))).toEqual(['3 after 2', '4 after 3'])
   })
 
-  it('repeats a resend only if the entity has confirmed more messages or replies to a reminder', () => {
+  it('honors a repeated resend request only if the entity has since confirmed more messages or is replying to a reminder', () => {
     const box = outbox()
     for (let n = 1; n <= 3; n++) post(box, 'a')
 
@@ -112,7 +112,7 @@ describe('Outbox', () => {
     expect(post(box, 'a', 11_000)).toEqual(['3 after 0'])
   })
 
-  it('with a durable queue sends a message only after it and all earlier messages are stored', () => {
+  it('sends a message only after the durable queue has stored that message and all earlier messages', () => {
     const box = outbox({}, true)
     const first = { seqNr: 1, entityId: 'a', message: 'm' }
     expect(box.accept(first, 0).effects).toEqual([{ type: 'Store', letter: first }])
@@ -123,7 +123,7 @@ describe('Outbox', () => {
     expect(sent(box.stored(first, 0))).toEqual(['1 after 0', '2 after 1'])
   })
 
-  it('ignores receipts from unknown entities and invalid sequence numbers, and never confirms an unsent message', () => {
+  it('ignores confirmations from unknown entities or with invalid sequence numbers, and never confirms an unsent message', () => {
     const box = outbox({ windowMax: 1 })
     post(box, 'a')
     post(box, 'a')

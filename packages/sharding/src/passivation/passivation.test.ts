@@ -79,7 +79,7 @@ describe('passivation at the entity limit', () => {
     expect(node.ids).toBe('d g h')
   })
 
-  it('with MostRecentlyUsed stops the entity used last, and so beats LeastRecentlyUsed on cyclic access', () => {
+  it('with MostRecentlyUsed stops the entity used last, which gives a better hit rate than LeastRecentlyUsed on cyclic access', () => {
     const node = new Node('MostRecentlyUsed', 3).tell('a', 'b', 'c', 'a', 'd')
     expect(node.ids).toBe('b c d')
     expect(node.end('d').tell('e', 'f').ids).toBe('b c f')
@@ -148,7 +148,7 @@ describe('the hit rate of passivation strategies with a limit of 500 entities', 
     return [rateOf('LeastRecentlyUsed'), rateOf('LeastFrequentlyUsed'), rateOf('TinyLfu')]
   }
 
-  it('is higher for TinyLfu than for LRU, and at least about that of LFU, under a Zipf distribution', () => {
+  it('is higher for TinyLfu than for LRU, and no more than one point below LFU, under a Zipf distribution', () => {
     const [lru, lfu, tinyLfu] = rates((_, below) => skewed(below))
 
     expect(tinyLfu).toBeGreaterThan(lru + 5)

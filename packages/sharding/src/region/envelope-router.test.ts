@@ -87,7 +87,7 @@ describe('EnvelopeRouter, for a local entity', () => {
     expect(mailbox).toEqual([])
   })
 
-  it("queues a message in the region's mailbox if the cached entity has stopped", () => {
+  it("queues a message in the region's mailbox if the entity that the caller has cached has stopped", () => {
     const { region, router, entities, mailbox } = fixture()
     region.receive({ type: 'HostShard', shard: X, epoch: 1 })
     entities.runningIds.add('x')
@@ -145,7 +145,7 @@ describe('EnvelopeRouter, for a remote entity', () => {
     expect(sent).toMatchObject([['B', { type: 'Envelope', message: 'm3' }]])
   })
 
-  it('buffers a message that came from another node and asks the coordinator, instead of forwarding it', () => {
+  it("buffers a message misrouted here by another node, and asks the coordinator for the shard's owner instead of forwarding it", () => {
     const { region, router, mailbox, sent } = fixture()
     region.receive({ type: 'Home', shard: X, home: { node: b, epoch: 1 } })
     router.arrived(b, { type: 'Envelope', shard: X, entityId: 'x', message: 'm1' })
@@ -171,7 +171,7 @@ describe('EnvelopeRouter, for a shard with an unknown owner', () => {
 })
 
 describe('a closed EnvelopeRouter', () => {
-  it('drops buffered, queued and newly arriving messages with the reason of the first close', () => {
+  it('drops buffered, queued and newly arriving messages with the reason given to the first close() call', () => {
     const { router, mailbox, dropped } = fixture()
     router.route('x', 'kept')
     for (const route of mailbox.splice(0)) router.routed(route)

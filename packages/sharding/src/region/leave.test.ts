@@ -48,7 +48,7 @@ const GIVEN_UP = 'GivenUp: Announce, EndHosting true'
 const LEFT = 'Left: EndHosting true, Done'
 const WAITS = 'HandingOver: Tick 20'
 
-describe('Leave', () => {
+describe("Leave, the state machine for a shard region's departure", () => {
   // prettier-ignore
   it.each<[string, Step[], string]>([
     ['ignores a missing successor while the node stays', [['noSuccessor']], 'Staying: '],
@@ -78,7 +78,7 @@ describe('Leave', () => {
     ['begins to drain only once', [draining, ['noSuccessor', 5]], 'Draining: '],
     ['stops gracefully when it has drained', [draining, ['tick', 20]], 'GivenUp: FinishRunning, Announce, EndHosting false, Tick 8980'],
     ['ends a drain that takes too long', [draining, ['tick', 8_100, { isNodeWorking: true }]], 'GivenUp: FinishRunning, Announce, EndHosting false, Tick 900'],
-  ])("reaches the expected stage and effects: %s", (_, steps, expected) => expect(run(steps, false)).toBe(expected))
+  ])("reaches the expected stage and emits the expected effects: %s", (_, steps, expected) => expect(run(steps, false)).toBe(expected))
 
   // prettier-ignore
   it.each<[string, Step[], string]>([
@@ -91,5 +91,5 @@ describe('Leave', () => {
     ['ends a second after the deadline', [begin, ['tick', 44_000, stopping]], GIVEN_UP],
     ['closes open shards that only serve nested calls', [begin, ['tick', 9_000, { ...stopping, hasOpenShards: true }]], 'GivenUp: Announce, EndHosting false, Tick 20'],
     ['keeps the shards of the last node open for running handlers', [draining, ['tick', 20, finishing]], 'Draining: FinishRunning, Tick 20'],
-  ])("reaches the expected stage and effects if running handlers may finish: %s", (_, steps, expected) => expect(run(steps, true)).toBe(expected))
+  ])("reaches the expected stage and emits the expected effects when running handlers are allowed to finish: %s", (_, steps, expected) => expect(run(steps, true)).toBe(expected))
 })

@@ -116,7 +116,7 @@ describe('a message for a shard whose owner the region does not know', () => {
 })
 
 describe("a region's routing", () => {
-  it('sends NotHere to a node that misrouted messages to it, and forwards them once the owner is known', () => {
+  it("sends NotHere to a node that misrouted messages to the region, and forwards those messages once the shard's owner is known", () => {
     const region = regionOnA()
     region.keep(envelope(3, 'm1'), b)
     region.keep(envelope(3, 'm2'), b)
@@ -130,14 +130,14 @@ describe("a region's routing", () => {
     ])
   })
 
-  it('sends no NotHere to a node whose message merely arrived before HostShard', () => {
+  it('sends no NotHere to a node whose message merely arrived before the region was told to host the shard', () => {
     const region = regionOnA()
     region.keep(envelope(3, 'm1'), b)
 
     expect(said(region.receive(host(3, 1)))).toEqual(['Deliver m1'])
   })
 
-  it('ignores a shard owner with an older epoch than the known one', () => {
+  it("ignores the announcement of a shard's owner if its epoch is older than the epoch already known", () => {
     const region = regionOnA()
     region.receive(home(3, b, 2))
     region.receive(home(3, c, 1))
@@ -185,7 +185,7 @@ describe('a region during a shard handoff', () => {
     expect(region.destination(3)).toBe('Keep')
   })
 
-  it('keeps the new owner when a late BeginHandOff arrives for an older epoch', () => {
+  it('keeps routing to the new owner when a late BeginHandOff arrives for an older epoch', () => {
     const region = regionOnA()
     region.receive(home(3, c, 2))
     region.receive(beginHandOff(3, b, 1))
@@ -205,7 +205,7 @@ describe('a region during a shard handoff', () => {
     expect(said(region.receive(handOff(3, 1)))).toEqual([])
   })
 
-  it('forwards the messages that waited for a local entity to the new owner ahead of later messages', () => {
+  it("forwards messages that were waiting for a local entity to the shard's new owner first, before messages buffered later", () => {
     const region = regionOnA()
     region.receive(host(3, 1))
     region.receive(handOff(3, 1))
@@ -223,7 +223,7 @@ describe('a region during a shard handoff', () => {
 })
 
 describe("a region's handling of shard epochs", () => {
-  it('repeats ShardStopped instead of hosting a shard again in an epoch that has ended', () => {
+  it('replies ShardStopped again, instead of hosting the shard, when told to host it in an epoch that has ended', () => {
     const region = regionOnA()
     region.receive(host(3, 1))
     region.receive(handOff(3, 1))
@@ -244,7 +244,7 @@ describe("a region's handling of shard epochs", () => {
     expect(said(region.receive(host(3, 5)))).toEqual(['ShardStopped 3 @5'])
   })
 
-  it('ignores a HandOff for an epoch older than the hosted one', () => {
+  it('ignores a HandOff whose epoch is older than the epoch in which the region hosts the shard', () => {
     const region = regionOnA()
     region.receive(host(3, 2))
 
@@ -252,7 +252,7 @@ describe("a region's handling of shard epochs", () => {
     expect(region.destination(3)).toBe('Here')
   })
 
-  it('stops the entities of the hosted epoch before it hosts the shard in a newer epoch', () => {
+  it("stops a hosted shard's entities before it hosts that shard again in a newer epoch", () => {
     const region = regionOnA()
     region.receive(host(3, 1))
 
@@ -379,7 +379,7 @@ describe('Region.takeAllKept', () => {
   })
 })
 
-it("a shard's new owner opens the shard without the old owner's backlog once that backlog is overdue", () => {
+it("a shard's new owner stops waiting for the old owner's queued messages, and opens the shard, once those messages are overdue", () => {
   const old = { node: { address: 'old:1', uid: 'O' }, epoch: 1 }
   const owner = new Region({
     self: { address: 'new:1', uid: 'N' },
@@ -397,8 +397,8 @@ it("a shard's new owner opens the shard without the old owner's backlog once tha
   expect(owner.isOpen(0)).toBe(true)
 })
 
-describe('a handoff that a new coordinator does not know of', () => {
-  it('is requested again, and messages wait for the next owner', () => {
+describe('a region whose shard handoff is unknown to a new coordinator', () => {
+  it('requests the handoff again with StopShards, and buffers messages until the shard has a new owner', () => {
     const region = regionOnA()
     region.receive(beginHandOff(3, b, 1))
     region.keep(envelope(3, 'm1'))

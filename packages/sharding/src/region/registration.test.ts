@@ -18,7 +18,7 @@ function withA(): CoordinatorContact {
 }
 
 describe('CoordinatorContact', () => {
-  it('assumes that the oldest node is the coordinator until a coordinator is named', () => {
+  it('assumes that the oldest node is the coordinator until a coordinator is announced', () => {
     const contact = new CoordinatorContact()
 
     expect(contact.membersChanged(a, areMembers(a))).toBe(true)
@@ -50,7 +50,7 @@ describe('CoordinatorContact', () => {
     expect(contact.wasRegistered).toBe(true)
   })
 
-  it('ignores announcements and acknowledgments from an earlier term', () => {
+  it('ignores announcements and acknowledgments from a coordinator of an earlier term', () => {
     const contact = withA()
     contact.named(b, 4)
 
@@ -60,7 +60,7 @@ describe('CoordinatorContact', () => {
     expect(contact.isRegistered).toBe(false)
   })
 
-  it('keeps a named coordinator although an older node is a member, until that coordinator is removed', () => {
+  it('keeps an announced coordinator until that node is removed, even if another member is older', () => {
     const contact = withA()
     contact.named(c, 4)
 
@@ -72,8 +72,8 @@ describe('CoordinatorContact', () => {
   })
 })
 
-describe('CoordinatorContact registration', () => {
-  it('is due again when a later term is seen, and is acknowledged only by a coordinator of a later term', () => {
+describe("a region's registration in CoordinatorContact", () => {
+  it('becomes due again when a later coordinator term is seen, and an acknowledgment from the old term is then ignored', () => {
     const contact = new CoordinatorContact()
     contact.membersChanged(a, areMembers(a))
     contact.acknowledged(3)
@@ -86,7 +86,7 @@ describe('CoordinatorContact registration', () => {
     expect(contact.acknowledged(8)).toBe(true)
   })
 
-  it('is due on every tick until acknowledged, is flagged as unanswered on the tenth, and then repeats every ten ticks', () => {
+  it('is sent on every tick until it is acknowledged, and every ten ticks after that', () => {
     const contact = new CoordinatorContact()
     contact.membersChanged(a, areMembers(a))
     const due = (ticks: number): string =>

@@ -9,7 +9,7 @@ describe('Restarts', () => {
     ['counts starts separately for later messages', [[0, 3], [250, 5], [500, 5], [750, 6], [1_000, 6], [1_250, 3]], [0, 0, 0, 0, 3, 2]],
     ['waits a second if the starts fail in quick succession', [[0, 1], [1, 1], [2, 1], [3, 1], [4, 1], [999, 1], [1_000, 1]], [0, 0, 0, 0, 0, 0, 1]],
     ['waits for five starts if each is slow', [[0, 1], [5_000, 1], [10_000, 1], [15_000, 1], [20_000, 1]], [0, 0, 0, 0, 1]],
-  ])("decides after failed entity starts when to drop the waiting messages: %s", (_, starts, givenUp) => {
+  ])("decides when to drop the messages that wait for an entity that fails to start: %s", (_, starts, givenUp) => {
     const restarts = new Restarts()
     expect(starts.map(([now, tells]) => restarts.failedToStart(tells, now))).toEqual(givenUp)
     expect(restarts.pauseMs).toBe(250)
@@ -28,7 +28,7 @@ describe('Restarts', () => {
     ['no pause while the backlog shrinks', [[9, 8], [8, 7], [7, 6], [6, 5], [5, 4]], [0, 0, 0, 0, 0]],
     ['a growing pause while the backlog does not shrink', [[1, 1], [1, 1], [1, 1], [1, 1], [1, 1], [9, 8]], [0, 0, 0, 10, 20, 0]],
     ['a pause in proportion to a long backlog', [[50_001, 50_000]], [50]],
-  ])("chooses the pause before restarting a failed entity from its backlog: %s", (_, failures, pauses) => {
+  ])("chooses the pause before a failed entity restarts, based on the entity's backlog of messages: %s", (_, failures, pauses) => {
     const restarts = new Restarts()
     const pause = ([inherited, left]: [number, number]) => {
       restarts.inherited = inherited

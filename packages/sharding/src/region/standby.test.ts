@@ -33,7 +33,7 @@ describe('a region on standby', () => {
     expect([hostsAt(standby, 1_999), hostsAt(standby, 2_000)]).toEqual([false, true])
   })
 
-  it('does not host shards while a ready peer is a member', () => {
+  it('does not host shards while a peer that is ready to host is a cluster member', () => {
     const standby = beside([A, B])
     standby.answered(A, true)
     standby.answered(B, false)
@@ -52,7 +52,7 @@ describe('a region on standby', () => {
     expect(hostsAt(standby, 30)).toBe(false)
   })
 
-  it('hosts to satisfy hostsMin until a shard has an owner', () => {
+  it('hosts shards despite a ready peer if it is needed to reach the hostsMin minimum, but only until a shard has an owner', () => {
     const standby = beside([A], 2)
     standby.answered(A, true)
     expect(hostsAt(standby, 1)).toBe(true)

@@ -50,7 +50,7 @@ describe('ShardMemory', () => {
     expect(memory.next()).toEqual({ remember: ['a'], forget: [] })
   })
 
-  it('does not write an entity again if it is remembered while it is already being written', () => {
+  it("does not write an entity's id twice if remember is called again while that id is being written", () => {
     const memory = ready()
     memory.remember('a')
     memory.next()
@@ -61,7 +61,7 @@ describe('ShardMemory', () => {
     expect(memory.isChanging('a')).toBe(false)
   })
 
-  it('retries a failed write, except for the entities whose state has changed since', () => {
+  it('retries a failed write, using the latest remember or forget call for each entity', () => {
     const memory = ready()
     memory.remember('a')
     memory.remember('b')
