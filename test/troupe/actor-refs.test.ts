@@ -4,7 +4,7 @@ import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 
-it('refs to the same actor or message adapter are identical in a Set when they arrive again from any node', async () => {
+it('a Set treats refs to the same actor or message adapter as one element, even if they arrive in separate messages', async () => {
   type Toggle = { member: ActorRef<never>; replyTo: ActorRef<number> }
   const room = EntityType.create('room', () => {
     const members = new Set()

@@ -63,7 +63,7 @@ describe('the actor tools (troupe ask, inspect and status)', () => {
     ['0.10', 'HANDLER_FAILED'],
     ['0.9', 'CALL_TIMED_OUT'],
   ])(
-    "report a handler's exception according to the app's defaults: version %s gives the code %s",
+    "report a handler's exception with a code that depends on the app's `defaults` setting (defaults: %s, code: %s)",
     async (defaults, code) => {
       await using t = await started({}, { defaults })
       await expect(t.ask('voting', 'Throw')).rejects.toMatchObject({ name: 'TroupeError', code })
@@ -107,7 +107,7 @@ describe('the actor tools (troupe ask, inspect and status)', () => {
     expect(await t.inspect('voting')).toHaveLength(3)
   })
 
-  it('reject TYPE/ID as one argument of inspect, and show the two-argument form in the error', async () => {
+  it('reject inspect("TYPE/ID"), and suggest the two-argument form in the error', async () => {
     await using t = await started()
     await expect(t.inspect('gauge/a/7')).rejects.toThrow('two arguments: inspect("gauge", "a/7")')
   })
@@ -135,7 +135,7 @@ describe('the actor tools (troupe ask, inspect and status)', () => {
   })
 
   it(
-    'find singletons and sharded actors with their state intact after a three-minute partition with downing suspended',
+    'find singletons and sharded actors with their state intact after a three-minute partition in which no node is downed',
     { tags: ['long'] },
     async () => {
       await using t = await started({ sharding: { passivateAfterMs: 3_600_000 } })
@@ -155,8 +155,8 @@ describe('the actor tools (troupe ask, inspect and status)', () => {
   )
 })
 
-describe('keyReport', () => {
-  it('reports no agreement when replicas have equal values from different updates, or when a node does not reply', async () => {
+describe("keyReport (the comparison of a CRDT key's replicas)", () => {
+  it('reports no agreement if the replicas hold equal values that came from different updates, or if a node does not reply', async () => {
     await using t = await started()
     t.network.partition([t.nodes[2]])
     await t.ask('voting', 'Local', 2)
@@ -173,7 +173,7 @@ describe('keyReport', () => {
     await expect(t.key('vote')).rejects.toThrow(/no node has the key "vote"; the keys are: .*votes/)
   })
 
-  it('does not keep a key from expiring when it is called repeatedly', async () => {
+  it('does not prevent an unused key from expiring, even if it is called repeatedly', async () => {
     await using t = await started({ replicator: { expireAfterMs: { votes: 20_000 } } })
     await t.ask('voting', 'Majority')
     const look = async () => {
@@ -187,7 +187,7 @@ describe('keyReport', () => {
   })
 })
 
-it('actor and key reports state that a node runs an earlier release, and do not count it as agreeing', async () => {
+it('the reports on actors and CRDT keys flag a node that runs an earlier release, and do not count its replica as agreeing', async () => {
   const old: NodeAnswer = { name: 'old', state: 'up' }
   const current = { ...old, name: 'new', answer: [{ name: 'gauge', kind: 'sharded' }] }
   const report = actorsReport([old, current], { name: 'gauge', id: '1' })

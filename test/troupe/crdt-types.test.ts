@@ -60,7 +60,7 @@ it('crdtTypes has one entry for each exported CRDT type except ORMap', () => {
 })
 
 it.each(builtIn)(
-  'a built-in CRDT type replicates, can be sent in a message, and has a key type for edge clients: %s',
+  'a built-in CRDT type replicates, can be sent in a message, and has a key factory in the edge client: %s',
   async (name) => {
     const { type, operation } = Object.values(subjects).find(
       (each) => each.type.typeName.split('<')[0] === name,
@@ -112,13 +112,13 @@ const highScore = (typeName: string) =>
     }
   }
 
-it('a custom CRDT type missing from replicator.types still replicates and can be sent, and testApp suggests listing it', async () => {
+it('a custom CRDT type that is missing from replicator.types still replicates, and testApp suggests adding it there', async () => {
   using printed = vi.spyOn(console, 'error').mockImplementation(() => {})
   await expectToSpread(replicator.keyOf('top', highScore('Unlisted')), (top) => top.raise(7))
   expect(printed.mock.calls).toEqual([[expect.stringMatching(/replicator\.types[^]*Unlisted/)]])
 })
 
-it("a custom CRDT type in replicator.types takes precedence over another key's type with the same name", async () => {
+it('a custom CRDT type listed in replicator.types takes precedence over an unlisted type with the same name', async () => {
   using printed = vi.spyOn(console, 'error')
   const type = highScore('Listed')
   replicator.keyOf('other', highScore('Listed'))

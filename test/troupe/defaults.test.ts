@@ -47,7 +47,7 @@ describe.each(Object.entries(TIMERS))('an actor timer started with %s', (_, star
     ['0.9', NaN, /got NaN$/],
     [undefined, -5_000, /got -5000.*Math\.max.*defaults: '0\.9'$/],
   ] as const)(
-    "accepts a negative first delay only with defaults '0.9', and rejects NaN (defaults: %s, delay: %d)",
+    "accepts a negative first delay only with defaults: '0.9', and always rejects NaN (defaults: %s, delay: %d)",
     async (defaults, delayMs, expected) => {
       await using kit = ActorTestKit.create({ defaults })
       const outcomes: string[] = []
@@ -68,12 +68,15 @@ it.each<[string, (options: object) => unknown]>([
     'a simulation',
     (options) => checkSimulation('app', { ...options, shrinkRunsMax: 0 }, async () => {}),
   ],
-])('%s rejects an unknown `defaults` version, and lists the valid versions', async (_, create) => {
-  await expect(async () => create({ defaults: '1.0' })).rejects.toThrow(
-    "defaults must be '0.9', '0.10' or omitted, got '1.0'",
-  )
-  await expect(async () => create({ defaults: 0.9 })).rejects.toThrow('got the number 0.9')
-})
+])(
+  'an unknown `defaults` version is rejected with a list of the valid versions: %s',
+  async (_, create) => {
+    await expect(async () => create({ defaults: '1.0' })).rejects.toThrow(
+      "defaults must be '0.9', '0.10' or omitted, got '1.0'",
+    )
+    await expect(async () => create({ defaults: 0.9 })).rejects.toThrow('got the number 0.9')
+  },
+)
 
 it('each node in testApp uses the `defaults` version of its own release', async () => {
   const fired: Record<string, boolean> = {}
@@ -88,7 +91,7 @@ it('each node in testApp uses the `defaults` version of its own release', async 
   expect(fired).toEqual({ a: false, b: true, c: false })
 })
 
-it('all waiting requests fail with NOT_DELIVERED when an unsupervised onRecovered throws', async () => {
+it('all requests that wait for a persistent actor fail with NOT_DELIVERED if its onRecovered throws without a supervisor', async () => {
   let starts = 0
   const desk = EntityType.create('desk', () =>
     DurableState.behavior<{ type: 'Get'; replyTo: ActorRef<number> }, number>({

@@ -59,27 +59,30 @@ describe("a method that does not change its entity's state", () => {
       ['takes 25 s', 1, 25_000, false],
       ['throws after 4 s', 1, 4_000, true],
       ['waits in a queue of 5 s', 12, 400, false],
-    ])('runs only once although its node leaves, if it %s', async (_name, calls, ms, fails) => {
-      await using t = await started()
-      const names = t.onA.flatMap((id) => range(calls).map((i) => `${id}.${i}`))
-      const replies = Promise.all(
-        names.map((name) =>
-          t.nodes[caller].client
-            .user(name.split('.')[0]!)
-            .mail(name, ms, fails)
-            .catch(({ message }) => message),
-        ),
-      )
-      await t.clock.advance(100)
-      await t.nodes[0].leave()
-      expect(await t.run(replies)).toEqual(
-        names.map((name) => (fails ? 'bounced' : name.split('.')[0])),
-      )
-      await t.clock.advance('1m')
-      expect(names.length).toBeGreaterThan(2)
-      expect(t.runs.toSorted()).toEqual(names.toSorted())
-      t.errors.length = 0
-    })
+    ])(
+      'runs only once even if its node leaves the cluster meanwhile, when it %s',
+      async (_name, calls, ms, fails) => {
+        await using t = await started()
+        const names = t.onA.flatMap((id) => range(calls).map((i) => `${id}.${i}`))
+        const replies = Promise.all(
+          names.map((name) =>
+            t.nodes[caller].client
+              .user(name.split('.')[0]!)
+              .mail(name, ms, fails)
+              .catch(({ message }) => message),
+          ),
+        )
+        await t.clock.advance(100)
+        await t.nodes[0].leave()
+        expect(await t.run(replies)).toEqual(
+          names.map((name) => (fails ? 'bounced' : name.split('.')[0])),
+        )
+        await t.clock.advance('1m')
+        expect(names.length).toBeGreaterThan(2)
+        expect(t.runs.toSorted()).toEqual(names.toSorted())
+        t.errors.length = 0
+      },
+    )
   })
 
   it('runs only once during a shard rebalance', async () => {
@@ -102,7 +105,7 @@ describe("a method that does not change its entity's state", () => {
     ['takes 1 s on another node', false, 0, 1_000],
     ['moves to the next owner from behind a slow call', true, 12_000, 0],
   ])(
-    'runs only once when a client retries it through another node during a leave, if it %s',
+    'runs only once when a client retries it through another node while a node leaves (the call %s)',
     async (_, isOnA, aheadMs, ms) => {
       await using t = await started()
       const id = t.ids.find((each) => t.onA.includes(each) === isOnA)!
@@ -127,7 +130,7 @@ describe("a method that does not change its entity's state", () => {
   )
 })
 
-it("a client's slow read-only call causes no store write outside a shutdown, unless it is a retry", async () => {
+it("a client's slow read-only call causes a store write only if it is a retry, as long as the node is not shutting down", async () => {
   let node!: RunningNode
   const report = entity('report', {
     state: 0,
@@ -156,7 +159,7 @@ it("a client's slow read-only call causes no store write outside a shutdown, unl
   expect(write).toHaveBeenCalled()
 })
 
-describe('unfinished work that is dropped when a node leaves', () => {
+describe('the report of unfinished actor messages that are dropped when a node leaves', () => {
   type Job = { type: 'Stash' | 'Pipe' | 'Run' }
   const worker = Behaviors.handle<Job>({
     Stash: (job, context) => context.stash(10).stash(job),
@@ -198,7 +201,7 @@ describe('unfinished work that is dropped when a node leaves', () => {
   }
 
   it.each(['local', 'singleton', 'sharded'])(
-    'is counted and logged in one line for the child of a %s actor',
+    'counts the dropped messages of a child actor, and logs them in one line (parent: a %s actor)',
     async (kind) => {
       const { counts, lines, times } = await leaveWith(kind, parent)
       const expected = { queued: times, stashed: 3 * times, piped: 2 * times, running: times }
@@ -212,14 +215,14 @@ describe('unfinished work that is dropped when a node leaves', () => {
     ['singleton', 0],
     ['sharded', 0],
   ])(
-    'includes pending pipeToSelf results, and stashed messages that are not handed off (%s actor, %d stashed)',
+    'includes pending pipeToSelf results, and stashed messages unless they move to another node (%s actor, %d stashed)',
     async (kind, stashed) => {
       const { counts, times } = await leaveWith(kind, worker, JOBS.slice(0, 5))
       expect(counts).toEqual({ queued: 0, stashed, piped: 2 * times, running: 0 })
     },
   )
 
-  it('excludes the work of a child that its parent stopped earlier', async () => {
+  it('excludes the messages of a child that its parent stopped earlier', async () => {
     const stopping = Behaviors.setup<Job>((context) => {
       const child = context.spawn(worker)
       context.timers.startSingleTimer('stop', { type: 'Run' }, 1)
@@ -234,7 +237,7 @@ describe('unfinished work that is dropped when a node leaves', () => {
 })
 
 it.each([1, 3])(
-  'a child actor that keeps failing to start does not delay a leave in an app without `defaults` (%d queued messages)',
+  "a child actor that keeps failing to start does not delay its node's leave if the app sets no `defaults` (%d queued messages)",
   async (messages) => {
     const failing = Behaviors.setup<string>(() => {
       throw new Error('the upstream is down')
@@ -281,7 +284,7 @@ describe('the dependencies of a node', () => {
     ['0.10', 'audit', ['audit begins', 'db begins', 'db ends']],
     ['0.9', undefined, ['db begins', 'audit begins', 'db ends', 'audit ends']],
   ] as const)(
-    "are disposed on leave in reverse order with defaults '0.10', and concurrently with '0.9' (%s, hanging: %s, events: %j)",
+    "are disposed in reverse order under defaults: '0.10', and concurrently under '0.9' (defaults: %s, hanging: %s, events: %j)",
     async (defaults, hanging, expected) => {
       const events: string[] = []
       await using t = await testApp(appWith(defaults, events, hanging), {
@@ -294,7 +297,7 @@ describe('the dependencies of a node', () => {
     },
   )
 
-  it('get 5 seconds each to dispose if they hang, even in an app with tasks', async () => {
+  it('each get 5 seconds to be disposed if their disposers hang, even in an app with tasks', async () => {
     const job = entity('job', { state: 0, methods: {}, tasks: { work: { run: async () => {} } } })
     const hanging = () => ({ [Symbol.asyncDispose]: () => new Promise<void>(() => {}) })
     const app = defineApp({
@@ -331,7 +334,7 @@ describe('a request with retryTimeouts: false', () => {
   const RETRIES = { attempts: 3, retryTimeouts: false }
 
   it.each(['sharded', 'singleton'])(
-    'succeeds when a node crashes and restarts at the same address (target: a %s actor)',
+    'succeeds even if a node crashes and restarts at the same address (target: a %s actor)',
     async (kind) => {
       const behavior = () => Behaviors.handle<Get>({ Get: () => 'ok' })
       const [Cart, Desk] = [
@@ -364,7 +367,7 @@ describe('a request with retryTimeouts: false', () => {
     ['0.10', 'OUTCOME_UNKNOWN'],
     ['0.9', 'ASK_TIMED_OUT'],
   ] as const)(
-    'fails without a retry when a full link drops its reply (defaults: %s, code: %s)',
+    "fails without a retry when its reply is dropped because the link's buffer is full (defaults: %s, code: %s)",
     async (defaults, code) => {
       const waiting: ActorRef<string>[] = []
       const Doc = actor<Get>(

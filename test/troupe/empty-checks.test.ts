@@ -74,7 +74,7 @@ describe.each(Object.entries({ ...LISTED, ...AT_THE_END }))(
     }
     const lines = [expect.stringContaining(words)]
 
-    it('is printed once, and fails the test only if the app sets `defaults` and the warning arises before the test ends', async () => {
+    it('is printed once, and can fail the test only if the app sets `defaults`', async () => {
       expect(await run('0.9', true)).toEqual({ lines, fails: words in LISTED })
       expect(await run(undefined, true)).toEqual({ lines, fails: false })
     })
@@ -85,7 +85,7 @@ describe.each(Object.entries({ ...LISTED, ...AT_THE_END }))(
   },
 )
 
-it("TestCluster warns about a fault or check that has no effect or names an unknown node, and shows the test's source location", async () => {
+it("TestCluster warns, with the test's source location, about a partition that cuts no link and about unknown node names", async () => {
   const lines = printed()
   await using cluster = await TestCluster.start()
   cluster.network.partition(['c'])

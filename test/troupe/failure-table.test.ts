@@ -4,7 +4,7 @@ import { CELLS, expectedOf, failingActors, KINDS } from './failing-actors.ts'
 
 const logger = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, child: () => logger }
 
-describe.each(KINDS)("a %s actor with defaults: '0.10'", (kind) => {
+describe.each(KINDS)("the failure handling of a %s actor under defaults: '0.10'", (kind) => {
   const cells = CELLS.filter((cell) => cell.kind === kind)
 
   async function check(caller: 0 | 1) {
@@ -18,11 +18,11 @@ describe.each(KINDS)("a %s actor with defaults: '0.10'", (kind) => {
     )
   }
 
-  it('handles each failure as the failure table specifies for each supervisor, when the caller is on another node', () =>
+  it('gives the expected outcome for each kind of failure and supervisor when the caller is on another node', () =>
     check(1))
 
   it(
-    'handles each failure as the failure table specifies for each supervisor, when the caller is on the same node',
+    'gives the expected outcome for each kind of failure and supervisor when the caller is on the same node',
     { tags: 'long' },
     () => check(0),
   )

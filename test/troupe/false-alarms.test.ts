@@ -21,7 +21,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 const { logger } = new CapturedLogs()
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 
-describe('error reporting in tests for a reminder that sends a request to an actor', () => {
+describe("a test's error list (t.errors) for a reminder that sends a request to an actor", () => {
   type Open = { type: 'Open'; replyTo: ActorRef<string> }
   function lockers(flaw?: 'mute' | 'throw' | 'own code', defaults: '0.9' | '0.10' = '0.10') {
     const Locker = EntityType.create<Open>('locker', () =>
@@ -72,7 +72,7 @@ describe('error reporting in tests for a reminder that sends a request to an act
     ['mute', '0.10', ['ASK_TIMED_OUT']],
     ['throw', '0.10', ['HANDLER_FAILED']],
   ] as const)(
-    "omits the timeout of a dropped request under defaults '0.10', but lists real bugs (bug: %s, defaults: %s, codes: %j)",
+    "omits the timeout of a dropped request under defaults: '0.10', but lists real bugs (bug: %s, defaults: %s, codes: %j)",
     async (flaw, defaults, codes) => {
       expect(await errorsAfterDrop(lockers(flaw, defaults))).toEqual(codes)
     },
@@ -95,7 +95,7 @@ describe('error reporting in tests for a reminder that sends a request to an act
   )
 
   it(
-    'fails a simulation that ends right after its faults only if the actor never replies',
+    'fails a simulation if the actor never replies, but not merely because the simulation ends right after its faults',
     { tags: 'long' },
     async () => {
       const simulate = (flaw?: 'mute') =>
@@ -148,7 +148,7 @@ describe('an unsupervised persistent actor under injected store faults', () => {
     ['0.10', []],
     ['0.9', ['WRITE_FAILED', 'RECOVERY_FAILED']],
   ] as const)(
-    "adds store failures to t.errors only under defaults '0.9' (defaults: %s, codes: %j)",
+    "adds store failures to t.errors under defaults: '0.9', but not under '0.10' (defaults: %s, codes: %j)",
     async (defaults, codes) => {
       isJammed = false
       await using t = await testApp(counters(defaults), { logger, arbiter: false })
@@ -204,16 +204,16 @@ describe('faults() of a simulation', () => {
     return count
   }
 
-  it("resolves only after the store's circuit breaker has closed, with defaults '0.10'", async () => {
+  it("resolves only after the store's circuit breaker has closed, under defaults: '0.10'", async () => {
     expect(await seedsWithOpenBreaker('0.10')).toBe(0)
   })
 
-  it("may resolve while the store's circuit breaker is still open, with defaults '0.9'", async () => {
+  it("may resolve while the store's circuit breaker is still open, under defaults: '0.9'", async () => {
     expect(await seedsWithOpenBreaker('0.9')).toBeGreaterThan(0)
   })
 })
 
-describe('a mock HTTP server called through a saved reference to the real fetch', () => {
+describe('a mock HTTP server that an actor under testApp calls through a saved reference to the real fetch', () => {
   type Get = (body?: string) => Promise<Response>
   /** Runs `work` in a handler, and returns its result with the virtual time that it took. */
   async function inActor(
@@ -264,11 +264,11 @@ describe('a mock HTTP server called through a saved reference to the real fetch'
       },
     )
 
-    it("responds too late when its timer is longer than the app's timeout", async () => {
+    it('causes a timeout in the app if its response is delayed by a timer longer than that timeout', async () => {
       expect(await inActor(defaults, slow, readOrDefault)).toEqual(['default', 100])
     })
 
-    it('transfers large bodies in zero virtual time, even while it has a pending timer', async () => {
+    it('transfers large bodies in zero virtual time, even while one of its timers is pending', async () => {
       const guarded: RequestListener = (sent, response) => {
         setTimeout(() => response.destroy(), 5_000)
         sent.resume().on('end', () => response.end('x'.repeat(3e6)))
@@ -286,7 +286,7 @@ describe('a mock HTTP server called through a saved reference to the real fetch'
     })
   })
 
-  it("uses real timers and responds in zero virtual time with defaults '0.9'", async () => {
+  it("uses real timers and responds in zero virtual time under defaults: '0.9'", async () => {
     expect(await inActor('0.9', slow, readOrDefault)).toEqual(['420', 0])
   })
 })
@@ -351,7 +351,7 @@ describe('exploreApp', () => {
   )
 })
 
-it('t.messages() warns about a full log only for a recipient whose messages were evicted from it', async () => {
+it('t.messages({ to }) warns that the message log overflowed only if messages to that recipient were evicted from the log', async () => {
   const Box = EntityType.create<string>('box', () => Behaviors.ignore)
   const app = defineApp({ name: 'post', defaults: '0.10', entities: { box: Box } })
   await using t = await testApp(app, { nodes: 1, logger })
@@ -370,7 +370,7 @@ it('t.messages() warns about a full log only for a recipient whose messages were
 })
 
 it(
-  'testApp does not wait the full time again for a disposer that hung in an earlier test',
+  "testApp waits only briefly for a dependency's disposer that already hung in an earlier test",
   { tags: 'long' },
   async () => {
     using _silent = vi.spyOn(console, 'error').mockImplementation(() => {})
@@ -396,7 +396,7 @@ it(
 )
 
 it(
-  'testApp waits the full time again for a disposer that was slow but finished in an earlier test',
+  "testApp still waits for a dependency's disposer that was slow in an earlier test but eventually finished",
   { tags: 'long' },
   async () => {
     using _silent = vi.spyOn(console, 'error').mockImplementation(() => {})

@@ -221,7 +221,7 @@ describe.each(STOPS)('the graceful stop of a %s actor (cause: %s)', (kind, stop)
     ([name]) => kind === 'sharded' || stop !== 'last leave' || !name.includes('sharded'),
   )
   it.each(places)(
-    'finishes all accepted work without a warning, wherever it is queued: %s',
+    'finishes all accepted messages without a warning, wherever they are queued: %s',
     async (_, place) => {
       expect(await run(kind, stop, place)).toMatchObject({ done: IDS, warnings: [] })
     },
@@ -232,11 +232,14 @@ describe.each(STOPS)('the graceful stop of a %s actor (cause: %s)', (kind, stop)
     ["a grandchild's pipes", below(below(piping(3_000, 100)))],
     ['a new child for each job', childPerJob],
     ['an exchange with a child', exchanging],
-  ])("also finishes follow-up work of child actors with defaults '0.9': %s", async (_, place) => {
-    expect(await run(kind, stop, place, '0.9')).toMatchObject({ done: IDS, warnings: [] })
-  })
+  ])(
+    "also finishes the follow-up messages of child actors under defaults: '0.9' (%s)",
+    async (_, place) => {
+      expect(await run(kind, stop, place, '0.9')).toMatchObject({ done: IDS, warnings: [] })
+    },
+  )
 
-  it("completes within 9 seconds, and logs one warning with defaults '0.9', if a child polls endlessly", async () => {
+  it("completes within 9 seconds even if a child polls endlessly, and logs one warning about it under defaults: '0.9'", async () => {
     const polling: Place = () =>
       Behaviors.receive((job, context) => {
         if (job.id === 0)
@@ -253,7 +256,7 @@ describe.each(STOPS)('the graceful stop of a %s actor (cause: %s)', (kind, stop)
     expect((await run(kind, stop, below(polling))).stopMs).toBeLessThan(2_000)
   })
 
-  it("logs a warning when it drops a child's long backlog", async () => {
+  it("logs a warning when a child's backlog is too long to finish", async () => {
     const expected = { warnings: [expect.stringContaining('child actor did not finish')] }
     expect(await run(kind, stop, below(awaiting(3_000)))).toMatchObject(expected)
   })
@@ -266,14 +269,14 @@ it('an idle sharded actor is not passivated while its child is still working thr
   })
 })
 
-it("a passivating actor's routees finish their work even if a new message for the actor arrives meanwhile", async () => {
+it('the routees of an actor that is passivating finish their queued messages, even if the actor gets a new message meanwhile', async () => {
   expect(await run('sharded', 'passivate() and a message', PLACES['routees']!)).toMatchObject({
     done: IDS,
     warnings: [],
   })
 })
 
-it('messages that an actor flushes at shutdown are still processed, although its child does not finish in time', async () => {
+it('messages that an actor sends while closing at shutdown are still processed, even if its child does not finish in time', async () => {
   const done: number[] = []
   const Writer = actor('writer', () => awaiting(300)((id) => done.push(id)))
   const Batcher = actor<Job>('batcher', (node) => {

@@ -43,7 +43,7 @@ const picky = Behaviors.handle<Command>({ Bad: fail, Good: () => 'ok', Noop() {}
 afterEach(() => void vi.restoreAllMocks())
 
 describe('the HANDLER_FAILED error', () => {
-  it('names the actor and the message type, and has the exception only as its cause', async () => {
+  it('names the actor and the message type, and exposes the original exception only as its cause', async () => {
     const Picky = actor('picky', () => picky)
     let error: unknown
     const Caller = actor<string>('caller', () =>
@@ -105,7 +105,7 @@ describe('the HANDLER_FAILED error', () => {
     },
   )
 
-  describe.each([false, true])('from a persistent actor (pipelining: %s)', (pipelining) => {
+  describe.each([false, true])('for a persistent actor (pipelining: %s)', (pipelining) => {
     type Add = { isBad?: boolean; replyTo: ActorRef<number> }
     const typeWith = (strategy: SupervisorStrategy) =>
       EntityType.create<Add>('stored', ({ id, epoch }) =>
@@ -121,7 +121,7 @@ describe('the HANDLER_FAILED error', () => {
         ).onFailure(strategy),
       )
 
-    it('goes only to the caller whose persist callback threw', async () => {
+    it('is returned only for the request whose persist callback threw', async () => {
       const Stored = typeWith(SupervisorStrategy.restart())
       await using t = await start({ entities: { stored: Stored } })
       const ref = refOf(t.nodes[0], Stored, 'a')
@@ -141,7 +141,7 @@ describe('the HANDLER_FAILED error', () => {
     })
   })
 
-  it('is explained in a strict test, with advice to reply instead, when the handler threw a UserError', async () => {
+  it('comes with advice to return the failure as a reply when the handler threw a UserError in a strict test', async () => {
     const Shop = actor<Command>('shop', () =>
       Behaviors.receive(() => Promise.reject(new UserError('SOLD_OUT'))),
     )
@@ -171,7 +171,7 @@ describe('the restart of an actor()', () => {
       ['does nothing', () => {}],
       ['sends a good message', ({ self }) => self.tell({ type: 'Noop' })],
     ])(
-      "is immediate after each of 200 queued messages that throw, if the actor's setup %s",
+      "is immediate for each of 200 queued messages whose handler throws, if the actor's setup %s",
       async (_, setup) => {
         await using t = await startWith(setup, picky, { singleton })
         const at = t.clock.now()
@@ -185,7 +185,7 @@ describe('the restart of an actor()', () => {
     )
   })
 
-  it('is immediate after each of 50 sequential requests that throw', async () => {
+  it('is immediate for each of 50 sequential requests whose handler throws', async () => {
     await using t = await startWith(() => {})
     const at = t.clock.now()
     for (const _ of range(50))
@@ -235,7 +235,7 @@ describe('the restart of an actor()', () => {
     ['two bad tells', 400, (self) => range(2).forEach(() => self.tell(bad()))],
     ['a bad ask', 1_100, (self) => void codeOf(request(self, { type: 'Bad' }))],
   ])(
-    'is rate-limited if each start makes a child send a message that throws (%s)',
+    'is rate-limited if, on each start, a child sends the actor a message that makes it throw (%s)',
     async (_, startsMax, send) => {
       await using t = await startWith(
         (context) => void context.spawn(child(() => send(context.self))),
@@ -322,7 +322,7 @@ describe('the restart of an actor()', () => {
     ['0.10', 1],
     ['0.9', 8],
   ] as const)(
-    "happens once, or once per child with defaults '0.9', when eight watched children fail together (%s: %d restarts)",
+    "happens once when eight watched children fail together, but once per child under defaults: '0.9' (%s: %d restarts)",
     async (defaults, restarts) => {
       let starts = 0
       const Feeds = actor<Command>('feeds', () =>
@@ -397,7 +397,7 @@ describe('an entity() handle used as a value', () => {
   })
   const parts = { entities: { account }, actors: [Till] }
 
-  it('is rejected in arguments, state and replicated data, with advice to send its id instead', async () => {
+  it("is rejected in arguments, state and replicated data, with advice to use the entity's id instead", async () => {
     await using t = await start({ ...parts, defaults: undefined })
     const [node] = t.nodes
     const handle = refOf(node, account, 'a')
@@ -419,7 +419,7 @@ describe('an entity() handle used as a value', () => {
     ['0.10', 0, 'paid', 1],
     ['0.9', 1, 'NOT_SERIALIZABLE', 1],
   ] as const)(
-    "is rejected in a remote message; in a local one, defaults '0.10' only report it (%s, node %d, result: %s, errors: %d)",
+    'is rejected in a remote message, but at most reported in a local one (defaults: %s, sender node: %d, result: %s, errors: %d)',
     async (defaults, from, result, errors) => {
       await using t = await start({ ...parts, defaults }, { nodes: 2, strict: 'all' })
       const node = t.nodes[from]

@@ -57,7 +57,7 @@ describe('Behaviors.handle', () => {
     ['withResource', Behaviors.withResource({ open() {}, close() {} }, () => second)],
     ['logMessages', Behaviors.logMessages(second)],
   ])(
-    'switches to a returned behavior without replying, even if a promise resolves to it: %s',
+    'switches to a behavior that a handler returns or resolves to, and sends no reply (behavior: %s)',
     async (_, next) => {
       await using kit = ActorTestKit.create()
       for (const value of [next, Promise.resolve(next)]) {
@@ -98,7 +98,7 @@ describe('Behaviors.handle', () => {
     expect(kit.returnedBehavior).toBe(Behaviors.unhandled)
   })
 
-  it('accepts a class instance as the handlers, binds `this`, and calls an own handler named valueOf', async () => {
+  it('accepts a class instance as the handlers object, binds `this`, and even calls a handler named valueOf', async () => {
     type Get = { type: 'Get' | 'valueOf'; replyTo: ActorRef<number> }
     class Handlers {
       readonly #value = 7
@@ -122,7 +122,7 @@ describe('Behaviors.handle', () => {
     expect(kit.returnedBehavior).toBe(Behaviors.same)
   })
 
-  it('passes signals to its second argument', async () => {
+  it('passes signals such as PostStop to the function given as its second argument', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()
     const ref = kit.spawn(
@@ -144,7 +144,7 @@ describe('a reply of undefined', () => {
   type Ping = { type: 'Ping'; replyTo: ActorRef<void> }
   const Pinged = actor<Ping>('pinged', () => Behaviors.handle({ Ping() {} }), { singleton: true })
 
-  it('reaches a request, a message adapter and a probe, from the same node or another node', async () => {
+  it('reaches a request, a message adapter and a test probe, from the same node or another node', async () => {
     const Pinger = actor<
       { type: 'Go'; replyTo: ActorRef<string> } | { type: 'Done'; replyTo: ActorRef<string> }
     >('pinger', () =>
@@ -180,7 +180,7 @@ describe('a reply of undefined', () => {
     ['0.10', 1],
     ['0.9', 0],
   ] as const)(
-    "is dropped with a warning when sent to an actor's mailbox (defaults: %s, test errors: %d)",
+    "is dropped with a warning if replyTo is an ordinary actor's ref (defaults: %s, test errors: %d)",
     async (defaults, errors) => {
       const printed = vi.spyOn(console, 'error').mockImplementation(() => {})
       const Sink = actor<void>('sink', () => Behaviors.ignore)
@@ -234,7 +234,7 @@ describe('the main entry point of the troupe package', () => {
     ['0.9', ['id', 'typeName', 'shard', 'epoch', 'passivate']],
     ['0.10', ['id', 'typeName', 'shard', 'epoch', 'passivate', 'data']],
   ] as const)(
-    "makes `data` an enumerable field of the EntityType context only with defaults '0.10' (defaults: %s, fields: %j)",
+    "makes `data` an enumerable field of the EntityType context under defaults: '0.10' only (defaults: %s, fields: %j)",
     async (defaults, fields) => {
       const Page = EntityType.create<{ type: 'Fields'; replyTo: ActorRef<string[]> }>(
         'page',

@@ -16,33 +16,36 @@ describe.each<[string, (context: ActorContext<unknown>) => void]>([
       context.ask(context.self, (replyTo) => ({ replyTo }), { timeoutMs: 1 }, broken, broken),
   ],
   ['an adapter', (context) => context.messageAdapter(broken).tell(1)],
-])("an exception in a converter of %s that the actor's signal handler ignores", (_, convert) => {
-  const ignoring: Behavior<unknown> = Behaviors.setup((context) => {
-    for (let i = 0; i < 50; i++) convert(context)
-    return Behaviors.receive(
-      () => Behaviors.same,
-      () => Behaviors.same,
-    )
-  })
+])(
+  "an exception in the mapping function of %s, when the actor's signal handler ignores the failure",
+  (_, convert) => {
+    const ignoring: Behavior<unknown> = Behaviors.setup((context) => {
+      for (let i = 0; i < 50; i++) convert(context)
+      return Behaviors.receive(
+        () => Behaviors.same,
+        () => Behaviors.same,
+      )
+    })
 
-  it('is logged only ten times when it occurs 50 times in a row', async () => {
-    await using kit = ActorTestKit.create()
-    kit.spawn(ignoring)
-    await kit.clock.advance(10)
-    expect(kit.logs.records.filter(({ level }) => level === 'warn')).toHaveLength(10)
-  })
+    it('is logged only ten times when it occurs 50 times in a row', async () => {
+      await using kit = ActorTestKit.create()
+      kit.spawn(ignoring)
+      await kit.clock.advance(10)
+      expect(kit.logs.records.filter(({ level }) => level === 'warn')).toHaveLength(10)
+    })
 
-  it('is printed once in a strict test, and does not fail the test', async () => {
-    using printed = vi.spyOn(console, 'error').mockImplementation(() => {})
-    await using t = await testApp(
-      defineApp({ name: 'app', actors: [actor('price', () => ignoring)] }),
-      { nodes: 1, strict: 'warnings' },
-    )
-    await t.clock.advance(10)
-    expect(printed.mock.calls).toEqual([[expect.stringContaining('no such row')]])
-    expect(t.errors).toEqual([])
-  })
-})
+    it('is printed once in a strict test, and does not fail the test', async () => {
+      using printed = vi.spyOn(console, 'error').mockImplementation(() => {})
+      await using t = await testApp(
+        defineApp({ name: 'app', actors: [actor('price', () => ignoring)] }),
+        { nodes: 1, strict: 'warnings' },
+      )
+      await t.clock.advance(10)
+      expect(printed.mock.calls).toEqual([[expect.stringContaining('no such row')]])
+      expect(t.errors).toEqual([])
+    })
+  },
+)
 
 it('testApp prints the cause of the error when an actor fails', async () => {
   using printed = vi.spyOn(console, 'error').mockImplementation(() => {})

@@ -118,7 +118,7 @@ async function reordered(kind: string, defaults: '0.9' | undefined): Promise<str
 describe.each(['local', 'sharded', 'singleton', 'stored', 'pipelined'])(
   'message ordering at a %s actor',
   (kind) => {
-    it("is preserved for each pair of delivery paths, from local and remote senders, with defaults '0.9'", async () => {
+    it("is preserved between any two ways of delivering a message, from local and remote senders, under defaults: '0.9'", async () => {
       expect(await reordered(kind, '0.9')).toEqual([])
     })
 
@@ -150,7 +150,7 @@ const asker = (
     })
   })
 
-it('context.ask delivers exactly one result: the reply, a timeout error, or the result of a custom Askable', async () => {
+it('context.ask delivers exactly one result per call: a reply, a timeout error, or the value from a custom Askable', async () => {
   await using kit = ActorTestKit.create({ defaults: '0.9' })
   const ref = kit.spawn(echo)
   const own: Askable<ActorRef<number>> = {

@@ -66,7 +66,7 @@ it.each([
   ['a sharded actor', (node: Node) => refOf(node, sharded, 'a')],
   ['a stored actor', (node: Node) => refOf(node, stored, 'a')],
 ])(
-  'an actor skips duplicate retries and requests past their startWithinMs, from any node: %s',
+  'an actor skips duplicate retries of a request, and requests whose startWithinMs has passed: %s',
   async (_, refOn) => {
     const { t } = await start()
     for (const ref of t.nodes.map((node) => refOn(node))) {
@@ -95,7 +95,7 @@ it.each([
   ['its state is loaded', '1s', stored],
   ['its node is fenced', '1m', sharded],
 ] as const)(
-  'a request fails with NOT_DELIVERED and does not run if startWithinMs passes while its target waits (%s)',
+  'a request fails with NOT_DELIVERED and does not run if its startWithinMs passes while the target waits %s',
   async (_, delay, type) => {
     const { t } = await start()
     const ref = refOf(t.nodes[0], type, 'a')
@@ -110,7 +110,7 @@ it.each([
   },
 )
 
-it('a persistent actor that has just been started runs both a slow first command and its retry', async () => {
+it('a newly started persistent actor does not deduplicate the retry of a slow first command, so both attempts run', async () => {
   const { t } = await start()
   const options = { timeoutMs: 1_000, attempts: 2 }
   await codeOf(request(refOf(t.nodes[0], stored, 'a'), { type: 'Slow', ms: 1_500 }, options))
@@ -129,7 +129,7 @@ it('startWithinMs also expires a request inside an exploreApp scenario', async (
   expect(outcomes.slice(0, 3)).toEqual(Array(3).fill('NOT_DELIVERED'))
 })
 
-it('a retry still runs when a test has intercepted and later delivered both attempts', async () => {
+it("a request's retry is not skipped as a duplicate when a test intercepts both attempts and delivers them later", async () => {
   const { t } = await start()
   const first = t.intercept({ type: 'Job' })
   const asked = request(
@@ -145,7 +145,7 @@ it.each([
   [0, 'Check its network'],
   [2_000, 'Its own timers are late'],
 ])(
-  'the log of a cut-off node blames the network or its own late timers, depending on its pauses (%i ms: %s)',
+  "a cut-off node's log advises checking the network, or reports late timers if the node kept pausing (pause: %i ms, advice: %s)",
   async (turnMs, advice) => {
     const lines: string[] = []
     const logger = pino({ timestamp: false }, { write: (line) => lines.push(line) })
@@ -184,7 +184,7 @@ it('a node warns at most once a minute about an actor type when most requests to
   expect(warnings).toMatchObject([{ type: 'single' }, { type: 'single' }])
 })
 
-it('store.delay slows each store request, and store.heal releases the waiting requests', async () => {
+it("a test's store.delay() slows each store request, and store.heal() releases the waiting requests", async () => {
   const { t } = await start()
   async function timed(act = async () => {}) {
     const startedAt = t.clock.now()
@@ -238,7 +238,7 @@ describe.each([3, 5])('a majority read on %i nodes', (nodes) => {
   )
 })
 
-it("an ask's timeout error mentions an expired node lease for sharded actors and singletons, but not for local actors", async () => {
+it("an ask's timeout error mentions the node's expired lease if the target is a sharded actor or singleton, but not a local actor", async () => {
   await using t = await testApp(app, { arbiter: true, logger: pino({ level: 'silent' }) })
   const [a] = t.nodes
   const blamesLease = async () => {

@@ -77,7 +77,7 @@ it('inspect shows the state of each kind of persistent actor, including after a 
   expect(await t.inspect('office')).toMatchObject([{ isStored: true, state: '{ cents: 5 }' }])
 })
 
-it('inspect works while the store is unreachable, and isStored is undefined only while a load or write is pending', async () => {
+it('inspect works while the store is unreachable, and reports isStored as undefined only while a load or write is pending', async () => {
   await using t = await testApp(app, { nodes: 1 })
   const { ignoreRef: replyTo } = t.nodes[0].system
   await request(t.client.purse('stored'), { type: 'Add' })
@@ -98,7 +98,7 @@ it('inspect works while the store is unreachable, and isStored is undefined only
   ])
 })
 
-it('the actor report from any node omits isStored while a persistent actor is still loading', async () => {
+it("an actor's inspection report omits isStored on every node while the persistent actor is still loading", async () => {
   const monitors: Monitor[] = []
   const setup = (node: unknown): void => void monitors.push(new Monitor(node as never))
   await using t = await testApp(defineApp({ ...app, setup }), { nodes: 2 })
@@ -140,7 +140,7 @@ it.each(KINDS)(
   },
 )
 
-it('testApp advances virtual time between the attempts of a request whose first attempt fails immediately', async () => {
+it('testApp advances virtual time so that a request can be retried after its first attempt fails immediately', async () => {
   let starts = 0
   const Flaky = EntityType.create<Command>('flaky', () => {
     if (++starts % 2 === 1) throw new Error('not yet')

@@ -6,7 +6,7 @@ import { describe, expect, it, vi } from 'vitest'
 const base = { name: 'shop', defaults: '0.9' } as const
 const downing = { strategy: 'KeepMajority' } as const
 
-describe('the arbiter in tests', () => {
+describe('the cluster arbiter in tests', () => {
   it.each([
     [{}, {}, true],
     [{}, { real: true }, true],
@@ -17,7 +17,7 @@ describe('the arbiter in tests', () => {
     [{ settings: { cluster: { seeds: [] } } }, {}, false],
     [{ settings: { cluster: { seeds: [] } } }, { arbiter: true }, true],
   ])(
-    'is on by default under testApp if the app sets `defaults` and selects no downing (app: %j, options: %j, on: %s)',
+    'is on by default under testApp if the app sets `defaults`, unless downing or seeds are set (app: %j, options: %j, on: %s)',
     async (app, options, isOn) => {
       await using t = await testApp(defineApp({ ...base, ...app }), { nodes: 1, ...options })
       expect(t.nodes[0].cluster.settings.arbiter !== undefined).toBe(isOn)
@@ -59,7 +59,7 @@ describe('the disposeDeps option of testApp', () => {
   }
 
   it.each([{ nodes: 1 }, { nodes: 3 }, { nodes: 1, real: true }])(
-    "disposes each node's own dependency once, but not a dependency shared between nodes: %j",
+    'disposes a dependency created for a single node once, and does not dispose one that nodes share: %j',
     async (options) => {
       const { app, shared, ends } = shop()
       for (let test = 0; test < 3; test++) {
@@ -120,7 +120,7 @@ describe('the disposeDeps option of testApp', () => {
   })
 })
 
-it('a testApp keeps its virtual time when the testApp of an earlier, timed-out test stops', async () => {
+it('a testApp keeps its virtual clock when the testApp of an earlier, timed-out test stops late', async () => {
   let isSleeping = false
   const sleep = async () => {
     const from = Date.now()

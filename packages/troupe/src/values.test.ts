@@ -98,7 +98,7 @@ it('encode does not convert a bigint to text if it cannot fit in the size limit'
 })
 
 it.each([undefined, Number.NaN, -0, 1n, new Date(0), new Map(), new Uint8Array(), { $type: 1 }])(
-  'encode stops reading an array at the size limit, counting each item at its encoded length: %o',
+  'encode stops reading a long array soon after it reaches the size limit (array item: %o)',
   (item) => {
     let reads = 0
     const items = new Proxy(Array(10_000).fill(item), {
@@ -115,7 +115,7 @@ it.each([
   ['Set', '{"$type":"Set","value":{"$type":"Set","value":[7]}}'],
   ['Map', '{"$type":"Map","value":{"$type":"Map","value":[[7,7]]}}'],
 ])(
-  'decode rejects a %s tag whose value contains another tag of the same type instead of plain content',
+  'decode rejects a tagged %s whose "value" field is another tagged value instead of plain JSON',
   (_, json) => {
     expect(() => decode(json)).toThrow('invalid "value"')
   },

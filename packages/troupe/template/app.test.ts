@@ -13,7 +13,7 @@ it('the app cancels an unpaid order after a deploy and a crash of every node', a
 })
 
 it(
-  'the app accumulates nothing except its orders over days of traffic',
+  "the app's resource use stays steady over days of traffic, except for its stored orders",
   { timeout: 120_000 },
   async () => {
     const allow = ['stored records order', 'stored state bytes order'] // orders are never deleted

@@ -85,7 +85,7 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
     ['wrong values', (i: number) => ({ url: `page ${i}`, weight: 0, size: 1 }), 'pages[0].url: '],
     ['the same URL', () => page(0), 'pages[1].url: "/0" is already in use'],
   ])(
-    'reports only the first ten errors if every page of a large catalog has %s',
+    'reports only the first ten errors if every page entry in a large catalog has %s',
     async (_, pageOf, first) => {
       const lines = await refusalOf(json(40_000, pageOf))
       expect(lines[0]).toContain(`ads: sites[0].${first}`)
@@ -100,7 +100,7 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
     ])
   })
 
-  it('rejects the ambiguous amount 50.00 in a small JSON catalog, even if the text contains an asterisk', async () => {
+  it('rejects the ambiguous amount 50.00 in a small JSON catalog, even if one of its strings contains an asterisk', async () => {
     const campaign = '"campaignId": "a*", "maxCpmMicros": 5000000, "dailyBudgetMicros": 50.00'
     expect(await refusalOf(`{ "campaigns": [{ ${campaign} }] }`)).toEqual([
       expect.stringContaining('ads:1: dailyBudgetMicros: 50.00 is ambiguous'),
@@ -131,7 +131,7 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
     expect(await (await admin('/catalog')).json()).toHaveProperty('sites.0.pages.length', 24_000)
   })
 
-  it('restarts with an unchanged catalog, but rejects a changed one that does not fit beside the stored one', async () => {
+  it('restarts with an unchanged catalog, but fails to start if a changed catalog and the stored one do not both fit in the heap', async () => {
     const store = mkdtempSync(join(folder, 'store-'))
     for (let run = 0; run < 2; run++) {
       const node = start(creatives(19_000), 64, store)
@@ -161,7 +161,7 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
     expect(await refusalOf(text)).toEqual([AS_YAML])
   })
 
-  it('rejects a YAML catalog that is too large, which then loads with the suggested heap limit', async () => {
+  it('rejects a YAML catalog that is too large, and suggests a heap limit with which that catalog loads', async () => {
     expect(await refusalOf(yaml(16_000))).toEqual([AS_YAML])
     const admin = await adminOf(start(yaml(16_000), 128))
     expect(await (await admin('/catalog')).json()).toHaveProperty('sites.0.pages.length', 16_000)
@@ -174,7 +174,7 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
       json(2_000, (i) => ({ ...page(i), weight: '2', slots: null }), 2),
     ],
   ])(
-    'loads a catalog that is %s, and keeps it when a reload is rejected as too large',
+    'loads a catalog that is %s, and keeps that catalog when an oversized replacement is rejected',
     async (_, text) => {
       const admin = await adminOf(start(text))
       writeFileSync(file, yaml(16_000))

@@ -25,7 +25,7 @@ const firstAd = (url: string) =>
   vi.waitFor(async () => JSON.parse(await (await fetch(url)).text()).ads[0], 60_000)
 
 it.for(['LMDB', 'PostgreSQL'])(
-  'an ad server node on %s keeps its catalog, spend and secrets across a restart',
+  'an ad server node keeps its catalog, spend and secrets across a restart (store: %s)',
   async (kind, { skip }) => {
     const folder = scratch()
     const postgres = kind === 'LMDB' ? undefined : await startPostgres(programs ?? skip())
@@ -83,7 +83,7 @@ it.for(['LMDB', 'PostgreSQL'])(
   },
 )
 
-it('the ad server demo serves ads with --rate 0, and persists the shard keys but not the ServeIndex', async () => {
+it('the ad server demo persists the sharding keys of campaigns in its data folder, but not the ServeIndex buckets', async () => {
   const folder = scratch()
   const { command, stop } = start([...'--nodes 1 --rate 0 --page-port 0 --data'.split(' '), folder])
   const [url] = await command.says(/http:\S+/)

@@ -8,7 +8,7 @@ import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 import { startBuilt } from '../support/start-command.ts'
 
 it(
-  'two ad server nodes keep serving during a PostgreSQL outage, apply a campaign pause, and charge the ads afterward',
+  'two ad server nodes keep serving ads during a PostgreSQL outage, and charge for those ads after the outage',
   { timeout: 240_000 },
   async ({ skip }) => {
     const postgres = await startPostgres(postgresPrograms() ?? skip())

@@ -45,7 +45,7 @@ describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
     return { page, paths, served, filled }
   }
 
-  it('requests ads for hidden slots in one batch when the slots become visible', async () => {
+  it('requests the ads for hidden ad slots in one batch once those slots become visible', async () => {
     const { page, served, filled } = await open(`
       <style id="hiding">.a, .c ins { display: none } .b { visibility: hidden }</style>
       <style>ins:empty { display: none }</style>
@@ -62,7 +62,7 @@ describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
     expect(await page.locator('.troupe-ad > *').count()).toBe(6)
   })
 
-  it('waits for a slow style sheet before it requests an ad, but only if the tag has data-when-shown', async () => {
+  it('waits for a slow style sheet before it requests an ad, but only if its script tag has data-when-shown', async () => {
     const { served, filled } = await open(`<link rel="stylesheet" href="/late.css">
       <div class="narrow">${tag('narrow')}</div><div hidden>${tag('plain', '')}</div>${tag('wide')}`)
     await filled(2)
@@ -74,7 +74,7 @@ describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
     ['/ads/v1/ad.js', '/v1/images/tea.svg', '/ads/v1', '/v1/images/tea.svg'],
     ['/static/js/ad.js', '/v1/creatives/tea.svg', '/v1', '/v1/creatives/tea.svg'],
   ])(
-    'when loaded from %s for an ad with the image %s, sends its API requests to %s',
+    'derives the API base path from its own URL (script: %s, ad image: %s, API base: %s)',
     async (src, assetUrl, base, image) => {
       const { page, paths } = await open(`<p>${tag('side', '', src)}`, assetUrl)
 
@@ -88,7 +88,7 @@ describe.skipIf(!chromiumPath)("the publisher's ad script (ad.js)", () => {
   )
 
   it.each(['/files', '/spa', '/no-cors'])(
-    'falls back to the API at the root path if only the script is served under %s',
+    'falls back to the API at the root path if the script is served under %s but the API is not',
     async (path) => {
       const { paths } = await open(`<p>${tag('side', '', `${path}/v1/ad.js`)}`)
 

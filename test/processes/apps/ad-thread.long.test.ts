@@ -101,7 +101,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true })
 })
 
-describe("the main port and the serving thread's port", () => {
+describe("the ad server's main port and its serving thread's port", () => {
   it.each([
     ['GET', '/v1/serve', 400],
     ['GET', `${SERVE}&slot=top`, 400],
@@ -133,7 +133,7 @@ describe("the main port and the serving thread's port", () => {
     ['main', 'serving'],
     ['serving', 'main'],
   ] as const)(
-    'count a beacon once if it is sent to the %s port and then to the %s port',
+    'count an impression once if its beacon is sent to the %s port and again to the %s port',
     async (first, second) => {
       const before = await admin('/stats')
       const { ads, headers } = await get(first, `${SERVE}&slot=none`)
@@ -162,7 +162,7 @@ describe("the main port and the serving thread's port", () => {
   )
 })
 
-describe('the serving thread', () => {
+describe("the ad server's serving thread", () => {
   it.each(['/', '/v1/admin/stats', '/_troupe/ready', '/_troupe/metrics'])(
     'returns 404 for a path that only the main port serves: %s',
     async (path) => {
@@ -172,7 +172,7 @@ describe('the serving thread', () => {
     },
   )
 
-  it("serves no ad of a campaign under load once the campaign's pause is confirmed", async () => {
+  it("serves no more ads of a campaign once the campaign's pause is confirmed, even under load", async () => {
     let confirmedAt = 0
     const { replies, failures } = await underLoad(async (seen) => {
       await vi.waitFor(() => expect(seen.length).toBeGreaterThan(50), WAIT)
@@ -240,7 +240,7 @@ describe('the serving thread', () => {
     await vi.waitFor(async () => expect((await get('serving', SERVE)).ads).toHaveLength(1), WAIT)
   })
 
-  it('starts without the NODE_OPTIONS preload if the preloaded module opens a port that the main thread holds', async () => {
+  it('starts without a module preloaded by NODE_OPTIONS if that module would open a port that the main thread already holds', async () => {
     const agent = join(folder, 'agent.mjs')
     writeFileSync(
       agent,

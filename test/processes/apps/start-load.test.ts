@@ -72,7 +72,7 @@ const good = (path: string, socket: Socket) =>
   socket.write(path.startsWith('/v1/serve?') ? AD_ANSWER : NOTHING)
 
 describe('HttpLoad', () => {
-  it('requests the ads of a page and sends an impression beacon for each ad', async () => {
+  it('requests the ads for a page, and sends an impression beacon for each ad', async () => {
     const paths: string[] = []
     const target = await serverThat((path, socket) => {
       paths.push(path)
@@ -116,7 +116,7 @@ describe('HttpLoad', () => {
     expect(figures.httpErrors).toEqual({ 'no node replied': figures.requests })
   })
 
-  it('counts 500 and unreadable responses as errors, and 204 responses by their reason', async () => {
+  it('counts status 500 and unreadable responses as errors, and counts 204 responses by their no-ad reason', async () => {
     let turn = 0
     const answers = [
       'HTTP/1.1 500 Oh\r\nContent-Length: 0\r\n\r\n',
@@ -133,7 +133,7 @@ describe('HttpLoad', () => {
     expect(sumOf(httpErrors) + sumOf(noContent)).toBe(requests)
   })
 
-  it('counts an impression if its beacon gets status 409, as a retried beacon does', async () => {
+  it('counts an impression, not an error, when a retried beacon gets status 409', async () => {
     let beacons = 0
     const target = await serverThat((path, socket) => {
       if (path.startsWith('/v1/serve?')) socket.write(AD_ANSWER)

@@ -47,7 +47,7 @@ it("the demo page's /events endpoint streams summaries with a growing request co
   expect(events.at(-1)?.summary.requests).toBeGreaterThan(events[0]?.summary.requests ?? Infinity)
 })
 
-it("the demo page's server returns an ad from a node, forwards its beacon, and serves its image and landing page", async () => {
+it("the demo page's server proxies an ad request and its impression beacon, and serves the ad's image and landing page", async () => {
   let answer: {
     status: number
     ads: ({ impUrl: string; clickUrl: string; assetUrl: string } | null)[]
@@ -96,7 +96,7 @@ it("the demo page's server rejects a foreign Host header with status 403", async
 })
 
 it.skipIf(!chromiumPath)(
-  'the demo page on a phone screen can create, edit, pause and remove a campaign whose ad appears on another origin',
+  'the demo page lets a user create, edit, pause and remove a campaign on a phone-sized screen',
   async () => {
     let tag = ''
     const publisher = createServer(({ url: path }, response) =>
@@ -229,7 +229,7 @@ it.skipIf(!chromiumPath)(
 )
 
 it.skipIf(!chromiumPath)(
-  'the demo page shows a node as down, isolated and up as its buttons kill, isolate, restart and heal the node',
+  "the demo page shows a node's state as down, isolated or up after the Kill, Isolate, Restart and Heal buttons are used",
   async () => {
     await using browser = await launchChromium()
     const page = await browser.newPage()

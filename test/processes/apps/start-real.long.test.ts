@@ -47,7 +47,7 @@ describe('npm start', () => {
     }
   })
 
-  it('resumes the scenario time and the spend of the previous run from the data folder', async () => {
+  it("continues the previous run's simulated time and ad spend from the data folder", async () => {
     const time = () => readFileSync(join(folder, 'scenario-time.json'), 'utf8')
     const endedAt = time()
 
@@ -59,7 +59,7 @@ describe('npm start', () => {
     expect(minutesBetween(endedAt, time())).toBeLessThan(60 * 24)
   })
 
-  it('fails no HTTP request while --kill kills and restarts nodes', async () => {
+  it('loses no HTTP request while the --kill flag kills and restarts nodes', async () => {
     const temporary = join(scratch, 'temporary')
     mkdirSync(temporary)
     const args = '--for 7s --json --rate 50 --page-port 0 --kill'.split(' ')

@@ -112,7 +112,7 @@ describe('a process with an actor system', () => {
     ])
   })
 
-  it('exits with code 0 on SIGTERM even if the shutdown rejects an unhandled ask to an entity', async () => {
+  it('exits with code 0 on SIGTERM even if the shutdown causes an unhandled rejection of a pending ask', async () => {
     const output = await run(`
       import { ActorSystem, Behaviors, terminateOnSignals } from '@troupe/actor'
       import { Cluster } from '@troupe/cluster'
@@ -146,7 +146,7 @@ describe('a process with an actor system', () => {
     await expect(failure).rejects.toMatchObject({ code: 1, stderr: '' })
   })
 
-  it('exits with code 1 despite open handles when the root actor fails, and logs the handles', async () => {
+  it('exits with code 1 when the root actor fails, even if a timer is still open, and logs the open handles', async () => {
     const failure = run(`
       import { ActorSystem, Behaviors, terminateOnSignals } from '@troupe/actor'
       const system = ActorSystem.create(Behaviors.receive(() => { throw new Error('as planned') }), 'sys')

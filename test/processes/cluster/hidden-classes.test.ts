@@ -12,7 +12,7 @@ async function run(program: string): Promise<unknown> {
   return JSON.parse(stdout)
 }
 
-it("PayloadCodec still allocates decoded messages in V8's young generation after a burst of long-lived messages", async () => {
+it("PayloadCodec keeps allocating decoded messages in V8's young generation, even after a burst of long-lived messages", async () => {
   const program = `
     import { PayloadCodec } from './packages/cluster/dist/serialization/payload-codec.js'
     const [sender, receiver] = [new PayloadCodec({}), new PayloadCodec({})]

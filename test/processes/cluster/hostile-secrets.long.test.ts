@@ -37,7 +37,7 @@ function refusals({ logs }: RealNode): readonly unknown[] {
 }
 
 describe('the cluster secret', () => {
-  it('can be rotated in a running cluster without refused links if some nodes have both the old and the new secret', async () => {
+  it('can be rotated in a running cluster without any refused link, by giving nodes both the old and the new secret', async () => {
     await using a = await first({ secret: [OLD, NEW] })
     const seeds = [`127.0.0.1:${a.port}`]
     await using b = await startNode({ seeds, secret: OLD })
@@ -52,7 +52,7 @@ describe('the cluster secret', () => {
     expect([...refusals(a), ...refusals(c)]).toEqual([])
   })
 
-  it('keeps a node that has only the previous secret from joining the cluster', async () => {
+  it('prevents a node from joining if that node has only the old secret and the cluster has only the new one', async () => {
     await using a = await first({ secret: NEW })
     await using thief = await startNode({ seeds: [`127.0.0.1:${a.port}`], secret: OLD })
 
@@ -96,7 +96,7 @@ describe('a node with a cluster secret', () => {
     expect(a.cluster.metrics.dropped.get('Undecodable')).toBeUndefined()
   })
 
-  it('refuses a peer without frame authentication unless tolerateUnsealedFrames is set', async () => {
+  it('refuses a peer that does not authenticate its frames, unless tolerateUnsealedFrames is set', async () => {
     await using strict = await first({ secret: OLD })
     await using tolerant = await first({ secret: OLD, tolerateUnsealedFrames: true })
     const old = { secret: OLD, disabledFeatures: ['FrameMac'] as const }
@@ -114,7 +114,7 @@ describe('a node with a cluster secret', () => {
 describe('a node with a cluster secret that receives notice of its own removal', () => {
   const REMOVED = 'this incarnation was removed from the cluster; restart it'
 
-  it('ignores the notice if it is only an unauthenticated close reason, and reconnects', async () => {
+  it('stays a member and reconnects if the notice is only an unauthenticated WebSocket close reason', async () => {
     await using a = await first({ secret: OLD })
     const network = webSocketNetwork()
     const links: { readonly link: Link; readonly handlers: LinkHandlers }[] = []
@@ -157,7 +157,7 @@ describe('a node with a cluster secret that receives notice of its own removal',
 })
 
 describe('the security checks at node startup', () => {
-  it('log a warning at each start of an insecure node that listens on all interfaces', async () => {
+  it('log a warning each time a node starts with insecure: true and listens on all interfaces', async () => {
     bindOnlyLoopback()
     for (let start = 0; start < 2; start++) {
       await using node = await startNode({

@@ -121,7 +121,7 @@ describe('a node with TLS', () => {
     expect(upMembers(node)).toEqual(seeds)
   })
 
-  it("fails an outbound link if the listener's certificate is for another host or for a wildcard IP address", async () => {
+  it('fails to connect to a peer whose certificate names another host or a wildcard IP address', async () => {
     const failures = await Promise.all(
       ['node-7.example', '*.0.0.1'].map(async (host) => {
         const tls = authority.issue([host])
@@ -136,7 +136,7 @@ describe('a node with TLS', () => {
     )
   })
 
-  it("refuses a peer whose DNS name is not in the peer's certificate, on inbound and outbound links", async () => {
+  it('refuses a peer whose certificate does not cover its advertised DNS name, on inbound and outbound links', async () => {
     const tls = authority.issue(['node-7.example'])
     await using other = await startNode({
       seeds: [`127.0.0.1:${port}`],

@@ -46,7 +46,7 @@ function connected(): Stranger {
   return remember(new Stranger(port))
 }
 
-describe('an HTTP request to the cluster port', () => {
+describe('the HTTP server on the cluster port', () => {
   it.each<readonly [string, string, number]>([
     ['without an upgrade', 'GET /troupe HTTP/1.1\r\nHost: x\r\n\r\n', 426],
     ['to another path', upgrade({ path: '/' }), 404],
@@ -70,7 +70,7 @@ describe('an HTTP request to the cluster port', () => {
     ['with 5,000 headers', upgrade({ more: 'X: 1\r\n'.repeat(5_000) }), 431],
     ['that is not HTTP', 'hello\r\n\r\n', 400],
   ])(
-    'gets an error status and a closed socket if it is an invalid request %s',
+    'returns an error status and closes the socket for an invalid request %s',
     async (_, request, status) => {
       const stranger = connected()
       stranger.say(request)
@@ -90,7 +90,7 @@ describe('an HTTP request to the cluster port', () => {
     ],
     ['with a late body', reversal().replace('\r\n', '\r\nContent-Length: 2\r\n')],
   ])(
-    'closes only its own connection if it is a malformed request for a reversed WebSocket handshake (%s)',
+    'closes the connection and keeps serving after a malformed request for a role-reversed WebSocket handshake (%s)',
     async (_, request) => {
       const stranger = connected()
       stranger.say(request)
@@ -102,7 +102,7 @@ describe('an HTTP request to the cluster port', () => {
     },
   )
 
-  it('is upgraded to a WebSocket without compression even if it offers permessage-deflate', async () => {
+  it('upgrades to a WebSocket without compression even if the client offers permessage-deflate', async () => {
     const stranger = connected()
     stranger.say(upgrade({ more: 'Sec-WebSocket-Extensions: permessage-deflate\r\n' }))
 
@@ -112,7 +112,7 @@ describe('an HTTP request to the cluster port', () => {
   })
 })
 
-describe('a client that requests a reversed WebSocket handshake, in which it acts as the server', () => {
+describe('a client that asks the cluster port to swap the WebSocket client and server roles', () => {
   const switching = 'HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\n'
 
   it.each([
@@ -124,7 +124,7 @@ describe('a client that requests a reversed WebSocket handshake, in which it act
       `${switching}Upgrade: websocket\r\nSec-WebSocket-Accept: x\r\n\r\n`,
     ],
     ['sends 64 KiB of header', `${switching}X: ${'x'.repeat(65_536)}\r\n\r\n`],
-  ])('is disconnected if it then %s', async (_, answer) => {
+  ])('is disconnected if, after the swap, it %s', async (_, answer) => {
     const stranger = connected()
     stranger.say(reversal())
     expect(await stranger.status()).toBe(101)
@@ -220,12 +220,15 @@ describe('a link from an untrusted client', () => {
       4005,
     ],
     ['a hello without sealed frames', () => [frame(hello({ features: 0 }))], 4004],
-  ])('is closed with the matching close code after invalid input: %s', async (_, frames, code) => {
-    const stranger = remember(await Stranger.upgraded(port))
-    for (const each of frames()) stranger.say(each)
+  ])(
+    'is closed with the appropriate WebSocket close code after invalid input: %s',
+    async (_, frames, code) => {
+      const stranger = remember(await Stranger.upgraded(port))
+      for (const each of frames()) stranger.say(each)
 
-    expect(await stranger.closeCode()).toBe(code)
-  })
+      expect(await stranger.closeCode()).toBe(code)
+    },
+  )
 
   it('is closed with a reason of at most 123 bytes, even if the reason quotes a long multibyte cluster name', async () => {
     const stranger = remember(await Stranger.upgraded(port))
@@ -251,7 +254,7 @@ describe('a link from an untrusted client', () => {
   })
 
   it(
-    'receives a 4 MiB frame in 16,000 chunks in linear CPU time (actor-ts #588)',
+    'takes linear CPU time to receive a 4 MiB frame that arrives in 16,000 chunks (actor-ts #588)',
     { tags: 'long' },
     async () => {
       // Without a secret anybody gets so far as to be listened to.
@@ -352,7 +355,7 @@ describe('a flood of idle connections from one address', () => {
 })
 
 describe('metrics.linksRefused', () => {
-  it('counts the links that the node refused for invalid input in the preceding tests', async () => {
+  it("counts the links that the node has refused for invalid input during this file's tests", async () => {
     const stranger = remember(await Stranger.upgraded(port))
     stranger.say(frame(hello({ cluster: 'x\u001b[31m\nfake line' })))
     await stranger.closed

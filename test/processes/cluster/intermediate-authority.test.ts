@@ -40,7 +40,7 @@ describe('TLS links with an intermediate CA in tls.ca', () => {
     expect(await outcomeOf(node(), node())).toBe('linked')
   })
 
-  it('are established after a reload adds the intermediate CA next to another CA', async () => {
+  it('are established after a TLS reload adds the intermediate CA to a tls.ca that holds another CA', async () => {
     const old = certificateAuthority('old')
     const both = nodeOf(own, (old.certificate + own.certificate).replaceAll('\n', '\r\n'))
     expect(await outcomeOf(old.issue(['127.0.0.1']), both, both)).toBe('linked')
@@ -50,7 +50,7 @@ describe('TLS links with an intermediate CA in tls.ca', () => {
     ['the root', root],
     ['a sibling', root.delegate('billing')],
     ['a sibling of the same name', root.delegate('cluster')],
-  ])('a certificate signed by a CA other than the intermediate (%s)', (_, issuer) => {
+  ])('a peer certificate that is signed by a CA other than the intermediate (%s)', (_, issuer) => {
     it('is rejected by the listening node', async () => {
       expect(await outcomeOf(nodeOf(own), nodeOf(issuer))).toMatch(/certificate was rejected/)
     })
@@ -65,13 +65,13 @@ describe('TLS links with an intermediate CA in tls.ca', () => {
     expect(await outcomeOf(expired, expired)).toMatch(/expired/)
   })
 
-  it("are refused by the listener if the peer's intermediate CA has expired, even if tls.ca also holds a valid CA", async () => {
+  it("are refused by the listening node if the peer's intermediate CA has expired, even if tls.ca also holds a valid CA", async () => {
     const expired = root.delegate('expired', { from: 2_001, to: 2_002 })
     const ca = own.certificate + expired.certificate
     expect(await outcomeOf(nodeOf(own, ca), nodeOf(expired, ca))).toMatch(/was rejected/)
   })
 
-  it("fail if the connecting node's tls.ca also holds the intermediate's root, and that root has expired", async () => {
+  it("fail if the connecting node's tls.ca also holds the root CA, and that root CA has expired", async () => {
     const validity = { from: 2_001, to: 2_002 }
     const old = certificateAuthority('old', { validity })
     const { key, cert, ca } = old.delegate('cluster').issue(['127.0.0.1'])
@@ -79,7 +79,7 @@ describe('TLS links with an intermediate CA in tls.ca', () => {
     expect(await outcomeOf({ key, cert, ca }, dialer)).toMatch(/expired/)
   })
 
-  it('are established with a peer certified by a sibling CA if tls.ca also holds the root', async () => {
+  it('are established with a peer from another intermediate CA under the same root, if tls.ca also holds that root', async () => {
     const ca = own.certificate + root.certificate
     expect(await outcomeOf(nodeOf(own, ca), nodeOf(root.delegate('billing'), ca))).toBe('linked')
   })

@@ -49,7 +49,7 @@ async function pairOf(network?: Network, settings = {}): Promise<readonly [RealN
 }
 
 describe('a link to a peer that has stopped reading', () => {
-  it('buffers at most 2 MiB and drops the newest messages, while heartbeats continue (actor-ts #931)', async () => {
+  it('buffers at most 2 MiB and drops further messages, while both nodes stay reachable (actor-ts #931)', async () => {
     const slow = stallable()
     const [a, b] = await pairOf(slow.network)
     await using _a = a
@@ -190,7 +190,7 @@ describe('large messages to an actor in largeMessagePaths (LargeMessageClusterSp
   }, 20_000)
 })
 
-describe('the context that an Observer attaches to a message', () => {
+describe('the trace context that an Observer attaches to a message', () => {
   const TRACE = { traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' }
 
   /** A node whose observer sends `carried` along and writes down what comes. */
@@ -216,7 +216,7 @@ describe('the context that an Observer attaches to a message', () => {
     ['a traceparent is sent', TRACE, TRACE],
     ['a record with a number is not sent', { span: 5 }, { here: 'b' }],
   ])(
-    'reaches a remote node only if it is a record of strings: %s',
+    'is sent to a remote node only if it is an object whose values are all strings: %s',
     async (_, carried, expected) => {
       const ports = await freePorts(2)
       const seeds = ports.map((port) => `127.0.0.1:${port}`)

@@ -230,7 +230,7 @@ describe('the cluster port of a node', () => {
     await expect(other.cluster.whenUp({ timeoutMs: 100 })).rejects.toThrow(/another cluster/)
   })
 
-  it('rejects a replayed handshake of a legitimate node', { tags: 'long' }, async () => {
+  it("rejects a replay of a legitimate node's handshake", { tags: 'long' }, async () => {
     const network = webSocketNetwork()
     const overheard: Uint8Array[] = []
     const tapped: Network = {
@@ -381,7 +381,7 @@ describe('Cluster.start', () => {
   })
 
   it(
-    "with a seed under another host name makes whenUp time out with an error that names the seed's advertised address",
+    "with a seed address that differs from the seed's advertised address leads to a whenUp timeout that names both",
     { tags: 'long' },
     async () => {
       await using seed = await startNode()
@@ -398,7 +398,7 @@ describe('Cluster.start', () => {
     },
   )
 
-  it('rejects a second call for the same system with ALREADY_STARTED (DisallowJoinOfTwoClustersSpec)', async () => {
+  it('fails with ALREADY_STARTED if it is called twice for the same actor system (DisallowJoinOfTwoClustersSpec)', async () => {
     await using node = await startNode()
 
     await expect(Cluster.start(node.system)).rejects.toMatchObject({ code: 'ALREADY_STARTED' })

@@ -31,7 +31,7 @@ async function node(seeds: readonly string[] = []): Promise<Cluster> {
 
 const dataOf = ({ system }: Cluster): DistributedData => DistributedData.get(system)
 
-it('DistributedData replicates small and large writes over real WebSockets, also to a node that joins later', async () => {
+it('DistributedData replicates small and large writes over real WebSockets, including to a node that joins later', async () => {
   const a = await node()
   const b = await node([a.self.address])
   await dataOf(b).whenComplete({ timeoutMs: 10_000 })

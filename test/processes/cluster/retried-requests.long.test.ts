@@ -18,7 +18,7 @@ export default defineApp({
 })`
 
 // In the simulator, sharding learns of a removal before the retry does.
-it("requests with retryTimeouts: false succeed on the surviving node after the entities' host process is killed", async () => {
+it('requests with retryTimeouts: false succeed on the surviving node after the process that hosted their entities is killed', async () => {
   const folder = sampleFolder()
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
   writeFileSync(join(folder, 'app.ts'), APP)

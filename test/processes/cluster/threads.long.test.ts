@@ -42,7 +42,7 @@ const ask = (ref: ActorRef<Question>, question: Omit<Question, 'replyTo'>): Prom
   ref.ask<Answer>((replyTo) => ({ ...question, replyTo }), { timeoutMs: 5_000 })
 
 describe('nodes in threads of one process', () => {
-  it("form a cluster without a TCP listener, and replace a terminated thread's node with a new node at its address", async () => {
+  it('form a cluster without TCP, and admit a new node at the address of a node whose thread was terminated', async () => {
     await using node = await startNode({ transport: 'local' })
     const thread = startThread(node, { port: 2_551 })
 

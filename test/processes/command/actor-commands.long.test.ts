@@ -32,7 +32,7 @@ async function checkDashboard(url: string) {
 }
 
 it(
-  'troupe dev can isolate a node without downing it and slow another node, and the replicas converge after healing',
+  'troupe dev can isolate one node and slow down another, and their CRDT replicas converge after the faults are healed',
   { timeout: 120_000 },
   async () => {
     await using dev = await troupeDev(folder)
@@ -117,7 +117,7 @@ it(
   },
 )
 
-it('the actor endpoints of troupe start require the token, allow inspection, and refuse tell and ask', async () => {
+it('the actor HTTP endpoints of troupe start require the token, allow inspection, and refuse tell and ask', async () => {
   await using node = await troupeStart(folder, { TROUPE_TOKEN: 'a-token-for-this-test' })
   const headers = { authorization: 'Bearer a-token-for-this-test' }
   for (const [method, path, text] of [

@@ -10,13 +10,13 @@ const promtool = (...args: string[]) => spawnSync('promtool', args, { cwd: root,
 it.skipIf(promtool('--version').error).each([
   ['check', RULES],
   ['test', 'test/processes/command/alert-rules.yaml'],
-])("the template's alert rules pass the command promtool %s", (command, file) => {
+])('the project template\'s Prometheus alert rules pass "promtool %s rules"', (command, file) => {
   const { status, stdout, stderr } = promtool(command, 'rules', file)
 
   expect(status, stdout + stderr).toBe(0)
 })
 
-it("the template's alert rules use only metrics that the metrics reference lists", () => {
+it("the project template's Prometheus alert rules use only metrics that are listed in the metrics reference", () => {
   const text = (path: string) => readFileSync(join(root, path), 'utf8')
   const used = text(RULES)
     .replaceAll('_bucket', '')

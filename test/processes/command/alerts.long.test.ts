@@ -41,7 +41,7 @@ function newFolder(): string {
 }
 
 it.skipIf(!hasPrometheus || programs === undefined)(
-  'Prometheus raises no alert for healthy apps, and alerts on a store outage and a stopped app until they recover',
+  'the Prometheus alerts stay silent for healthy apps, fire for a store outage or a stopped app, and clear on recovery',
   { timeout: 600_000 },
   async () => {
     const postgres = await startPostgres(programs!)
@@ -406,7 +406,7 @@ describe.skipIf(!hasPrometheus)(
   },
 )
 
-it('each alert rule of the template is covered by a test scenario in this file', () => {
+it('every alert rule of the project template is covered by a test scenario in this file', () => {
   const simulated = SCENARIOS.flatMap(({ alerts }) => alerts)
 
   expect(new Set([NO_NODE, ...STORE_OUTAGE, ...FULL_HEAP, ...simulated])).toEqual(new Set(ALERTS))

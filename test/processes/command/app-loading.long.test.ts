@@ -149,7 +149,7 @@ const PROJECT: Files = {
 }
 
 it.each(['module', undefined])(
-  'troupe start loads an app that mixes ES modules, CommonJS, path aliases and assets, with package type %s',
+  'troupe start loads an app that mixes ES modules, CommonJS, path aliases and assets (package.json "type": %s)',
   async (type) => {
     const folder = write(join(scratch, String(type)), {
       ...PROJECT,
@@ -195,7 +195,7 @@ it.each([
   ['static', `import './main'`],
   ['computed', `await import(['./main.ts'][0])`],
 ])(
-  'troupe start loads import cycles and re-exports of CommonJS modules that are reached through a %s import',
+  'troupe start loads an app with import cycles and re-exported CommonJS modules (reached through a %s import)',
   async (name, app) => {
     const folder = write(join(scratch, `cycles-${name}`), {
       'app.ts': app,
@@ -280,7 +280,7 @@ const NEEDS_BUNDLE: Record<string, [Files, unknown]> = {
 }
 
 it.each(Object.entries(NEEDS_BUNDLE))(
-  'troupe start loads an app that needs bundling, as 0.2.0 did: %s',
+  'troupe start still loads an app that works only when bundled, as release 0.2.0 did: %s',
   async (name, [files, value]) => {
     const folder = write(join(scratch, name), {
       ...files,
@@ -489,7 +489,7 @@ describe('troupe dev', () => {
 
 // Module hooks without `registerHooks` have a thread, in which Node.js itself runs the files of `--require` again.
 it.each('registerHooks' in Module ? ['--import', '--require'] : ['--import'])(
-  'troupe start applies --conditions to a computed import, even if %s preloads a file that runs only on the main thread',
+  'troupe start applies --conditions to a dynamic import, even if a file preloaded with %s cannot run in a worker thread',
   async (flag) => {
     const folder = write(join(scratch, `preload with ${flag}`), {
       'package.json': { imports: { '#mode': { sandbox: './sandbox.ts', default: './live.ts' } } },

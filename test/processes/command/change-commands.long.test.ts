@@ -76,10 +76,10 @@ async function findings(folder: string, store: string, ...flags: string[]) {
 }
 
 describe.each(storeKinds(KINDS))(
-  'troupe check and troupe backfill on a %s store',
+  'troupe check and troupe backfill (store: %s)',
   { timeout: 120_000 },
   (kind) => {
-    it("report a release's incompatibilities with the stored data, and migrate all entities to a new state version", async () => {
+    it('report where a new release is incompatible with the stored data, and migrate all entities to a new state version', async () => {
       const store = await newStore(kind)
       const v1 = project()
       {
@@ -185,7 +185,7 @@ it('troupe check lists the stored records that it could not check, and still exi
 })
 
 it(
-  'troupe backfill resumes with --after following an interrupt, and calls each entity once',
+  'troupe backfill continues an interrupted run with --after, and calls each entity only once',
   { timeout: 60_000 },
   async () => {
     await using node = await serve(project(), newPath())
@@ -236,7 +236,7 @@ it.each([
   ['a URL in place of the app', '', ['postgres://u:hunter2@127.0.0.1/db', '--store', 's']],
   ['an app that exits', 'state: process.exit(1)', ['--store', 's']],
 ])(
-  'troupe check exits with code 2 and prints no password for %s',
+  'troupe check exits with code 2 without printing the store password when it is given %s',
   { timeout: 30_000 },
   async (_, options, args) => {
     const { code, output } = await troupe(project(options), ['check', ...args]).ended

@@ -31,7 +31,7 @@ async function call(preload: string, listener: RequestListener, ...flags: string
 const echo: RequestListener = (request, reply) =>
   void text(request).then((body) => reply.end(`{"result":${body.slice(1, -1)}}`))
 
-it('troupe call reaches a local server without the global fetch, and retries a request whose response was truncated', async () => {
+it('troupe call works without the global fetch, and retries a request whose response was truncated', async () => {
   let requests = 0
   const output = await call('delete globalThis.fetch', (request, reply) =>
     ++requests > 1 ? echo(request, reply) : reply.write('{', () => reply.destroy()),
@@ -49,7 +49,7 @@ it('troupe call follows an HTTP redirect', async () => {
 })
 
 it.each(['Bun', 'Deno'])(
-  'the troupe command reports that it needs Node.js when it fails under %s, but not when it succeeds',
+  'the troupe command adds a hint that it needs Node.js when it fails under %s, but prints no hint when it succeeds',
   async (name) => {
     const preload = `process.versions.${name.toLowerCase()} = '1'`
     await expect(troupe(preload, 'status', '--url', 'none')).rejects.toThrow(

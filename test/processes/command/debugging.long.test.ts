@@ -61,7 +61,7 @@ const runsIn = (output: string) => output.match(/ran \w+ \w+/g)?.toSorted()
 const portsOf = (nodes: readonly LocalNode[]) => nodes.map(({ inspectPort }) => inspectPort)
 
 describe.concurrent('troupe dev with a debugger', () => {
-  it('keeps a three-node cluster intact while one node is paused at a breakpoint, and can still inject faults afterward', async ({
+  it('keeps a three-node cluster intact while one node is paused at a breakpoint', async ({
     expect,
   }) => {
     await using cluster = await dev(project(), ['--inspect-port', '0', '--verbose'])
@@ -96,7 +96,7 @@ describe.concurrent('troupe dev with a debugger', () => {
     expect(output.slice(0, output.indexOf('"message":"pause"'))).not.toMatch(/WARN|ERROR|exited/)
   }, 300_000)
 
-  it('resumes a call after a long pause, and can reload or shut down while its only node is paused at a breakpoint', async () => {
+  it('completes a call after a long pause at a breakpoint, and can reload or shut down while its only node is paused', async () => {
     const folder = project()
     const store = postgres === undefined ? [] : ['--store', postgres.url]
     const variables = { NODE_OPTIONS: '--inspect=127.0.0.1:0' }
@@ -137,7 +137,7 @@ describe.concurrent('troupe dev with a debugger', () => {
 })
 
 describe('troupe dev', () => {
-  it('applies and reloads .env for the nodes but not for itself, and escapes control characters in its output', async () => {
+  it('passes .env variables to the nodes without applying them to itself, and reloads them when the file changes', async () => {
     const folder = project()
     const write = (text: string) => writeFileSync(join(folder, '.env'), text)
     write('\uFEFFMAILER="test one"\r\nREAL=file\r\nTROUPE_STORE=from-file\r\n')
@@ -164,7 +164,7 @@ describe('troupe dev', () => {
     expect((await cluster.stop()).output).not.toMatch(/[^\P{Cc}\n]/u)
   })
 
-  it('omits .env variables that a file such as .env.local also sets if the app loads env files itself, and reads Latin-1', async () => {
+  it('does not set a .env variable that a file such as .env.local overrides, if the app loads env files itself', async () => {
     const folder = project()
     const write = (name: string, text: string) => writeFileSync(join(folder, name), text, 'latin1')
     write('.env', 'MAIL=live\nPAY=live\nCITY=Köln\n')

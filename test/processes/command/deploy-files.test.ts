@@ -48,14 +48,14 @@ function empty(...names: string[]): Record<string, string> {
   return Object.fromEntries(names.map((name) => [name, '']))
 }
 
-describe("the template's Dockerfile", () => {
+describe("the project template's Dockerfile", () => {
   it.each([
     ['package-lock.json', '', 'npm ci'],
     ['pnpm-lock.yaml', '', 'pnpm install'],
     ['yarn.lock', '# yarn lockfile v1', 'yarn install'],
     ['yarn.lock', '__metadata:', 'yarn workspaces focus'],
   ])(
-    'chooses the install command from the lockfile %s with content %j: %s',
+    'chooses the install command from the lockfile (file: %s, content: %j, command: %s)',
     async (lock, text, command) => {
       expect((await build({ [lock]: text }, 'echo "$0" "$@"')).output).toContain(command)
     },
@@ -106,12 +106,15 @@ describe("the template's Dockerfile", () => {
   it.each([
     ['a single package', {}],
     ['a workspace', empty('shared/package.json')],
-  ])("leaves the package managers' settings out of the image of %s", async (_, files) => {
-    const settings = empty('.npmrc', '.yarnrc', '.yarnrc.yml', 'shared/.npmrc')
-    const { paths } = await build({ ...settings, ...files }, 'mkdir node_modules')
-    expect(paths).toEqual(expect.arrayContaining([...Object.keys(PROJECT), 'node_modules']))
-    expect(paths.filter((path) => /npmrc|yarnrc/.test(path))).toEqual([])
-  })
+  ])(
+    'leaves .npmrc and .yarnrc files out of the image when the project is %s',
+    async (_, files) => {
+      const settings = empty('.npmrc', '.yarnrc', '.yarnrc.yml', 'shared/.npmrc')
+      const { paths } = await build({ ...settings, ...files }, 'mkdir node_modules')
+      expect(paths).toEqual(expect.arrayContaining([...Object.keys(PROJECT), 'node_modules']))
+      expect(paths.filter((path) => /npmrc|yarnrc/.test(path))).toEqual([])
+    },
+  )
 
   it("makes the app's files readable by all users and writable only by their owner", async () => {
     const { app } = await build({})
@@ -121,19 +124,19 @@ describe("the template's Dockerfile", () => {
   })
 })
 
-describe("the template's Kubernetes manifest", () => {
+describe("the project template's Kubernetes manifest", () => {
   const specOf = (kind: string) =>
     parseAllDocuments(template('deploy/kubernetes.yaml'))
       .map((document) => document.toJS())
       .find((object) => object.kind === kind).spec
 
-  it('spreads the pods of each revision over the machines', () => {
+  it('spreads the pods of each Deployment revision across hosts', () => {
     expect(specOf('Deployment').template.spec.topologySpreadConstraints).toMatchObject([
       { topologyKey: 'kubernetes.io/hostname', matchLabelKeys: ['pod-template-hash'] },
     ])
   })
 
-  it('lets a drain evict one ready pod at a time, and always allows evicting a pod that is not ready', () => {
+  it('lets a node drain evict only one ready pod at a time, but any pod that is not ready', () => {
     expect(specOf('PodDisruptionBudget')).toMatchObject({
       maxUnavailable: 1,
       unhealthyPodEvictionPolicy: 'AlwaysAllow',

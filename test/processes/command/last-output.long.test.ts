@@ -60,7 +60,7 @@ it.each([
   ['has closed its handles', ''],
   ['leaves a handle open', OPEN_HANDLE],
 ])(
-  "the manual's tracing.mjs exports the pending spans at shutdown for an app that %s",
+  'the tracing.mjs example from the manual exports pending spans at shutdown if the app %s',
   async (_, head) => {
     let exported = ''
     const { code } = await traceAndStop(head, async (body) => (exported += body))
@@ -77,7 +77,7 @@ it.each(['', OPEN_HANDLE])(
   },
 )
 
-it("a beforeExit listener cannot change the exit code of a node with defaults '0.9' and an open handle", async () => {
+it("a node with the setting defaults: '0.9' and an open handle exits with code 0, even if a beforeExit listener sets another code", async () => {
   const head = `${OPEN_HANDLE}; process.on('beforeExit', () => process.exit(3))`
   await using node = await troupeStart(project(head, "defaults: '0.9'"))
   expect((await node.stop()).code).toBe(0)

@@ -29,7 +29,7 @@ function operatorOf(url: string) {
 }
 
 it.skipIf(programs === undefined)(
-  'the repair commands list and drop a failing send and purge its entity, under troupe start on PostgreSQL',
+  'troupe work and troupe purge can list and drop a failing send and delete its entity, under troupe start on PostgreSQL',
   async () => {
     const postgres = await startPostgres(programs!)
     await using _ = { [Symbol.asyncDispose]: () => postgres.stop() }
@@ -83,7 +83,7 @@ it.skipIf(programs === undefined)(
   },
 )
 
-describe('repairs under troupe dev', () => {
+describe('the operator commands under troupe dev', () => {
   let dev: Awaited<ReturnType<typeof troupeDev>>
   beforeAll(async () => void (dev = await troupeDev(folder, '--nodes', '2')))
   afterAll(() => dev.stop())
@@ -109,7 +109,7 @@ describe('repairs under troupe dev', () => {
   )
 
   it.skipIf(chromiumPath === undefined)(
-    'the dashboard shows a failing send with its HTML escaped, and can retry and drop the send',
+    'the dashboard lists a failing send with HTML in its error escaped, and lets the user retry or drop the send',
     async () => {
       const { client } = operatorOf(dev.url)
       await client.order('<b>17').pay('first', HOSTILE)
@@ -143,7 +143,7 @@ describe('repairs under troupe dev', () => {
     expect(await work()).toEqual([])
   })
 
-  it("troupe work retry, given the ID of a later send, first retries the earlier send that crashed the target's node", async () => {
+  it('troupe work retry on a queued send also retries the earlier send that blocks it, so both arrive in order', async () => {
     const { run, work, client } = operatorOf(dev.url)
     await client.order('bug').pay('first', 'exit')
     await client.order('bug').pay('second', '')

@@ -8,7 +8,7 @@ import { sampleFolder, troupe, troupeDev, troupeStart } from '../support/troupe-
 const folder = sampleFolder('roles-sample.ts')
 afterAll(() => rmSync(folder, { recursive: true }))
 
-it('troupe dev assigns roles with --role, and status and the readiness probe report a role that no member has', async () => {
+it('troupe dev assigns roles with --role, and troupe status and the readiness probe report a required role that no member has', async () => {
   await using dev = await troupeDev(folder, '--nodes', '2', '--role', 'api=1', '--role', 'worker=2')
   const report = connect<typeof app>(dev.url).report('1')
   await report.print()
@@ -40,7 +40,7 @@ it.each([
   expect([code, output]).toEqual([1, expect.stringContaining(text)])
 })
 
-it('troupe start ignores a malformed TROUPE_ROLES with a warning, and still starts, as 0.6.1 did', async () => {
+it('troupe start ignores a malformed TROUPE_ROLES with a warning and still starts, as release 0.6.1 did', async () => {
   await using node = await troupeStart(folder, { TROUPE_ROLES: 'api worker', TROUPE_STORE: 'own' })
   expect((await node.stop()).output).toMatch(/api worker.*TROUPE_ROLES is ignored/)
 })

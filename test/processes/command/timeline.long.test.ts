@@ -89,7 +89,7 @@ function projectOf(app: string) {
   return folder
 }
 
-describe.skipIf(chromiumPath === undefined)('the timeline of troupe dev', () => {
+describe.skipIf(chromiumPath === undefined)('the dashboard timeline of troupe dev', () => {
   it('traces one order through three entities, including the retry after a node is killed', async () => {
     const folder = projectOf(APP)
     await using dev = await troupeDev(folder)
@@ -177,7 +177,7 @@ describe.skipIf(chromiumPath === undefined)('the timeline of troupe dev', () => 
     expect([byDefault.includes('door'), byDefault.includes('relay')]).toEqual([true, false])
   })
 
-  it('labels a reply that is a plain number as a reply, and shows its value', async () => {
+  it('shows a reply that is a plain number with the label "(reply)" and its value', async () => {
     await using dev = await troupeDev(projectOf(ASKING), '--nodes', '1')
     await using browser = await launchChromium()
     const page = await browser.newPage()

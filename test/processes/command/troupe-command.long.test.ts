@@ -55,7 +55,7 @@ describe('troupe dev', () => {
     expect(requests).toBe(3)
   })
 
-  it('does not apply a delayed first attempt of a call whose retry has already been rejected', async () => {
+  it("does not apply a late first attempt of a call after the call's retry has already failed", async () => {
     const id = { 'troupe-call-id': 'delayed-first-attempt' }
     const retry = await post('counter/late/take', '[]', { ...id, 'troupe-retry': '1' })
     await dev.client.counter('late').add(1)
@@ -94,7 +94,7 @@ describe('troupe dev', () => {
     expect(await dev.client.counter('bad').get()).toEqual({ count: 0, note: null })
   })
 
-  it('serves the commands troupe call, troupe inspect and troupe status', async () => {
+  it('responds to the commands troupe call, troupe inspect and troupe status', async () => {
     for (const _ of [1, 2])
       expect(await dev.run('call', 'counter', 'c', 'add', '5', '--idempotency-key', 'k')).toEqual({
         code: 0,
@@ -121,7 +121,7 @@ describe('troupe dev', () => {
     })
   })
 
-  it('forwards the flushed headers of a response before its body starts', async () => {
+  it("forwards the flushed headers of an app's HTTP response before the body starts", async () => {
     const response = await fetch(`${dev.url}/quiet`, { signal: AbortSignal.timeout(30_000) })
     expect(response.status).toBe(200)
     await response.body?.cancel()
@@ -185,7 +185,7 @@ describe('troupe start', () => {
     expect((await node.stop()).code).toBe(0)
   })
 
-  it('logs a rejection that a method did not await, and keeps running', async () => {
+  it('logs the unhandled rejection of a promise that an entity method did not await, and keeps running', async () => {
     await using node = await troupeStart(folder, { TROUPE_STORE: 'await', TROUPE_TOKEN: 'right' })
     expect(await node.client.counter('a').forgetAwait()).toBe(1)
     expect(await node.line('unhandled promise rejection')).toContain('bad address')

@@ -81,7 +81,7 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
     await shows(/node-4\tup.*?\t[1-9]/)
   })
 
-  it('asks for the token under troupe start, and offers no fault buttons or timeline', async () => {
+  it('asks for the token under troupe start, and offers neither fault injection buttons nor a timeline', async () => {
     await using node = await troupeStart(folder, {
       TROUPE_STORE: 'production',
       TROUPE_TOKEN: 'right',

@@ -14,7 +14,7 @@ function project() {
   return folder
 }
 
-it('troupe start logs its store folder, warns about an unused DATABASE_URL, and applies the cluster variables', async () => {
+it('troupe start logs its store folder, warns about an unused DATABASE_URL, and applies the cluster environment variables', async () => {
   const folder = project()
   await using node = await troupeStart(folder, {
     DATABASE_URL: 'postgres://shop:PASSWORD@127.0.0.1/shop',
@@ -37,7 +37,7 @@ it('troupe start logs its store folder, warns about an unused DATABASE_URL, and 
 })
 
 it.each(['PROMETHEUS', 'OPENMETRICS'])(
-  "troupe start merges the metrics of @prometheus-io/client and prom-client in format %s, and prefers prom-client's on a conflict",
+  'troupe start merges the metrics of the @prometheus-io/client and prom-client packages into one page (format: %s)',
   async (format) => {
     const folder = project()
     const library = join(root, 'node_modules/prom-client')
@@ -130,7 +130,7 @@ it.skipIf(!hasNginx || chromiumPath === undefined)(
 )
 
 it.skipIf(PrivateNet.obstacle !== undefined)(
-  'troupe start forms a cluster on an IPv6-only network with the TROUPE_HOST of the deployment templates',
+  'troupe start forms a cluster on an IPv6-only network, using the TROUPE_HOST value from the deployment templates',
   async () => {
     const folder = project()
     const template = (name: string) =>

@@ -68,7 +68,7 @@ async function startNode(variables: Record<string, string>) {
 }
 
 it.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
-  "a call that has blocked one node's event loop is rejected with CALL_ENDS_NODE instead of being rerun, on %s",
+  "a call that has blocked a node's event loop is rejected with CALL_ENDS_NODE instead of being run again (store: %s)",
   async (kind) => {
     const server = kind === 'PostgreSQL' ? await startPostgres(programs!) : undefined
     onTestFinished(() => server?.stop())
@@ -102,26 +102,29 @@ it('a call whose timer callback crashes nodes of troupe dev is rejected with CAL
 it.each([
   ['whose nested call has ended their common node', 'delegate', {}],
   ['whose tags function has ended a node', 'reset', { 'troupe-retry': '1' }],
-])('a node rejects with CALL_ENDS_NODE the retry of a call %s', async (_, method, firstHeaders) => {
-  const variables = { TROUPE_STORE: join(folder, 'store'), TROUPE_TOKEN: TOKEN }
-  const attempt = async (headers: Record<string, string>) => {
-    const { url } = await startNode(variables)
-    const response = await fetch(`${url}/_troupe/entities/report/annual/${method}`, {
-      method: 'POST',
-      headers: {
-        authorization: `Bearer ${TOKEN}`,
-        'troupe-call-id': 'one-id-for-both-attempts',
-        ...headers,
-      },
-    })
-    return await response.text()
-  }
-  await expect(attempt(firstHeaders)).rejects.toThrow('fetch failed')
-  expect(await attempt({ 'troupe-retry': '1' })).toContain('CALL_ENDS_NODE')
-  expect(runs()).toBe(1)
-})
+])(
+  'the retry of a call is rejected with CALL_ENDS_NODE if the first attempt crashed a node in %s',
+  async (_, method, firstHeaders) => {
+    const variables = { TROUPE_STORE: join(folder, 'store'), TROUPE_TOKEN: TOKEN }
+    const attempt = async (headers: Record<string, string>) => {
+      const { url } = await startNode(variables)
+      const response = await fetch(`${url}/_troupe/entities/report/annual/${method}`, {
+        method: 'POST',
+        headers: {
+          authorization: `Bearer ${TOKEN}`,
+          'troupe-call-id': 'one-id-for-both-attempts',
+          ...headers,
+        },
+      })
+      return await response.text()
+    }
+    await expect(attempt(firstHeaders)).rejects.toThrow('fetch failed')
+    expect(await attempt({ 'troupe-retry': '1' })).toContain('CALL_ENDS_NODE')
+    expect(runs()).toBe(1)
+  },
+)
 
-it('a repeating reminder is postponed after a timer that it started has crashed two nodes', async () => {
+it('a repeating reminder is postponed after a timer callback in its handler has crashed two nodes', async () => {
   const variables = { TROUPE_STORE: join(folder, 'store'), TROUPE_TOKEN: TOKEN }
   const first = await startNode(variables)
   await (first.client as unknown as Reports).report('feed').watch()
@@ -134,7 +137,7 @@ it('a repeating reminder is postponed after a timer that it started has crashed 
   expect(runs()).toBe(before)
 })
 
-it('an entity whose migrate function has crashed a node fails with STATE_UNREADABLE until the function changes', async () => {
+it('an entity fails with STATE_UNREADABLE after its migrate function has crashed a node, until that function is changed', async () => {
   const variables = { TROUPE_STORE: join(folder, 'store'), TROUPE_TOKEN: TOKEN }
   const reportOn = async (settings: string) => {
     writeFileSync(join(folder, 'app.ts'), APP.replace('state: 0,', `state: 0, ${settings}`))

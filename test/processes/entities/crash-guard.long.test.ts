@@ -15,7 +15,7 @@ const EXITED = 'called process.exit() on node guarded'
 const PATIENTLY = { timeout: 60_000, interval: 100 }
 
 describe.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
-  'the crash guard on %s',
+  'the crash guard (store: %s)',
   (kind) => {
     const folder = mkdtempSync(join(tmpdir(), 'troupe-guard-'))
     let server: Awaited<ReturnType<typeof startPostgres>> | undefined
@@ -60,7 +60,7 @@ describe.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
         ] as const
       ).filter(onEachStore),
     )(
-      'blames a call only for a crash attributable to it (scenario %s, %s attempt, exit code %i, reason: %s)',
+      'blames a call for a process crash only if it can trace the crash to that call (%s, %s attempt, exit code %i, reason: %s)',
       async (scenario, attempt, code, reason) => {
         await using node = guardedProcess(store, scenario, attempt)
         const ended = await node.ended
@@ -79,7 +79,7 @@ describe.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
         ] as const
       ).filter(onEachStore),
     )(
-      'records the call that blocks the event loop while the node is still blocked (scenario %s, %s attempt)',
+      'records which call is blocking the event loop before the block ends (scenario: %s, attempt: %s)',
       async (scenario, attempt) => {
         await using node = guardedProcess(store, scenario, attempt)
         await expect.poll(() => reasonFor(node.call), PATIENTLY).toBe(BLOCKED)
@@ -87,7 +87,7 @@ describe.each(storeKinds(programs ? ['a folder', 'PostgreSQL'] : ['a folder']))(
     )
 
     if (kind === 'PostgreSQL') {
-      it('lets a crashing process exit while the store is down, and blame() rejects during the outage', async () => {
+      it('does not keep a crashing process from exiting while the store is down', async () => {
         await using node = guardedProcess(store, 'onSignal', 'retry')
         await node.line('waiting')
         await server!.crash()

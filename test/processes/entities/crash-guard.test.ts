@@ -19,7 +19,7 @@ afterAll(async () => {
 
 describe('the crash guard', () => {
   it(
-    'blames a retried call whose timer throws, stores no IDs or error message, and lets the process crash as usual',
+    'blames a retried call whose timer callback throws, without storing the entity ID or the error message',
     { tags: 'long' },
     async () => {
       await using node = guardedProcess(store, 'timer', 'retry')
@@ -49,7 +49,7 @@ describe('the crash guard', () => {
   )
 
   it(
-    'blames a first attempt that blocks the event loop, and withdraws the blame when the node recovers',
+    'blames a call that blocks the event loop on its first attempt, and withdraws the blame when the node recovers',
     { tags: 'long' },
     async () => {
       await using node = await localNode(store)

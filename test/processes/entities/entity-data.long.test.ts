@@ -52,7 +52,7 @@ async function letsTimersRun(read: (i: number) => Promise<unknown>): Promise<boo
   return false
 }
 
-it('a loop of reads from a folder does not block the event loop', async () => {
+it('a long loop of reads from a folder store does not block the event loop', async () => {
   await using node = await start(app, { store: await newStore('folder'), logger })
   const { box: boxes } = node.client
   await boxes('a').fill('a', 1)
@@ -67,7 +67,7 @@ it('a loop of reads from a folder does not block the event loop', async () => {
 })
 
 it.skipIf(programs === undefined)(
-  'export and import move collections, streams, index entries and tasks to PostgreSQL and back, and keep deleted rows hidden',
+  'export and import carry collections, streams, index entries and tasks to PostgreSQL and back, without reviving deleted rows',
   async () => {
     const first = await newStore('folder')
     await writeSample(first)

@@ -22,7 +22,7 @@ async function using<T>(
 }
 
 it.each(KINDS.flatMap((from) => KINDS.map((to) => [from, to] as const)))(
-  'an export from %s and an import into %s preserve index entries and whether each index is complete',
+  "exporting a store and importing it preserves the index entries and each index's completeness (from %s to %s)",
   async (from, to) => {
     const source = await newStore(from)
     await using(source, async (indexes, store) => {
@@ -64,7 +64,7 @@ describe('state indexes in a folder store', () => {
     await root.close()
   }
 
-  it('become incomplete after a write by release 0.2.0, and stay incomplete in an export and after later writes', async () => {
+  it('are marked incomplete after a node on release 0.2.0 writes to the store, and stay so until they are rebuilt', async () => {
     const folder = await newStore('folder')
     await using(folder, async (indexes, store) => {
       for (const id of ['t|a', 't|b']) await store.write(indexed(id, 0, id === 't|a' ? '01' : '02'))

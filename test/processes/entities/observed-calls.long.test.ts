@@ -25,7 +25,7 @@ function options() {
   return { store, logger: new CapturedLogs().logger }
 }
 
-describe('the OpenTelemetry span of an entity call', () => {
+describe('OpenTelemetry tracing of an entity call', () => {
   const order = entity('order', {
     state: 0,
     methodTimeout: '200ms',
@@ -83,14 +83,14 @@ describe('the OpenTelemetry span of an entity call', () => {
     ['hang', 'ERROR', 'METHOD_TIMED_OUT', expect.stringContaining('methodTimeout')],
     ['refuse', 'UNSET', undefined, 'none left'],
   ])(
-    'records the exception of the failing method %s, and has the status %s',
+    'records the exception when the entity method fails (method: %s, span status: %s)',
     async (method, status, type, message) => {
       const span = { name: 'Call', status, type, exceptions: [message] }
       expect(await marked(method)).toEqual([span, span])
     },
   )
 
-  it('has no error status or event if the method returns normally', async () => {
+  it('sets no error status or event on the span if the method returns normally', async () => {
     expect(await marked('work')).toEqual([])
   })
 
@@ -101,7 +101,7 @@ describe('the OpenTelemetry span of an entity call', () => {
       { spans: 'Traced', filter: (m) => Reflect.get(m as object, 'type') !== 'Call' },
     ],
   ])(
-    "does not mark the caller's span with the method's error if the call has no span of its own because %s",
+    "does not put a method's error on the caller's span when the call has no span of its own because %s",
     async (_, tracing) => {
       expect(await marked('fail', tracing)).toEqual([])
     },
@@ -109,7 +109,7 @@ describe('the OpenTelemetry span of an entity call', () => {
 })
 
 it.each([1, 2])(
-  "a query that is buffered for its shard does not run in another caller's async context, on %i nodes",
+  "a query that waits for its shard to start does not run in another caller's async context (nodes: %i)",
   async (nodes) => {
     const storage = new AsyncLocalStorage<unknown>()
     const page = entity('page', {

@@ -66,7 +66,7 @@ it.concurrent.for([
   ['block', 1, 'blocked the event loop'],
   ['parse', 2, 'threw an uncaught exception'],
 ] as const)(
-  'a task that crashes or blocks nodes fails with CALL_ENDS_NODE, while other tasks restart (task %s, %i nodes lost)',
+  'a task that crashes or blocks its node fails with CALL_ENDS_NODE, while unrelated tasks restart (task: %s, nodes lost: %i)',
   async ([name, ended, reason], context) => {
     const { expect } = context
     const { folder, startNode } = appFolder(context)
@@ -116,7 +116,7 @@ it.concurrent('tasks survive an export and import, and appear in troupe work, tr
   await shows(/Tasks \(1\)[^]*innocent\s+<b>k\s+attempt 2, running since/)
 })
 
-it('a task and its commits run in the trace of the call that started the task', async (context) => {
+it('a task and its task.commit callbacks run in the trace of the call that started the task', async (context) => {
   const { expect } = context
   const { folder } = appFolder(context)
   const current = new AsyncLocalStorage<unknown>()

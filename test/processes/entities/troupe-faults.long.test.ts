@@ -98,7 +98,7 @@ it.each(['SIGTERM', 'SIGKILL'] as const)(
   },
 )
 
-it("a BoundedCounter's allowance from all nodes can be spent right after troupe dev reloads the app", async () => {
+it('the amounts that all nodes added to a BoundedCounter can be spent right after troupe dev reloads the app', async () => {
   const file = join(folder, 'app.ts')
   const source = `
     import { defineApp } from 'troupe'

@@ -17,17 +17,17 @@ const snippets = blocks.flatMap(({ kind, text }, index) =>
     : [],
 )
 
-describe('the compiler errors in docs/troubleshooting.md', () => {
+describe('the compiler error examples in docs/troubleshooting.md', () => {
   const said = compile()
 
-  it('include more than five mistakes and at least one fix, and their shared protocol compiles', () => {
+  it('include more than five mistakes and at least one fix, and the protocol.ts file that they share compiles', () => {
     expect(snippets.filter(({ kind }) => kind === 'mistake').length).toBeGreaterThan(5)
     expect(snippets.filter(({ kind }) => kind === 'repair').length).toBeGreaterThan(0)
     expect(said.get('protocol.ts')).toBeUndefined()
   })
 
   it.each(snippets.filter(({ kind }) => kind === 'mistake'))(
-    "match the compiler's actual output for the mistake: $text",
+    "quote the compiler's actual output for each mistake: $text",
     ({ file, said: quoted }) => {
       expect(quoted?.kind).toBe('text')
       expect(said.get(file)).toBe(quoted?.text)

@@ -70,7 +70,7 @@ describe.each([
   ['5.9', 'scripts/api-docs/node_modules'],
 ])('Behaviors.handle on TypeScript %s', (version, modules) => {
   it(
-    'reports one compile error for each common mistake, with a helpful first line, and none for correct code',
+    'reports one helpful compile error for each common mistake, and no error for correct code',
     { tags: 'long' },
     () => {
       const folder = join(root, `test/.examples/handle-errors-${version}`)

@@ -79,7 +79,7 @@ it("the troupe package in a new project contains the repository's CHANGELOG.md a
 
 // `tool` has the tarball of the checkout, and `shop` the one that init packs from that installation.
 it.each(PROJECTS)(
-  'the installed troupe package contains every file that its docs or source maps refer to, in the project %s',
+  'the installed troupe package contains every file that its docs or source maps refer to (test project: %s)',
   (name) => {
     const troupe = join(scratch, name, 'node_modules/troupe')
     const files = readdirSync(troupe, { recursive: true, encoding: 'utf8' }).filter(
@@ -148,7 +148,7 @@ it.each([
   ['shop', 'vitest@4'],
   ['tool', 'vitest@5'],
 ])(
-  'every entry point of troupe type-checks without skipLibCheck, in the project %s with %s',
+  'every entry point of troupe type-checks without skipLibCheck (test project: %s, installed: %s)',
   async (name, vitest) => {
     const folder = join(scratch, name)
     if (name === 'tool') await succeed(folder, [...INSTALL, vitest, '@types/node@24'])
@@ -165,7 +165,7 @@ it.each([
   },
 )
 
-it("an installed project finds race conditions in Drizzle, Kysely and Knex queries, and runs the manual's example", async () => {
+it("the installed troupe package finds race conditions in Drizzle, Kysely and Knex queries, including in the manual's example", async () => {
   const manual = readFileSync(join(root, 'docs/exploring.md'), 'utf8')
   writeFileSync(join(shop, 'manual.spec.ts'), /^```ts drizzle\n(.*?)^```$/ms.exec(manual)![1]!)
   cpSync(join(import.meta.dirname, 'query-builders.spec.js'), join(shop, 'query-builders.spec.js'))
@@ -178,7 +178,7 @@ it("an installed project finds race conditions in Drizzle, Kysely and Knex queri
 })
 
 it.skipIf(!postgresPrograms())(
-  "an installed project passes the race detection tests against a real PostgreSQL server, with the manual's example app",
+  'the installed troupe package passes the race detection tests against a real PostgreSQL server',
   async () => {
     const [port] = await freePorts(1)
     const server = await startPostgres(postgresPrograms()!, 'off', '127.0.0.1', port)

@@ -61,7 +61,7 @@ describe('the @troupe packages, installed from tarballs', () => {
     expect(prints.length).toBeGreaterThan(0)
   })
 
-  it('have types that pass a strict type check of the README example, whose compiled output runs', () => {
+  it("let the actor README's example pass a strict type check, and the compiled example runs", () => {
     mkdirSync(join(project, 'src'))
     writeFileSync(join(project, 'src/example.ts'), example)
     for (const types of ['node', 'undici-types']) {
@@ -107,7 +107,7 @@ describe('the @troupe packages, installed from tarballs', () => {
   })
 
   it.each(PACKAGES)(
-    'let @troupe/%s be imported through its exported entry points (except optional integrations), but not by a deep path',
+    'allow imports of @troupe/%s through its exported entry points, but not by a deep path',
     (name) => {
       const manifest = JSON.parse(
         readFileSync(join(root, 'packages', name, 'package.json'), 'utf8'),

@@ -56,7 +56,7 @@ describe('the install step of scripts/setup.mjs', () => {
     },
   )
 
-  it('does not run again for an optional dependency that npm skips', async () => {
+  it('does not reinstall because of an optional dependency that npm skipped', async () => {
     const folder = await withTool('optionalDependencies', {
       os: [process.platform],
       engines: { node: '1' },
@@ -82,7 +82,7 @@ describe('the build step of the setup scripts', () => {
   }
 
   it.each(['dist', 'dist/deep/main.js'])(
-    'rebuilds after the output %s was removed',
+    'rebuilds after the build output %s was removed',
     async (path) => {
       const folder = checkout(sources)
       symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))

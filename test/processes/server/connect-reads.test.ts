@@ -26,7 +26,7 @@ async function gateway(...steps: ((response: ServerResponse) => unknown)[]) {
 const page = (id: string, hasMore: boolean) => (response: ServerResponse) =>
   response.end(JSON.stringify({ result: { found: [{ id, cursor: '0a0b0c0d' }], hasMore } }))
 
-it('connect() retries a page of find after a broken connection and a 502 response', async () => {
+it('connect() retries the request for a page of find() results after a broken connection and a 502 response', async () => {
   const url = await gateway(
     page('a', true),
     (response) => response.destroy(),
@@ -40,7 +40,7 @@ it('connect() retries a page of find after a broken connection and a 502 respons
   expect(ids).toEqual(['a', 'b'])
 })
 
-it('aborting the signal of connect() rejects in-flight, backing-off and later HTTP requests', async () => {
+it('aborting the signal passed to connect() rejects calls that are in flight, waiting to retry, or made afterward', async () => {
   let onRefused!: () => void
   const refused = new Promise<void>((resolve) => (onRefused = resolve))
   const url = await gateway(
@@ -76,7 +76,7 @@ it.each([
   ['replies with 502', Array<typeof badGateway>(1_000).fill(badGateway)],
   ['does not reply', []],
 ])(
-  'list, find and stream of connect() stop at their timeout or abort signal while the proxy %s',
+  'list(), find() and stream() on a connect() client stop at their timeout or abort signal while the proxy %s',
   async (_, steps) => {
     const cards = connect<typeof app>(await gateway(...steps)).card
     const read = (options: { timeout?: number; signal?: AbortSignal }) =>
@@ -100,14 +100,14 @@ it.each([
   },
 )
 
-it('a stream read rejects with UNREACHABLE instead of ending empty when its signal times out during an outage', async () => {
+it('a stream read rejects with UNREACHABLE, rather than ending with no entries, if its signal times out during an outage', async () => {
   const stop = new AbortController()
   const url = await gateway(badGateway, () => stop.abort(new DOMException('', 'TimeoutError')))
   const edits = connect<typeof app>(url).card.stream('a', 'edits', { signal: stop.signal })
   await expect(all(edits)).rejects.toMatchObject({ code: 'UNREACHABLE' })
 })
 
-it('a stream read of connect() accepts a polyfilled AbortSignal', async () => {
+it('stream() on a connect() client accepts a polyfilled AbortSignal', async () => {
   const url = await gateway((response) => response.end('{ "result": { "entries": [] } }'))
   const signal = Object.assign(new EventTarget(), { aborted: false }) as AbortSignal
   expect(await all(connect<typeof app>(url).card.stream('a', 'edits', { signal }))).toEqual([])
@@ -124,7 +124,7 @@ it('connect() warns only once when calls pass the option { as: undefined }', asy
   expect(warn.mock.calls).toEqual([[expect.stringContaining('card: the option as is undefined')]])
 })
 
-it('a connect() client works as a Fastify decorator, and can still call an entity type named getter', async () => {
+it('a connect() client works as a Fastify decorator, even with an entity type named "getter"', async () => {
   const reply = (response: ServerResponse) =>
     response.end(JSON.stringify({ result: response.req.url }))
   const client = connect<{ entities: Record<'card' | 'getter', typeof card> }>(

@@ -21,59 +21,67 @@ const HOUR_MS = 3_600_000
 const OF_0_2 = 'authorization, content-type, troupe-call-id, troupe-timeout, troupe-retry'
 let browser: Browser
 
-describe.skipIf(chromiumPath === undefined)('connect() on a page behind a CORS proxy', () => {
-  beforeAll(async () => void (browser = await launchChromium()))
-  afterAll(() => browser.close())
+describe.skipIf(chromiumPath === undefined)(
+  'connect() in a browser page behind a CORS proxy',
+  () => {
+    beforeAll(async () => void (browser = await launchChromium()))
+    afterAll(() => browser.close())
 
-  it.each([
-    { allow: OF_0_2, expose: 'troupe-result', aheadMs: 0, deadlines: [false, false] },
-    { allow: OF_0_2, expose: '*', aheadMs: 0, deadlines: [false, false] },
-    { allow: '*, authorization', expose: '', aheadMs: HOUR_MS, deadlines: [true, false, false] },
-    { allow: '*, authorization', expose: '', aheadMs: -HOUR_MS, deadlines: [true, false, false] },
-    { allow: '*, authorization', expose: '*', aheadMs: HOUR_MS, deadlines: [true, true, true] },
-  ])(
-    'applies each call once (allowed headers: $allow; exposed headers: $expose; gateway clock $aheadMs ms ahead)',
-    async ({ deadlines, ...options }) => {
-      const { deposit, seen } = await pageBehind(options)
+    it.each([
+      { allow: OF_0_2, expose: 'troupe-result', aheadMs: 0, deadlines: [false, false] },
+      { allow: OF_0_2, expose: '*', aheadMs: 0, deadlines: [false, false] },
+      { allow: '*, authorization', expose: '', aheadMs: HOUR_MS, deadlines: [true, false, false] },
+      { allow: '*, authorization', expose: '', aheadMs: -HOUR_MS, deadlines: [true, false, false] },
+      { allow: '*, authorization', expose: '*', aheadMs: HOUR_MS, deadlines: [true, true, true] },
+    ])(
+      'applies each call once (allowed headers: $allow; exposed headers: $expose; gateway clock $aheadMs ms ahead)',
+      async ({ deadlines, ...options }) => {
+        const { deposit, seen } = await pageBehind(options)
 
-      expect([await deposit('acme/17'), await deposit('acme/17')]).toEqual([100, 200])
-      expect(seen).toEqual(deadlines)
-    },
-  )
+        expect([await deposit('acme/17'), await deposit('acme/17')]).toEqual([100, 200])
+        expect(seen).toEqual(deadlines)
+      },
+    )
 
-  it('does not mark a call as a retry when it resends the call after a rejected preflight request', async () => {
-    const { deposit, control } = await pageBehind({ allow: OF_0_2, expose: '*' })
+    it('does not mark a call as a retry when it resends the call after a rejected preflight request', async () => {
+      const { deposit, control } = await pageBehind({ allow: OF_0_2, expose: '*' })
 
-    const balances = await Promise.all(Array.from({ length: 12 }, () => deposit('ada')))
+      const balances = await Promise.all(Array.from({ length: 12 }, () => deposit('ada')))
 
-    expect(new Set(balances).size).toBe(12)
-    expect(await deposit('ada')).toBe(1_300)
-    expect(control.retries).toBe(0)
-  })
+      expect(new Set(balances).size).toBe(12)
+      expect(await deposit('ada')).toBe(1_300)
+      expect(control.retries).toBe(0)
+    })
 
-  it.each([0, 1])(
-    'keeps the deadline header on retries after a network failure (%i earlier calls)',
-    async (earlier) => {
-      const { deposit, seen, control } = await pageBehind({
-        allow: '*, authorization',
-        expose: '*',
+    it.each([0, 1])(
+      'still sends the deadline header on retries after a network failure (earlier successful calls: %i)',
+      async (earlier) => {
+        const { deposit, seen, control } = await pageBehind({
+          allow: '*, authorization',
+          expose: '*',
+        })
+        if (earlier > 0) await deposit('bob')
+        control.cuts = 3
+
+        expect(await deposit('ada')).toBe(100)
+
+        expect(control.retries).toBeGreaterThan(0)
+        expect(seen).not.toContain(false)
+      },
+    )
+
+    it('rejects a call if the proxy disallows the deadline header and also strips the query string from the URL', async () => {
+      const { deposit } = await pageBehind({
+        allow: OF_0_2,
+        expose: '',
+        aheadMs: 0,
+        hasQuery: false,
       })
-      if (earlier > 0) await deposit('bob')
-      control.cuts = 3
 
-      expect(await deposit('ada')).toBe(100)
-
-      expect(control.retries).toBeGreaterThan(0)
-      expect(seen).not.toContain(false)
-    },
-  )
-
-  it('rejects a call if the proxy disallows the deadline header and also strips the query string', async () => {
-    const { deposit } = await pageBehind({ allow: OF_0_2, expose: '', aheadMs: 0, hasQuery: false })
-
-    await expect(deposit('acme/17')).rejects.toThrow('a proxy must pass the query on')
-  })
-})
+      await expect(deposit('acme/17')).rejects.toThrow('a proxy must pass the query on')
+    })
+  },
+)
 
 /** `seen` tells for each call attempt whether it had a deadline. */
 async function pageBehind({ allow = '', expose = '', aheadMs = 0, hasQuery = true }) {

@@ -110,7 +110,7 @@ describe('serveEdge', () => {
 
 describe('the storage folder of an edge client', () => {
   it(
-    'can be opened by only one client at a time, and keeps the updates of a killed process',
+    "can be opened by only one client at a time, and keeps a client's updates after its process is killed",
     { tags: 'long' },
     async () => {
       await using own = await ownServer()
@@ -150,7 +150,7 @@ describe('the storage folder of an edge client', () => {
     expect(own.node.data.read(Views)?.value).toBe(1_111)
   })
 
-  it('opens in format version 1, but is rejected and left unmodified if it is damaged or has a newer format', async () => {
+  it('can be opened if it has format version 1, but is rejected and left unmodified if it is damaged or newer', async () => {
     await using own = await ownServer()
     const storage = join(folder(), 'device')
     mkdirSync(storage)
@@ -183,11 +183,14 @@ describe('openEdge', () => {
     ['http://localhost', {}, 'storage must be'],
     ['http://localhost', { storage: 'x', syncInterval: 5 }, 'unknown option syncInterval'],
     ['http://localhost', { storage: 'x', syncIntervalMs: -1 }, 'syncIntervalMs must be from 0'],
-  ])('rejects an invalid URL or invalid options: %j with %j', async (url, options, message) => {
-    await expect(openEdge(url, { offline: true, ...options } as never)).rejects.toThrow(message)
-  })
+  ])(
+    'rejects an invalid URL or invalid options (URL: %j, options: %j)',
+    async (url, options, message) => {
+      await expect(openEdge(url, { offline: true, ...options } as never)).rejects.toThrow(message)
+    },
+  )
 
-  it('fits in a 25 kB gzipped bundle for a client that uses one counter', async () => {
+  it('needs at most 25 kB of gzipped bundle in a client that uses one counter', async () => {
     const contents = `import { GCounterKey, openEdge } from 'troupe/edge'
       const edge = await openEdge(location.origin, { storage: 'ads' })
       await edge.update(GCounterKey.create('views'), (views) => views.increment())`

@@ -43,7 +43,7 @@ async function embed(server: Server, ofGateway?: UpgradeOptions, ofLive?: Upgrad
 }
 
 it(
-  'an embedded node fails the liveness probe after it is downed, until a new node is attached to the same server',
+  'the liveness probe fails after an embedded node is downed, and passes once a new node is attached to the same HTTP server',
   { tags: 'long' },
   async () => {
     const server = new Server()
@@ -125,7 +125,7 @@ it.each([
   ['serveGateway', { exclusive: true }, {}],
   ['serveLive', {}, { exclusive: true }],
 ])(
-  'an embedded node shares its HTTP server with @fastify/websocket if %s gets exclusive: true',
+  'an embedded node shares its HTTP server with @fastify/websocket if %s is called with exclusive: true',
   async (_, ofGateway, ofLive) => {
     const fastify = Fastify()
     await fastify.register(websocket)
@@ -139,7 +139,7 @@ it.each([
   },
 )
 
-it("an embedded node does not keep Fastify's injectWS from reaching a WebSocket route of the app", async () => {
+it("Fastify's injectWS still reaches the app's WebSocket route when an embedded node shares the server", async () => {
   const fastify = Fastify()
   await fastify.register(websocket)
   await fastify
@@ -158,7 +158,7 @@ it("an embedded node does not keep Fastify's injectWS from reaching a WebSocket 
   expect(String((await once(socket, 'message'))[0])).toBe('hi')
 })
 
-it("an embedded node does not close an upgrade that the app handles when the app's socket timeout fires", async () => {
+it("an embedded node does not close a socket that the app is upgrading, even when the socket's timeout fires", async () => {
   const server = new Server().on('upgrade', ({ socket }) => {
     socket.setTimeout(1)
     setTimeout(() => socket.end('HTTP/1.1 403 Forbidden\r\n\r\n'), 50)
@@ -184,7 +184,7 @@ it('an embedded node accepts an upgrade that the app forwards with a Duplex stre
   expect(await client.status()).toBe(101)
 })
 
-it('an embedded node closes a WebSocket request with a body on Node.js 26 and later, and upgrades it on earlier versions', async () => {
+it('an embedded node drops a WebSocket upgrade request that has a body on Node.js 26 and later, but accepts it on earlier versions', async () => {
   const { url } = await embed(new Server())
   const client = new Stranger(Number(new URL(url).port))
   onTestFinished(() => void client.socket.destroy())
@@ -195,7 +195,7 @@ it('an embedded node closes a WebSocket request with a body on Node.js 26 and la
   expect(await client.status()).toBe(parseInt(process.versions.node) >= 26 ? 0 : 101)
 })
 
-it('serveLive rejects a non-boolean exclusive option, and ignores other values in its third argument', async () => {
+it('serveLive throws if its exclusive option is not a boolean, and ignores unknown options', async () => {
   const { node } = await embed(new Server())
   const serve = (options: object) => () => serveLive(node, new Server(), options)
   expect(serve({ exclusive: 'yes' })).toThrow('exclusive must be true or false')
@@ -203,7 +203,7 @@ it('serveLive rejects a non-boolean exclusive option, and ignores other values i
   expect(() => [new Server()].forEach(serveLive.bind(null, node))).not.toThrow()
 })
 
-it("an embedded node's server handles a POST that offers an h2c upgrade, on both the app's routes and the gateway's", async () => {
+it("a POST that offers an h2c upgrade is served as plain HTTP, on both the app's routes and an embedded node's gateway", async () => {
   const server = new Server((request, response) => {
     response.write(`${request.headers.upgrade} `)
     request.pipe(response)
@@ -227,7 +227,7 @@ it('connect() suggests { exclusive: true } when its WebSocket upgrade gets a 404
 })
 
 it.each(['h2c', 'websocket'])(
-  "an embedded node removes the Upgrade header before the app's routes see a declined %s upgrade",
+  "an embedded node passes a declined %s upgrade request to the app's routes without its Upgrade header",
   async (offer) => {
     const server = new Server(({ headers, headersDistinct, rawHeaders }, response) => {
       // Hono reads the raw headers.
@@ -257,7 +257,7 @@ it("an embedded node respects the server's shouldUpgradeCallback if Node.js supp
   expect(await refusal('/plain')).toContain('shouldUpgradeCallback' in server ? '200' : '403')
 })
 
-it('an embedded node leaves an upgrade to an app listener that was registered earlier with once()', async () => {
+it('an embedded node lets the app handle an upgrade if the app registered its listener earlier with once()', async () => {
   const routes = vi.fn<() => void>()
   const chat = new WebSocketServer({ noServer: true })
   const server = new Server(routes).once('upgrade', (request, socket, head) =>
@@ -305,7 +305,7 @@ it(
   },
 )
 
-it('an embedded node runs a gateway call in the async context that a tracing agent sets in Server.emit', async () => {
+it('an embedded node runs a gateway call in the async context that a tracing agent sets by overriding Server.emit', async () => {
   const context = new AsyncLocalStorage<unknown>()
   onTestFinished(() => context.disable())
   class TracedServer extends Server {

@@ -54,7 +54,7 @@ function answerOf(port: number, agent: Agent): Promise<IncomingMessage> {
   })
 }
 
-describe('an HTTP server under closeWithSystem', () => {
+describe('an HTTP server registered with closeWithSystem', () => {
   it('completes an in-flight request with "Connection: close" at shutdown, and then refuses new connections', async () => {
     const { system, ask } = await service({ phaseTimeoutMs: 60_000 })
     const first = await ask()
@@ -81,7 +81,7 @@ describe('an HTTP server under closeWithSystem', () => {
     await expect(ask()).rejects.toThrow()
   })
 
-  it('keeps serving with "Connection: close" for drainMs, so that keep-alive clients see no reset', async () => {
+  it('keeps replying with "Connection: close" for drainMs after shutdown begins, so that keep-alive clients see no reset', async () => {
     await using kit = ActorTestKit.create()
     const server = createServer((_request, response) => response.end('ok'))
     closeWithSystem(kit.system, server, { drainMs: 8_000 })
@@ -141,7 +141,7 @@ describe('an HTTP server under closeWithSystem', () => {
     ).toEqual([])
   })
 
-  it('destroys an unresponsive upgraded connection at the shutdown timeout, and does not intercept upgrade requests', async () => {
+  it('destroys an upgraded connection that is still open at the shutdown timeout', async () => {
     const { logs, system, server, port } = await service({ phaseTimeoutMs: 200 })
     const upgrade = 'GET / HTTP/1.1\r\nhost: a\r\nconnection: upgrade\r\nupgrade: websocket\r\n\r\n'
     server.once('request', (_request, response: ServerResponse) => response.end('no socket'))

@@ -75,7 +75,7 @@ it.each([
   [95_000, 504],
   [48 * HOUR_MS, 504],
 ])(
-  'a first attempt that arrives %i ms after its retry gets status %i, and the call is not applied twice',
+  "a call is not applied twice if its first attempt reaches the gateway %i ms after its retry (late attempt's status: %i)",
   async (delayMs, status) => {
     const { control, requests, client, balance } = await bank()
     control.holdsNext = true
@@ -92,7 +92,7 @@ it.each([
   },
 )
 
-it('a first attempt without a deadline is still deduplicated when it arrives 23 hours after its retry', async () => {
+it("a call's first attempt without a deadline header is still deduplicated when it arrives 23 hours after the retry", async () => {
   const { control, requests, client, balance } = await bank()
   control.holdsNext = true
   control.dropped = ['troupe-deadline', 'troupe-time']
@@ -105,7 +105,7 @@ it('a first attempt without a deadline is still deduplicated when it arrives 23 
 })
 
 it.each([5 * HOUR_MS, -5 * HOUR_MS])(
-  "a client whose clock is off by %i ms needs one extra attempt to adjust to the gateway's clock, and none afterward",
+  "a client whose clock is off by %i ms needs one extra attempt to adjust to the gateway's clock, and none on its next call",
   async (aheadMs) => {
     const { requests, client } = await bank(aheadMs)
 
@@ -118,7 +118,7 @@ it.each([5 * HOUR_MS, -5 * HOUR_MS])(
   },
 )
 
-it('an attempt that was rejected for a deadline too far in the future is deduplicated if it is delivered again later', async () => {
+it('a request that was rejected because its deadline was too far ahead is still deduplicated if it is delivered again later', async () => {
   const { control, requests, client, balance } = await bank(-5 * HOUR_MS)
   await client.account('ada').deposit(100)
 
@@ -153,7 +153,7 @@ it.each(['CALL_EXPIRED', 'CALL_TIMED_OUT'] as const)(
   },
 )
 
-it('the gateway accepts a deadline without a call ID, but rejects a non-numeric, expired or too distant deadline', async () => {
+it('the gateway accepts a deadline header without a call ID, but rejects a deadline that is non-numeric, expired or too distant', async () => {
   const { url, balance } = await bank()
   const statusFor = async (deadline: unknown) => {
     const init = { method: 'POST', body: '[100]', headers: { 'troupe-deadline': String(deadline) } }

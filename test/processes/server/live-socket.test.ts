@@ -68,7 +68,7 @@ describe('a client with a user token', () => {
     await online.return?.()
   })
 
-  it('has a type that exposes only the entities, methods and streams that are open to users', () => {
+  it('has a TypeScript type that exposes only the entities, methods and streams that end users may access', () => {
     const { room } = user('ann')
     expectTypeOf<keyof ReturnType<typeof user>>().toEqualTypeOf<'room'>()
     expectTypeOf<keyof typeof room>().toEqualTypeOf<'watch' | 'stream'>()
@@ -122,7 +122,7 @@ describe('a client with a user token', () => {
 })
 
 describe('a client with the service token', () => {
-  it("can call on behalf of a user under that user's access rules, and is rejected if its token is wrong", async () => {
+  it("can call on behalf of an end user, and is then subject to that user's access rules", async () => {
     const fast = connect<typeof sample>(node.url, { token: TOKEN, transport: 'websocket' })
     await fast.room('s').members(['ann'])
     expect(await service.room('s', { as: { id: 'ann', plan: '' } }).post('hi')).toBe(1)
@@ -198,7 +198,7 @@ describe('a WebSocket connection to the live endpoint', () => {
     socket.close()
   })
 
-  it('is closed when pings between the fragments of a message exceed 1 MiB', async () => {
+  it('is closed if the client sends more than 1 MiB of pings between the fragments of one message', async () => {
     const { socket, closed } = await raw(TOKEN, 'socket')
     socket.send('{', { fin: false })
     for (let i = 0; i < 9_000; i++) socket.ping('x'.repeat(125))
@@ -216,7 +216,7 @@ describe('a WebSocket connection to the live endpoint', () => {
   })
 
   it(
-    'gets errors for calls and subscriptions beyond its limits, and replies to those within the limits',
+    'gets errors for the calls and subscriptions that exceed the per-connection limits, and replies for the rest',
     { tags: 'long' },
     async () => {
       await service.room('limits').members(['ann'])
@@ -242,7 +242,7 @@ describe('a WebSocket connection to the live endpoint', () => {
   )
 
   it(
-    'receives at most 16 unacknowledged frames of stream entries, and does not slow down another reader',
+    'receives at most 16 frames of stream entries if it acknowledges none, and does not slow down another reader',
     { tags: 'long' },
     async () => {
       await service.room('slow').members(['ann'])

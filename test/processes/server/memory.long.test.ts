@@ -47,125 +47,128 @@ async function inParallel(count: number, act: (id: string) => Promise<unknown>) 
   )
 }
 
-describe.each([process.execPath, ...node24])('a node with a 128 MB heap on %s', (node) => {
-  async function serve() {
-    const folder = mkdtempSync(join(tmpdir(), 'troupe-memory-'))
-    writeFileSync(join(folder, 'app.mjs'), APP)
-    symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
-    const command = [
-      node,
-      join(root, 'packages/troupe/bin/troupe.js'),
-      'start',
-      'app.mjs',
-      '--store',
-      'data',
-      '--host',
-      '127.0.0.1',
-      '--port',
-      '0',
-    ]
-    const server = program(folder, command, {
-      TROUPE_TOKEN: token,
-      NODE_OPTIONS: '--max-old-space-size=128',
-    })
-    onTestFinished(async () => {
-      await server.stop('SIGKILL')
-      rmSync(folder, { recursive: true })
-    })
-    const url = `http://127.0.0.1:${JSON.parse(await server.line('node is ready')).port}`
-    // oxlint-disable-next-line typescript/no-explicit-any -- the app is text
-    const { doc } = connect(url, { token }) as any
-    const unrelated = async () => [
-      (await fetch(url)).status,
-      await doc('other', { timeout: '20s' }).ping(),
-    ]
-    /** Fails as soon as the node has ended. */
-    const survives = (work: Promise<unknown>) =>
-      Promise.race([
-        work,
-        server.ended.then(({ output }) => Promise.reject(new Error(output.slice(-4_000)))),
-      ])
-    return { url, doc, unrelated, survives, open: () => process.kill(server.pid!, 'SIGUSR2') }
-  }
-
-  it('stores more entity state than fits in the heap, and rejects excess watches with TOO_MANY_SUBSCRIPTIONS', async () => {
-    const { doc, unrelated, survives } = await serve()
-    await survives(inParallel(1_200, (id) => doc(id).fill()))
-    const stop = new AbortController()
-    onTestFinished(() => stop.abort())
-    const watch = (id: string) =>
-      doc
-        .watch(id, { signal: stop.signal })
-        .text()
-        [Symbol.asyncIterator]()
-        .next()
-        .then(
-          () => 'watched',
-          ({ code }: { code: string }) => code,
-        )
-    const outcomes: string[] = []
-    await survives(inParallel(1_200, async (id) => outcomes.push(await watch(id))))
-
-    expect(new Set(outcomes)).toEqual(new Set(['watched', 'TOO_MANY_SUBSCRIPTIONS']))
-    expect(outcomes.indexOf('TOO_MANY_SUBSCRIPTIONS')).toBeGreaterThan(400)
-    expect([await watch('0'), ...(await unrelated())]).toEqual(['watched', 200, 'pong'])
-  })
-
-  it('ends some watches with TOO_MANY_SUBSCRIPTIONS when the watched states outgrow the heap', async () => {
-    const { doc, unrelated, survives } = await serve()
-    const stop = new AbortController()
-    onTestFinished(() => stop.abort())
-    const outcomes: Promise<unknown>[] = []
-    await inParallel(1_200, async (id) => {
-      const values = doc.watch(id, { signal: stop.signal }).text()[Symbol.asyncIterator]()
-      await values.next()
-      outcomes.push(
-        values.next().then(
-          () => 'watched',
-          ({ code }: { code: string }) => code,
-        ),
-      )
-    })
-    await survives(inParallel(1_200, (id) => doc(id).fill()))
-
-    expect(new Set(await Promise.all(outcomes))).toEqual(
-      new Set(['watched', 'TOO_MANY_SUBSCRIPTIONS']),
-    )
-    expect(await unrelated()).toEqual([200, 'pong'])
-  })
-
-  it('keeps serving while one entity has a long queue, and rejects requests before the heap is full', async () => {
-    const { url, unrelated, survives, open } = await serve()
-    await fetch(`${url}/newsletter`)
-    expect(await unrelated()).toEqual([200, 'pong'])
-
-    // These characters take two bytes each, which the estimates do not see.
-    const request = {
-      method: 'POST',
-      headers: { authorization: `Bearer ${token}` },
-      body: JSON.stringify(['ж'.repeat(100_000)]),
+describe.each([process.execPath, ...node24])(
+  'a node with a 128 MB heap (Node.js binary: %s)',
+  (node) => {
+    async function serve() {
+      const folder = mkdtempSync(join(tmpdir(), 'troupe-memory-'))
+      writeFileSync(join(folder, 'app.mjs'), APP)
+      symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
+      const command = [
+        node,
+        join(root, 'packages/troupe/bin/troupe.js'),
+        'start',
+        'app.mjs',
+        '--store',
+        'data',
+        '--host',
+        '127.0.0.1',
+        '--port',
+        '0',
+      ]
+      const server = program(folder, command, {
+        TROUPE_TOKEN: token,
+        NODE_OPTIONS: '--max-old-space-size=128',
+      })
+      onTestFinished(async () => {
+        await server.stop('SIGKILL')
+        rmSync(folder, { recursive: true })
+      })
+      const url = `http://127.0.0.1:${JSON.parse(await server.line('node is ready')).port}`
+      // oxlint-disable-next-line typescript/no-explicit-any -- the app is text
+      const { doc } = connect(url, { token }) as any
+      const unrelated = async () => [
+        (await fetch(url)).status,
+        await doc('other', { timeout: '20s' }).ping(),
+      ]
+      /** Fails as soon as the node has ended. */
+      const survives = (work: Promise<unknown>) =>
+        Promise.race([
+          work,
+          server.ended.then(({ output }) => Promise.reject(new Error(output.slice(-4_000)))),
+        ])
+      return { url, doc, unrelated, survives, open: () => process.kill(server.pid!, 'SIGUSR2') }
     }
-    const calls: Promise<number>[] = []
-    while ((await fetch(url)).status === 200)
-      calls.push(
-        fetch(`${url}/_troupe/entities/doc/${calls.length}/wait`, request).then(
-          ({ status }) => status,
-          () => 0,
-        ),
+
+    it('stores more entity state than fits in the heap, and rejects excess watches with TOO_MANY_SUBSCRIPTIONS', async () => {
+      const { doc, unrelated, survives } = await serve()
+      await survives(inParallel(1_200, (id) => doc(id).fill()))
+      const stop = new AbortController()
+      onTestFinished(() => stop.abort())
+      const watch = (id: string) =>
+        doc
+          .watch(id, { signal: stop.signal })
+          .text()
+          [Symbol.asyncIterator]()
+          .next()
+          .then(
+            () => 'watched',
+            ({ code }: { code: string }) => code,
+          )
+      const outcomes: string[] = []
+      await survives(inParallel(1_200, async (id) => outcomes.push(await watch(id))))
+
+      expect(new Set(outcomes)).toEqual(new Set(['watched', 'TOO_MANY_SUBSCRIPTIONS']))
+      expect(outcomes.indexOf('TOO_MANY_SUBSCRIPTIONS')).toBeGreaterThan(400)
+      expect([await watch('0'), ...(await unrelated())]).toEqual(['watched', 200, 'pong'])
+    })
+
+    it('ends some watches with TOO_MANY_SUBSCRIPTIONS when the watched states outgrow the heap', async () => {
+      const { doc, unrelated, survives } = await serve()
+      const stop = new AbortController()
+      onTestFinished(() => stop.abort())
+      const outcomes: Promise<unknown>[] = []
+      await inParallel(1_200, async (id) => {
+        const values = doc.watch(id, { signal: stop.signal }).text()[Symbol.asyncIterator]()
+        await values.next()
+        outcomes.push(
+          values.next().then(
+            () => 'watched',
+            ({ code }: { code: string }) => code,
+          ),
+        )
+      })
+      await survives(inParallel(1_200, (id) => doc(id).fill()))
+
+      expect(new Set(await Promise.all(outcomes))).toEqual(
+        new Set(['watched', 'TOO_MANY_SUBSCRIPTIONS']),
       )
-    open()
-    await survives(Promise.all(calls))
+      expect(await unrelated()).toEqual([200, 'pong'])
+    })
 
-    expect((await Promise.all(calls)).filter((status) => status !== 200 && status !== 429)).toEqual(
-      [],
-    )
-    await expect.poll(unrelated, { timeout: 30_000 }).toEqual([200, 'pong'])
-  })
+    it('keeps serving while one entity has a long queue, and returns 429 for large requests before they fill the heap', async () => {
+      const { url, unrelated, survives, open } = await serve()
+      await fetch(`${url}/newsletter`)
+      expect(await unrelated()).toEqual([200, 'pong'])
 
-  it('stays responsive with more pending sends than fit in the heap', async () => {
-    const { doc, unrelated, survives } = await serve()
-    await survives(inParallel(2_000, (id) => doc(id).post()))
+      // These characters take two bytes each, which the estimates do not see.
+      const request = {
+        method: 'POST',
+        headers: { authorization: `Bearer ${token}` },
+        body: JSON.stringify(['ж'.repeat(100_000)]),
+      }
+      const calls: Promise<number>[] = []
+      while ((await fetch(url)).status === 200)
+        calls.push(
+          fetch(`${url}/_troupe/entities/doc/${calls.length}/wait`, request).then(
+            ({ status }) => status,
+            () => 0,
+          ),
+        )
+      open()
+      await survives(Promise.all(calls))
 
-    expect(await unrelated()).toEqual([200, 'pong'])
-  })
-})
+      expect(
+        (await Promise.all(calls)).filter((status) => status !== 200 && status !== 429),
+      ).toEqual([])
+      await expect.poll(unrelated, { timeout: 30_000 }).toEqual([200, 'pong'])
+    })
+
+    it('stays responsive with more pending sends than fit in the heap', async () => {
+      const { doc, unrelated, survives } = await serve()
+      await survives(inParallel(2_000, (id) => doc(id).post()))
+
+      expect(await unrelated()).toEqual([200, 'pong'])
+    })
+  },
+)

@@ -73,7 +73,7 @@ async function serve() {
   return { app, node, server, url, fill, retries }
 }
 
-it("serveGateway shares a server with the app's routes, and both return 429 under overload", async () => {
+it("both the gateway's routes and the app's own routes return 429 under overload when they share a server", async () => {
   const { app, node, server, url, fill } = await serve()
   const post = (authorization: string) =>
     fetch(`${url}/_troupe/entities/counter/a/add`, {
@@ -97,7 +97,7 @@ it("serveGateway shares a server with the app's routes, and both return 429 unde
   await release()
 })
 
-it('the gateway charges only the received bytes of a body to its memory budget, and fails the readiness probe after a stop', async () => {
+it('the gateway counts only the bytes received so far of a request body toward its memory budget', async () => {
   const { node, url } = await serve()
   const headers = { authorization: `Bearer ${token}` }
   const upload = request(`${url}/_troupe/entities/counter/a/add`, { method: 'POST', headers })
@@ -131,7 +131,7 @@ it.each(['http', 'websocket'] as const)(
   },
 )
 
-it('troupe_app_failures_total exports every error code as 0 before its first failure, so that rate() sees the increase', async () => {
+it('the metric troupe_app_failures_total starts at 0 for every error code, so that rate() sees the first failure', async () => {
   const { node, url } = await serve()
   const source = readFileSync(join(root, 'packages/troupe/src/errors.ts'), 'utf8')
   const codes = Array.from(source.matchAll(/\| '(\w+)'/g), ([, code]) => code)
@@ -157,7 +157,7 @@ it.skipIf(!hasHistory).each([
   ['0.3.0', '26f12ded', { token, transport: 'websocket' }],
   ['0.3.0', '26f12ded', { userToken: 'ann' }],
 ])(
-  'a client of release %s (commit %s) with options %j waits out an overload, and each call is applied once',
+  'an older client waits out an overload, and each of its calls is applied once (release %s, commit %s, options %j)',
   async (_, commit, options) => {
     const released = await releasedClient(commit)
     const { app, url, fill } = await serve()
@@ -196,7 +196,7 @@ async function releasedClient(commit: string): Promise<typeof import('troupe/cli
 }
 
 it.skipIf(spawnSync('prometheus', ['--version']).error)(
-  "the queries of the template's Grafana dashboard return data from Prometheus for an entity app and an actor app",
+  "the queries of the project template's Grafana dashboard return data from Prometheus for an entity app and an actor app",
   async () => {
     const gate = EntityType.create('gate', () => Behaviors.ignore)
     const shop = await serve()

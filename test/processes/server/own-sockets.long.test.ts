@@ -22,7 +22,7 @@ it.concurrent.for([
   ['start', 'ws'],
   ['start', 'fastify'],
 ] as const)(
-  "troupe %s serves the app's own WebSocket routes, built with %s, and closes them cleanly at shutdown",
+  "troupe %s serves the app's own WebSocket routes and closes them cleanly at shutdown (library: %s)",
   async ([name, library]) => {
     const folder = mkdtempSync(join(folders, name))
     const args = [name, app, '--port', '0', ...FLAGS[name]]

@@ -80,7 +80,7 @@ describe('the entity ID in a gateway URL', () => {
     ['@id', '', '@id'],
     ['a%2Fb', '', 'a/b'],
   ])(
-    'is read from the path segment %s and the query %j, or rejected if they conflict (result: %s)',
+    'is read from the path segment or the id query parameter, and rejected if they conflict (segment: %s, query: %j, result: %s)',
     async (segment, query, result) => {
       const url = `${await listen(echo())}/_troupe/entities/user/${segment}`
       const replies = [
@@ -94,7 +94,7 @@ describe('the entity ID in a gateway URL', () => {
     },
   )
 
-  it('is encoded by entityPath so that a 0.2.0 gateway can read it from the query or the path', () => {
+  it('is encoded by entityPath in a form that a gateway on release 0.2.0 can also read', () => {
     const read = IDS.map((id) => {
       const { searchParams, pathname } = new URL(entityPath('user', id, 'who'), 'http://localhost')
       return searchParams.get('id') ?? decodeURIComponent(pathname.split('/')[3]!)
@@ -125,17 +125,20 @@ describe('GatewayClient behind a proxy that returns errors', () => {
     [429, '{"error":{"code":429,"message":"quota"}}'],
     [503, '{"error":{"code":"UPSTREAM_DOWN","message":"down"}}'],
     [503, '', { 'retry-after': 'soon' }],
-  ])("retries with the same call ID after the proxy's response %i %s", async (...reply) => {
-    const { url, seen } = await proxy([reply])
-    expect(await who(url, 'ada')).toBe('ada')
-    const id = seen[0]!.headers['troupe-call-id']
-    expect(seen.map(({ headers }) => [headers['troupe-call-id'], headers['troupe-retry']])).toEqual(
-      [
+  ])(
+    'retries with the same call ID after the proxy returns a temporary error (status %i, body: %s)',
+    async (...reply) => {
+      const { url, seen } = await proxy([reply])
+      expect(await who(url, 'ada')).toBe('ada')
+      const id = seen[0]!.headers['troupe-call-id']
+      expect(
+        seen.map(({ headers }) => [headers['troupe-call-id'], headers['troupe-retry']]),
+      ).toEqual([
         [id, undefined],
         [id, '1'],
-      ],
-    )
-  })
+      ])
+    },
+  )
 
   it('waits for the Retry-After delay before it retries', { tags: 'long' }, async () => {
     const { url, seen } = await proxy([[429, '', { 'retry-after': '1' }]])
@@ -158,14 +161,14 @@ describe('GatewayClient behind a proxy that returns errors', () => {
     await expect(who(url, 'ada', options)).rejects.toMatchObject({ name: 'TimeoutError' })
   })
 
-  it('reports that the call may have been applied if a retry gets a 404, but not if the first attempt does', async () => {
+  it('reports that the call may have been applied if a retry gets a 404, but not if the first attempt gets the 404', async () => {
     await expect(who((await proxy([[502], [404]])).url, 'ada')).rejects.toThrow(
       'may have been applied',
     )
     await expect(who((await proxy([[404]])).url, 'ada')).rejects.toThrow(/check the URL$/)
   })
 
-  it('does not retry an error that comes from the gateway itself, even in the format of 0.2.0', async () => {
+  it('does not retry an error that comes from the gateway itself, even in the error format of release 0.2.0', async () => {
     const failing = echo(() => Promise.reject(new TroupeError('CALL_ENDS_NODE', 'no')))
     const { url, seen } = await proxy([[429, '{"error":{"code":"MAILBOX_FULL"}}']], failing)
     await expect(who(url, 'ada')).rejects.toMatchObject({ code: 'MAILBOX_FULL' })

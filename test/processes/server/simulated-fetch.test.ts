@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net'
 import { runSimulation } from '@troupe/testkit/simulator'
 import { expect, it, onTestFinished } from 'vitest'
 
-it('runSimulation stops virtual time during a real fetch, and resumes the callers in call order', async () => {
+it('runSimulation stops virtual time during real fetch calls, and completes them in the order in which they were made', async () => {
   const server = createServer(({ url = '' }, response) => {
     if (url === '/reset') response.destroy()
     else {
@@ -45,7 +45,7 @@ it.each([
     expect.stringContaining('Date.now() was called'),
   ],
 ])(
-  'runSimulation guards the real clock only for simulated code while a fetch is pending: %s',
+  'runSimulation forbids real time only to simulated code while a real fetch is pending: %s',
   async (_, afterFirst, message) => {
     let [hasSecond, hasResumed] = [false, false]
     const server = createServer(({ url }, response) => {

@@ -22,11 +22,11 @@ function container(folder: string, args: string[]) {
 }
 
 describe.skipIf(spawnSync('unshare', ['-Urpf', 'true']).status !== 0)(
-  'a store folder that another container has open under the same process ID',
+  'a store folder that is in use by a process with the same PID in another container',
   () => {
     const CAUSE = /another process with the id 1 has it open.* LMDB needs different process ids; /
 
-    it('makes troupe start, migrate and export fail with an explanation, while the first node keeps running', async () => {
+    it('makes troupe start, migrate and export fail with an explanation, while the node that uses the folder keeps running', async () => {
       const folder = project()
       await using first = container(folder, [TROUPE, ...START])
       const { port } = JSON.parse(await first.line('node is ready'))
@@ -74,7 +74,7 @@ describe('a store folder that cannot be written', () => {
   const ADVICE = 'set --store or TROUPE_STORE to a PostgreSQL URL, or to a folder'
 
   it.each([START, ['migrate']])(
-    'makes troupe %s fail with advice if a parent of the folder is a regular file',
+    'makes the command fail with advice if a parent of the folder is a regular file: troupe %s',
     async (...args) => {
       const { code, output } = await troupe(project(), [...args, '--store', 'app.ts/data']).ended
       expect(output).toMatch(/the store \(\S+data\): cannot write to its folder \(ENOTDIR/)

@@ -201,7 +201,7 @@ function snapshotOf(setting: string): unknown {
 }
 
 describe.each(DIRECTIONS)('an export from %s and an import into %s', (from, to) => {
-  it('copy all data, but not the fences, leases and store identity of the source cluster', async () => {
+  it("copy all data, but not the source cluster's fencing epochs, leases and store identity", async () => {
     const source = await sampleStore(from)
     const file = await exported(source)
     const target = await imported(await newStore(to), file)
@@ -236,7 +236,7 @@ describe.each(DIRECTIONS)('an export from %s and an import into %s', (from, to) 
   describe.each(['persistence', 'durable-keys'] as const)('a store in the %s format', (format) => {
     // The directions between different stores already read each old format, and write to each store.
     it.each(setsOf(format).slice(from === to && !RUNS_ALL_RELEASES ? -1 : 0))(
-      'is copied completely if release %s wrote it, and the source is not modified',
+      'is copied completely, and the source is left unmodified (written by release %s)',
       async (release) => {
         const { folder, expected } = unpack(
           release,
@@ -265,7 +265,7 @@ describe.each(DIRECTIONS)('an export from %s and an import into %s', (from, to) 
 })
 
 describe.each(KINDS)('export and import on a %s store', (kind) => {
-  it('import restores all data from the checked-in export file of format 1', async () => {
+  it('import restores all data from a checked-in export file in format version 1', async () => {
     const target = await imported(await newStore(kind), FROZEN)
     expect(await observed(target, 1)).toEqual(await observed(await sampleStore(kind), 9))
   })
@@ -333,7 +333,7 @@ describe.each(KINDS)('export and import on a %s store', (kind) => {
     })
   })
 
-  it('import refuses a target store that an app has claimed or that contains data, and leaves it unchanged', async () => {
+  it('import refuses a target store that belongs to an app or contains data, and leaves that store unchanged', async () => {
     const [claimed, written, keyed] = [
       await newStore(kind),
       await newStore(kind),
@@ -391,7 +391,7 @@ describe.each(KINDS)('export and import on a %s store', (kind) => {
     expect(contentOf(await exported(store))).toEqual(contentOf(files[winner]!))
   })
 
-  it('if another process claims the store during an import, either the import or the claim fails', async () => {
+  it('if another process claims the store for an app during an import, either the import or the claim fails', async () => {
     for (const phase of ['Checking', 'Importing']) {
       const store = await newStore(kind)
       let stderr: string | undefined
@@ -486,7 +486,7 @@ it('troupe export and troupe import copy the data of a running app to a new, ind
 })
 const TOKEN = 'a-token-that-is-long-enough'
 
-it('a folder store has only the LMDB tables that export and import are known to handle', async () => {
+it('a folder store has exactly the LMDB tables that export and import handle', async () => {
   const folder = await sampleStore('folder')
   const file = open({ path: join(folder, 'state.mdb'), ...lmdbLayout.MODE, readOnly: true })
   onTestFinished(() => file.close())
@@ -542,7 +542,7 @@ describe.skipIf(programs === undefined)('export and import with PostgreSQL', () 
       '"a|1" does not fit: in a folder, its id and the tag "ttt',
     ],
   ])(
-    'import rejects an item that the target kind of store cannot hold, and names the item (case %#)',
+    'import rejects an entity whose ID, tag or due time the target store cannot hold, and names the entity (case %#)',
     async (from, to, id, change, message) => {
       const file = await exported(await write(await newStore(from), [writeOf(id, change)]))
       const target = await newStore(to)
@@ -561,7 +561,7 @@ describe.skipIf(programs === undefined)('export and import with PostgreSQL', () 
     )
   })
 
-  it('the schema has only the columns that export handles, and export refuses a schema from a newer release', async () => {
+  it('the database schema has exactly the columns that export handles, and export refuses a schema from a newer release', async () => {
     const store = await newStore('postgres')
     await claim(store)
     const rows = await sql(

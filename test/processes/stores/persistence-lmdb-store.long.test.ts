@@ -60,7 +60,7 @@ it('lmdbStore loses no write while other processes repeatedly open the same file
   }
 })
 
-it('lmdbStore commits no write while another opener of the file holds the gate lock', async () => {
+it('lmdbStore commits no write while another handle holds the lock on the store\'s "-gate" file', async () => {
   const path = join(folder, 'gated.mdb')
   const store = lmdbStore({ path })
   await store.open()
@@ -137,7 +137,7 @@ it('lmdbStore keeps the events of two long IDs separate if one ID extends the ot
   expect(await store.events(longer, 0, 9)).toEqual([])
 })
 
-it('lmdbStore keeps no records for an ID that was only read or was removed', async () => {
+it('lmdbStore keeps no data for an entity ID that was only read, or that was written and then removed', async () => {
   const path = join(folder, 'clean.mdb')
   const store = await opened(path)
   const fence = { group: 'g', generation: 0 }
@@ -159,7 +159,7 @@ it('lmdbStore keeps no records for an ID that was only read or was removed', asy
 })
 
 it.each(setsOf('persistence'))(
-  "lmdbStore adds rows to a file of release %s, and the rows survive a write in that release's format",
+  'lmdbStore can add entity rows to a file written by release %s, and the rows survive a later write in the old format',
   async (release) => {
     const path = join(unpack(release, 'persistence').folder, 'state.mdb')
     const store = await opened(path)

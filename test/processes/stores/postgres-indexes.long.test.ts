@@ -38,7 +38,7 @@ const oldWrite = (schema: string, id: string, base: number) =>
     '[{"place":0,"id":"${id}","epoch":1,"base":${base},"tags":["t"],"state":[1,1,1]}]', 'x')`
 
 describe.skipIf(programs === undefined)('state indexes in PostgreSQL', () => {
-  it("become incomplete when a 0.2.0 node, with only that release's grants, changes or creates an entity", async () => {
+  it('become incomplete when a node on release 0.2.0 changes or creates an entity', async () => {
     const { client, store, indexes, value } = await connected('old')
     await client.query(`create role old_app; grant usage on schema old to old_app;
       grant select, insert, update on old.entities to old_app`)
@@ -60,7 +60,7 @@ describe.skipIf(programs === undefined)('state indexes in PostgreSQL', () => {
     expect(await begun(filler.indexes, 't|i')).toBeDefined()
   })
 
-  it('make a 0.2.0 write fail with a serialization error if its snapshot predates an index rebuild', async () => {
+  it('make a write by release 0.2.0 fail with a serialization error if its transaction snapshot predates an index rebuild', async () => {
     const [writer, filler] = [await connected('snapshot'), await connected('snapshot')]
     await writer.client.query('begin isolation level repeatable read; select 1')
     await completed(filler.indexes, 't|i')
@@ -69,7 +69,7 @@ describe.skipIf(programs === undefined)('state indexes in PostgreSQL', () => {
     })
   })
 
-  it('fire no trigger if a write leaves the entries unchanged, and drop entries on SQL DELETE and TRUNCATE', async () => {
+  it('run no database trigger for a write that changes no index entry, and lose their entries on SQL DELETE and TRUNCATE', async () => {
     const { client, store, indexes, value } = await connected('plain')
     await client.query(migrationSql({ schema: 'plain' }))
     await completed(indexes, 't|i')
@@ -89,7 +89,7 @@ describe.skipIf(programs === undefined)('state indexes in PostgreSQL', () => {
     expect([await value(entries), await idsIn(indexes, 't|i')]).toEqual([0, []])
   })
 
-  it('work for a role that has only the grants of migrationSql', async () => {
+  it('work for a database role that has only the grants from migrationSql', async () => {
     const { client, store, indexes } = await connected('granted')
     await client.query('create role new_app')
     await client.query(migrationSql({ schema: 'granted', role: 'new_app' }))
@@ -100,7 +100,7 @@ describe.skipIf(programs === undefined)('state indexes in PostgreSQL', () => {
     expect(await idsIn(indexes, 't|i')).toEqual(['t|a'])
   })
 
-  it('read fewer than 120 pages per query on large tables, with stale or fresh statistics', async () => {
+  it('read fewer than 120 database pages per query on large tables, with stale or fresh planner statistics', async () => {
     const pages: number[] = []
     const { client, store, indexes } = await connected('large', async (text, values) => {
       // The first run loads the catalog and plans the queries.

@@ -128,7 +128,7 @@ describe.skipIf(programs === undefined)('the PostgreSQL stores and synchronous_c
     ['remote_write', 'remote_write'],
     ['remote_apply', 'remote_apply'],
   ])(
-    "commit through PgBouncer with the role's setting %s applied as %s, and leave the setting unchanged for other clients",
+    "commit with a durable setting through PgBouncer, without changing it for other clients (role's setting: %s, used: %s)",
     async (setting, used) => {
       const schema = `commit_${setting}`
       await sql(`alter role postgres set synchronous_commit = ${setting}`)
@@ -178,7 +178,7 @@ describe.skipIf(programs === undefined)('a node that starts on PostgreSQL', () =
     expect(warnings).toEqual([])
   })
 
-  it('warns about fsync = off, a synchronous_commit that skips standbys, and a low connection limit', async () => {
+  it('warns about fsync = off, about a synchronous_commit value that does not wait for standbys, and about a low connection limit', async () => {
     const risky = await startPostgres(programs as string, 'off')
     onTestFinished(() => risky.stop())
     const admin = postgresPool(risky.url)
@@ -208,7 +208,7 @@ describe.skipIf(programs === undefined)('a node that starts on PostgreSQL', () =
   })
 
   it.each(['LATIN1', 'SQL_ASCII'])(
-    'stores any text that the database encoding %s can represent, and rejects other IDs and tags',
+    'stores any state in a database with the encoding %s, and rejects only IDs and tags that the encoding cannot represent',
     async (encoding) => {
       await sql(`create database "${encoding}" encoding '${encoding}' template template0`)
       const { client, warnings } = await started(urlOf(encoding))
@@ -270,7 +270,7 @@ describe.skipIf(programs === undefined)(
       ['max_client_conn = 1', 60_000, /no more connections.*raise the pooler's/],
       ['query_wait_timeout = 0.1', 60_000, /query_wait_timeout.*raise the pooler's/],
     ])(
-      'suggests a fix for an exhausted PgBouncer in session mode with the setting %j',
+      'suggests a fix if PgBouncer in session mode has no free connection (PgBouncer setting: %j)',
       async (setting, timeoutMs, error) => {
         const pooled = await server.pooled('session', 1, setting)
         await holding(pooled)
@@ -361,7 +361,7 @@ it.skipIf(programs === undefined)(
 )
 
 it.skipIf(programs === undefined)(
-  'peek returns only the requested prefix of a state from a plain store, and the whole state from a wrapped store',
+  "PostgreSQL's peek returns only the requested leading bytes of a state, but the whole state if the store is wrapped",
   async () => {
     const inner = await opened({ url, schema: 'heads' })
     await inner.load('a', 0)

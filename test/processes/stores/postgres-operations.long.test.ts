@@ -70,7 +70,7 @@ it.each([
   'postgresql://shop:12/SECRET@db/shop',
   'postgresql://shop:SECRET#1@db/shop',
 ])(
-  'postgresStore reveals the password in neither its place property nor its error for the URL %s',
+  'postgresStore does not reveal the password in its `place` description or in an error, given the URL %s',
   (spelling) => {
     let text: string | undefined
     try {
@@ -88,10 +88,10 @@ describe.skipIf(server === undefined)('the PostgreSQL stores for entities and du
     (schema) => expectBothWork({ url, schema }),
   )
 
-  it('keep large numbers exact when the server rounds floats', () =>
+  it('keep large numbers exact even if the server is set to round floats (extra_float_digits = 0)', () =>
     expectBothWork({ url: urlWith('extra_float_digits=0'), schema: 'floats' }))
 
-  it("use the application's pool, leave it open, and neither need nor leave session state", async () => {
+  it("can use the application's connection pool without closing it or leaving session state on its connections", async () => {
     const left: unknown[] = []
     const pool = intercepted(async (client, text, values) => {
       const result = await client.query(text, values)
@@ -151,7 +151,7 @@ describe.skipIf(server === undefined)('the PostgreSQL stores for entities and du
     await expect(f.persistence.load('a', 0)).rejects.toMatchObject({ code: 'CIRCUIT_OPEN' })
   })
 
-  it("the manual's cleanup SQL deletes only the empty records of one entity type", async () => {
+  it("the manual's cleanup SQL deletes only the empty records of the chosen entity type", async () => {
     const manual = readFileSync(join(root, 'docs/persistence.md'), 'utf8')
     const [sql] = /^delete from troupe\.entities.*/m.exec(manual)!
     const store = await opened({ url, schema: 'purged' })
@@ -196,7 +196,7 @@ describe.skipIf(server === undefined)('the PostgreSQL stores for entities and du
     await expect(loaded(options)).rejects.toThrow('role "app" lacks DELETE on replica_records')
   })
 
-  it('explain why they cannot open: a newer schema, a wrong user, database or host, or a read-only database', async () => {
+  it('explain why they fail to open on a newer schema, with a wrong user, database or host, or on a read-only database', async () => {
     await expectBothWork({ url, schema: 'newer' })
     await admin.query(
       'insert into newer.migrations values (9); insert into newer.replica_migrations values (9)',
@@ -216,7 +216,7 @@ describe.skipIf(server === undefined)('the PostgreSQL stores for entities and du
     }
   })
 
-  it('the store of durable keys migrates unversioned tables, and ignores delayed statements of an earlier write', async () => {
+  it('the store of durable keys migrates its unversioned tables, and a delayed earlier write cannot overwrite a newer one', async () => {
     await admin.query(`create schema late;
       create table late.replicas (node text primary key, opening bigint not null);
       create table late.replica_records (node text, id bigint, bytes bytea not null, primary key (node, id));
@@ -250,7 +250,7 @@ describe.skipIf(server === undefined)('the PostgreSQL stores for entities and du
   })
 
   it.each(['read\\ committed', 'serializable'])(
-    'concurrent batches that write the same entities in opposite order store each revision once (isolation level %s)',
+    'each revision is written only once when two concurrent batches write the same entities in opposite order (isolation: %s)',
     async (level) => {
       const options = { url: urlWith(`default_transaction_isolation=${level}`), schema: level }
       const [one, other] = await Promise.all([opened(options), opened(options)])
@@ -265,7 +265,7 @@ describe.skipIf(server === undefined)('the PostgreSQL stores for entities and du
     },
   )
 
-  it('each query of the entity store reads fewer than 120 pages of large tables, with stale or fresh statistics', async () => {
+  it('each query of the entity store reads fewer than 120 database pages on large tables, with stale or fresh statistics', async () => {
     const pages: number[] = []
     const pool = intercepted(async (client, text, values) => {
       if (text.startsWith('select * from')) {

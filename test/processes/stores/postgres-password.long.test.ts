@@ -165,7 +165,7 @@ describe.skipIf(programs === undefined)('a PostgreSQL password file', () => {
     expect(await run('dev', '--port', '0', '--store', store)).toContain('authentication failed')
   })
 
-  it("can be passed to start() as storePasswordFile, and the store's pg_dump can be restored under another owner", async () => {
+  it('can be passed to start() as storePasswordFile, and the data written can be restored with pg_restore under another role', async () => {
     const { logger } = new CapturedLogs()
     {
       await using node = await start(app, { store, storePasswordFile: file, logger })
@@ -188,7 +188,7 @@ describe.skipIf(programs === undefined)('a PostgreSQL password file', () => {
     expect(await node.client.counter('a').add(1)).toBe(3)
   })
 
-  it('is rejected by start() if store is an object instead of a URL', async () => {
+  it('is rejected by start() if the store option is an object instead of a URL', async () => {
     await expect(start(app, { store: memoryStore(), storePasswordFile: file })).rejects.toThrow(
       'cannot be used with a store object',
     )
@@ -208,7 +208,7 @@ describe.skipIf(programs === undefined)('a PostgreSQL password file', () => {
       await expect(open(url)).resolves.toBeUndefined()
   })
 
-  it("makes openStore fail with the file's path and the reason if it is unusable, even if the server needs no password", async () => {
+  it('makes openStore fail with the path and the reason if the file is unusable, even if the server needs no password', async () => {
     const fails = (reason: string) =>
       expect(open(asAdmin(store))).rejects.toThrow(`password file ${file}: ${reason}`)
     for (const [content, reason] of [

@@ -84,8 +84,8 @@ async function expectRowsWork(store: PersistenceStore) {
   expect(await store.rows?.range('a', ALL)).toEqual([])
 }
 
-describe.skipIf(server === undefined)('group fences in PostgreSQL', () => {
-  it('a load with a newer epoch waits for an uncommitted create from the old epoch, and returns the created entity', async () => {
+describe.skipIf(server === undefined)('epoch fencing of entity groups in PostgreSQL', () => {
+  it('a load with a newer epoch waits for an uncommitted entity creation from the old epoch, and returns that entity', async () => {
     const store = await opened({ url, schema: 'creating' })
     await store.load('other', 1, READING)
     const loaded = await overlap(
@@ -99,7 +99,7 @@ describe.skipIf(server === undefined)('group fences in PostgreSQL', () => {
   })
 
   it.each([0, 1])(
-    'a create waits for a concurrent load that raises the epoch from %i, and is then fenced',
+    "creating an entity waits for a concurrent load that raises the group's epoch from %i, and then returns Fenced",
     async (epoch) => {
       const schema = `raising${epoch}`
       const store = await opened({ url, schema })
@@ -114,7 +114,7 @@ describe.skipIf(server === undefined)('group fences in PostgreSQL', () => {
     },
   )
 
-  it('a retried create waits for a concurrent removal, and then conflicts instead of undoing the removal', async () => {
+  it('a retried entity creation waits for a concurrent removal, and then returns Conflict instead of undoing the removal', async () => {
     const store = await opened({ url, schema: 'removing' })
     await store.write(change('a', 0, { fence }))
     const outcome = await overlap(
@@ -126,7 +126,7 @@ describe.skipIf(server === undefined)('group fences in PostgreSQL', () => {
     expect(outcome).toEqual({ type: 'Conflict', revision: 0, generation: 1 })
   })
 
-  it('a load with claimsId that overlaps a removal creates its record in the next generation', async () => {
+  it("a load with claimsId: true that overlaps the entity's removal creates the entity's record in the next generation", async () => {
     const store = await opened({ url, schema: 'claiming' })
     await store.write(change('a', 0, { fence }))
     await store.load('other', 2, READING)
@@ -143,7 +143,7 @@ describe.skipIf(server === undefined)('group fences in PostgreSQL', () => {
     })
   })
 
-  it('a lock on a group does not block updates in it, and a lock on a record does not block creates in its group', async () => {
+  it('a row lock on a group does not block updates of its entities, and a lock on an entity does not block creating others', async () => {
     const store = await opened({ url, schema: 'locked' })
     const elsewhere = { fence: { group: 'h', generation: 0 } }
     await store.write(change('a', 0, { fence }))
@@ -165,7 +165,7 @@ describe.skipIf(server === undefined)('group fences in PostgreSQL', () => {
   })
 
   it.each(['read\\ committed', 'serializable'])(
-    'three stores concurrently create, remove and claim entities without a deadlock or a lost write (isolation level %s)',
+    'three store instances create and remove the same entities concurrently without a deadlock or a lost write (isolation: %s)',
     async (level) => {
       // A deadlock is detected before the brief wait for a lock ends.
       const settings = `-c default_transaction_isolation=${level} -c deadlock_timeout=20ms`
@@ -217,7 +217,7 @@ describe.skipIf(server === undefined)('group fences in PostgreSQL', () => {
 })
 
 describe.skipIf(server === undefined)('entity rows in PostgreSQL', () => {
-  it('no table keeps data for an ID that was only read, was removed, or was deleted with SQL', async () => {
+  it('no entity table keeps data for an ID that was only read, was removed through the store, or was deleted with SQL', async () => {
     const store = await opened({ url, schema: 'clean' })
     await store.load('read', 1, READING)
     await store.write(full('a'))
@@ -244,7 +244,7 @@ describe.skipIf(server === undefined)('entity rows in PostgreSQL', () => {
     for (const write of large) expect(await write).toEqual(WRITTEN)
   })
 
-  it('a load with an unchanged epoch writes nothing, and entity updates are heap-only tuple (HOT) updates', async () => {
+  it('a load with an unchanged epoch writes nothing, and updates of an entity are heap-only tuple (HOT) updates', async () => {
     const client = await connected()
     const pool = poolOf((text, values) => client.query(text, values))
     const store = await opened({ pool, schema: 'quiet' })
@@ -280,7 +280,7 @@ describe.skipIf(server === undefined)('entity rows in PostgreSQL', () => {
     await expect(opened({ url, schema: 'newer' })).rejects.toThrow('run a newer release')
   })
 
-  it('each query reads fewer than 120 pages of large tables, with stale or fresh statistics', async () => {
+  it('each query reads fewer than 120 database pages on large tables, with stale or fresh statistics', async () => {
     const client = await connected()
     const pages: number[] = []
     const pool = poolOf(async (text, values) => {
@@ -337,9 +337,9 @@ describe.skipIf(server === undefined)('entity rows in PostgreSQL', () => {
   })
 })
 
-describe.skipIf(programs === undefined)('the migration to schema 4', () => {
+describe.skipIf(programs === undefined)('the PostgreSQL migration to schema 4', () => {
   it.each(setsOf('persistence'))(
-    'adds row support to a store of release %s without rewriting the entities table',
+    'adds the tables for entity rows to a database from release %s without rewriting the entities table',
 
     async (release) => {
       const old = await restore(release, 'persistence', programs as string)
@@ -355,7 +355,7 @@ describe.skipIf(programs === undefined)('the migration to schema 4', () => {
     },
   )
 
-  it('lets a 0.2.0 node keep writing with its old grants, and requires new grants for a current node', async () => {
+  it('lets a node on release 0.2.0 keep writing with its old database grants, but requires new grants for a current node', async () => {
     const old = await restore('0.2.0', 'persistence', programs as string)
     const owner = await connected(old.url)
     await owner.query(`create role app login; grant usage on schema troupe to app;

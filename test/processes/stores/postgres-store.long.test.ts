@@ -42,7 +42,7 @@ const TABLES_OF_VERSION_1 = `
   insert into old.events values ('show', 1, 1, '1')`
 
 it.skipIf(server === undefined)(
-  'postgresStore does not time out a statement because its own process was paused',
+  'postgresStore does not report a statement timeout when only the Node.js process was paused',
   async () => {
     const store = postgresStore({ url, schema: 'paused' })
     await store.open()
@@ -56,7 +56,7 @@ it.skipIf(server === undefined)(
   },
 )
 
-it("postgresStore's open rejects without crashing the process if the database disconnects during setup", async () => {
+it("postgresStore's open() rejects without crashing the process if the database disconnects during setup", async () => {
   // Lets everybody in and is ready, and hangs up at the first question.
   const welcome = Buffer.from('R\0\0\0\x08\0\0\0\0Z\0\0\0\x05I', 'latin1')
   const database = createServer((socket) => {
@@ -134,7 +134,7 @@ describe.skipIf(server === undefined)('postgresStore', () => {
   })
 
   it.each(['lone', 'untuned'])(
-    'checks the epoch, revision and generation of an unbatched write, with or without the write_state function (%s)',
+    'rejects an unbatched write with a stale epoch, revision or generation, with or without the write_state SQL function (%s)',
     async (schema) => {
       // pool.end() resolves before its connections close. If the server stops then, the pool emits an error.
       const pooled = postgresPool(url)
@@ -183,7 +183,7 @@ describe.skipIf(server === undefined)('postgresStore', () => {
     },
   )
 
-  it('throws without a url, and omits the password from its place property', () => {
+  it('throws if the url is missing, and omits the password from its `place` description', () => {
     const noUrl = process.env['NOT_SET'] as string
 
     expect(() => postgresStore({ url: noUrl })).toThrow('url must be like postgresql://')
@@ -198,7 +198,7 @@ describe.skipIf(server === undefined)('postgresStore', () => {
 })
 
 it.skipIf(server === undefined)(
-  'postgresStore drops the obsolete entities_by_tag index once no transaction blocks it, without a new schema version',
+  'postgresStore drops the obsolete entities_by_tag index on open unless a transaction blocks it, and keeps the schema version',
   async () => {
     const reopen = async () => {
       const store = postgresStore({ url, schema: 'tuned' })

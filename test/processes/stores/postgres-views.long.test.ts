@@ -137,7 +137,7 @@ describe.skipIf(programs === undefined)('the SQL views of entity data', () => {
     })
   })
 
-  it('omit deleted entities, records of other kinds, and stale or trimmed rows', async () => {
+  it('omit deleted entities, records that are not app entities, and rows that were deleted or trimmed', async () => {
     const { put, contents } = await created('visible')
     await put('a|x|y', '{"troupe":1,"outbox":[{"state":1}],"state":null}')
     await put('a-b|}', '{"troupe":1,"state":2}')
@@ -174,7 +174,7 @@ describe.skipIf(programs === undefined)('the SQL views of entity data', () => {
     })
   })
 
-  it("apply a query's casts only to the rows of the selected type, so that other rows cause no cast error", async () => {
+  it('do not raise a cast error for rows of other entity types when a query filters by type and casts a value', async () => {
     const { sql, put } = await created('conditions')
     await put('other|1', ...whole('"text"'))
     await put('shop|1', whole('5')[0], [
@@ -195,7 +195,7 @@ describe.skipIf(programs === undefined)('the SQL views of entity data', () => {
     }
   })
 
-  it('show any value and key, with U+FFFD for NUL and lone surrogates', async () => {
+  it('show arbitrary values and keys, with NUL characters and lone surrogates replaced by U+FFFD', async () => {
     const { sql, put, contents } = await created('any_value')
     const parts = ['\0', '\\', 'u0000', 'ud800', '134', '000', '"', '/', 'é', '😀', '\x01', '\x7f']
     const key = fc.string({ unit: fc.constantFrom(...parts) })
@@ -325,7 +325,7 @@ describe.skipIf(programs === undefined)('the SQL views of entity data', () => {
     expect(await restored.contents()).toEqual(shown('\uFFFD'))
   })
 
-  it('read few pages and decode only the matching entities when a query filters by type or ID', async () => {
+  it('read few database pages and decode only the matching entities when a query filters by type or ID', async () => {
     const { sql } = await created('plans')
     const fill = (type: string, count: number) =>
       sql(`set session_replication_role = replica;

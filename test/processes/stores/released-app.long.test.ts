@@ -78,7 +78,7 @@ describe.each(setsOf('ad-admin'))('an ad server folder written by release %s', (
 
   if (!isAtLeast(release, '0.9.0')) return
   // A retired entry expires in scenario time, which resumes where the fixture stopped.
-  it('keeps its list of retired campaigns when the catalog next changes', async () => {
+  it('keeps its stored list of removed campaigns when the current code removes another campaign', async () => {
     const { folder } = unpack(release, 'ad-admin')
     const recorded = await retiredIn(folder)
     expect(recorded).toEqual([['house|compat-removed', expect.any(Number)]])
@@ -101,7 +101,7 @@ describe.each(setsOf('ad-takedowns'))(
       [RELOADING_NODE, { 'paused-at-start': 'Active', 'removed-by-reload': 'Active' }],
       ['other', { 'paused-at-start': 'Active' }],
     ])(
-      'lets the catalog file of node %s reactivate only these campaigns: %o',
+      "lets a node's catalog file reactivate only the expected campaigns (node: %s, reactivated: %o)",
       async (name, undone) => {
         const { folder, expected } = unpack(release, 'ad-takedowns')
         expect(expected).toEqual({ 'paused-at-start': 'Paused', 'paused-by-api-too': 'Paused' })

@@ -25,9 +25,9 @@ describe.each(setsOf('calls'))(
       }
 
       describe.skipIf(store === 'PostgreSQL' && programs === undefined)(
-        `reopened from ${store}`,
+        `when the current code opens them from ${store}`,
         () => {
-          it('keep calls with sequence numbers from being applied again after a crash', async () => {
+          it('prevent sequence-numbered client calls from being applied again after a crash', async () => {
             const { till, expected, client } = await reopen(1_000)
             const { acknowledged, unacknowledged } = expected
             expect(await till.repeat(unacknowledged)).toEqual({ result: 2 })
@@ -40,7 +40,7 @@ describe.each(setsOf('calls'))(
             expect(await client.account('service').add()).toBe(3)
           })
 
-          it('still deduplicate calls 23 hours later, and the stored index is reused and the failing work completes', async () => {
+          it('still deduplicate calls 23 hours later, and the work that was failing completes', async () => {
             const { till, expected, client } = await reopen(23 * 3_600_000)
             expect(await till.payAsUser()).toEqual(expected.userReplies)
             expect(await client.account('user').count()).toBe(1)

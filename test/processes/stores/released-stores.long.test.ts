@@ -22,7 +22,7 @@ describe.each(['persistence', 'durable-keys'] as const)('a store in the %s forma
 describe.each(setsOf('ad-server'))(
   'a --data folder written by the ad server of release %s',
   (release) => {
-    it('lets the current ad server resume with the stored spend and scenario time', async () => {
+    it('lets the current ad server resume with the stored ad spend and simulated time', async () => {
       const { folder, expected } = unpack(release, 'ad-server')
       const { spent, scenarioMs } = await runAdServer(root, folder, '--for 3s --rate 2 --speed 1')
       expect(scenarioMs).toBeGreaterThan(expected.scenarioMs)

@@ -105,7 +105,7 @@ describe.each(programs ? ['a folder', 'PostgreSQL'] : ['a folder'])(
       await Promise.all(nodes.map((each) => each.stop()))
     })
 
-    it("refuses an app with another name until troupe migrate --rename-app has renamed the store's app", async () => {
+    it('refuses to start an app whose name differs from the name in the store, until troupe migrate --rename-app is run', async () => {
       const store = await newStore()
       const first = await node(store)
       await first.client.counter('a').add()
@@ -181,7 +181,7 @@ describe.skipIf(!programs)('start() on PostgreSQL', () => {
   )
 
   it.each(['applied', 'printed'])(
-    'works with only the grants that troupe migrate --role has %s, and fails if one is revoked',
+    'works with only the grants from troupe migrate --role, and fails if one is revoked (grants: %s)',
     async (how) => {
       const url = await newDatabase()
       const { code, output } = await migrate(

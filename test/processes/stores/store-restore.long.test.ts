@@ -65,7 +65,7 @@ describe.skipIf(programs === undefined)('running nodes on PostgreSQL', () => {
     expect(await (await node()).client.counter('ada').get()).toBe(1)
   })
 
-  it('shut down without writing when their server is replaced by an older backup', async () => {
+  it('shut down without writing when the database server is replaced by an older backup', async () => {
     const servers = await running()
     await servers.baseBackup(servers.url, 'older')
     await servers.moveOn()
@@ -81,7 +81,7 @@ describe.skipIf(programs === undefined)('running nodes on PostgreSQL', () => {
     ])
   })
 
-  it('keep running through a server crash and a synchronous failover, and renew no lease on the old primary', async () => {
+  it('survive a database crash and a failover to a synchronous standby, and renew no lease on the old primary', async () => {
     const servers = await running()
     const { url, nodes, ada } = servers
     await servers.stop('primary')

@@ -74,7 +74,7 @@ describe.each(['persistence', 'keys'] as const)('the LMDB file of the %s store',
   })
 })
 
-describe('a large LMDB persistence file whose integrity check spans many event loop turns', () => {
+describe('a large LMDB persistence file that takes many event loop turns to check for damage', () => {
   function large() {
     const path = newPath()
     const file = open({ path, overlappingSync: false, maxDbs: 16 })
@@ -97,7 +97,7 @@ describe('a large LMDB persistence file whose integrity check spans many event l
     await expectRefused(path, (at) => fill.persistence(at), 'damaged')
   })
 
-  it('opens while another writer rewrites all its pages during the check', async () => {
+  it('opens even if another writer rewrites all its pages during the check', async () => {
     const { path, file, rewrite } = large()
     const store = lmdbStore({ path })
     const opening = store.open()
@@ -109,7 +109,7 @@ describe('a large LMDB persistence file whose integrity check spans many event l
     await Promise.all([store.close(), file.close()])
   })
 
-  it("can be closed during the check, and the check does not count toward a call's timeout", async () => {
+  it("can be closed during the check, and the check's duration does not count toward the timeout of a load", async () => {
     const { path, file } = large()
     await file.close()
     const store = lmdbStore({ path })
@@ -122,7 +122,7 @@ describe('a large LMDB persistence file whose integrity check spans many event l
   })
 })
 
-it('the LMDB persistence store rejects a file of a newer format or a file of durable keys, and leaves it unchanged', async () => {
+it('the LMDB persistence store rejects a file that has a newer format or holds durable keys, and leaves the file unchanged', async () => {
   for (const mark of ['format', 'extended-format']) {
     const newer = newPath()
     const file = open({ path: newer, maxDbs: 16 })
@@ -136,7 +136,7 @@ it('the LMDB persistence store rejects a file of a newer format or a file of dur
   await expectRefused(keys, (path) => fill.persistence(path), 'holds durable keys')
 })
 
-it('the LMDB persistence store migrates format 1, and its due-time index stays correct after a format 1 write', async () => {
+it('the LMDB persistence store upgrades a format 1 file, and its due-time index stays correct after a later write in format 1', async () => {
   const path = newPath()
   const file = open({ path, overlappingSync: false, maxDbs: 16 })
   const heads = file.openDB({ name: 'heads' })

@@ -17,11 +17,14 @@ describe('npm run acceptance', () => {
   it.each([
     ['hostile-input', '1', 'hostile-input has no parts'],
     ['convergence', '9000-20000', 'convergence has 10000 parts'],
-  ])('exits with code 2 instead of running the test %s if it has no part %s', (name, part, why) => {
-    const args = ['run', '--silent', 'acceptance', '--', name, '--part', part]
-    const { stderr, status } = spawnSync('npm', args, { cwd: root, encoding: 'utf8' })
+  ])(
+    'exits with code 2 if --part names a part that the acceptance test does not have (test: %s, part: %s)',
+    (name, part, why) => {
+      const args = ['run', '--silent', 'acceptance', '--', name, '--part', part]
+      const { stderr, status } = spawnSync('npm', args, { cwd: root, encoding: 'utf8' })
 
-    expect(stderr.split('\n')[0]).toBe(why)
-    expect(status).toBe(2)
-  })
+      expect(stderr.split('\n')[0]).toBe(why)
+      expect(status).toBe(2)
+    },
+  )
 })

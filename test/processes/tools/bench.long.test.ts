@@ -57,7 +57,7 @@ describe.concurrent('npm run bench', () => {
     expect(code).toBe(2)
   })
 
-  it('prints one JSON object per line with --json, including each goal and whether it was met', async () => {
+  it('prints one JSON object per line with --json, including each performance goal and whether it was met', async () => {
     const { code, out, err } = await bench(
       'local',
       '--case',
@@ -143,7 +143,7 @@ describe('the benchmark harness', () => {
     expect(err).toContain('a round measured NaN')
   })
 
-  it('reports medians, and computes the ratio to the baseline within each round', async () => {
+  it('reports the median of the rounds, and computes the ratio to the baseline separately for each round', async () => {
     const { code, out } = await runSuite(
       `(() => {
         let round = 0
@@ -166,7 +166,7 @@ describe('the benchmark harness', () => {
     [['--markdown'], /\| 20 \| 10 to 60 \|.*\| 5 \| 2 to 6 \|.*\n.*p99 \| 200 \| 100 to 600 \|/],
     [['--json'], /"range":\[10,60\].*"ratioRange":\[2,6\].*"alsoRanges":\{"p99":\[100,600\]\}/],
   ])(
-    "reports each figure's range over the rounds, excluding the warm-up, with the flags %j",
+    'reports the minimum and maximum of each measurement, excluding the warm-up round (flags: %j)',
     async (flags, text) => {
       const { out } = await runSuite(
         `(() => {
@@ -185,7 +185,7 @@ describe('the benchmark harness', () => {
     },
   )
 
-  it('reports the measured value for each goal, and exits with code 0 even if a goal is missed', async () => {
+  it('reports the measured value for each performance goal, and exits with code 0 even if a goal is missed', async () => {
     const goals = JSON.stringify(join(root, 'test/bench/harness/goals.ts'))
     const { code, out } = await runSuite(
       `await (async () => {
@@ -213,7 +213,7 @@ describe('the benchmark harness', () => {
     })
   })
 
-  it("calls a case's open before its first round, and its close even if a round throws", async () => {
+  it("calls a benchmark case's open() before its first round, and its close() even if a round throws", async () => {
     const { out } = await runSuite(
       `{
         name: 'careful',

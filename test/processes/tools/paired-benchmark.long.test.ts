@@ -7,7 +7,7 @@ const compare = (...args: string[]) =>
   promisify(execFile)(process.execPath, ['test/bench/pekko/race.mjs', ...args], { cwd: root })
 
 it.runIf(process.platform === 'linux')(
-  'the benchmark script race.mjs reports the median ratio of paired rounds against another checkout',
+  'the benchmark script race.mjs compares two checkouts in paired rounds, and reports the median ratio',
   { timeout: 180_000 },
   async () => {
     const { stdout } = await compare('local', '--against', '.', '--quick', '--json')

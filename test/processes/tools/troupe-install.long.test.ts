@@ -40,7 +40,7 @@ beforeAll(async () => {
 })
 afterAll(() => rmSync(scratch, { recursive: true, force: true }))
 
-it('a project created by troupe init works on the current Node.js and on any versions in TROUPE_TEST_NODES', () =>
+it('a project created by troupe init works on the current Node.js version and on those listed in TROUPE_TEST_NODES', () =>
   expectToWork(shop, otherNodes))
 
 it('the API reference documents every entry point under its import name, with all exports that are not @internal', async () => {
@@ -86,7 +86,7 @@ it('the API reference documents every entry point under its import name, with al
   ])
 })
 
-it('troupe init --example creates each example with its dependencies, and its type check and SQL test pass', async () => {
+it("troupe init --example creates each example project with its dependencies, and the project's type check and SQL test pass", async () => {
   const programs = postgresPrograms()
   const server = programs === undefined ? undefined : await startPostgres(programs)
   onTestFinished(() => server?.stop())
@@ -162,7 +162,7 @@ it('troupe init creates a project that installs with pnpm and includes bufferuti
   await expectBufferutil(folder, true)
 })
 
-it('troupe installs with the pnpm settings that troupe init of release 0.4.0 wrote', async () => {
+it('troupe installs with the pnpm settings that release 0.4.0 of troupe init wrote', async () => {
   const folder = project(join(scratch, 'pnpm-released'))
   const denied = ['esbuild', 'lmdb', 'msgpackr-extract'].map((name) => `  ${name}: false\n`)
   writeFileSync(

@@ -81,7 +81,7 @@ describe('testApp', () => {
     ['a function', () => 1],
     ['5 MB', 'x'.repeat(5e6)],
   ])(
-    'reports a message that cannot be serialized even when it is delivered locally: a message with %s',
+    'reports an unserializable message even if it is delivered on the same node: a message that contains %s',
     async (_, extra) => {
       await using t = await testApp(app, { nodes: 1, strict: 'all' })
       const [a] = t.nodes
@@ -114,7 +114,7 @@ describe('testApp', () => {
         ),
       ),
     ],
-  ])("records an error under strict: 'all' for a failure that involves %s", async (_, behavior) => {
+  ])("records an error under strict: 'all' for a failure in %s", async (_, behavior) => {
     const entities = { wrong: EntityType.create('wrong', () => behavior) }
     await using t = await testApp(defineApp({ name: 'gauges', entities }), {
       nodes: 1,
@@ -153,7 +153,7 @@ describe('testApp', () => {
     )
   })
 
-  it('includes replicated writes and their acknowledgments in diagram() only with writes: true', async () => {
+  it('includes CRDT writes and their acknowledgments in diagram() only if the option writes: true is passed', async () => {
     await using t = await testApp(app)
     await request(t.client.gauge('1'), { type: 'Count' })
     const consistency = writeMajority({ timeoutMs: 1_000 })
@@ -171,7 +171,7 @@ describe('testApp', () => {
   })
 
   it(
-    'prints a hint to use t.run when a majority read is left pending without it',
+    'prints a hint to use t.run when a majority read that was started outside t.run stays pending',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app)
@@ -182,7 +182,7 @@ describe('testApp', () => {
   )
 })
 
-it("testApp records a handler's exception even if a failed start has already reported the same error message", async () => {
+it("testApp records a handler's exception even if the actor's earlier start failed with the same error message", async () => {
   let starts = 0
   const fail = (): never => {
     throw new Error('the database is down')

@@ -33,7 +33,7 @@ const app = defineApp({
 })
 
 describe('actor()', () => {
-  it('runs one instance on each node, or one in the whole cluster with singleton: true', async () => {
+  it('runs one instance on each node by default, and one instance in the whole cluster with singleton: true', async () => {
     await using t = await testApp(app)
     const replies = []
     for (const definition of [Local, Single])
@@ -96,7 +96,7 @@ describe('actor()', () => {
     expect(await timeOfFailures(() => {})).toBeGreaterThan(6_000)
   })
 
-  it('rejects with MAILBOX_FULL beyond mailboxCapacity, and logs a warning when a shutdown drops queued messages', async () => {
+  it('rejects a request with MAILBOX_FULL beyond mailboxCapacity, and logs a warning when a shutdown drops queued messages', async () => {
     const hanging = Behaviors.receive<Command>(() => new Promise(() => {}))
     const Slow = actor('slow', () => hanging, { mailboxCapacity: 2 })
     const logs = new CapturedLogs()
@@ -108,7 +108,7 @@ describe('actor()', () => {
     expect(logs.matching({ pattern: /did not finish its mailbox/ })).toHaveLength(1)
   })
 
-  it("starts actors after the app's dependencies are created and before setup needs their replies", async () => {
+  it("starts actors after the app's dependencies are created, and early enough to reply to requests from setup()", async () => {
     const Labelled = actor('labelled', ({ system }) =>
       counting(depsOf<{ label: string }>(system).label),
     )
@@ -127,7 +127,7 @@ describe('actor()', () => {
     expect(replies.sort()).toEqual(['a1', 'a2', 'a3', 'x1', 'x1', 'x1'])
   })
 
-  it('stops local actors in reverse order, after shards and singletons and before the dependencies are disposed', async () => {
+  it("stops local actors in reverse order, after sharded actors and singletons but before the app's dependencies are disposed", async () => {
     const events: string[] = []
     const Closes = GCounterKey.create('closes')
     const closing = (name: string, afterMs: number, last = () => {}) =>
@@ -167,7 +167,7 @@ describe('actor()', () => {
     expect(t.nodes[1].data.read(Closes)?.value).toBe(1)
   })
 
-  it('starts a newly added singleton during a partial deploy, and hands it over promptly during a rollback', async () => {
+  it('starts a newly added singleton when only some nodes run the new release, and hands it over promptly in a rollback', async () => {
     const before = { ...app, actors: [] }
     await using t = await testApp(before)
     const replies: string[] = []
@@ -187,7 +187,7 @@ describe('actor()', () => {
     expect(t.clock.now() - leftAt).toBeLessThan(10_000)
   })
 
-  it('does not start a singleton on a younger node while an older node is about to start it in a slow setup', async () => {
+  it('does not start a singleton on a younger node while an older node is still in a slow setup() that will start it', async () => {
     const byHand = defineApp({
       name: 'shop',
       entities: {},
@@ -203,7 +203,7 @@ describe('actor()', () => {
     expect(await count(refOf(t.nodes[1], Single))).toBe('a1')
   })
 
-  it('does not move shards to a node whose new release fails in setup', async () => {
+  it('does not move shards to a node whose new release fails in setup()', async () => {
     await using t = await testApp(app)
     const ids = 'uvwxyz'.split('')
     const countAll = () => Promise.all(ids.map((id) => count(t.client.byKey(id))))
@@ -250,7 +250,7 @@ describe('refOf', () => {
     expect(await reply).toEqual(['b1', 'a1', 'x1', 1])
   })
 
-  it("returns refs that keep working after a deploy, although they came from the earlier release's definitions", async () => {
+  it('returns refs that keep working after a deploy replaces the definitions that they were created from', async () => {
     await using t = await testApp(app, { nodes: 2 })
     const [a] = t.nodes
     const [local, sharded, handle] = [
@@ -269,7 +269,7 @@ describe('refOf', () => {
     ])
   })
 
-  it('returns refs in a test that can be sent to another node inside a message', async () => {
+  it('returns refs that a test can send to another node inside a message', async () => {
     type Target = Pick<EntityRef<Command>, 'tell'>
     const Forwarder = actor(
       'forwarder',
@@ -289,7 +289,7 @@ describe('refOf', () => {
     expect([real.equals(refOf(b, Local)), refOf(b, Local).equals(real)]).toEqual([true, true])
   })
 
-  it('lists the ids of an entity() type, from an actor and from a test', async () => {
+  it('returns a handle whose list() yields the ids of an entity() type, both in an actor and in a test', async () => {
     const Lister = actor('lister', (node) =>
       Behaviors.receive<{ replyTo: ActorRef<string> }>(async ({ replyTo }) => {
         for await (const id of refOf(node, stored).list()) replyTo.tell(id)
@@ -307,7 +307,7 @@ describe('refOf', () => {
     expect(ids).toEqual(['x', 'x'])
   })
 
-  it('reaches actors from an entity method or task, but throws for an entity() and suggests self.call', async () => {
+  it('reaches actors from an entity method or task, but throws there for an entity() target and suggests self.call', async () => {
     const sender = entity('sender', {
       state: '',
       methods: {

@@ -42,7 +42,7 @@ function loseZone(t: Harness) {
 
 describe('a node that is cut off from the cluster', () => {
   it(
-    'times out majority reads and writes, confirms weaker writes, and restarts when it learns of its eviction',
+    'times out majority reads and writes if the cluster has an arbiter, but confirms writes that need fewer replicas',
     { tags: 'long' },
     async () => {
       const lines: string[] = []
@@ -101,7 +101,7 @@ describe('a node that is cut off from the cluster', () => {
     [{}, 200],
     [{ readyWhenCutOff: false }, 503],
   ])(
-    'reports ready until its node lease ends; afterward, with the settings %j, the readiness probe returns %i',
+    'passes the readiness probe until its node lease ends, and afterward follows readyWhenCutOff (settings: %j, status: %i)',
     async (given, status) => {
       await using t = await testApp(appWith(given), { arbiter: true })
       const probe = async () => {
@@ -127,7 +127,7 @@ describe('a node that is cut off from the cluster', () => {
     expect(await write(t, 1, writeLocal, Stored)).toBe('StoreFailure')
   })
 
-  it('still confirms a majority write on the minority side if the cluster uses downing instead of an arbiter', async () => {
+  it('still confirms a majority write if the cluster uses downing instead of an arbiter', async () => {
     await using t = await testApp(app)
     loseZone(t)
     await t.clock.advance('3s')
@@ -161,7 +161,7 @@ describe('testApp with arbiter: true', () => {
     },
   )
 
-  it('recovers the durable keys of a crashed node when a new node takes over its node slot', async () => {
+  it('recovers the durable keys of a crashed node when another node starts in its place', async () => {
     await using t = await testApp(app, { arbiter: true, nodes: 4 })
     await t.nodes[3]!.leave()
     t.network.partition(['c'])
@@ -174,7 +174,7 @@ describe('testApp with arbiter: true', () => {
     await t.clock.until(() => t.nodes[0].data.read(Stored)?.has('2') === true)
   })
 
-  it('delivers all messages sent during a 3-second partition by retransmission after it heals', async () => {
+  it('retransmits and delivers all messages sent during a 3-second partition once the partition heals', async () => {
     await using t = await testApp(app, { arbiter: true })
     const probe = t.nodes[1].createProbe<string>()
     const where = () => refOf(t.nodes[1], Office).tell({ type: 'Where', replyTo: probe.ref })
@@ -191,7 +191,7 @@ describe('testApp with arbiter: true', () => {
     expect(await probe.receiveMessages(30)).toEqual(Array(30).fill('a'))
   })
 
-  it('removes a downed node within two seconds, and marks its MemberRemoved event as isReplaced', async () => {
+  it('removes a downed node within two seconds, and sets isReplaced in its MemberRemoved event', async () => {
     await using t = await testApp(app, { arbiter: true })
     const [a, b] = t.nodes
     const events = b.createProbe<ClusterEvent>()
@@ -203,7 +203,7 @@ describe('testApp with arbiter: true', () => {
   })
 
   it.each([50, 800])(
-    'completes a majority read within %i ms when another node crashes right after two of five nodes were evicted',
+    'completes a majority read within %i ms when a third of five nodes crashes right after two others were evicted',
     { tags: 'long' },
     async (timeoutMs) => {
       await using t = await testApp(app, { arbiter: true, nodes: 5 })
@@ -217,7 +217,7 @@ describe('testApp with arbiter: true', () => {
     },
   )
 
-  it('starts with no node fenced, and routes client calls through the side of a partition that can reach the store', async () => {
+  it('routes client calls to the side of a partition that can still reach the store', async () => {
     await using t = await testApp(app, { arbiter: true })
     expect(t.nodes.map(({ cluster }) => cluster.isFenced)).toEqual([false, false, false])
     t.network.partition(['c'])
@@ -226,7 +226,7 @@ describe('testApp with arbiter: true', () => {
   })
 
   it(
-    'is also supported by simulateApp, which injects store cutoffs, and by exploreApp',
+    'has counterparts in simulateApp, which also cuts nodes off from the store, and in exploreApp',
     { tags: 'long' },
     async () => {
       const cutOff = vi.spyOn(TestStore.prototype, 'cutOff')
@@ -252,7 +252,7 @@ describe('testApp with arbiter: true', () => {
   )
 
   it(
-    'supports network delays and the eviction of cut-off nodes in real time',
+    'supports network delays and the eviction of cut-off nodes under real: true',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app, { arbiter: true, real: true })
@@ -267,7 +267,7 @@ describe('testApp with arbiter: true', () => {
   )
 
   it(
-    'clears the timeouts of pending store requests when it stops in real time',
+    'clears the timeouts of pending store requests when it stops under real: true',
     { tags: 'long' },
     async () => {
       const t = await testApp(app, { arbiter: true, real: true, nodes: 1 })
@@ -312,7 +312,7 @@ it.each([false, true])(
   },
 )
 
-it('a new shard coordinator takes over when the injected link delay exceeds the sharding retry interval', async () => {
+it('a new shard coordinator takes over even if the injected network delay exceeds the sharding retry interval', async () => {
   await using t = await testApp(app, { sharding: { retryMs: 100 } })
   for (const { system } of t.nodes) injectedDelayMs.set(system.platform.network!, 400)
   t.network.delay(400)

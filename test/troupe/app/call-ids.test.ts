@@ -92,7 +92,7 @@ describe("an end user's call that is repeated with the same call id", () => {
     'failAfterTopUp',
     'hangAfterTopUp',
   ] as const)(
-    'does not repeat an external side effect keyed by self.callId when repeated after five minutes: %s',
+    'keeps self.callId stable, so that an external side effect keyed by it is not repeated five minutes later (method: %s)',
     async (method) => {
       await using s = await start()
       await s.callAsUser(method)
@@ -104,7 +104,7 @@ describe("an end user's call that is repeated with the same call id", () => {
     },
   )
 
-  it('does not repeat a side effect keyed by self.callId when the call id is derived from an idempotency key', async () => {
+  it('keeps self.callId stable under an idempotency key, so that an external side effect keyed by it is not repeated', async () => {
     await using s = await start()
 
     for (const _ of [1, 2]) await s.callAsUser('payOnly', 'key')
@@ -112,7 +112,7 @@ describe("an end user's call that is repeated with the same call id", () => {
     expect(s.keys).toHaveLength(1)
   })
 
-  it('is not run again after five minutes if it changed an entity through two nested calls', async () => {
+  it('is not run again five minutes later if it changed an entity through two levels of nested calls', async () => {
     await using s = await start()
     await s.callAsUser('addFarAway')
     await s.t.clock.advance('5m')
@@ -121,7 +121,7 @@ describe("an end user's call that is repeated with the same call id", () => {
   })
 
   it.each(['plain', 'look'] as const)(
-    'runs again after five minutes if the method neither read self.callId nor changed another entity: %s',
+    'runs again five minutes later if the method neither read self.callId nor changed another entity (method: %s)',
     async (method) => {
       await using s = await start()
       await s.callAsUser(method)
@@ -134,7 +134,7 @@ describe("an end user's call that is repeated with the same call id", () => {
   )
 
   it(
-    'is deduplicated for a day under an idempotency key, and afterward runs again together with its nested calls',
+    'is deduplicated for a day if it has an idempotency key, and afterward runs again together with its nested calls',
     { tags: 'long' },
     async () => {
       await using s = await start()
@@ -149,13 +149,13 @@ describe("an end user's call that is repeated with the same call id", () => {
   )
 })
 
-describe('a call with an idempotency key that fails after a nested change', () => {
+describe('a call with an idempotency key that fails after its nested call has changed another entity', () => {
   it.each([
     [true, 1, 0],
     [false, 2, 0],
     [undefined, 2, 1],
   ])(
-    'is run again on a repeat unless keepsFailures is true (keepsFailures: %s, runs: %i, warnings: %i)',
+    'runs again when it is repeated, unless keepsFailures is true (keepsFailures: %s, runs: %i, warnings: %i)',
     async (keepsFailures, runs, warnings) => {
       await using s = await start(keepsFailures === undefined ? {} : { keepsFailures })
       const call = () =>
@@ -174,7 +174,7 @@ describe('a call with an idempotency key that fails after a nested change', () =
     },
   )
 
-  it('logs the keepsFailures warning once per method, and not for nested reads or calls without a key', async () => {
+  it('causes a warning that suggests keepsFailures, once for each method', async () => {
     await using s = await start()
     await s.callAsUser('failAfterLook', 'a')
     await s.callAsUser('failAfterAdd')
@@ -185,7 +185,7 @@ describe('a call with an idempotency key that fails after a nested change', () =
     expect(s.warnings()).toBe(1)
   })
 
-  it('returns the stored failure to an end user under keepsFailures, whereas a failed call without self.call runs again', async () => {
+  it('returns its stored failure when an end user repeats it, if keepsFailures is true', async () => {
     await using s = await start({ keepsFailures: true })
 
     for (const _ of [1, 2]) expect(await s.callAsUser('failAfterAdd', 'a')).toBe('SOLD_OUT')

@@ -103,7 +103,7 @@ describe('the leftover rows of a deleted entity or trimmed stream', () => {
   })
 
   it(
-    'are erased after a restart without any call, while the rows of the recreated entity are kept',
+    'are erased after a restart even if the entity is not called, while the rows of the recreated entity are kept',
     { tags: 'long' },
     async () => {
       let delayMs = 0
@@ -118,7 +118,7 @@ describe('the leftover rows of a deleted entity or trimmed stream', () => {
     },
   )
 
-  it("are erased in the trim's own write if there are few, and in the background if there are many", async () => {
+  it('are erased in the same write as the trim if there are few, and in the background if there are many', async () => {
     await using t = await filled(2_500)
     await t.client.shop('s').keepLast(10)
     await t.clock.advance('1s')
@@ -165,7 +165,7 @@ describe('purging an entity', () => {
 })
 
 it(
-  'an entity delays further calls while 8 MiB of rows are waiting to be written',
+  'an entity delays further calls while 8 MiB of its collection and stream rows are waiting to be written',
   { tags: 'long' },
   async () => {
     const sizes: number[] = []
@@ -187,7 +187,7 @@ it('a call is retried when a collection read fails in the store, even if the met
   await t.clock.advance('1s')
 })
 
-it('while a member may run release 0.2.0, only calls that add collection or stream rows have to wait', async () => {
+it('while a cluster member may be on release 0.2.0, calls that add collection or stream rows wait, but other calls proceed', async () => {
   const { logger, phrases } = complaints()
   const { store, contentOf } = watchedStore()
   await using t = await testApp(app, { store, logger, nodes: 1 })
@@ -200,7 +200,7 @@ it('while a member may run release 0.2.0, only calls that add collection or stre
   expect([await waiting, phrases]).toEqual([1, []])
 })
 
-it('an app fails to start on a store without row support, and the error names its collections and streams', async () => {
+it('an app with collections or streams fails to start on a store without row support, and the error names them', async () => {
   const store = { ...watchedStore().store, rows: undefined } as never
   await expect(testApp(app, { store, nodes: 1 })).rejects.toMatchObject({
     code: 'START_FAILED',
@@ -246,7 +246,7 @@ it(
   },
 )
 
-it('a client reads consecutive stream entries from the start while concurrent appends keep trimming the stream', async () => {
+it("a client's stream read returns entries without gaps while concurrent calls keep appending to and trimming the stream", async () => {
   const device = entity('device', {
     state: {},
     streams: { readings: 0 },

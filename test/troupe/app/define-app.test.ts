@@ -5,7 +5,7 @@ import { expect, expectTypeOf, it } from 'vitest'
 
 const counter = entity('counter', { state: 0, methods: { add: (self) => ++self.state } })
 
-it('defineApp accepts an app without entities, which runs and has inferred types', async () => {
+it('defineApp accepts an app without entities, and that app runs and has inferred types', async () => {
   const app = defineApp({
     name: 'shop',
     actors: [actor('idle', () => Behaviors.ignore)],
@@ -18,13 +18,13 @@ it('defineApp accepts an app without entities, which runs and has inferred types
   expect(t.client.counter).toBeUndefined()
 })
 
-it('defineApp returns a copy with empty entities if they are omitted, and returns a complete app unchanged', () => {
+it('defineApp returns a copy with entities: {} if entities is omitted, and otherwise returns the given object', () => {
   const bare: App = defineApp(Object.freeze({ name: 'shop' }))
   expect(bare).toEqual({ name: 'shop', entities: {} })
   expect(defineApp(bare)).toBe(bare)
 })
 
-it('defineApp rejects entities that are undefined, misspelled, or missing although the type argument requires them', () => {
+it('defineApp rejects an entities option that is undefined, misspelled, or omitted although the type argument requires it', () => {
   expect(() => defineApp({ name: 'shop', entities: undefined as never })).toThrow('expected an app')
   // @ts-expect-error The option is misspelled.
   expect(() => defineApp({ name: 'shop', entites: { counter } })).toThrow('entites')
@@ -32,7 +32,7 @@ it('defineApp rejects entities that are undefined, misspelled, or missing althou
   defineApp<{ counter: typeof counter }>({ name: 'shop' })
 })
 
-it('defineApp keeps the types that programs written for 0.7 derive from it', () => {
+it('code for release 0.7 that derives types from defineApp, such as Parameters<typeof defineApp>, still compiles', () => {
   const keysOf = (options: Parameters<typeof defineApp>[0]) => Object.keys(options.entities)
   const app = defineApp({ name: 'shop', entities: { counter } })
   const untyped = defineApp(JSON.parse('{ "name": "loaded", "entities": {} }'))

@@ -169,7 +169,7 @@ describe('an entity call', () => {
   )
 
   it(
-    'causes no write if it changes nothing, and shares writes with concurrent calls',
+    'causes no store write if it changes nothing, and shares one write with concurrent calls',
     { tags: 'long' },
     async () => {
       const { store, writes } = ownStore()
@@ -186,7 +186,7 @@ describe('an entity call', () => {
   )
 
   it(
-    'does not reply or affect other entities while its state cannot be stored',
+    "gets no successful reply and changes no other entity while its entity's state cannot be stored",
     { tags: 'long' },
     async () => {
       const { store } = ownStore(async ({ id }) => {
@@ -207,7 +207,7 @@ describe('an entity call', () => {
   )
 
   it(
-    'is not applied by a retry already in flight if the caller received a rejection',
+    'is not applied later by a retry that is still in flight, once its caller has received a rejection',
     { tags: 'long' },
     async () => {
       let failures = 1
@@ -231,7 +231,7 @@ describe('an entity call', () => {
     },
   )
 
-  it('is validated by its schema', async () => {
+  it("has its arguments validated by the method's schema", async () => {
     await using t = await testApp(app)
     const a = t.client.box('a')
     await expect(a.addChecked(-1)).rejects.toMatchObject(code('INVALID_ARGUMENTS'))
@@ -239,7 +239,7 @@ describe('an entity call', () => {
     expect([await a.addChecked('2' as never), await a.addLater(3)]).toEqual([2, 5])
   })
 
-  it('suggests writing [schema] when the schema of a single argument is not in an array', async () => {
+  it('fails with the hint "write [schema]" if the schema for a single argument is not wrapped in an array', async () => {
     const note = entity('note', {
       state: '',
       schemas: { set: z.string() as StandardSchema },
@@ -259,7 +259,7 @@ describe('an entity call', () => {
   })
 
   it(
-    'succeeds after 12 seconds, but fails with METHOD_TIMED_OUT and changes nothing if it exceeds methodTimeout',
+    'may run for 12 seconds, but fails with METHOD_TIMED_OUT and changes nothing if it exceeds methodTimeout',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app)
@@ -279,7 +279,7 @@ describe('an entity call', () => {
     await expect(call).rejects.toThrow('gone')
   })
 
-  it("is limited by the node's mailboxCapacity when its type sets none", async () => {
+  it("is subject to the node's mailboxCapacity setting if its entity type sets no capacity", async () => {
     await using t = await testApp(app, { nodes: 1, sharding: { mailboxCapacity: 2 } })
     const handle = t.nodes[0].client.box('a')
     await handle.get()
@@ -337,7 +337,7 @@ describe('an idempotency key', () => {
     }
   })
 
-  it('cannot be reused with other arguments if the first call failed after a nested change', async () => {
+  it('cannot be reused with other arguments if the first call failed after its nested call changed another entity', async () => {
     await using t = await testApp(app)
     const keyed = t.client.box('a', { idempotencyKey: 'k' })
     await expect(keyed.addTo('b', 500)).rejects.toMatchObject(code('TOO_MUCH'))
@@ -345,7 +345,7 @@ describe('an idempotency key', () => {
   })
 
   it(
-    'does not enlarge later writes to the entity, and still deduplicates after log compaction and a restart',
+    "does not make the entity's later writes larger, and still deduplicates after receipts are compacted and the node restarts",
     { tags: 'long' },
     async () => {
       const { store, writes } = ownStore()
@@ -388,7 +388,7 @@ describe('calls and sends between entities', () => {
   })
 
   it(
-    'complete when two independent call chains deadlock on each other',
+    'complete even when two entities call each other at the same time from independent calls',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app)
@@ -400,7 +400,7 @@ describe('calls and sends between entities', () => {
   )
 
   it(
-    'are delivered in order once a failing target recovers, and do not block sends to other targets meanwhile',
+    'deliver queued sends in order once a failing target recovers, and meanwhile deliver sends to other targets',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app)
@@ -436,7 +436,7 @@ describe('a reminder', () => {
     ['with', () => memoryStore()],
     ['without', () => ownStore().store],
   ])(
-    'fires on time after a full restart unless it was canceled (store %s a due-time index)',
+    'fires on time after a restart of all nodes, unless it was canceled (store %s a due-time index)',
     { tags: 'long' },
     async (_, store) => {
       await using t = await testApp(app, { store: store() })
@@ -467,7 +467,7 @@ describe('a reminder', () => {
     },
   )
 
-  it('rejects a numeric timestamp in place of a delay, and accepts a Date far in the future', async () => {
+  it('cannot be scheduled with a numeric timestamp in place of a delay, but can with a Date far in the future', async () => {
     await using t = await testApp(app)
     await expect(t.client.box('a').remindAt(t.clock.now() + 1_000)).rejects.toThrow('new Date(')
     await t.client.box('a').remindAt(new Date('2100-01-01'))
@@ -561,7 +561,7 @@ describe('an app', () => {
   })
 
   it(
-    'becomes ready on a restarted node only after the replicated data has arrived',
+    'becomes ready on a restarted node only after that node has received the replicated CRDT data',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app, { sharding: { retryMs: 10 } })
@@ -573,7 +573,7 @@ describe('an app', () => {
     },
   )
 
-  it('hosts behavior-based entity types', async () => {
+  it('hosts an EntityType, whose entities are defined by an actor behavior', async () => {
     const echo = EntityType.create('echo', ({ id }) =>
       Behaviors.receive<{ replyTo: ActorRef<string> }>(({ replyTo }) => {
         replyTo.tell(id)
@@ -605,7 +605,7 @@ describe('an app', () => {
   )
 
   it.each([0, 1, 2] as const)(
-    'serves calls when node %i crashes, leaves or is partitioned',
+    'keeps serving calls when a node crashes, leaves or is partitioned (node index: %i)',
     { tags: 'long' },
     async (i) => {
       await using t = await testApp(app)

@@ -6,7 +6,7 @@ import { formatCallId } from '../../../packages/troupe/src/client/call-ids.ts'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
 import { complaints } from './watched-store.ts'
 
-it('the stored result of a sequence-numbered client call is erased after it expires, without a further call', async () => {
+it('the stored result of a client call is erased once it expires, even if the entity gets no further call', async () => {
   const store = memoryStore()
   const key = entity('key', { state: 0, methods: { issue: (self) => `secret-${++self.state}` } })
   let node!: RunningNode
@@ -80,7 +80,7 @@ const booksOf = async (t: Awaited<ReturnType<typeof shopApp>>) => ({
 })
 
 it.each(['shop', 'agent'] as const)(
-  'a task retrying a keyed call gets the stored failure for a day, and then the call and its nested calls run again (%s)',
+  'a task that retries a call with an idempotency key gets the stored failure for a day, and then the call runs again (%s)',
   { tags: 'long' },
   async (name) => {
     await using t = await shopApp()
@@ -93,7 +93,7 @@ it.each(['shop', 'agent'] as const)(
 )
 
 it.each(['shop', 'agent'] as const)(
-  'a keyed call retried every minute runs again exactly once, with its nested calls, after its stored failure expires (%s)',
+  'a failed call with an idempotency key that is retried every minute runs again exactly once after its stored failure expires (%s)',
   async (name) => {
     await using t = await shopApp()
     const buy = () =>

@@ -25,7 +25,7 @@ const logger = {
 }
 
 describe('the failure report of testApp', () => {
-  it('lists the passivated actors with the reason, and omits an actor that threw', async () => {
+  it('lists each passivated actor with the reason for its passivation, but not an actor that stopped by throwing', async () => {
     await using t = await testApp(app, { nodes: 1, logger, sharding: { passivateAfterMs: 2_000 } })
     await request(t.client.room('idle'), { type: 'Join' })
     await request(t.client.room('closed'), { type: 'Close' })
@@ -38,7 +38,7 @@ describe('the failure report of testApp', () => {
     )
   })
 
-  it("includes both an actor's exception and the test's own error under `await using`", async () => {
+  it("includes both an actor's exception and the test's own error when `await using` disposes the app", async () => {
     using printed = vi.spyOn(console, 'error').mockImplementation(ignore)
     const test = async (): Promise<void> => {
       await using t = await testApp(app, { nodes: 1, logger, strict: 'all' })

@@ -129,7 +129,7 @@ it("testApp's fetch handles bodies, headers and redirects like the standard fetc
   await expect(t.fetch('echo')).rejects.toThrow('a path such as')
 })
 
-it("testApp's fetch streams a response on virtual time until it is canceled, is aborted or its node crashes", async () => {
+it("testApp's fetch streams a response on virtual time until the body is canceled, the request is aborted or the node crashes", async () => {
   await using t = await testApp(appOf(plain))
   const open = async (init?: RequestInit) =>
     ((await t.fetch('/ticks', init)).body as ReadableStream<Uint8Array>).getReader()

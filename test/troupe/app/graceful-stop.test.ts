@@ -69,7 +69,7 @@ describe('a node that leaves the cluster', () => {
     ['the coordinator', 0],
     ['another node', 1],
   ] as const)(
-    'finishes a slow method that starts just before the queued calls are handed off (leaving node: %s)',
+    'finishes a slow method that starts just before the remaining queued calls move to another node (leaving node: %s)',
     { tags: 'long' },
     async (_, index) => {
       await using app = await jobs()
@@ -93,7 +93,7 @@ describe('a node that leaves the cluster', () => {
   )
 
   it(
-    'hands off its other shards without waiting for a slow method in one shard',
+    'hands off its other shards without waiting for the shard in which a slow method is running',
     { tags: 'long' },
     async () => {
       await using app = await jobs()
@@ -112,7 +112,7 @@ describe('a node that leaves the cluster', () => {
   )
 
   it(
-    'starts no new call in a shard that waits for a slow method, and hands those calls off in order',
+    'starts no new call in a shard that is waiting for a slow method, and the new calls run in order after the handoff',
     { tags: 'long' },
     async () => {
       await using app = await jobs({ sharding: { shards: 3 } })
@@ -134,7 +134,7 @@ describe('a node that leaves the cluster', () => {
     },
   )
 
-  it('serves the nested calls of a slow method, including calls into its own shard and calls that return via another node', async () => {
+  it('still runs the nested calls of a slow method, including those that reach its own shard directly or via another node', async () => {
     await using app = await jobs({ sharding: { shards: 3 } })
     const [slow, neighbour] = app.idsOn(1)
     const [remote] = app.idsOn(2)
@@ -156,7 +156,7 @@ describe('a node that leaves the cluster', () => {
   })
 
   it(
-    'serves a nested call that is queued behind another slow method',
+    'still runs a nested call that is queued behind a slow method of the target entity',
     { tags: 'long' },
     async () => {
       await using app = await jobs({ sharding: { shards: 3 } })
@@ -178,7 +178,7 @@ describe('a node that leaves the cluster', () => {
   )
 
   it(
-    'serves two nested calls to the same entity in sequence, without waiting for a retry',
+    'runs two nested calls to the same entity one after the other, so that neither has to wait for a retry',
     { tags: 'long' },
     async () => {
       await using app = await jobs({ sharding: { shards: 3 } })
@@ -199,7 +199,7 @@ describe('a node that leaves the cluster', () => {
   )
 
   it(
-    'serves a nested call that is still queued when other queued calls are handed off, without waiting for a retry',
+    'runs a queued nested call itself instead of handing it off, so that the call does not have to wait for a retry',
     { tags: 'long' },
     async () => {
       await using app = await jobs({ sharding: { shards: 3 } })
@@ -221,7 +221,7 @@ describe('a node that leaves the cluster', () => {
   )
 
   it(
-    'finishes a method that starts during the shutdown, and its nested calls, when it is the last node',
+    'finishes a method that starts during the shutdown, including its nested calls, if it is the last node',
     { tags: 'long' },
     async () => {
       await using app = await jobs({ nodes: 1 })
@@ -243,7 +243,7 @@ describe('a node that leaves the cluster', () => {
   )
 
   it(
-    'finishes a slow method when the shard coordinator has crashed',
+    "finishes a slow method even if the shard coordinator's node has crashed",
     { tags: 'long' },
     async () => {
       await using app = await jobs({ cluster: { stableAfterMs: 300_000 } })
@@ -268,7 +268,7 @@ describe('a node that leaves the cluster', () => {
   )
 
   it.each([1, 3])(
-    'stops an entity by force within 48 seconds, even if its methodTimeout is longer (%i nodes)',
+    "stops a busy entity by force within 48 seconds, even if the entity's methodTimeout is longer (%i nodes)",
     { tags: 'long' },
     async (nodes) => {
       await using app = await jobs({ nodes }, 600_000)
@@ -284,7 +284,7 @@ describe('a node that leaves the cluster', () => {
     },
   )
 
-  it('honors a configured leaveTimeoutMs, and the interrupted method runs again on another node', async () => {
+  it('interrupts a method at the configured leaveTimeoutMs, and the method runs again on another node', async () => {
     await using app = await jobs({ sharding: { leaveTimeoutMs: 4_000 } })
     const [id] = app.idsOn(1)
     const result = app.t.nodes[0].client.job(id).run('slow', [{ ms: 20_000 }])
@@ -321,7 +321,7 @@ describe('a shard rebalance after a node joins', () => {
   })
 
   it(
-    'completes a method that starts during the handoff and calls back into its own shard via another node',
+    'lets a method finish that starts during the handoff and calls back into its own shard via another node',
     { tags: 'long' },
     async () => {
       await using app = await jobs({ nodes: 2, sharding: { shards: 2, rebalanceMs: 1_000 } })

@@ -48,7 +48,7 @@ async function storeWith(count: number, app: typeof plain = plain, store = memor
 
 describe('a new index', () => {
   it(
-    'is backfilled despite a leader crash and concurrent changes, with fewer than 200 entities in memory',
+    'is backfilled despite a leader crash and concurrent changes, while fewer than 200 of 1,200 entities are in memory at once',
     { tags: 'long' },
     async () => {
       const store = await storeWith(1_200)
@@ -82,7 +82,7 @@ describe('a new index', () => {
   )
 
   it(
-    'is incomplete until every member declares it, and again after a member without the index writes',
+    'is incomplete until every member declares it, and becomes incomplete again when a member without the index changes an entity',
     { tags: 'long' },
     async () => {
       const app = { ...plain }
@@ -117,7 +117,7 @@ describe('a new index', () => {
     [NaN, /is NaN.*under defaults$/],
     [null, /or a Date$/],
   ])(
-    'suggests `defaults` in its INVALID_KEY error only for a value that a missing field could cause: %s',
+    'rejects an invalid key with INVALID_KEY, and suggests `defaults` for undefined and NaN but not for null (key part: %s)',
     async (part, message) => {
       await using t = await testApp(indexed, { nodes: 1 })
       await expect(t.client.item('a').set(part as number)).rejects.toMatchObject({
@@ -127,7 +127,7 @@ describe('a new index', () => {
     },
   )
 
-  it("stores a field's default value in the state, so that state and index entry agree after the default changes", async () => {
+  it('on a field with a default writes that default into the state, so that state and index still agree after the default changes', async () => {
     const store = await storeWith(1)
     for (const size of [99, 1]) {
       const item = entity('item', {
@@ -145,7 +145,7 @@ describe('a new index', () => {
   })
 
   it(
-    'makes find fail and name the entities that cannot be indexed or loaded, until they are fixed or purged',
+    'makes find() fail with the IDs of entities that cannot be indexed or loaded, until those entities are fixed or purged',
     { tags: 'long' },
     async () => {
       const store = await storeWith(3)
@@ -183,7 +183,7 @@ describe('a new index', () => {
   )
 })
 
-it('an index backfill counts an entity as done only after a node that declares the index has stored its entry', async () => {
+it('an index backfill does not count an entity as indexed if its node lacks the index or the store refuses the write', async () => {
   const store = await storeWith(1)
   const other = appOf(entity('item', { ...base, indexes: { other: byPrice } }))
   {
@@ -200,7 +200,7 @@ it('an index backfill counts an entity as done only after a node that declares t
   expect(await find()).toEqual(['0'])
 })
 
-describe('find on an entity type with migrate', () => {
+describe('find() on an entity type with a migrate function', () => {
   const migrating = (migrate: (old: Item) => Item) =>
     appOf(entity('item', { ...base, indexes: { byPrice }, version: 2, migrate: migrate as never }))
   const prices = async (app: typeof indexed, store: PersistenceStore, from?: number) => {
@@ -226,7 +226,7 @@ describe('find on an entity type with migrate', () => {
   })
 })
 
-it('index entries survive a Drop repair of a reminder, and are erased by a Purge', async () => {
+it("an entity's index entries remain when an operator drops its reminder, and are erased when the entity is purged", async () => {
   const store = await storeWith(2, indexed)
   await using t = await testApp(indexed, { store, nodes: 1 })
   const node = nodes[0] as RunningNode
@@ -241,7 +241,7 @@ it('index entries survive a Drop repair of a reminder, and are erased by a Purge
   expect(await ids(t.client.item.find('byPrice'))).toEqual(['0'])
 })
 
-it('find works inside setup when the store is new', async () => {
+it("find() works inside the app's setup() when the store is new", async () => {
   let found: unknown
   const app = defineApp({
     name: 'items',
@@ -252,7 +252,7 @@ it('find works inside setup when the store is new', async () => {
   expect(found).toEqual([])
 })
 
-it('find inside setup fails with INDEX_INCOMPLETE if the index needs a backfill, which starts only after setup', async () => {
+it("find() inside the app's setup() fails with INDEX_INCOMPLETE if the index still needs a backfill", async () => {
   const app = defineApp({
     name: 'items',
     entities: indexed.entities,
@@ -263,7 +263,7 @@ it('find inside setup fails with INDEX_INCOMPLETE if the index needs a backfill,
   )
 })
 
-it('find rejects an unknown index, an invalid key or an invalid option with a specific error code', async () => {
+it('find() rejects an unknown index, an invalid key or an invalid option with a specific error code', async () => {
   await using t = await testApp(indexed, { nodes: 1 })
   const find = t.client.item.find.bind(undefined) as (...args: unknown[]) => AsyncIterable<never>
   for (const [code, ...args] of [
@@ -281,7 +281,7 @@ it('find rejects an unknown index, an invalid key or an invalid option with a sp
   await expect(all(find('byPrice'))).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' })
 })
 
-it('list fails with STORE_UNAVAILABLE while the store is down, and with CIRCUIT_OPEN after repeated failures, as in 0.2.0', async () => {
+it('list() fails with STORE_UNAVAILABLE while the store is down, and with CIRCUIT_OPEN after repeated failures, as in release 0.2.0', async () => {
   await using t = await testApp(
     defineApp({ name: 'shop', entities: { item: entity('item', base) } }),
   )

@@ -56,14 +56,14 @@ it('a node logs only ten errors when an access rule throws for 50 subscribers', 
   expect(phrases).toHaveLength(10)
 })
 
-it('a node logs only ten errors when a method throws in 50 calls from a user', async () => {
+it('a node logs only ten errors when a method throws in 50 calls from an end user', async () => {
   const { logger, phrases } = complaints()
   await using t = await testApp(app, { logger, nodes: 1 })
   await Promise.all(range(50).map(() => codeOf(t.client.room('r', { as }).pay())))
   expect(phrases).toEqual(range(10).map(() => 'method threw an unexpected error for a user'))
 })
 
-it("an entity limits each user's share of its subscriptions, without affecting other users", async () => {
+it("an entity refuses a user's further watches beyond the per-user limit, but accepts the watches of other users", async () => {
   await using t = await testApp(app)
   const watch = (id: string) =>
     open(t.client.room.watch('r', { as: { id } }).echo('x'.repeat(16_000)))
@@ -76,7 +76,7 @@ it("an entity limits each user's share of its subscriptions, without affecting o
   expect(await codeOf(watch('eve').next())).toBe('none')
 })
 
-it('a user gets a generic error, not the code INVALID_ARGUMENTS, when a nested call has invalid arguments', async () => {
+it("a nested call's INVALID_ARGUMENTS reaches a user as a plain Error that names the code in its message", async () => {
   await using t = await testApp(app)
   expect(await codeOf(t.client.room('r').pay())).toBe('INVALID_ARGUMENTS')
   await expect(t.client.room('r', { as }).pay()).rejects.toMatchObject({

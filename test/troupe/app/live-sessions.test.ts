@@ -113,7 +113,7 @@ async function start(options: TestAppOptions = {}, settings = {}) {
 }
 
 describe('a WebSocket session', () => {
-  it("rejects calls with TOO_MANY_REQUESTS when its user's waiting calls take too much of waitingBytesMax", async () => {
+  it("rejects calls with TOO_MANY_REQUESTS when its user's queued calls take too large a share of the waitingBytesMax limit", async () => {
     await using node = await start({}, { waitingBytesMax: 1_000_000 })
     const ann = node.connect('ann')
     await node.advance(1)
@@ -126,7 +126,7 @@ describe('a WebSocket session', () => {
     expect(ann.count('result') + ann.count('error')).toBe(10)
   })
 
-  it('shares a pending token check with an earlier connection that presented the same token', async () => {
+  it('shares one token check with another connection that presents the same token while that check is pending', async () => {
     await using node = await start()
     const get = vi.spyOn(node.users, 'get').mockReturnValue(Promise.resolve({ id: 'ann' }))
     const peers = [node.connect('ann'), node.connect('ann')]
@@ -140,7 +140,7 @@ describe('a WebSocket session', () => {
   })
 
   it(
-    'handles fuzzed frames without internal errors, exposes nothing outside `access`, and frees its resources',
+    'survives fuzzed frames without internal errors or resource leaks, and reveals nothing that the access rules forbid',
     { tags: 'long' },
     async () => {
       await using s = await start()
@@ -177,7 +177,7 @@ describe('a WebSocket session', () => {
     },
   )
 
-  it('replies FORBIDDEN to an internal name, and to a name that is allowed only for another kind of request', async () => {
+  it('replies FORBIDDEN to a request for an internal name or of the wrong kind, such as a watch on a method', async () => {
     await using s = await start()
     const peer = s.connect('ann')
     await s.advance(1)
@@ -196,7 +196,7 @@ describe('a WebSocket session', () => {
   })
 
   it(
-    'requests a new token after five minutes, and closes unless the token identifies the same caller',
+    'asks the client for a new token after five minutes, and closes unless the new token identifies the same caller',
     { tags: 'long' },
     async () => {
       await using s = await start()
@@ -224,7 +224,7 @@ describe('a WebSocket session', () => {
     },
   )
 
-  it('closes when the client sends no token, does not respond to pings, or does not read', async () => {
+  it('closes when the client sends no token, does not respond to pings, or does not read its frames', async () => {
     await using s = await start()
     const peers = [
       s.connect(),
@@ -242,7 +242,7 @@ describe('a WebSocket session', () => {
     await s.expectNothingHeld()
   })
 
-  it('stops sending stream pages to a client that does not read, and counts the waiting pages as buffered bytes', async () => {
+  it('stops sending stream entries to a client that does not read, and counts the unsent entries in bufferedBytes', async () => {
     await using s = await start()
     await s.t.client.room('r').post('x'.repeat(600_000))
     const peer = s.connect('ann', { reads: false })
@@ -255,7 +255,7 @@ describe('a WebSocket session', () => {
   })
 
   it(
-    'closes when the client keeps calling without reading, or buffers the most while the node is short of memory',
+    'closes if its client keeps calling without reading replies, or if it buffers large frames while the node is short of memory',
     { tags: 'long' },
     async () => {
       await using s = await start()
@@ -292,7 +292,7 @@ describe('a WebSocket session', () => {
     expect([fast.closed, other.isPaused]).toEqual([undefined, false])
   })
 
-  it("shares a rate limit with the user's other connections, and counts the number of argument values against it", async () => {
+  it("shares a rate limit with the user's other connections, and calls with many argument values use up that limit", async () => {
     await using s = await start()
     const peers = range(5).map(() => s.connect('ann'))
     await s.advance(1)
@@ -328,7 +328,7 @@ describe('a WebSocket session', () => {
   })
 
   it(
-    'does not retain the frame that opened a subscription in memory',
+    'does not keep the request frame of an open subscription in memory',
     { tags: 'long' },
     async () => {
       setFlagsFromString('--expose-gc')
@@ -345,7 +345,7 @@ describe('a WebSocket session', () => {
     },
   )
 
-  it('is refused beyond 100 connections per user, and the oldest unauthenticated session is closed when there are too many', async () => {
+  it('is refused beyond 100 connections per user, and the oldest unauthenticated one is closed when the node has too many', async () => {
     await using s = await start()
     const peers = [...range(101).map(() => s.connect('ann')), s.connect('bob')]
     await s.advance(1)
@@ -358,7 +358,7 @@ describe('a WebSocket session', () => {
   })
 })
 
-it('SocketClient keeps retrying when a retry gets TOO_MANY_REQUESTS, but fails a first attempt with that code', async () => {
+it('SocketClient fails a call whose first attempt gets TOO_MANY_REQUESTS, but keeps retrying if a retry gets that code', async () => {
   const sockets: { events: SocketEvents; refs: number[] }[] = []
   const timers = new Map<() => void, number>()
   const client = new SocketClient(
@@ -401,7 +401,7 @@ it('SocketClient keeps retrying when a retry gets TOO_MANY_REQUESTS, but fails a
   expect([refs.length, await retried, await fresh]).toEqual([1, 1, 'TOO_MANY_REQUESTS'])
 })
 
-it('an entity serves no query after a write with an unknown outcome until that write can no longer take effect', async () => {
+it('after a store write with an unknown outcome, an entity serves no query until that write can no longer take effect', async () => {
   const steps: (() => unknown)[] = []
   const { store, counts } = watchedStore(() => steps.shift()?.())
   await using s = await start({ store })

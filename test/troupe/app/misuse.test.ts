@@ -58,7 +58,7 @@ it.each([
   ['Get', 'ab', []],
   ['ChangeAndWrite', 'ab', []],
 ])(
-  "strict: 'warnings' reports DurableState misuse that strict: 'all' ignores (command: %s, ids: %s, warnings: %s)",
+  "testApp reports DurableState misuse under strict: 'warnings', but not under strict: 'all' (command: %s, ids: %s, warnings: %s)",
   async (type, ids, warnings) => {
     for (const strict of ['all', 'warnings'] as const) {
       expect(printed).toEqual([])
@@ -71,7 +71,7 @@ it.each([
 )
 
 it.each(['tags', 'lists'])(
-  'testApp prints a warning when an update function returns a different CRDT (key: %s)',
+  'testApp prints a warning when an update function returns a different CRDT instance than it was given (key: %s)',
   async (key) => {
     await using t = await testApp(app, { nodes: 1 })
     const { data } = t.nodes[0]
@@ -106,7 +106,7 @@ it('storing an actor ref in entity state fails with an error that names the fiel
   await expect(t.client.job('a').keepRef()).rejects.toThrow('state.desk is an actor ref')
 })
 
-it('mergeState suggests base64 when it is given encoded bytes that were passed through JSON', () => {
+it('mergeState throws an error that suggests base64 when it is given encoded bytes that were passed through JSON', () => {
   const sent = JSON.parse(JSON.stringify(encodeState(GSet.create())))
   expect(() => mergeState(GSet.create(), sent)).toThrow('base64')
 })
@@ -115,7 +115,7 @@ it('entity() rejects a function as the initial state, and asks for the value ins
   expect(() => entity('user', { state: () => ({}), methods: {} })).toThrow('pass the initial value')
 })
 
-it('an asynchronous access rule rejects with FORBIDDEN, and testApp prints that rules must be synchronous', async () => {
+it('a call under an asynchronous access rule fails with FORBIDDEN, and testApp prints that rules must be synchronous', async () => {
   const access = { open: (async () => true) as never }
   const door = entity('door', { state: 0, methods: { open: () => 1 }, access })
   await using t = await testApp(defineApp({ name: 'a', entities: { door } }), { nodes: 1 })
@@ -218,7 +218,7 @@ it.each<[string, RegExp, (t: Kitchen, isWrong: boolean) => unknown]>([
     },
   ],
 ])(
-  "strict: 'warnings' reports a mistake but not its corrected form, and strict: 'all' does not report it: %s",
+  "testApp reports a mistake under strict: 'warnings', but not under strict: 'all' or once the mistake is fixed: %s",
   async (_, warning, run) => {
     for (const [strict, isWrong] of [
       ['all', true],
@@ -235,7 +235,7 @@ it.each<[string, RegExp, (t: Kitchen, isWrong: boolean) => unknown]>([
   },
 )
 
-it("strict: 'warnings' stops an endless loop of messages to self, and the actor keeps working afterward", async () => {
+it("testApp with strict: 'warnings' stops an endless loop of messages to self, and the actor keeps working afterward", async () => {
   await using t = await open('warnings')
   for (const left of [Infinity, 0]) {
     refOf(t.nodes[0], Loop).tell({ type: 'Again', left })
@@ -250,7 +250,7 @@ it("strict: 'warnings' stops an endless loop of messages to self, and the actor 
   expect(t.errors.splice(0)).toMatchObject([{ message: expect.stringContaining('in a loop') }])
 })
 
-it('calling a CRDT method on a replicator reply throws an error that suggests data.read', async () => {
+it('calling a CRDT method on the reply of data.update or data.get throws an error that suggests data.read', async () => {
   await using t = await open('warnings')
   const { data } = t.nodes[0]
   const updated = await data.update(Labels, (labels) => labels.add('tea'))

@@ -77,7 +77,7 @@ async function flood(method: Method, options: { shedsNestedCalls?: boolean }) {
 }
 
 it.each(['place', 'catches'] as const)(
-  'with shedsNestedCalls, an overloaded app keeps replying, and a method whose nested call is shed has no effect: %s',
+  'with shedsNestedCalls, an overloaded app keeps replying, and a method whose nested call is shed has no effect (method: %s)',
   { tags: 'long' },
   async (method) => {
     const { replies, placed, reserved, paid, warnings } = await flood(method, {
@@ -90,7 +90,7 @@ it.each(['place', 'catches'] as const)(
 )
 
 it.each(['paysFirst', 'readsCallId'] as const)(
-  'shedsNestedCalls sheds no nested call of a method that has already changed another entity or read self.callId: %s',
+  'shedsNestedCalls does not shed a nested call if the calling method has already changed another entity or read self.callId: %s',
   { tags: 'long' },
   async (method) => {
     expect(await flood(method, { shedsNestedCalls: true })).toMatchObject({
@@ -101,7 +101,7 @@ it.each(['paysFirst', 'readsCallId'] as const)(
 )
 
 it.each(['paysMeanwhile', 'doesNotWait'] as const)(
-  'a shed nested call still runs if its method makes another call concurrently or does not await it: %s',
+  'a nested call that was shed under overload still runs later if its caller did not await it or made another call concurrently: %s',
   { tags: 'long' },
   async (method) => {
     const { placed, reserved, paid } = await flood(method, { shedsNestedCalls: true })
@@ -110,7 +110,7 @@ it.each(['paysMeanwhile', 'doesNotWait'] as const)(
   },
 )
 
-it('a nested call that must run after being shed is not shed a second time', async () => {
+it('an unawaited nested call that is sent again after being shed under overload is not shed a second time', async () => {
   const { shed, unawaited, placed } = await flood('doesNotWait', { shedsNestedCalls: true })
 
   // Each other run was ended by one refusal, and the first calls met no backlog.
@@ -118,7 +118,7 @@ it('a nested call that must run after being shed is not shed a second time', asy
   expect(shed - (unawaited - placed)).toBeLessThan(placed)
 })
 
-it('a node logs one warning that suggests shedsNestedCalls when nested calls pile up, unless the option is false', async () => {
+it('a node logs one warning that suggests shedsNestedCalls when nested calls pile up, unless shedsNestedCalls is set to false', async () => {
   expect(await flood('place', {})).toMatchObject({
     placed: 60,
     warnings: [expect.stringContaining('shedsNestedCalls')],

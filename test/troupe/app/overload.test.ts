@@ -124,7 +124,7 @@ describe("a node's entity memory management", () => {
     ['until they have stopped', true, 1],
     ['for a second at most', false, 1_000],
   ])(
-    'delays loading an entity while evicted entities still hold much memory: %s',
+    'delays loading an entity while evicted entities that are still stopping use too much memory: %s',
     async (_, stop, ms) => {
       const { store, counts } = watchedStore()
       await using app = await start({}, { store })
@@ -143,7 +143,7 @@ describe("a node's entity memory management", () => {
   )
 
   it(
-    'counts receipts toward the limit, and still deduplicates their idempotency keys after passivation',
+    'counts the receipts of idempotency keys toward memoryBytesMax, and still deduplicates those keys after passivation',
     { tags: 'long' },
     async () => {
       await using app = await start({ memoryBytesMax: 40_000 })
@@ -177,7 +177,7 @@ describe("a node's entity memory management", () => {
     expect(app.node.budget.subscribedBytes).toBe(0)
   })
 
-  it('passivates entities without a state within seconds, even when memory is available', async () => {
+  it('passivates entities that have no state within seconds, even when memory is available', async () => {
     await using app = await start()
     await app.t.client.stock('stored').fill(1)
     for (const i of range(10)) await app.t.client.stock(`unknown-${i}`).length()
@@ -188,9 +188,9 @@ describe("a node's entity memory management", () => {
   })
 })
 
-describe("a node's budget for waiting calls", () => {
+describe("a node's memory budget for queued calls (waitingBytesMax)", () => {
   it(
-    'first refuses external requests for the entity with the largest backlog, then all external requests, but no internal calls',
+    'as it fills, refuses external requests first for the busiest entity and then for all, but never refuses internal calls',
     { tags: 'long' },
     async () => {
       await using app = await start({ waitingBytesMax: 200_000 })
@@ -215,7 +215,7 @@ describe("a node's budget for waiting calls", () => {
     },
   )
 
-  it('identifies the entity with the most waiting bytes, even when its oldest call is small', async () => {
+  it("identifies the entity with the most queued bytes, even when that entity's oldest call is small", async () => {
     await using app = await start({ waitingBytesMax: 1_000_000 })
     const { t, node } = app
     const call = (id: string, args: unknown[]) =>
@@ -229,7 +229,7 @@ describe("a node's budget for waiting calls", () => {
   })
 
   it(
-    "refuses external requests forwarded by another node while the node's own calls fill the budget",
+    'refuses an external request that another node forwarded while internal calls fill the budget',
     { tags: 'long' },
     async () => {
       await using app = await start({ waitingBytesMax: 200_000 }, { nodes: 2 })
@@ -252,7 +252,7 @@ describe("a node's budget for waiting calls", () => {
   )
 
   it(
-    'postpones excess sends to a slow entity in the store, while sends to other entities are delivered',
+    'leaves excess sends to a slow entity in the store for later, while sends to other entities are delivered',
     { tags: 'long' },
     async () => {
       await using app = await start({ waitingBytesMax: 200_000, memoryBytesMax: 1 })
@@ -296,7 +296,7 @@ describe('load shedding by queueing time', () => {
   }
 
   it(
-    'keeps replying at full capacity under sustained overload, and applies no refused call',
+    'keeps an entity replying at full capacity under sustained overload, and applies no refused call',
     { tags: 'long' },
     async () => {
       await using app = await start()
@@ -323,7 +323,7 @@ describe('load shedding by queueing time', () => {
     },
   )
 
-  it('hides the OVERLOADED code when a method throws it, because the code would imply that the method did not run', async () => {
+  it('strips the OVERLOADED code from an error that a method throws, because the code would imply that the method did not run', async () => {
     await using app = await start()
 
     await expect(app.t.client.stock('a').relay()).rejects.toSatisfy(
@@ -332,7 +332,7 @@ describe('load shedding by queueing time', () => {
   })
 
   it(
-    'drops the calls of disconnected clients under sustained overload',
+    'drops the queued calls of disconnected clients under sustained overload',
     { tags: 'long' },
     async () => {
       await using app = await start()
@@ -374,14 +374,18 @@ describe('load shedding by queueing time', () => {
       }),
     ).then((each) => new Set(each.flat()))
 
-  it('sheds no call from a steady queue that meets its deadlines', { tags: 'long' }, async () => {
-    await using app = await start()
+  it(
+    'sheds no call from a queue of steady length whose calls meet their deadlines',
+    { tags: 'long' },
+    async () => {
+      await using app = await start()
 
-    expect(await loop(18, 5, () => app.request('a', 2_000))).toEqual(new Set(['ok']))
-  })
+      expect(await loop(18, 5, () => app.request('a', 2_000))).toEqual(new Set(['ok']))
+    },
+  )
 
   it(
-    'still runs the calls of disconnected clients, even a burst of them, when the queue is steady',
+    'still runs the calls of disconnected clients, even a burst of them, while the queue is not growing',
     { tags: 'long' },
     async () => {
       await using app = await start()
@@ -425,7 +429,7 @@ describe('load shedding by queueing time', () => {
 })
 
 describe("asynchronous argument validation of a user's call", () => {
-  it("does not delay other users, and preserves the order of that user's calls", async () => {
+  it("does not delay the calls of other users, and preserves the order of the same user's calls", async () => {
     await using app = await start()
     const as = (id: string) => app.t.client.stock('a', { as: { id } })
     const refused = range(20).map(() => outcomeOf(as('eve').post('hi')))
@@ -460,7 +464,7 @@ describe("asynchronous argument validation of a user's call", () => {
 
 describe("a node's diagnostics", () => {
   it(
-    'export call latency, failures by code and waiting calls, and identify the busiest entity',
+    'report call latency, failures by error code, the number of queued calls, and the busiest entity',
     { tags: 'long' },
     async () => {
       await using app = await start()
@@ -491,7 +495,7 @@ describe("a node's diagnostics", () => {
     },
   )
 
-  it('include the underlying cause in the lastError of a reminder, a send and a task', async () => {
+  it('include the underlying cause in the lastError field of a failing reminder, send or task', async () => {
     await using app = await start()
     for (const method of ['later', 'queue', 'begin'] as const)
       await app.t.client.stock('a')[method]()
@@ -520,7 +524,7 @@ describe('the settings option of defineApp', () => {
     )
   })
 
-  it('applies under testApp unless a test option overrides it, except for deployment settings such as host and minMembers', async () => {
+  it('also applies under testApp, except for values that a test option overrides and deployment settings such as host', async () => {
     const cluster = { host: '192.0.2.1', minMembers: 5, roles: ['shop'] }
     await using app = await start(
       { cluster, sharding: { passivateAfterMs: 1_000, shards: 700 } },
@@ -557,7 +561,7 @@ describe("a node's use of the store", () => {
   }
 
   it(
-    'reads at most 24 records for a metrics scrape, and still counts all 15 failing reminders among 100 healthy ones',
+    'reads at most 24 entity records to count 15 failing reminders among 100 healthy ones for a metrics scrape',
     { tags: 'long' },
     async () => {
       await using app = await spied()
@@ -573,7 +577,7 @@ describe("a node's use of the store", () => {
     },
   )
 
-  it('resumes each poll for due work from the last position, and still finds work written with a past due time', async () => {
+  it('continues each poll for due reminders where the last poll ended, but still finds a reminder written with a past due time', async () => {
     await using app = await spied()
     const { t, store } = app
     await t.client.timer('model').set('ring', 3_600_000)

@@ -85,9 +85,9 @@ async function withBoards() {
 afterEach(() => void vi.restoreAllMocks())
 
 describe.each([{}, { version: 2, indexVersion: 1 }])(
-  'a release that adds defaults, with the options %o',
+  'a release that adds `defaults` to an entity type (options: %o)',
   (options) => {
-    it('applies the defaults to stored states and rows on every read path, without a write for a query, find or stream read', async () => {
+    it('applies the defaults to stored states and rows on every kind of read, and queries, find and stream reads write nothing', async () => {
       await using t = await withBoards()
       const { board } = await t.deploy(second(options))
       const before = await t.stored('a')
@@ -108,7 +108,7 @@ describe.each([{}, { version: 2, indexVersion: 1 }])(
       expect(await board('new').members()).toEqual([])
     })
 
-    it('stores the upgraded state when a method first assigns it, and writes nothing on an identical second assignment', async () => {
+    it('stores the state with the new fields when a method first assigns self.state, and writes nothing on an identical assignment', async () => {
       await using t = await withBoards()
       const { board } = await t.deploy(second(options))
       await board('a').assign()
@@ -121,8 +121,8 @@ describe.each([{}, { version: 2, indexVersion: 1 }])(
   },
 )
 
-describe('entity defaults', () => {
-  it("keep a new field's value through a rollback, and restore the default if a method removes the field", async () => {
+describe("an entity's field defaults (the defaults and rowDefaults options)", () => {
+  it("keep a new field's value through a rollback, and restore the default if a method deletes the field", async () => {
     await using t = await withBoards()
     const { board, wall } = await t.deploy(second())
     expect([await board('a').join('bob'), await wall('b').join('eve')]).toEqual([2, 2])
@@ -145,10 +145,13 @@ describe('entity defaults', () => {
     [{ rowDefaults: { cards: 1 } }, 'rowDefaults.cards must be an object'],
     [{ indexVersion: 2 }, 'indexVersion 2 must not be above version 1'],
     [{ indexVersion: 0 }, 'indexVersion must be a positive'],
-  ])('are rejected with an error that names the invalid option: %o', (options, message) => {
-    const given = { state: {}, collections: { cards: {} }, methods: {}, ...options }
-    expect(() => entity('board', given as never)).toThrow(`entity board: ${message}`)
-  })
+  ])(
+    'are rejected if they are invalid, with an error that names the option: %o',
+    (options, message) => {
+      const given = { state: {}, collections: { cards: {} }, methods: {}, ...options }
+      expect(() => entity('board', given as never)).toThrow(`entity board: ${message}`)
+    },
+  )
 
   it('are type-checked against the state and row types', () => {
     const type = entity('board', {
@@ -164,7 +167,7 @@ describe('entity defaults', () => {
   })
 })
 
-it('after a rollback, find returns an entity stored in a later version, but reading its state throws', async () => {
+it('after a rollback, find() still returns an entity whose state has a newer version, but reading that state throws', async () => {
   await using t = await withBoards()
   await (await t.deploy(second({ version: 2, indexVersion: 1 }))).board('a').join('bob')
   await t.deploy(v1)
@@ -221,12 +224,12 @@ describe("testApp's deploy", () => {
     () => mixes(false),
   )
   it(
-    'in real time, runs two releases side by side, keeps the new release after a restart, and rolls back',
+    'runs two releases side by side, keeps the new release after a restart, and rolls back, also under real: true',
     { tags: 'long', timeout: 120_000 },
     () => mixes(true),
   )
 
-  it('rejects an unknown node or another app name before stopping any node, and rejects if the release fails to start', async () => {
+  it('rejects an unknown node or a different app name before it stops any node, and rejects if the new release fails to start', async () => {
     await using t = await withBoards()
     await expect(t.deploy(v1, { nodes: ['a', 'x'] })).rejects.toThrow('there is no node x')
     await expect(t.deploy({ ...v1, name: 'other' })).rejects.toThrow('have the same name')
@@ -256,7 +259,7 @@ describe("testApp's deploy", () => {
     [13_000, ['start', 'returned after abort', 'disposed', 'start']],
     [1e9, ['start', 'disposed', 'start']],
   ])(
-    'waits a limited time for a running task, and starts no new task before disposing the dependencies (task: %d ms)',
+    'waits a limited time for a running task, and starts no further task before the old dependencies are disposed (task: %d ms)',
     async (ms, expected) => {
       const events: string[] = []
       const job = entity('job', {
@@ -301,7 +304,7 @@ describe('a state field added in a later release', () => {
   }
 
   it.each([{}, { version: 2, migrate: (old: object) => old }])(
-    'keeps an explicitly assigned value that equaled the default when a later release changes the default (options: %o)',
+    'keeps an explicitly assigned value when a later release changes the default, even if it equaled the old default (options: %o)',
     async (options) => {
       const defaultsOf = (value: boolean) => ({ isPublic: value, mail: { isWeekly: value } })
       await using t = await testApp(release({}), { nodes: 1 })
@@ -318,7 +321,7 @@ describe('a state field added in a later release', () => {
     },
   )
 
-  it('causes one warning if migrate returns undefined or NaN for it, unlike a field that was already undefined', async () => {
+  it('causes one warning if migrate returns undefined or NaN for it, while a field that was already undefined causes none', async () => {
     const { logger } = complaints()
     const warn = vi.spyOn(logger, 'warn')
     await using t = await testApp(release({}), { nodes: 1, logger })
@@ -344,7 +347,7 @@ describe('a state field added in a later release', () => {
 })
 
 it.each(['read', 'clear'] as const)(
-  'a default value is stored after a method accesses the field, but not after a query does (method: %s)',
+  "a state field's default value is persisted once a method accesses the field, but not when only a query does (method: %s)",
   async (method) => {
     const release = (defaults?: { topics: Set<string> }) => {
       const user = entity('user', {

@@ -105,7 +105,7 @@ const keptStore = (): PersistenceStore => withMethods(memoryStore(), { close: as
 describe.each([
   ['in the record', 3],
   ['in rows', 66],
-])('repair of sends and reminders stored %s', (_, count) => {
+])("an operator's repair of sends and reminders that are stored %s", (_, count) => {
   it(
     'drops the selected sends, after which the remaining sends are delivered in order',
     { tags: 'long' },
@@ -130,7 +130,7 @@ describe.each([
   )
 
   it(
-    'retries a reminder immediately, and retries a send together with the failing send that blocks it',
+    'runs a reminder immediately on Retry, and retries a queued send together with the failing send ahead of it',
     { tags: 'long' },
     async () => {
       await using app = await testApp(appOf())
@@ -188,7 +188,7 @@ describe.each([
 })
 
 it(
-  'the repair List action pages through stored work without loading entities, despite damaged records and removed types',
+  'the repair action List pages through pending reminders without loading entities, despite damaged records and removed types',
   { tags: 'long' },
   async () => {
     const inner = keptStore()
@@ -240,7 +240,7 @@ it(
 )
 
 it(
-  'the repair Drop action cancels a hanging reminder immediately, and does not affect a later reminder of the same name',
+  'the repair action Drop cancels a hanging reminder immediately, and does not affect a later reminder of the same name',
   { tags: 'long' },
   async () => {
     await using app = await testApp(appOf())
@@ -259,7 +259,7 @@ it(
 )
 
 it.each([500, 600_000])(
-  'a running call is applied once when a repair drops a reminder of its entity (call duration: %i ms)',
+  'a running call is applied once even if an operator drops a reminder of its entity meanwhile (call duration: %i ms)',
   { tags: 'long' },
   async (ms) => {
     await using app = await testApp(appOf())
@@ -276,7 +276,7 @@ it.each([500, 600_000])(
   },
 )
 
-it('Purge erases an entity and fails its running call, and a repeated Purge does not erase the recreated entity', async () => {
+it('the repair action Purge erases an entity and fails its running call, and a duplicate Purge spares the recreated entity', async () => {
   const { store, inner, contentOf } = watchedStore()
   await using app = await testApp(appOf(), {
     store: withMethods(store, { peek: (id) => inner.peek!(id) }),
@@ -308,7 +308,7 @@ it('Purge erases an entity and fails its running call, and a repeated Purge does
   expect((await app.inspect('user', 'u')).state).toMatchObject({ name: 'Bob' })
 })
 
-it('a repair is refused and changes nothing while a member may run release 0.2.0', async () => {
+it('the repair action Drop is refused and changes nothing while a cluster member may be on release 0.2.0', async () => {
   await using app = await testApp(appOf(), { cluster: { disabledFeatures: ['EntityRows'] } })
   const { work, change } = toolsOf(app)
   await app.client.user('u').plan('fail', 86_400_000)
@@ -317,7 +317,7 @@ it('a repair is refused and changes nothing while a member may run release 0.2.0
   expect(await work()).toHaveLength(1)
 })
 
-it('listing stored work fails with an error that names peek() if the store lacks that method', async () => {
+it('listing stored reminders, sends and tasks fails with an error that names peek() if the store lacks that method', async () => {
   await using app = await testApp(appOf(), {
     store: { ...watchedStore().store, peek: undefined } as never,
   })
@@ -326,7 +326,7 @@ it('listing stored work fails with an error that names peek() if the store lacks
 })
 
 it(
-  'the stored-work gauges report count and age, and do not count slow work or future reminders as failing',
+  'the stored_work metrics report the count and age of pending work, and do not count slow work or future reminders as failing',
   { tags: 'long' },
   async () => {
     await using app = await testApp(appOf())
@@ -346,7 +346,7 @@ it(
   },
 )
 
-it('the stored-work gauges count each send that waits behind a failing send', async () => {
+it('the stored_work metrics count each send that waits behind a failing send', async () => {
   await using app = await testApp(appOf(), { store: keptStore(), nodes: 1 })
   const { gauges } = toolsOf(app)
   await app.client.user('u').send([-1, ...range(599)])
@@ -357,7 +357,7 @@ it('the stored-work gauges count each send that waits behind a failing send', as
   expect((await gauges()).slice(0, 2)).toEqual([600, 1])
 })
 
-it("the stored-work gauges still count a failing send when new work changes its entity's due time during the scan", async () => {
+it("the stored_work_failing metric still counts a failing send if its entity's due time changes while the store is being scanned", async () => {
   const inner = keptStore()
   let onPage = async (): Promise<void> => {}
   const due: PersistenceStore['due'] = async (query) => {

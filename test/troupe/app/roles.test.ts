@@ -117,7 +117,7 @@ describe('an actor() with a role', () => {
     )
   })
 
-  it('hands a singleton over to the next node with the role, skipping nodes without it, and loses no request', async () => {
+  it('as a singleton, moves to the next node that has the role when its host leaves, and loses no request', async () => {
     await using t = await testApp(app, { roles: { api: ['b'], worker: ['a', 'c'] }, arbiter: true })
     const single = refOf(t.nodes[1], Single)
     const first = await request(single, where)
@@ -133,7 +133,7 @@ describe('an actor() with a role', () => {
     expect(t.clock.now() - startedAt).toBeLessThan(8_000)
   })
 
-  it("does not delay the leave of a singleton's host when the next-oldest nodes lack the role", async () => {
+  it("as a singleton, does not delay its host's leave when the next-oldest nodes lack the role", async () => {
     const slow = async () => (await new Promise((done) => setTimeout(done, 100)), Behaviors.same)
     const Busy = actor<'Work'>('busy', () => Behaviors.receive(slow), {
       role: 'worker',
@@ -155,7 +155,7 @@ describe('an actor() with a role', () => {
     expect(t.clock.now() - startedAt).toBeLessThan(5_000)
   })
 
-  it('runs a singleton that can reply during the setup of older nodes without the role', async () => {
+  it('as a singleton, replies to requests from the setup() of older nodes that lack the role', async () => {
     const replies: string[] = []
     const asking = defineApp({
       name: 'shop',
@@ -170,7 +170,7 @@ describe('an actor() with a role', () => {
 })
 
 it.each([[['a', 'b', 'c']], [['c', 'b', 'a']]])(
-  'an EntityType with a cluster-wide coordinatorRole can gain and lose a role in rolling deploys (node order: %j)',
+  "rolling deploys can add and remove an EntityType's role if every node has its coordinatorRole (node order: %j)",
   { tags: 'long' },
   async (order) => {
     const before = defineApp({ name: 'shop', entities: { sharded: Sharded } })
@@ -261,7 +261,7 @@ describe('a deploy that adds an EntityType with a role', () => {
     },
   )
 
-  it('succeeds with one deploy per role when the nodes with that role are deployed first', async () => {
+  it('succeeds if each role gets its own deploy, and the nodes with that role are deployed first', async () => {
     await using t = await cluster()
     await t.deploy(sharded, { nodes: ['b', 'c', 'a'] })
     await t.deploy(both, { nodes: ['a', 'b', 'c'] })
@@ -270,7 +270,7 @@ describe('a deploy that adds an EntityType with a role', () => {
   })
 
   it(
-    "names the type's coordinatorRole instead of its role in the error about the deploy order",
+    "names the type's coordinatorRole rather than its role in the error about a wrong deploy order",
     { tags: 'long' },
     async () => {
       await using t = await cluster()
@@ -280,8 +280,8 @@ describe('a deploy that adds an EntityType with a role', () => {
   )
 })
 
-describe('a role that no member has', () => {
-  it('is reported once in the log, and by the readiness probe, a metric and timeout errors, while the node stays ready', async () => {
+describe('a required role that no cluster member has', () => {
+  it('is reported by the log, the readiness probe, a metric and timeout errors, while the node stays ready', async () => {
     const logs = new CapturedLogs()
     await using t = await testApp(app, { roles, arbiter: true, logger: logs.logger })
     const [a, b, c] = t.nodes
@@ -328,7 +328,7 @@ describe('a role that no member has', () => {
     await expect(request(t.client.sharded('x'), where)).rejects.toThrow(NO_WORKER)
   })
 
-  it('causes no buffered wake-up messages for due reminders, which run once a node with the role returns', async () => {
+  it('leaves due reminders in the store rather than buffering messages for them, and they run once a node with the role returns', async () => {
     await using t = await testApp(app, { roles, arbiter: true })
     for (const id of ids) await t.client.printing(id).print()
     for (const node of t.nodes.slice(1)) await node.leave()
@@ -380,7 +380,7 @@ describe('a periodic timer of a sharded actor', () => {
     return logs.matching({ pattern: /periodic timer/ })
   }
 
-  it('causes one warning per entity type if the actor is passivated before the timer first fires', async () => {
+  it('causes one warning per entity type if the actor is passivated before the timer has ever fired', async () => {
     expect(await warningsWith(1_800_000)).toMatchObject([
       {
         fields: { entityType: 'ticker', timer: 'expire' },
@@ -389,7 +389,7 @@ describe('a periodic timer of a sharded actor', () => {
     ])
   })
 
-  it('causes no warning if it fired before passivation, even if the handler restarted it', async () => {
+  it('causes no warning if it has fired before the actor is passivated, even if the handler restarted the timer', async () => {
     expect([...(await warningsWith(60_000)), ...(await warningsWith(60_000, true))]).toEqual([])
   })
 })

@@ -10,7 +10,7 @@ const counter = entity('counter', {
   methods: { add: (self) => `${++self.state}`.padEnd(500) },
 })
 
-it('a call with a new idempotency key on a busy entity needs one write and no row read, even soon after a restart', async () => {
+it('a call with a new idempotency key to an entity with many stored keys needs one write and no row read, soon after a restart', async () => {
   const { store, counts } = watchedStore()
   const reads = vi.spyOn(store.rows!, 'get')
   await using t = await testApp(defineApp({ name: 'shop', entities: { counter } }), {
@@ -31,7 +31,7 @@ it('a call with a new idempotency key on a busy entity needs one write and no ro
   expect(await Promise.all(range(1_600).map(add))).toEqual(first)
 })
 
-it('the receipt of a sequence-numbered call is stored in the record, and converted to the older format at shutdown', async () => {
+it("an entity keeps a client call's receipt in its main record, and rewrites it at shutdown in a form that older releases can read", async () => {
   const { store, contentOf } = watchedStore()
   let node!: RunningNode
   const app = defineApp({

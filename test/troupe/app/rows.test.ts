@@ -51,7 +51,7 @@ const app = defineApp({ name: 'shop', entities: { shop, inbox } })
 const keys = (count: number) => range(count).map(String)
 const NOTHING_LEFT = { revision: 0, format: undefined, others: 0, text: '' }
 
-describe('the store traffic of a call', () => {
+describe('the store traffic of an entity call', () => {
   it('does not grow with the number of pending sends', { tags: 'long' }, async () => {
     const bytesFor = async (calls: number) => {
       const { store, counts } = watchedStore()
@@ -63,7 +63,7 @@ describe('the store traffic of a call', () => {
   })
 
   it(
-    'stays small on a newly loaded entity with 9,000 reminders, 9,000 pending sends and 100 large receipts',
+    'stays small on a newly loaded entity that has 9,000 reminders, 9,000 pending sends and 100 large stored results',
     { tags: 'long' },
     async () => {
       const { store, counts } = watchedStore()
@@ -108,9 +108,9 @@ describe('an entity that is loaded after a restart', () => {
   )
 })
 
-describe('an entity that stores receipts, sends or reminders in rows', () => {
+describe('an entity that stores its call results, sends or reminders in separate rows', () => {
   it(
-    'returns 300 large stored results for repeated idempotency keys, without reading them all when it loads',
+    'returns 300 large stored results for repeated idempotency keys, without reading all of them when it loads',
     { tags: 'long' },
     async () => {
       const { store, counts } = watchedStore()
@@ -126,7 +126,7 @@ describe('an entity that stores receipts, sends or reminders in rows', () => {
     },
   )
 
-  it('keeps the large results of concurrent calls out of its record', async () => {
+  it('keeps the large results of concurrent calls out of its main record', async () => {
     let largest = 0
     const { store } = watchedStore(
       ({ state }) => (largest = Math.max(largest, state?.bytes.length ?? 0)),
@@ -140,7 +140,7 @@ describe('an entity that stores receipts, sends or reminders in rows', () => {
   })
 
   it(
-    'delivers its sends once and in order after a restart, and then returns to record format 1',
+    'delivers its sends once and in order after a restart, and then goes back to storing everything in one record (format 1)',
     { tags: 'long' },
     async () => {
       const { store, contentOf } = watchedStore()
@@ -161,7 +161,7 @@ describe('an entity that stores receipts, sends or reminders in rows', () => {
     },
   )
 
-  it('replaces and cancels reminders that it has not loaded, and runs the remaining reminders in order', async () => {
+  it('replaces and cancels reminders whose rows it has not read, and runs the remaining reminders in order', async () => {
     const { store, contentOf } = watchedStore()
     await using t = await testApp(app, { store, nodes: 1 })
     await t.client.shop('a').plan(keys(200), 3_600_000)
@@ -175,7 +175,7 @@ describe('an entity that stores receipts, sends or reminders in rows', () => {
   })
 
   it(
-    'counts reminders that it has not loaded toward the limit of 10,000, and allows replacing one at the limit',
+    'counts reminders whose rows it has not read toward the limit of 10,000, and allows replacing a reminder at the limit',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app, { nodes: 1 })
@@ -197,7 +197,7 @@ describe('store cleanup', () => {
     expect(await inner.load('shop|typo', 0)).toMatchObject({ type: 'Loaded', revision: 0 })
   })
 
-  it("leaves nothing of a deleted entity, even if a crash lost the message that releases a send's receipt", async () => {
+  it("leaves nothing of a deleted entity, even if a crash lost the message that lets a target discard a send's receipt", async () => {
     const { store, contentOf } = watchedStore()
     await using t = await testApp(app, { store, nodes: 1 })
     await t.client.inbox('main').open()
@@ -216,7 +216,7 @@ describe('store cleanup', () => {
   })
 
   it.each([100, 400_000])(
-    'erases an expired result of %i characters without a further call',
+    'erases an expired call result of %i characters even if the entity gets no further call',
     async (length) => {
       const { store, contentOf } = watchedStore()
       await using t = await testApp(app, { store, nodes: 1 })
@@ -230,7 +230,7 @@ describe('store cleanup', () => {
   )
 
   it(
-    'erases the results from before a deletion, even if the entity is recreated',
+    "erases the call results stored before an entity's deletion, even if the entity is recreated",
     { tags: 'long' },
     async () => {
       const { store, contentOf } = watchedStore()
@@ -272,7 +272,7 @@ it.each([
   },
 )
 
-it('an assigned state that equals the initial state is kept when a later release changes the initial state', async () => {
+it('a state that was explicitly set to the initial state is kept when a later release changes the initial state', async () => {
   const release = (plan: string) => {
     const customer = entity('customer', {
       state: { plan },
@@ -295,7 +295,7 @@ it('an assigned state that equals the initial state is kept when a later release
   ])
 })
 
-describe('erasing expired results', () => {
+describe("erasing an entity's expired call results", () => {
   const release = (version: number) => {
     const note = entity('note', {
       state: 0,
@@ -313,7 +313,7 @@ describe('erasing expired results', () => {
     return watched
   }
 
-  it('does not migrate the state, so that the release can be rolled back', async () => {
+  it("does not migrate the entity's state, so that the release can still be rolled back", async () => {
     const { store, contentOf } = await storeWithResult()
     {
       await using t = await testApp(release(2), { store, nodes: 1 })
@@ -337,7 +337,7 @@ describe('erasing expired results', () => {
     expect(actors()).toBe(before)
   })
 
-  it("logs only the warning about an unknown type when the app does not declare the entity's type", async () => {
+  it("logs nothing but the unknown-type warning if the app does not declare the entity's type", async () => {
     const { store } = await storeWithResult()
     const { logger, phrases } = complaints()
     await using t = await testApp(app, { store, nodes: 1, logger })

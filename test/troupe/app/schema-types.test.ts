@@ -65,7 +65,7 @@ it('unannotated method parameters get the output types of their schemas, and cal
   await expect(t.client.account('a').date(5)).rejects.toMatchObject({ code: 'INVALID_ARGUMENTS' })
 })
 
-it('a caller may pass a wider type for an argument that a schema validates, but not a value that can never pass', () => {
+it('an argument with a schema accepts a wider static type, such as string for an enum, but not a type that can never be valid', () => {
   const status = z.enum(['paid', 'sent'])
   const order = entity('order', {
     state: 0,
@@ -129,7 +129,7 @@ it("inspect returns the state with the entity's declared TypeScript type", async
   expect(plain.state).toEqual({ count: 1 })
 })
 
-it('code written for earlier releases, which did not infer argument and inspect types, still compiles', async () => {
+it('code written for earlier releases, whose argument and inspect() types were not inferred, still compiles', async () => {
   const methods = { add: (self: Self<number>, n: number) => (self.state += n) }
   const annotated: Entity<typeof methods> = entity('annotated', {
     state: 0,
@@ -340,7 +340,7 @@ it("entity() rejects, at compile time, a schema whose output can never match the
   expect(define).toThrow('schemas.missing does not name a method or query')
 })
 
-it("a handle's method with a schema type-checks in call, bind, map and other higher-order uses", () => {
+it("an entity handle's method that has a schema still type-checks with call, bind, map and other higher-order functions", () => {
   const till = entity('till', {
     state: 0,
     schemas: {
@@ -376,7 +376,7 @@ it("a handle's method with a schema type-checks in call, bind, map and other hig
   expect(use).toBeTypeOf('function')
 })
 
-it('a generic function can call an entity that it defines with a schema, and assign it to an Entity type', () => {
+it('a generic function can define an entity with a schema, call it, and assign it to an Entity type', () => {
   const define = <T>(schema: z.ZodType<T>, initial: T, self: Self<0>) => {
     const cell = entity('cell', {
       state: 0,

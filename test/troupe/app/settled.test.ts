@@ -183,7 +183,7 @@ it('settled() rejects for a task that has no attempts left, and shows its last e
   await expect(t.settled()).rejects.toThrow(/no attempts left\n.*2 failed attempts.*out of paper/)
 })
 
-it('settled() reports stopped nodes and a failing store, but only if work is pending', async () => {
+it('settled() rejects and mentions stopped nodes and a failing store if a reminder is due, but resolves if none is', async () => {
   await using t = await testApp(app, { nodes: 1, logger })
   await t.client.job('a').repeat('note', 60_000)
   await t.settled()
@@ -196,7 +196,7 @@ it('settled() reports stopped nodes and a failing store, but only if work is pen
   )
 })
 
-it('a virtual-time timeout during real I/O suggests the option { real: true }', async () => {
+it('a call that times out on virtual time while it waits for real I/O fails with an error that suggests { real: true }', async () => {
   await using t = await testApp(app, { nodes: 1, logger })
   await expect(t.client.job('a').spawn()).rejects.toThrow(/a child process.*\{ real: true \}/)
 })

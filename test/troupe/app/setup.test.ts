@@ -9,7 +9,7 @@ const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 const IDS = Array.from({ length: 30 }, (_, i) => `cart-${i}`)
 const cart = entity('cart', { state: 0, methods: { add: (self) => ++self.state } })
 
-describe('a node that is running setup', () => {
+describe("a node that is still running the app's setup()", () => {
   it('gets no shards while another node is ready', async () => {
     let setupMs = 0
     const app = defineApp({
@@ -53,7 +53,7 @@ describe('a node that is running setup', () => {
   })
 })
 
-describe('a setup function that waits for a reminder', () => {
+describe("an app's setup() that waits for a reminder to run", () => {
   let hasRates = false
   let failingWrites = 0
   const board = entity('board', { state: 0, methods: { post: () => void (hasRates = true) } })
@@ -74,7 +74,7 @@ describe('a setup function that waits for a reminder', () => {
     { nodes: 3, delayMs: 15_000, failures: 0 },
     { nodes: 1, delayMs: 500, failures: 2 },
   ])(
-    'completes, because the reminders of an entity that it has called run during setup: %j',
+    "completes if it has called the reminder's entity, because that entity's reminders run during setup: %j",
     async ({ nodes, delayMs, failures }) => {
       hasRates = false
       const store = memoryStore({
@@ -90,7 +90,7 @@ describe('a setup function that waits for a reminder', () => {
     },
   )
 
-  it('completes, because the reminders of an entity that it has queried run during setup', async () => {
+  it("completes if it has queried the reminder's entity, because that entity's reminders run during setup", async () => {
     hasRates = false
     await using t = await testApp(app, { nodes: 1 })
     await t.client.fetcher('a').begin(20_000)
@@ -100,7 +100,7 @@ describe('a setup function that waits for a reminder', () => {
   })
 })
 
-it('depsOf gives behaviors and later dependency factories the dependencies of their node', async () => {
+it("depsOf returns the node's dependencies, both in an actor behavior and in the factory of a later dependency", async () => {
   type Deps = { first: string; second: string }
   const greeter = EntityType.create<{ replyTo: ActorRef<string> }>('greeter', () =>
     Behaviors.setup(({ system }) =>

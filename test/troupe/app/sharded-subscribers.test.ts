@@ -155,7 +155,7 @@ describe.each(['topic', 'key', 'prefix', 'service'] as const)(
       expect([...changed]).toHaveLength(1)
     })
 
-    it('receives a change once after all nodes have subscribed it concurrently', async () => {
+    it('receives a change only once after every node has subscribed the same ref concurrently', async () => {
       await using run = await start(subject)
       for (const node of run.t.nodes)
         change('subscribe', subject, node, refOf(node, run.Reader, 'r'))
@@ -168,7 +168,7 @@ describe.each(['topic', 'key', 'prefix', 'service'] as const)(
 
 describe("a sharded actor's ref", () => {
   it(
-    'receives each message of a steady topic stream exactly once while the actor moves twice',
+    'receives each message that is published to a topic exactly once while the actor moves twice',
     { tags: 'long' },
     async () => {
       await using run = await start('topic')
@@ -189,7 +189,7 @@ describe("a sharded actor's ref", () => {
   )
 
   it(
-    'receives a cluster event once after the actor has moved and resubscribed',
+    'receives a cluster event only once after the actor has moved and resubscribed',
     { tags: 'long' },
     async () => {
       await using run = await start('cluster')
@@ -204,7 +204,7 @@ describe("a sharded actor's ref", () => {
     },
   )
 
-  it('adds no internal actor to the message log of a test when it subscribes to a key', async () => {
+  it("adds no internal actor to testApp's message log when it subscribes to a CRDT key", async () => {
     await using run = await start('key')
     expect(new Set(run.t.messages().map(({ to }) => to))).toEqual(new Set(['news', 'reader/r']))
   })
@@ -224,7 +224,7 @@ describe("a sharded actor's ref", () => {
     expect(run.got).toEqual([1])
   })
 
-  it('cannot be watched or registered with the receptionist, and can be passed to unwatch', async () => {
+  it('cannot be watched or registered with the receptionist, but may be passed to unwatch', async () => {
     const Room = EntityType.create<never>('room', () => Behaviors.ignore)
     const Watcher = actor<{ type: 'watch' | 'watchWith'; replyTo: ActorRef<unknown> }>(
       'watcher',

@@ -78,7 +78,7 @@ describe.each([
     expect(anns).toMatchObject({ values: [{ id: 'ann' }], end: 'UNAUTHENTICATED' })
   })
 
-  test("applies the claims of a new token for the same user to later calls, and keeps the user's watch", async ({
+  test("uses the claims of the same user's new token for later calls, and keeps that user's watch open", async ({
     open,
   }) => {
     let token = 'ann free'
@@ -93,7 +93,7 @@ describe.each([
     expect([device.connections, watch.end]).toEqual([hasOldNode ? 2 : 1, undefined])
   })
 
-  test('keeps a watch while the token function returns a new token on every call, and ends it on sign-out', async ({
+  test('keeps a watch open while the token function returns a fresh token each time, and ends the watch on sign-out', async ({
     open,
     service,
     sleep,
@@ -112,7 +112,7 @@ describe.each([
     expect(watch.end).toBe('UNAUTHENTICATED')
   })
 
-  test('completes all calls when the token function returns a new token on every call', async ({
+  test('completes all calls when the token function returns a fresh token each time', async ({
     open,
     orders,
   }) => {
@@ -133,7 +133,7 @@ describe.each([
 })
 
 describe('a browser client whose token changes', () => {
-  test('rejects a call made as user B when the token switches from A to B and back, instead of sending it as A', async ({
+  test('rejects a call made as user B, instead of sending it as user A, when the token switches from A to B and back', async ({
     open,
     orders,
   }) => {
@@ -152,7 +152,7 @@ describe('a browser client whose token changes', () => {
     ])
   })
 
-  test('does not send a call made before the first connection as the next user', async ({
+  test("does not send a call that one user made before the first connection under the next user's token", async ({
     open,
     orders,
   }) => {
@@ -169,7 +169,9 @@ describe('a browser client whose token changes', () => {
     ])
   })
 
-  test('does not resume a paused watch as the next user after a reconnect', async ({ open }) => {
+  test("does not resume one user's paused watch under the next user's token after a reconnect", async ({
+    open,
+  }) => {
     let token = 'ann'
     const { shop, device } = open({ token: () => token })
     const values = shop.watch('s').me()[Symbol.asyncIterator]()
@@ -182,7 +184,7 @@ describe('a browser client whose token changes', () => {
     expect(await outcome(values.next())).toBe('UNAUTHENTICATED')
   })
 
-  test('updates a watch with the claims of the latest token at the next token renewal', async ({
+  test('re-evaluates a watch with the claims of the latest token at the next token renewal', async ({
     open,
     sleep,
   }) => {
@@ -218,7 +220,9 @@ describe('a browser client whose token changes', () => {
     expect([await last, await outcome(shop('s').me())]).toEqual([1, 'UNAUTHENTICATED'])
   })
 
-  test('uses a token that is stored just after the first call began', async ({ open }) => {
+  test('uses a token that becomes available just after the first call was made', async ({
+    open,
+  }) => {
     const storage: { token?: string } = {}
     const call = open({ token: () => storage.token })
       .shop('s')
@@ -278,7 +282,7 @@ describe('a browser client with a stale or missing token', () => {
     expect(await shop('s').me()).toMatchObject({ id: 'bob' })
   })
 
-  test('does not deliver stream entries that were buffered for the previous user', async ({
+  test('does not deliver stream entries that were buffered for the previous user after the token has changed', async ({
     open,
     service,
   }) => {
@@ -306,7 +310,7 @@ describe('an asynchronous token function', () => {
     expect(fetches).toBe(1)
   })
 
-  test('is retried when it fails at page load, and the call fails with UNAUTHENTICATED within 15 seconds if it keeps failing', async ({
+  test('is retried if it fails at page load, and if it keeps failing, the call fails with UNAUTHENTICATED within 15 seconds', async ({
     open,
     now,
   }) => {
@@ -432,7 +436,7 @@ describe('a browser client on a 12 kB/s link', () => {
     return page
   }
 
-  test("skips to the latest result of a watch, and receives a call's reply ahead of large watch results", async ({
+  test("skips outdated results of a watch, and receives a call's reply ahead of large watch results", async ({
     open,
     service,
     sleep,
@@ -467,7 +471,7 @@ describe('a browser client on a 12 kB/s link', () => {
     expect([large.values.length, small.values.length]).toEqual([0, 1])
   })
 
-  test('keeps one connection through a large call, a large stream page and a subsequent call', async ({
+  test('stays on one connection during a large call, a large stream read and a subsequent call', async ({
     open,
   }) => {
     const { shop, device } = slowPage(open)

@@ -42,8 +42,8 @@ function withActor(setUp: (context: ActorContext<number>) => (round: number) => 
     )
 }
 
-describe('expectSteady', () => {
-  it('fails with a message that names the growing metric, its daily values and the allow option to ignore it', async () => {
+describe('expectSteady (the leak check for tests)', () => {
+  it('fails with a message that names the growing metric, its daily values, and the `allow` option that would ignore it', async () => {
     const check = expectSteady(empty, { ...QUICK, allow: [/bytes/g] }, (t, round) =>
       t.run(t.nodes[0].data.update(GCounterKey.create(`rate:${round}`), (n) => n.increment())),
     )
@@ -102,7 +102,7 @@ describe('expectSteady over many simulated days', { tags: 'long', timeout: 180_0
     expect(await play(() => 'one')).toEqual(['stored state bytes visit|*'])
   })
 
-  it('passes a bounded list that stops growing after nine days', async () => {
+  it('passes an app with a bounded list that stops growing after nine days', async () => {
     const check = expectSteady(visits, QUICK, (t, round) => t.client.visit('one').start(round, 18))
 
     expect(await failureOf(check)).toBe('passed')
@@ -131,7 +131,7 @@ describe('expectSteady over many simulated days', { tags: 'long', timeout: 180_0
     },
   )
 
-  it('passes month-long timers that deploys clear, and resolves with the metrics of a day with a deploy', async () => {
+  it('passes an app whose month-long timers are cleared by deploys, and resolves with the metrics of a day with a deploy', async () => {
     const check = withActor((context) => (round) => {
       if (round >= 0) context.timers.startSingleTimer(`t${round}`, -1, 31 * 86_400_000)
     })
@@ -185,7 +185,7 @@ describe('expectSteady over many simulated days', { tags: 'long', timeout: 180_0
     expect(await growingIn(check)).toEqual(['subscriptions to the topic notices'])
   })
 
-  it('detects heap growth in Buffers, collection subclasses, function properties and fields named like `prototype`', async () => {
+  it('detects heap growth in Buffers, subclasses of Map, Set and Array, function properties, and a field named `prototype`', async () => {
     class Users extends Map<number, string> {}
     class Ids extends Set<string> {}
     class Lines extends Array<string> {}
@@ -221,7 +221,7 @@ describe('expectSteady over many simulated days', { tags: 'long', timeout: 180_0
     )
   })
 
-  it('names the variables and fields that grow on the heap, and ignores a bounded cache and a mock', async () => {
+  it('names the variables and fields that grow on the heap, and ignores a bounded cache and a mock function', async () => {
     class Audit {
       readonly #lines: string[] = []
       note = (round: number) => this.#lines.push(`round ${round}`)

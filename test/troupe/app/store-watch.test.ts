@@ -62,12 +62,12 @@ async function watched(isFolder = false, data?: PersistenceStore) {
   return { clock: kit.clock, shared: SharedStore.get(kit.system), database, watch, store }
 }
 
-describe('StoreWatch', () => {
+describe('StoreWatch (the detection of a store restored from backup)', () => {
   it.each([
     ['a database', false, 10],
     ['a folder', true, 2],
   ])(
-    'increments the version of its marker record only while data is being written (store: %s)',
+    'updates its marker record in the store only while data is being written (store: %s)',
     async (_, isFolder, writes) => {
       const { clock, database, store } = await watched(isFolder)
       await clock.advance('1m')
@@ -112,14 +112,14 @@ describe('StoreWatch', () => {
     expect(database.writes).toEqual([])
   })
 
-  it('treats a write conflict with a lower stored revision as proof of a restore', async () => {
+  it('treats a write conflict as proof of a restore if the stored revision is lower than expected', async () => {
     const { shared, database, store } = await watched()
     database.outcome = { type: 'Conflict', revision: 3 }
     await store.write(WRITE)
     expect(shared.stopReason).toContain('account|ada was at revision 5, and is now at 3')
   })
 
-  it('holds back other writes while it checks whether a lower revision means a restore', async () => {
+  it('holds back other writes while it checks whether an unexpectedly low revision means a restore', async () => {
     const data = memoryStore()
     const state = { bytes: new Uint8Array(1), version: 1 }
     let late: Promise<unknown> | undefined

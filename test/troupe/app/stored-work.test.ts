@@ -94,7 +94,7 @@ describe('a reminder', () => {
   })
 
   it(
-    'runs before a call that arrives after its due time, even if five earlier reminders hang',
+    "runs before a call that arrives after the reminder's due time, even if five earlier reminders hang",
     { tags: 'long' },
     async () => {
       await using t = await testApp(app, { nodes: 1 })
@@ -105,15 +105,19 @@ describe('a reminder', () => {
     },
   )
 
-  it('can be canceled by a call although it hangs on every attempt', { tags: 'long' }, async () => {
-    await using t = await testApp(app, { nodes: 1 })
-    await t.client.job('a').plan('hang', 0, keys(12))
-    await t.clock.advance('8m')
-    await t.client.job('a').cancel('hang', keys(12))
-    expect(await t.inspect('job', 'a')).toMatchObject({ reminderCount: 0 })
-  })
+  it(
+    'can be canceled by a call even if its handler hangs on every attempt',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app, { nodes: 1 })
+      await t.client.job('a').plan('hang', 0, keys(12))
+      await t.clock.advance('8m')
+      await t.client.job('a').cancel('hang', keys(12))
+      expect(await t.inspect('job', 'a')).toMatchObject({ reminderCount: 0 })
+    },
+  )
 
-  it('does not run between queued calls, even if it recurs faster than it finishes', async () => {
+  it('does not run between calls that are already queued, even if it recurs faster than it finishes', async () => {
     await using t = await testApp(app, { nodes: 1 })
     await t.client.job('a').plan('work', 1_000, ['2000'], 1_000)
     await t.clock.advance('5s')
@@ -166,7 +170,7 @@ describe('a reminder', () => {
 
 describe('a node', () => {
   it.each(['reminders', 'sends'])(
-    'runs at most workConcurrency %s at once',
+    'limits the number of concurrently running %s to workConcurrency',
     { tags: 'long' },
     async (kind) => {
       const { logger, phrases } = complaints()
@@ -189,7 +193,7 @@ describe('a node', () => {
     },
   )
 
-  it('runs the reminders of one entity type while those of another type hang', async () => {
+  it('runs the reminders of one entity type while the reminders of another type hang', async () => {
     await using t = await testApp({ ...app, workConcurrency: 2 }, { nodes: 1 })
     for (const id of keys(10)) await t.client.job(id).plan('hang', 0)
     await t.client.wallet('a').later()
@@ -197,7 +201,7 @@ describe('a node', () => {
     expect(await t.inspect('wallet', 'a')).toMatchObject({ state: 1 })
   })
 
-  it('does not reserve a workConcurrency permit for an entity that is busy with calls, and still runs its reminder later', async () => {
+  it("does not let an entity that is busy with calls occupy a workConcurrency permit, and runs that entity's reminder later", async () => {
     await using t = await testApp({ ...app, workConcurrency: 1 }, { nodes: 1 })
     const { client } = t.nodes[0]
     await client.job('first').plan('work', 0, ['1000'])
@@ -216,7 +220,7 @@ describe('a node', () => {
     expect(() => defineApp({ ...app, workConcurrency: 0 })).toThrow('workConcurrency')
   })
 
-  it('runs no reminder during setup for an entity that setup has not called', async () => {
+  it("runs no reminder during the app's setup() for an entity that setup() has not called", async () => {
     let [isSlow, finishedAt] = [false, 0]
     await using t = await testApp(
       {
@@ -254,7 +258,7 @@ describe("an app's setup function", () => {
     expect(isClosed).toBe(true)
   })
 
-  it('can wait for a send that is queued behind a send from before the restart', async () => {
+  it('can wait for the effect of its own send, even if that send is queued behind one from before the restart', async () => {
     let balance: number | undefined
     await using t = await testApp(
       {
@@ -276,7 +280,7 @@ describe("an app's setup function", () => {
   })
 })
 
-describe('a send', () => {
+describe('a send (a one-way message between entities)', () => {
   it(
     'reaches an idle target while 130 other targets of the same sender are busy',
     { tags: 'long' },
@@ -326,7 +330,7 @@ describe('a send', () => {
   })
 
   it(
-    "waits without logging a failure when the target's mailbox is full, and leaves room for calls",
+    "waits without logging a failure when the target's mailbox is full, and does not crowd out calls to the target",
     { tags: 'long' },
     async () => {
       const { logger, phrases } = complaints()
@@ -357,7 +361,7 @@ it(
 )
 
 it(
-  'the nested calls of a reminder or send that fails for over a day are applied once, and their receipts are then erased',
+  'a reminder or send that keeps failing for over a day applies its nested calls only once, and their receipts are erased later',
   { tags: 'long' },
   async () => {
     const { store, contentOf } = watchedStore()
@@ -389,7 +393,7 @@ it('retries of calls that are already queued do not use up mailboxCapacity', asy
   expect(await t.run(last)).toBe(11)
 })
 
-it('inspect names the running method without waiting for it to finish', async () => {
+it("inspect reports the name of an entity's running method without waiting for the method to finish", async () => {
   await using t = await testApp(app)
   const calls = Promise.all([t.client.job('a').wait(20_000), t.client.job('a').get()])
   await t.clock.advance('1s')
@@ -400,14 +404,14 @@ it('inspect names the running method without waiting for it to finish', async ()
 })
 
 describe('self.signal', () => {
-  it('aborts at methodTimeout, and not after a commit', async () => {
+  it('aborts when the method exceeds methodTimeout, but not when the method finishes normally', async () => {
     await using t = await testApp(app, { nodes: 1 })
     await t.client.job('a').wait(100)
     await expect(t.client.job('a').wait(40_000)).rejects.toMatchObject({ code: 'METHOD_TIMED_OUT' })
     expect(seen.aborts).toEqual([expect.stringContaining('methodTimeout')])
   })
 
-  it('aborts when an earlier write that the method depends on fails', async () => {
+  it('aborts when the store write of a preceding call on the same entity fails', async () => {
     let failures = 1
     const { store } = watchedStore(
       () => failures-- > 0 && sleep(500).then(() => Promise.reject(new Error('lost'))),

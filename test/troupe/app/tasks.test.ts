@@ -110,7 +110,7 @@ describe('a task', () => {
   })
 
   it(
-    'runs for over an hour without being passivated, polled as due work or logged as a problem',
+    'can run for over an hour without being passivated, appearing as due in store polls, or causing a warning',
     { tags: 'long' },
     async () => {
       const { store, inner, counts } = watchedStore()
@@ -134,7 +134,7 @@ describe('a task', () => {
   )
 
   it(
-    'restarts after each node crash without a call, keeps its taskId, and does not use up its attempts',
+    'restarts by itself after each node crash, keeps its taskId, and does not use up its attempts',
     { tags: 'long' },
     async () => {
       await using t = await running({ nodes: 3 }, { attempts: 1 })
@@ -151,7 +151,7 @@ describe('a task', () => {
   )
 
   it(
-    'is logged and listed as failing from its third node crash until an attempt lasts ten minutes',
+    'is logged and listed as failing after its node has crashed three times, until an attempt lasts ten minutes',
     { tags: 'long' },
     async () => {
       const { logger, phrases } = complaints()
@@ -193,7 +193,7 @@ describe('a task', () => {
     },
   )
 
-  it('is counted as failing after a restart, even when other entities have healthy work that is due earlier', async () => {
+  it('is still counted in the stored_work_failing metric after a failure and a restart, even if healthy reminders are due earlier', async () => {
     const job = jobOf(() => Promise.reject(new Error('down')), { attempts: 1 })
     await using t = await start(job, { logger: complaints().logger })
     for (const i of range(10)) await t.client.job(`${i}`).expire(600_000)
@@ -266,7 +266,7 @@ describe('task.commit', () => {
     ['restarts', (self: Self<number[]>) => self.start('main', { key: '0' }), 2],
     ['deletes', (self: Self<number[]>) => self.delete(), 1],
   ])(
-    'rejects later commits of the attempt with CALL_ENDED after a commit that %s its own task',
+    'fails with CALL_ENDED if an earlier commit of the same attempt %s',
     async (_, change, runs) => {
       await using t = await running()
       const commits = [t.task.commit(change), t.task.commit(push(1))]
@@ -275,7 +275,7 @@ describe('task.commit', () => {
     },
   )
 
-  it('is rejected when queued behind a cancellation, even before the cancellation is durable', async () => {
+  it("fails with CALL_ENDED if it is queued behind the task's cancellation, even before that cancellation is durable", async () => {
     await using t = await running({ store: watchedStore(() => sleep(500)).store })
     const calls = [t.a.wait(100), t.a.cancel()]
     await t.clock.advance(50)
@@ -293,7 +293,7 @@ describe('task.commit', () => {
     await call
   })
 
-  it("is discarded if the task's attempt times out while it runs, and the entity then serves the next call", async () => {
+  it("is discarded if the task's attempt times out while the commit runs, and the entity then serves the next call", async () => {
     await using t = await running({}, { timeout: 500, attempts: 1 })
     const commit = t.task.commit((self) => (self.state.push(1), sleep(20_000)))
     const before = t.clock.now()
@@ -349,7 +349,7 @@ describe('task.commit', () => {
   )
 
   it(
-    'is rejected on a fenced owner, whose task is also aborted at the next task lease renewal',
+    'fails after another node has taken over the entity, and the old node aborts the task by its next lease renewal',
     { tags: 'long' },
     async () => {
       for (const act of [(task: Task<number[]>) => task.commit(push(1)), () => sleep(13_000)]) {
@@ -379,7 +379,7 @@ describe('task.commit', () => {
     expect([started.length, await t.client.job('a').get()]).toEqual([2, [0]])
   })
 
-  it('applies unawaited commits in order, and shares a write with the end of the task', async () => {
+  it("applies unawaited commits in order, and can share one store write with the task's completion", async () => {
     const { store, counts } = watchedStore()
     const job = jobOf((task) => range(task.id.length).forEach((n) => void task.commit(push(n))))
     await using t = await start(job, { store })
@@ -396,7 +396,7 @@ describe('task.commit', () => {
     ['more than 1,000 wait', 1_001, push(1), '1000 commits waiting'],
     ['one throws after run has returned', 1, () => Promise.reject(new UserError('NO')), 'NO'],
   ])(
-    'fails the attempt and changes nothing when commits are not awaited and %s',
+    "fails the task's attempt and changes nothing when commits are not awaited and %s",
     async (_, count, change, lastError) => {
       const job = jobOf((task) => range(count).forEach(() => void task.commit<unknown>(change)))
       await using t = await start(job)
@@ -410,7 +410,7 @@ describe('task.commit', () => {
   )
 })
 
-it('task.call runs again on each attempt unless it has an idempotency key, and fails with CALL_ENDED when the attempt ends', async () => {
+it('task.call repeats its call on each task attempt unless it has an idempotency key, and fails with CALL_ENDED once the attempt ends', async () => {
   const job: ReturnType<typeof jobOf> = jobOf(async (task) => {
     await task.call(job, task.id).push(task.attempt)
     await task.call(job, task.id, { idempotencyKey: task.taskId }).push(0)
@@ -443,7 +443,7 @@ describe('the concurrency option of a task', () => {
   })
 
   it(
-    'keeps part of a backlog unloaded in the store after a restart, and completes all of it within the limit',
+    'keeps some entities of a task backlog out of memory after a restart, and completes all their tasks within the limit',
     { tags: 'long' },
     async () => {
       let [isDown, active, mostActive, mostLoaded] = [true, 0, 0, 0]
@@ -474,7 +474,7 @@ describe('the concurrency option of a task', () => {
 })
 
 it(
-  'canceling a task costs about as many store bytes with 10,000 pending tasks as with 100, and 10,000 is the limit',
+  'canceling a task transfers about as many store bytes with the maximum of 10,000 pending tasks as with 100',
   { tags: 'long' },
   async () => {
     const costs = []
@@ -498,9 +498,9 @@ it(
   },
 )
 
-describe('repair actions for tasks', () => {
+describe("the operator's repair actions for tasks", () => {
   it(
-    'list a task as failed hours after its last attempt, and run it again on Retry',
+    'still list a task as failed hours after its last attempt, and run the task again on Retry',
     { tags: 'long' },
     async () => {
       const { logger, phrases } = complaints()
@@ -522,7 +522,7 @@ describe('repair actions for tasks', () => {
   )
 
   it.each(['drops', 'purges'])(
-    'end a running task, whose later commits are rejected, when an operator %s it',
+    'end a running task and reject its later commits when an operator %s it',
     async (action) => {
       const watched = watchedStore()
       await using t = await running({ store: watched.store })
@@ -535,7 +535,7 @@ describe('repair actions for tasks', () => {
     },
   )
 
-  it('list a task as failing while the release does not declare it; the task runs again once a release declares it', async () => {
+  it('list a task as failing while the deployed release does not declare it, and the task resumes once a release does', async () => {
     const store = withMethods(memoryStore(), { close: async () => {} })
     await (await running({ store })).stop()
     const bare = entity('job', { state: [], methods: {} })
@@ -589,7 +589,7 @@ describe('task validation', () => {
 })
 
 it.each(['run', 'failed'])(
-  'a nested call from a task is applied once across three days of downtime, and its receipt is then erased (handler: %s)',
+  "a task's nested call is applied only once across three days of downtime, and its receipt is erased later (handler: %s)",
   { tags: 'long' },
   async (place) => {
     let isUp = false
@@ -623,7 +623,7 @@ it.each(['run', 'failed'])(
 )
 
 it.each(['commit', 'call'])(
-  'a canceled task that retries a rejected %s in a tight loop is throttled',
+  'a canceled task is throttled if it keeps retrying a rejected task.%s in a tight loop',
   async (kind) => {
     let refusals = 0
     const job: ReturnType<typeof jobOf> = jobOf(async (task) => {

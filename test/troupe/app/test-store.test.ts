@@ -21,7 +21,7 @@ function creation(id: string): Write {
 }
 
 describe('TestStore with injected failures', () => {
-  it('fails reads and writes of durable keys, and still stores some of the failed writes', async () => {
+  it('rejects reads and writes of durable keys, but still stores some of the rejected writes', async () => {
     const { store } = failingStore()
     const keys = store.keysOf(new MemoryStore(), travel)
 
@@ -37,7 +37,7 @@ describe('TestStore with injected failures', () => {
     expect(size).toBeLessThan(IDS.length)
   })
 
-  it('stalls some calls, and applies some writes after reporting them as failed', async () => {
+  it('stalls some store calls, and applies some writes even after reporting them as failed', async () => {
     const { store, view, ids } = failingStore()
     let resume!: () => void
     const stalled = new Promise<void>((resolve) => (resume = resolve))

@@ -146,7 +146,7 @@ describe('the call timeline of testApp', () => {
   })
 
   it(
-    'marks a call as done only if the store confirmed its write, and as unconfirmed or repeated otherwise',
+    'shows calls as done, unconfirmed or repeated when store writes fail at random',
     { tags: 'long' },
     async () => {
       await using t = await testApp(app)
@@ -182,14 +182,14 @@ describe('the call timeline of testApp', () => {
     expect(large?.changes).toEqual([{ path: 'state.notes[0]', after: large?.args[0] }])
   })
 
-  it('records calls and node stops in real time', async () => {
+  it('records calls and node stops under real: true', async () => {
     await using t = await testApp(app, { real: true, nodes: 1 })
     await t.client.stock('tea').reserve(1)
     t.nodes[0].crash()
     await expect.poll(() => t.timeline().map(({ name }) => name)).toEqual(['reserve', 'stopped'])
   })
 
-  it('appears before the trace in the report of a failing simulation', async () => {
+  it('appears before the event trace in the report of a failing simulation', async () => {
     const failure = simulateApp(app, { seeds: 1 }, async (t) => {
       await t.client.order('\u202e').place(2)
       expect(await t.client.stock('tea').left()).toBe(4)
@@ -232,7 +232,7 @@ describe('the error list of testApp (t.errors)', () => {
     },
   )
 
-  it('omits a UserError, and an error that was returned to a caller', async () => {
+  it('omits a UserError, and omits an error that was returned to a caller', async () => {
     const t = await testApp(app, { strict: true })
     await t.client.order('1').arm('refuse')
     await expect(t.client.mailer('m').broken()).rejects.toThrow('undefined')
@@ -257,7 +257,7 @@ describe('the error list of testApp (t.errors)', () => {
     expect(t.errors).toMatchObject([{ code: 'STATE_UNREADABLE' }])
   })
 
-  it('lists a thrown value that cannot be converted to a string, and a task timeout unless a fault was injected', async () => {
+  it('lists a task timeout unless a fault was injected, and lists a thrown value that cannot be converted to a string', async () => {
     const odd = entity('odd', {
       state: 0,
       methods: { arm: (self) => self.remind('bare', '1s'), begin: (self) => self.start('hang') },
@@ -286,7 +286,7 @@ describe('the error list of testApp (t.errors)', () => {
   })
 
   it(
-    'makes stop() reject under strict: true, unless the test has removed the errors',
+    'makes stop() reject under strict: true, unless the test has emptied the list',
     { tags: 'long' },
     async () => {
       const failing = await testApp(app, { strict: true })

@@ -78,11 +78,11 @@ beforeEach(() => {
   return () => spy.mockRestore()
 })
 
-describe('a replicated value that is mutated in place', () => {
+describe('a replicated value that is mutated in place, outside data.update', () => {
   const report = /changed in place.*put, set or add.*\s+key: cart-1\s+entry: tea/
 
   it.each([1, 3])(
-    'fails a strict test when it stops, even after a deploy (%i nodes)',
+    'makes a strict test fail at stop(), even after a deploy (%i nodes)',
     async (nodes) => {
       const t = await testApp(app, { nodes, strict, arbiter: true })
       await t.deploy(app)
@@ -92,7 +92,7 @@ describe('a replicated value that is mutated in place', () => {
   )
 
   it.each(['busy', 'deployed', 'gone'])(
-    'fails a strict test even if the node is %s afterward',
+    'makes a strict test fail regardless of what happens to the node afterward (node: %s)',
     async (state) => {
       const Sleeper = actor('sleeper', () =>
         Behaviors.receive<'Sleep'>(async (message, { self }) => {
@@ -109,7 +109,7 @@ describe('a replicated value that is mutated in place', () => {
     },
   )
 
-  it('is not reported if a pending timer writes it back with update after the test ends', async () => {
+  it('is not reported if a timer that is still pending when the test ends writes it back with data.update', async () => {
     const t = await testApp(
       {
         ...app,
@@ -140,7 +140,7 @@ describe('a replicated value that is mutated in place', () => {
     expect(printed).toEqual([expect.stringMatching(report)])
   })
 
-  it('is logged and counted once by a running node, after a minute', async () => {
+  it('is logged and counted in the metrics once, a minute later, by the node that mutated it', async () => {
     const lines: string[] = []
     const logger = pino({ level: 'warn' }, { write: (line) => void lines.push(line) })
     await using t = await testApp(app, { strict, logger })
@@ -154,7 +154,7 @@ describe('a replicated value that is mutated in place', () => {
     expect(printed).toEqual([])
   })
 
-  it('is found by an incremental scan within three minutes in a map of 12,000 entries', async () => {
+  it('is found within three minutes by the incremental scan of a map with 12,000 entries', async () => {
     await using t = await testApp(app, { strict, nodes: 1 })
     await t.nodes[0].data.update(Cart, (cart) => {
       for (let count = 0; count < 12_000; count++) cart.put(`item-${count}`, { count })
@@ -177,7 +177,7 @@ describe('a replicated value that is mutated in place', () => {
     expect(printed).toEqual([])
   })
 
-  it('is not reported while an actor repeatedly writes it back with update after an await', async () => {
+  it('is not reported while an actor keeps writing it back with data.update after an await', async () => {
     const t = await testApp(app, { strict, nodes: 1 })
     await putTea(t)
     for (let i = 0; i < 100; i++) refOf(t.nodes[0], Adder).tell('Add')
@@ -201,7 +201,7 @@ describe('a replicated value that is mutated in place', () => {
 })
 
 describe('an error thrown by a replicated data callback', () => {
-  it("is printed and listed once per distinct error, even after the log's rate limit is reached", async () => {
+  it("is printed and added to t.errors once per distinct error, even after the log's rate limit is reached", async () => {
     await using t = await testApp(app, { strict, nodes: 1 })
     for (let i = 0; i < 20; i++) await failUpdate(t, new Error('no price'))
     expect(taken(t)).toEqual([expect.stringMatching(/callback failed\s+Error: no price/)])
@@ -214,14 +214,14 @@ describe('an error thrown by a replicated data callback', () => {
     expect(printed).toHaveLength(2)
   })
 
-  it('is listed after a deploy, even if it has an error code', async () => {
+  it('is added to t.errors after a deploy, even if it has an error code', async () => {
     await using t = await testApp(app, { strict, nodes: 1 })
     await t.deploy(app)
     await failUpdate(t, Object.assign(new Error('no price'), { code: 'INVALID_VALUE' }))
     expect(taken(t)).toEqual([expect.stringContaining('no price')])
   })
 
-  it('is not listed after an injected fault, and is then printed only if it is not a timeout', async () => {
+  it('is not added to t.errors after an injected fault, but is still printed unless it is a timeout', async () => {
     await using t = await testApp(app, { strict })
     t.network.partition(['a'])
     await failUpdate(t, Object.assign(new Error('late'), { code: 'ASK_TIMED_OUT' }))
@@ -243,14 +243,14 @@ describe.each([1, 3])('a class instance in a message (%i nodes)', (nodes) => {
     expect(await warningsOf({ type: 'Pay', amount })).toEqual([])
   })
 
-  it('is reported once if it would lose an inherited getter, even when nested in a class that has only fields', async () => {
+  it('is reported once if serialization would lose an inherited getter, even when it is nested in another instance', async () => {
     const amount = [new Line(), Object.assign(new Line(), { price: new Price() })]
     expect(await warningsOf({ type: 'Pay', amount })).toEqual([
       expect.stringContaining('value.amount[1].price loses its class Price'),
     ])
   })
 
-  it('is reported when it is sent as a reply and would lose a getter', async () => {
+  it('is reported if it is sent as a reply and serialization would lose a getter', async () => {
     expect(await warningsOf({ type: 'Quote' })).toEqual([expect.stringContaining('class Money')])
   })
 
@@ -261,7 +261,7 @@ describe.each([1, 3])('a class instance in a message (%i nodes)', (nodes) => {
   })
 })
 
-it("strict: 'warnings' reports a periodic timer that never fires before passivation, once for all nodes", async () => {
+it("strict: 'warnings' reports once, not once per node, a periodic timer that never fires before its actor is passivated", async () => {
   await using t = await testApp(app, { strict })
   for (const id of 'abcdef') t.client.session(id).tell('LogIn')
   await t.clock.advance('10m')

@@ -61,7 +61,7 @@ it.each([prefixed, copying])(
   },
 )
 
-it('reminders stored as rows under an id prefix are still read through a wrapper that does not prefix row reads', async () => {
+it('reminders stored as rows under a prefixed id still run behind a store wrapper that does not prefix the ids of row reads', async () => {
   const inner = memoryStore()
   const rows: RowStore = {
     get: (id, keys) => inner.rows!.get(`a:${id}`, keys),
@@ -72,7 +72,7 @@ it('reminders stored as rows under an id prefix are still read through a wrapper
   expect(await releasedAfterRestart(complete, prefixed(inner))).toBe(100)
 })
 
-it('an app on a store wrapper that prefixes ids uses no group fence, which other apps in the store would share', async () => {
+it('an app on a store wrapper that prefixes ids does not fence entities by group, because other apps would share the groups', async () => {
   const inner = memoryStore()
   const groups: unknown[] = []
   const store = withMethods(inner, {
@@ -91,7 +91,7 @@ it('an app with collections refuses to start on a store wrapper that would lose 
 })
 
 it.each(['passes on', 'rejects'])(
-  "collections persist through a store wrapper that %s the startup probe's write",
+  'collections are persisted through a store wrapper that %s the test write of the startup check',
   async (kind) => {
     const inner = memoryStore()
     const store = withMethods(inner, {
@@ -109,7 +109,7 @@ it.each(['passes on', 'rejects'])(
 )
 
 it.each([1, 3])(
-  'reminders survive a restart on a store wrapper that drops rows, even if the startup probe fails %d times',
+  'reminders survive a restart on a store wrapper that drops rows, even if the startup check of the store fails %d times',
   async (failures) => {
     const inner = copying(memoryStore())
     const store = withMethods(inner, {
@@ -119,7 +119,7 @@ it.each([1, 3])(
   },
 )
 
-it("probeRows uses the platform's random source for its id and the platform's timers for its 3-second timeout", async () => {
+it('probeRows takes its random id and its 3-second timeout from the injected platform', async () => {
   const timers = { start: vi.fn(), cancel: vi.fn(), running: () => [] }
   const platform = nodePlatform()
   const random = { ...platform.random, bytes: (count: number) => new Uint8Array(count).fill(0xab) }

@@ -19,7 +19,7 @@ describe('t.openEdge', () => {
     ['2s', 'syncing'],
     ['1m', 'offline'],
   ] as const)(
-    'returns a client that exchanges no updates while cut off, and catches up afterward (cut: %s)',
+    'returns an edge client that exchanges no updates while cut off, and catches up afterward (cut off for %s)',
     async (cut, status) => {
       await using t = await testApp(app, { nodes: 1 })
       const [phone, tablet] = [await t.openEdge(), await t.openEdge()]
@@ -40,7 +40,7 @@ describe('t.openEdge', () => {
     },
   )
 
-  it('returns a client that keeps its updates across its own restart, and reconnects after its node restarts', async () => {
+  it('returns an edge client that keeps its updates across its own restart, and reconnects after its node restarts', async () => {
     await using t = await testApp(app, { nodes: 1 })
     const storage = memoryStorage()
     const before = await t.openEdge({ storage, offline: true })
@@ -70,7 +70,7 @@ describe('t.openEdge', () => {
     },
   )
 
-  it('rejects invalid options, and an app without the edge option', async () => {
+  it('rejects invalid options, and rejects an app that has no `edge` option', async () => {
     await using t = await testApp(defineApp({ name: 'closed', entities: {} }), { nodes: 1 })
 
     await expect(t.openEdge({ node: 'a' } as never)).rejects.toThrow('nodes')

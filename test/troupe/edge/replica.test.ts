@@ -17,27 +17,31 @@ async function expectCounted(field: Field, total: number | undefined, ...edges: 
   ])
 }
 
-describe('updates of an edge replica', () => {
-  it('apply locally while offline, and sync after a reload', { tags: 'long' }, async () => {
-    await using field = await startField(app)
-    const storage = openStorage()
-    const first = await field.client({ storage, offline: true })
-    await view(first, 3)
-    await first.update(Stock, (stock) => stock.decrement(2))
-    const second = await field.client({ storage, offline: true })
-    const statuses: string[] = []
-    second.onStatus((status) => statuses.push(status))
-    second.subscribe(Views)
-    expect(second.read(Views)?.value).toBe(3)
-    expect(second.replicaId).toBe(first.replicaId)
-    expect([second.unsynced(Views), second.unsynced(Stock)]).toEqual([3, 2])
+describe('counter updates made by an edge client', () => {
+  it(
+    'apply locally while the client is offline, and sync to the cluster after a page reload',
+    { tags: 'long' },
+    async () => {
+      await using field = await startField(app)
+      const storage = openStorage()
+      const first = await field.client({ storage, offline: true })
+      await view(first, 3)
+      await first.update(Stock, (stock) => stock.decrement(2))
+      const second = await field.client({ storage, offline: true })
+      const statuses: string[] = []
+      second.onStatus((status) => statuses.push(status))
+      second.subscribe(Views)
+      expect(second.read(Views)?.value).toBe(3)
+      expect(second.replicaId).toBe(first.replicaId)
+      expect([second.unsynced(Views), second.unsynced(Stock)]).toEqual([3, 2])
 
-    await expectCounted(field, 3, second)
-    expect(second.read(Views)?.value).toBe(3)
-    expect(field.cluster.nodes[0].data.read(Stock)?.value).toBe(-2)
-    expect(statuses).toEqual(['offline', 'syncing', 'synced'])
-    expect([second.unsynced(Views), second.unsynced(Stock)]).toEqual([0, 0])
-  })
+      await expectCounted(field, 3, second)
+      expect(second.read(Views)?.value).toBe(3)
+      expect(field.cluster.nodes[0].data.read(Stock)?.value).toBe(-2)
+      expect(statuses).toEqual(['offline', 'syncing', 'synced'])
+      expect([second.unsynced(Views), second.unsynced(Stock)]).toEqual([0, 0])
+    },
+  )
 
   it('survive a crash of all nodes once synced', { tags: 'long' }, async () => {
     await using field = await startField(app)
@@ -67,7 +71,7 @@ describe('updates of an edge replica', () => {
   )
 
   it(
-    'are counted once when two tabs share a storage that is cleared while they run',
+    'are counted once when two tabs share a storage that is cleared while the tabs are open',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -84,7 +88,7 @@ describe('updates of an edge replica', () => {
   )
 
   it(
-    'are counted once when a retired client reconnects, and later updates use a new replica id',
+    'are counted once when a client reconnects after its replica id was retired, and later updates use a new replica id',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -106,7 +110,7 @@ describe('updates of an edge replica', () => {
   )
 
   it(
-    'are kept locally until they are discarded if their key was deleted',
+    'are kept locally after their key was deleted in the cluster, until discard() is called',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -127,7 +131,7 @@ describe('updates of an edge replica', () => {
   )
 
   it(
-    'are counted correctly after the storage is rolled back, and STORAGE_ROLLED_BACK is reported',
+    "are counted correctly after the client's storage is restored from a backup, which is reported as STORAGE_ROLLED_BACK",
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -174,7 +178,7 @@ describe('updates of an edge replica', () => {
     await expect(view(edge)).rejects.toMatchObject({ code: 'EDGE_CLOSED' })
   })
 
-  it('sync over one connection for 1,300 keys', { tags: 'long' }, async () => {
+  it('sync over a single connection even for 1,300 keys', { tags: 'long' }, async () => {
     await using field = await startField(app)
     const edge = await field.client({ nodes: ['a'] })
     const keys = Array.from({ length: 1_300 }, (_, i) => viewsOf(i))
@@ -185,7 +189,7 @@ describe('updates of an edge replica', () => {
   })
 
   it(
-    'sync for a rarely changed key while 300 other keys keep changing',
+    'sync for a rarely changed key even while 300 other keys keep changing',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -254,8 +258,8 @@ describe('updates of an edge replica', () => {
   )
 })
 
-describe('subscriptions of an edge replica', () => {
-  it('follow keys and derived values, and are readable offline after a reload', async () => {
+describe('subscriptions of an edge client', () => {
+  it('receive the changes of keys and derived values, which stay readable offline after a page reload', async () => {
     await using field = await startField(app)
     const { data } = field.cluster.nodes[0]
     const storage = openStorage()
@@ -305,7 +309,7 @@ describe('subscriptions of an edge replica', () => {
   )
 
   it(
-    'drop an entry that was removed while offline, even after the cluster has pruned its tombstone',
+    'drop a map entry that was removed while the client was offline, even after the cluster has pruned its tombstone',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -324,7 +328,7 @@ describe('subscriptions of an edge replica', () => {
     },
   )
 
-  it('reject a pending whenReached on timeout, abort and close', async () => {
+  it('reject a pending whenReached() when it times out, is aborted, or the client is closed', async () => {
     await using field = await startField(app)
     const edge = await field.client()
     const wait = (options = {}) =>
@@ -348,7 +352,7 @@ describe('subscriptions of an edge replica', () => {
   })
 })
 
-describe('the connection of an edge replica', () => {
+describe('the connection of an edge client', () => {
   it(
     'notifies a status listener once of each new error, and again when the error clears',
     { tags: 'long' },
@@ -372,27 +376,32 @@ describe('the connection of an edge replica', () => {
     },
   )
 
-  it('keeps its backoff when a status listener calls connect()', { tags: 'long' }, async () => {
-    await using field = await startField(app)
-    const ways = [
-      (edge: Edge) => edge.connect(),
-      (edge: Edge) => Promise.resolve().then(() => edge.connect()),
-      (edge: Edge) => (edge.disconnect(), edge.connect()),
-    ]
-    const clients = ways.map((reconnect) => ({ reconnect, attempts: 0 }))
-    for (const client of clients) {
-      const edge = await field.client({ token: () => (client.attempts++, 'wrong') })
-      edge.onStatus(
-        (status) => status === 'offline' && client.attempts < 100 && client.reconnect(edge),
-      )
-    }
-    await field.advance(30_000)
-    // The backoff alone allows 7 to 9 attempts in this time.
-    for (const { attempts } of clients) expect(attempts).toSatisfy((n: number) => n >= 7 && n < 15)
-  })
+  it(
+    'keeps its reconnect backoff even if a status listener calls connect()',
+    { tags: 'long' },
+    async () => {
+      await using field = await startField(app)
+      const ways = [
+        (edge: Edge) => edge.connect(),
+        (edge: Edge) => Promise.resolve().then(() => edge.connect()),
+        (edge: Edge) => (edge.disconnect(), edge.connect()),
+      ]
+      const clients = ways.map((reconnect) => ({ reconnect, attempts: 0 }))
+      for (const client of clients) {
+        const edge = await field.client({ token: () => (client.attempts++, 'wrong') })
+        edge.onStatus(
+          (status) => status === 'offline' && client.attempts < 100 && client.reconnect(edge),
+        )
+      }
+      await field.advance(30_000)
+      // The backoff alone allows 7 to 9 attempts in this time.
+      for (const { attempts } of clients)
+        expect(attempts).toSatisfy((n: number) => n >= 7 && n < 15)
+    },
+  )
 
   it(
-    'notifies every status listener when it is refused again after connect()',
+    'notifies every status listener when the server refuses it again after connect()',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -408,7 +417,7 @@ describe('the connection of an edge replica', () => {
   )
 
   it(
-    'keeps refused updates, and syncs them once a token allows them',
+    'keeps updates that the server refused, and syncs them once a new token allows them',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -430,7 +439,7 @@ describe('the connection of an edge replica', () => {
     [GCounterKey.create('private'), 'FORBIDDEN'],
     [PNCounterKey.create('views/new') as never, 'KEY_HAS_OTHER_TYPE'],
   ])(
-    'refuses a forbidden or wrongly typed key, and still syncs the other keys: $name',
+    'reports an error for a forbidden or wrongly typed key, and still syncs the other keys: $name',
     { tags: 'long' },
     async (key, code) => {
       await using field = await startField(app)
@@ -498,7 +507,7 @@ describe('the connection of an edge replica', () => {
 })
 
 it(
-  'an edge replica reads a value with its Buffer, undefined field and key order intact, online and from its cache',
+  'an edge client reads a value with its Buffer, undefined field and key order intact, both online and from its cache',
   { tags: 'long' },
   async () => {
     await using field = await startField(app)

@@ -64,7 +64,7 @@ async function rawSession(
   return { seen, send, session }
 }
 
-describe('an edge session', () => {
+describe("the server side of an edge client's session", () => {
   it('uses the fixed frame encoding of protocol version 1', () => {
     expect(
       [hello, openWrite(), write(300), openRead].map((each) =>
@@ -103,7 +103,7 @@ describe('an edge session', () => {
     },
   )
 
-  it('serves nothing before authorization, and closes idle connections', async () => {
+  it('closes a connection that sends a request before it is authorized, and closes idle connections', async () => {
     await using field = await startField(app)
     const all = [
       await rawSession(field, [hello, openRead]),
@@ -119,7 +119,7 @@ describe('an edge session', () => {
   })
 
   it(
-    "survives fuzzed frames, none of which changes another client's count",
+    "survives fuzzed frames, none of which changes another client's contribution to a counter",
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -162,7 +162,7 @@ describe('an edge session', () => {
   )
 
   it(
-    'buffers less than 80 kB for a client that does not read, and then sends the latest state',
+    'buffers less than 80 kB for a client that does not read, and sends the latest state once the client reads again',
     { tags: 'long' },
     async () => {
       await using field = await startField(app)
@@ -186,7 +186,7 @@ describe('an edge session', () => {
   )
 })
 
-describe('the edge option', () => {
+describe('the `edge` option of an app', () => {
   it.each([
     [{ authorize: undefined }, 'edge.authorize must be a function'],
     [{ write: [Ads] }, 'clients can only write a GCounter or PNCounter'],

@@ -56,17 +56,17 @@ afterEach(() => {
 describe('the overtake fault of exploreApp', () => {
   const options = { ...one, faults: ['overtake'], messages: { type: 'A' } } as const
 
-  it("lets one to four messages from another sender overtake a message, and preserves each sender's order", async () => {
+  it("lets one to four messages from another sender overtake a held message, and preserves each sender's order", async () => {
     const results = await resultsOf(app, options, (t) => write(t, 'AB', '12345'))
     expect(results).toEqual(['AB12345', '1AB2345', '12AB345', '123AB45', '1234AB5'])
   })
 
-  it('also tries a plain late delivery, which replaces the separate run of the delay fault', async () => {
+  it('also tries delivering the held message late, so that the delay fault needs no separate run', async () => {
     const both = { ...options, faults: ['delay', 'overtake'] } as const
     expect(await resultsOf(app, both, (t) => write(t, 'A', '1'))).toEqual(['A1', '1A', '1A'])
   })
 
-  it('is reported as a race, even if a delay or a crash causes the same failure', async () => {
+  it('is reported as a race even if a delay or a crash would cause the same failure', async () => {
     const scenario = async (t: ClusterHarness) => {
       log = []
       refOf(t.nodes[0], Relay, 'r').tell('Go')
@@ -91,7 +91,7 @@ describe('the overtake fault of exploreApp', () => {
     await expect(exploring).rejects.toThrow(/^exploreApp: delayed A from pen\/0 to book\/x/)
   })
 
-  it('makes exploreApp reject if the additional runs exceed runsMax', async () => {
+  it('makes exploreApp reject if the runs for the possible overtakes exceed runsMax', async () => {
     const exploring = resultsOf(app, { ...options, runsMax: 2 }, (t) => write(t, 'A', '123'))
     await expect(exploring).rejects.toThrow('needs at least 3 runs, and runsMax is 2')
   })
@@ -114,7 +114,7 @@ describe('the lag faults of exploreApp', { tags: 'long' }, () => {
     return `${type} ${notes} ${early} ${later} ${values()}`
   }
 
-  it("hold back replication of the app's keys to all nodes for delayMs (lag), or briefly to one node (lag-one)", async () => {
+  it('hold back CRDT replication either to all nodes for delayMs (lag) or briefly to one node (lag-one)', async () => {
     expect(await resultsOf(app, { faults: ['lag', 'lag-one'], delayMs: 3_000 }, hit)).toEqual([
       'UpdateSuccess A 111 111 111',
       'UpdateTimeout A 100 100 111',
@@ -166,7 +166,7 @@ describe('the early-crash and late-crash faults of exploreApp', () => {
     return log.join(', ')
   }
 
-  it('crash the node before and after a store write takes effect, respectively', async () => {
+  it('crash the node just before (early-crash) or just after (late-crash) a store write takes effect', async () => {
     expect(await resultsOf(bank, { ...one, faults: ['early-crash', 'late-crash'] }, put)).toEqual([
       'ran, confirmed, stored 1',
       'ran, stored 0',
@@ -174,7 +174,7 @@ describe('the early-crash and late-crash faults of exploreApp', () => {
     ])
   })
 
-  it('name the message that caused the write in the failure report', async () => {
+  it('name the message that caused the interrupted store write in the failure report', async () => {
     const exploring = exploreApp(bank, { ...one, faults: ['early-crash'] }, async (t) => {
       expect(await put(t)).toContain('stored 1')
     })
@@ -183,7 +183,7 @@ describe('the early-crash and late-crash faults of exploreApp', () => {
     )
   })
 
-  it('name the reminder that caused the write in the failure report, not an earlier query', async () => {
+  it('name the reminder that caused the interrupted store write in the failure report, not an earlier query', async () => {
     const alarm = entity('alarm', {
       state: { rings: 0 },
       methods: { set: (self) => self.remind('ring', '1s') },
@@ -215,7 +215,7 @@ describe('the early-crash and late-crash faults of exploreApp', () => {
 })
 
 it(
-  "exploreApp places the first actor of each type on a different node only with faults: 'all'",
+  "exploreApp places the first actors of different types on different nodes with faults: 'all', but not by default",
   { tags: 'long' },
   async () => {
     const nodesOf = async (t: ClusterHarness) => {
@@ -234,13 +234,13 @@ describe('the depth option of exploreApp', () => {
   const options = { ...one, faults: ['lose'], depth: 2 } as const
   const scenario = async (t: ClusterHarness) => void (await write(t, 'ABC'))
 
-  it('tries every pair of faults after the single faults', async () => {
+  it('makes exploreApp try every pair of faults after it has tried the single faults', async () => {
     const results = await resultsOf(app, options, (t) => write(t, 'ABC'))
     expect(results.slice(0, 4)).toEqual(['ABC', 'BC', 'AC', 'AB'])
     expect(results.slice(4).sort()).toEqual(['A', 'B', 'C'])
   })
 
-  it('reports the number of pairs beyond runsMax in `untried`, which is absent without the option', async () => {
+  it("adds the field `untried` to exploreApp's result, which counts the fault pairs skipped because of runsMax", async () => {
     expect(await exploreApp(app, { ...options, runsMax: 4 }, scenario)).toEqual({
       runs: 4,
       untried: 2,
@@ -248,7 +248,7 @@ describe('the depth option of exploreApp', () => {
     expect(await exploreApp(app, { ...one, faults: ['lose'] }, scenario)).toStrictEqual({ runs: 3 })
   })
 
-  it('reports both faults of a failing pair, and reproduces the failure by its id', async () => {
+  it('makes exploreApp report both faults of a failing pair, and the reported id reproduces the failure', async () => {
     const failing = async (t: ClusterHarness) => expect(await write(t, 'ABC')).not.toBe('B')
     const error = await exploreApp(app, options, failing).catch((thrown) => thrown)
     const both = 'lost A from pen/0 to book/x; then lost C from pen/0 to book/x'
@@ -264,9 +264,12 @@ describe('the depth option of exploreApp', () => {
     [{ only: 'lose-2+lose-2' }, 'no run "lose-2+lose-2"'],
     [{ only: 'lose-2+lose-3+lose-4' }, 'no run "lose-2+lose-3+lose-4"'],
     [{ faults: 'all', only: 'overtake-2.5' }, 'no run "overtake-2.5"'],
-  ])('rejects invalid options: %j', async (wrong, message) => {
-    await expect(exploreApp(app, { ...options, ...wrong }, scenario)).rejects.toThrow(message)
-  })
+  ])(
+    'makes exploreApp reject an invalid depth, fault list or run id: %j',
+    async (wrong, message) => {
+      await expect(exploreApp(app, { ...options, ...wrong }, scenario)).rejects.toThrow(message)
+    },
+  )
 })
 
 it.each([
@@ -288,7 +291,7 @@ it.each([
 )
 
 it.each(['delay', 'overtake'] as const)(
-  "exploreApp explains that a delayed call's retry can arrive before the call (fault: %s)",
+  "exploreApp's failure report explains that the retry of a delayed call can arrive before the original (fault: %s)",
   async (fault) => {
     const ledger = entity('ledger', { state: 0, methods: { add: (self) => ++self.state } })
     const Clerk = actor<'Go'>('clerk', () =>

@@ -32,8 +32,8 @@ async function warningsOf(
   return warn.mock.calls.map(([message]) => message)
 }
 
-describe('warnings about dependency calls that random runs cannot delay', () => {
-  it('name each affected dependency once, even if its other calls were delayed', async () => {
+describe("exploreApp's warnings about dependency calls that its random runs cannot delay", () => {
+  it('name each affected dependency once, even if other calls to that dependency were delayed', async () => {
     const warnings = await warningsOf(
       {
         db: () => ({ ping: async () => {}, count: () => Query.resolve(1) }),
@@ -82,7 +82,7 @@ describe('warnings about dependency calls that random runs cannot delay', () => 
   )
 
   it.each([false, true])(
-    'name helpers that return a database or pass it to a callback (deepDeps: %s)',
+    'name a helper function that returns a database client or passes one to a callback (deepDeps: %s)',
     async (deepDeps) => {
       const db = { query: async () => 1 }
       const work = (tx: typeof db) => tx.query()
@@ -117,7 +117,7 @@ describe('warnings about dependency calls that random runs cannot delay', () => 
     ['a bundle', { pool: createClient() }],
     ['a template tag', Object.assign(() => {}, { unsafe() {} })],
   ])(
-    'name a database that is used through two other dependencies, but not one that only supplies configuration: %s',
+    'name a database that is reached through two other dependencies, but not one that only supplies configuration (database: %s)',
     async (_, driver) => {
       const warnings = await warningsOf(
         {
@@ -135,7 +135,7 @@ describe('warnings about dependency calls that random runs cannot delay', () => 
   )
 
   it.each([false, true])(
-    'name a call that stopped being delayed because its delay blocked a database (deepDeps: %s)',
+    'name a call that exploreApp stopped delaying because the delay kept a database query waiting (deepDeps: %s)',
     async (deepDeps) => {
       const server = createServer().listen(0, '127.0.0.1')
       await once(server, 'listening')
@@ -176,7 +176,7 @@ describe('warnings about dependency calls that random runs cannot delay', () => 
 
 describe('the deepDeps option of exploreApp', () => {
   it.each(['factory', 'method'])(
-    'reports that the dependency proxies caused the failure when a %s fails without any delay',
+    "reports that its dependency proxies caused the failure if a dependency's %s fails without any injected delay",
     async (place) => {
       const client = createClient()
       const orders = ({ deps: { db } }: Deps) => {
@@ -192,14 +192,14 @@ describe('the deepDeps option of exploreApp', () => {
     },
   )
 
-  it('passes through the result of a native promise that has an extra property', async () => {
+  it("passes through the result of a dependency's native promise that has an extra property", async () => {
     const get = () => Object.assign(Promise.resolve(1), { cancel() {} })
     const use = async ({ api }: Deps) => expect(await api.get()).toBe(1)
 
     expect(await warningsOf({ api: () => ({ get }) }, use, { deepDeps: true })).toEqual([])
   })
 
-  it('delays the result of a Promise subclass, but no call inside a transaction', async () => {
+  it('delays a dependency call that returns a Promise subclass, but delays no call inside a database transaction', async () => {
     const delayed: unknown[] = []
     const original = {
       query: createClient().query,

@@ -38,7 +38,7 @@ describe('exploreApp', () => {
     ['delay', ['012 012', '0 012', '01 012', '012 012']],
     ['duplicate', ['012 012', '0121 0121', '0122 0122', '012 012']],
   ] as const)(
-    'injects the fault %s into each message that could cross nodes, one message per run',
+    'injects a fault into each message that could cross nodes, one message per run (fault: %s)',
     async (fault, expected) => {
       const results: string[] = []
       const { runs } = await exploreApp(
@@ -59,7 +59,7 @@ describe('exploreApp', () => {
     ['delay', true],
     ['lose', false],
   ] as const)(
-    'mentions held-back retries in the report of a failed delay run, but not of a lose run (fault: %s)',
+    'mentions in the failure report that retries were also held back for a `delay` fault, but not for `lose` (fault: %s)',
     async (fault, isHeld) => {
       const error = await exploreApp(
         app,
@@ -120,7 +120,7 @@ describe('exploreApp', () => {
     )
   })
 
-  it('reports the fault, the error and the surrounding messages, and reproduces the run by its id', async () => {
+  it('reports the fault, the error and the surrounding messages, and the reported id reproduces the run', async () => {
     const { app, scenario } = retry.create(false)
     const error = await exploreApp(app, { nodes: 1 }, scenario).catch((thrown) => thrown)
     expect(error.message).toMatch(
@@ -136,19 +136,22 @@ describe('exploreApp', () => {
     ['a child', (note, context) => context.spawn(noting).tell(note)],
     ['a local actor', (note, context) => refOf(context, Local).tell(note)],
     ['scheduleOnce', ({ replyTo, n }, context) => replyTo && context.scheduleOnce(5, replyTo, n)],
-  ])('also drops a reply that is sent indirectly through %s', async (_, forward) => {
-    const book = EntityType.create<Note>('book', () =>
-      Behaviors.receive((note, context) => (forward(note, context), Behaviors.same)),
-    )
-    const exploring = exploreApp(
-      { ...app, entities: { book } },
-      { nodes: 1, faults: ['lose'] },
-      write,
-    )
-    expect(await exploring).toEqual({ runs: 3 })
-  })
+  ])(
+    'also injects the `lose` fault into a reply that is sent indirectly through %s',
+    async (_, forward) => {
+      const book = EntityType.create<Note>('book', () =>
+        Behaviors.receive((note, context) => (forward(note, context), Behaviors.same)),
+      )
+      const exploring = exploreApp(
+        { ...app, entities: { book } },
+        { nodes: 1, faults: ['lose'] },
+        write,
+      )
+      expect(await exploring).toEqual({ runs: 3 })
+    },
+  )
 
-  it('drops the reply to an HTTP route when the messages filter selects it', async () => {
+  it("drops an actor's reply to an HTTP route handler when the `messages` filter selects that reply", async () => {
     const routed = defineApp({
       ...app,
       http: (node) => async (_, response) => {
@@ -164,7 +167,7 @@ describe('exploreApp', () => {
     await expect(exploring).rejects.toThrow('from book/x to (http), and the scenario failed')
   })
 
-  it('fails a run whose node cannot restart, although the scenario catches errors', async () => {
+  it('fails a run in which a crashed node cannot restart, even if the scenario catches errors', async () => {
     let starts = 0
     const setup = () => expect(++starts, 'the restart').toBeLessThan(3)
     const exploring = exploreApp({ ...app, setup }, { nodes: 1, only: 'crash-1' }, (t) =>
@@ -173,7 +176,7 @@ describe('exploreApp', () => {
     await expect(exploring).rejects.toThrow(/crashed node a.*\nthe restart/)
   })
 
-  it('reports a scenario that fails without a fault', async () => {
+  it('reports a scenario that fails even without an injected fault', async () => {
     const failing = exploreApp(app, { nodes: 1 }, () => Promise.reject(new Error('wrong total')))
     await expect(failing).rejects.toThrow('fails without any fault.\nwrong total')
   })

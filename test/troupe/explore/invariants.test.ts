@@ -25,8 +25,8 @@ function fillAndDrain(t: ClusterHarness): Promise<void> {
 
 afterEach(() => void vi.unstubAllEnvs())
 
-describe('t.always', () => {
-  it('names the message that caused a violation, even if the next message repairs it', async () => {
+describe('t.always (an invariant in a test)', () => {
+  it('names the message that violated the invariant, even if the next message restores it', async () => {
     await using t = await testApp(app, one)
     t.always('empty', () => level === 0)
     const error = await fillAndDrain(t).catch((thrown) => thrown)
@@ -36,7 +36,7 @@ describe('t.always', () => {
     expect(error.message).not.toContain('Drain')
   })
 
-  it('runs after each entity method, and makes stop() reject with the error that the check threw', async () => {
+  it('is checked after each entity method, and makes stop() reject with the error that the check threw', async () => {
     const t = await testApp(app, one)
     level = 0
     t.always('empty', () => expect(level).toBe(0))
@@ -44,7 +44,7 @@ describe('t.always', () => {
     await expect(t.stop()).rejects.toThrow('pump/p ran the call fill on node a: expected 1 to be')
   })
 
-  it('runs after each replica change, and skips a check that reads a crashed node', async () => {
+  it('is checked after each change of a CRDT replica, unless the check reads from a crashed node', async () => {
     await using t = await testApp(app)
     const [a, b, c] = t.nodes
     t.always('c runs', () => c.data.read(Hits) === undefined)
@@ -67,7 +67,7 @@ describe('t.always', () => {
     )
   })
 
-  it('runs once more when the test stops, after the last step', async () => {
+  it('is checked once more when the test stops', async () => {
     const t = await testApp(app, one)
     const replies: number[] = []
     t.always('no reply', () => replies.length === 0)
@@ -75,14 +75,14 @@ describe('t.always', () => {
     await expect(t.stop()).rejects.toThrow("t.always('no reply') failed after the last step")
   })
 
-  it('refuses an asynchronous check and a missing name', async () => {
+  it('throws if its check is asynchronous or it has no name', async () => {
     await using t = await testApp(app, one)
     expect(() => t.always((() => true) as never, undefined as never)).toThrow("t.always('a name'")
     t.always('later', async () => true)
     await expect(fillAndDrain(t)).rejects.toThrow('must be synchronous')
   })
 
-  it('throws when the test runs in real time', { tags: 'long' }, async () => {
+  it('throws in a test with real: true', { tags: 'long' }, async () => {
     await using t = await testApp(app, { ...one, real: true })
     expect(() => t.always('true', () => true)).toThrow('needs virtual time')
   })
@@ -97,7 +97,7 @@ describe('t.sometimes', () => {
     await expect(t.stop()).rejects.toThrow(/^t.sometimes\('overflows'\) never held in this test/)
   })
 
-  it('must hold in at least one run of exploreApp, unless `only` selects a single run', async () => {
+  it('requires its condition to hold in at least one run of exploreApp, unless the `only` option selects a single run', async () => {
     const scenario = (t: ClusterHarness) => {
       t.sometimes('negative', () => level < 0)
       return fillAndDrain(t)
@@ -109,7 +109,7 @@ describe('t.sometimes', () => {
     await exploreApp(app, { ...drains, only: 'lose-2' }, scenario)
   })
 
-  it('must hold for at least one seed of simulateApp, unless TROUPE_SEED replays a single seed', async () => {
+  it('requires its condition to hold for at least one seed of simulateApp, unless TROUPE_SEED replays a single seed', async () => {
     const simulate = (seeds: number) =>
       simulateApp(app, { ...one, seeds }, (t) => {
         t.sometimes('second seed', () => t.seed === 2)

@@ -60,7 +60,7 @@ const failureOf = (search: Promise<unknown>) =>
   )
 
 describe('the random runs of exploreApp', () => {
-  it('find a check-then-write race on a dependency, describe it, and reproduce it by its id', async () => {
+  it('find a check-then-write race on a dependency, describe it, and report an id that reproduces it', async () => {
     const sell = async (seats: Seats, buyer: string) => (await seats.isFree()) && seats.take(buyer)
 
     const { message, id } = await failureOf(exploreDesks(sell, { randomRuns: 20 }))
@@ -74,7 +74,7 @@ describe('the random runs of exploreApp', () => {
     expect((await failureOf(exploreDesks(sell, { only: id }))).message).toBe(message)
   })
 
-  it('pass an app that uses one atomic call, and do not count toward runsMax', async () => {
+  it('pass an app that checks and writes in one atomic call, and do not count toward runsMax', async () => {
     const search = exploreDesks((seats, buyer) => seats.takeIfFree(buyer), {
       randomRuns: 6,
       runsMax: 1,
@@ -109,7 +109,7 @@ describe('the random runs of exploreApp', () => {
     expect(message).toContain('It passes without the proxies')
   })
 
-  it('reject an `only` id beyond randomRuns', async () => {
+  it('reject an `only` option that names a run number greater than randomRuns', async () => {
     const search = exploreDesks((seats, buyer) => seats.takeIfFree(buyer), {
       randomRuns: 5,
       only: 'random-6',
@@ -168,7 +168,7 @@ describe('the LateDeps proxy of a dependency', () => {
     return { view, paths }
   }
 
-  it('intercepts promises returned by functions, methods of nested or frozen objects, and methods of class instances', async () => {
+  it('intercepts the promises returned by functions and by methods of nested objects, frozen objects and class instances', async () => {
     const { view, paths } = viewOf({
       a: { b: Object.freeze({ get: async () => 1 }) },
       one: new Seats(),
@@ -195,7 +195,7 @@ describe('the LateDeps proxy of a dependency', () => {
     ])
   })
 
-  it('reads no undefined property of a configuration object that throws on such reads', () => {
+  it('does not read missing properties of a configuration object that throws on such reads', () => {
     const env = new Proxy(
       { port: 80 },
       { get: (all, name) => Reflect.get(all, name) ?? expect.unreachable(String(name)) },
@@ -204,7 +204,7 @@ describe('the LateDeps proxy of a dependency', () => {
     expect([viewOf(env).view.port, viewOf(() => env).view().port]).toEqual([80, 80])
   })
 
-  it('returns plain data, synchronous results and lazy queries unchanged', () => {
+  it('returns plain data, synchronous results and lazy query objects unchanged', () => {
     class Query extends Promise<number> {}
     const dep = {
       config: { limits: [1] },

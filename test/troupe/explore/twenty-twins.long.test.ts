@@ -24,7 +24,7 @@ describe.each([true, false])(
     })
 
     it.each(apps)(
-      'passes the corrected version of the app with the seeded bug: $bug',
+      'passes the app once its seeded bug is fixed: $bug',
       { timeout: 900_000 },
       async (twins) => {
         const { app, scenario } = twins.create(true)

@@ -7,7 +7,7 @@ vi.mock('node:fs/promises', () => ({ readFile: async (path: string) => disk.vers
 // The next version of the files appears during each wait.
 vi.mock('node:timers/promises', () => ({ setTimeout: async () => void disk.versions.shift() }))
 
-it('followTls does not load a new certificate with the old CA while the files are being replaced', async () => {
+it('followTls does not load a new certificate with the old CA while the TLS files are being replaced', async () => {
   const old = { cert: 'old', key: 'old', ca: 'old' }
   const renewed = { cert: 'new', key: 'new', ca: 'new' }
   disk.versions = [{ ...renewed, ca: 'old' }, renewed, renewed, renewed, renewed]

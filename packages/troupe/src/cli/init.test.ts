@@ -34,7 +34,7 @@ it.each<[Record<string, string>, string, string[]]>([
   [{ 'package.json': '{ "packageManager": "yarn@4.1.0" }' }, 'yarn add', ['.yarnrc.yml']],
   [{ 'yarn.lock': '# yarn lockfile v1' }, 'yarn add', []],
 ])(
-  'init detects the package manager from the files %j, suggests %s, and creates the settings files %j',
+  'init detects the package manager in a project with the files %j (suggested command: %s, settings files created: %j)',
   (files, add, expected) => {
     const { output, settings } = initAmong({ 'package.json': '{}', ...files })
     expect(output).toContain(`  ${add} -D vitest`)
@@ -70,7 +70,7 @@ it('init prints the pnpm settings instead of creating a settings file if package
   })
 })
 
-it('init asks the user to add bufferutil to a pnpm-workspace.yaml from an earlier release', () => {
+it('init asks the user to add a bufferutil setting to a pnpm-workspace.yaml that an earlier release created', () => {
   const text = 'packages: [apps/*]\nallowBuilds:\n  esbuild: false\n  lmdb: false\n'
   const { output } = initAmong({ 'pnpm-workspace.yaml': text }, { project: 'apps/shop' })
   expect(output).toMatch(/Set this in [^]*bufferutil: false/)
@@ -103,6 +103,6 @@ it.each([
 it.each([
   ['.gitignore', '*.key'],
   ['.dockerignore', '**/*.key'],
-])('init adds a pattern for *.key files in any folder to %s', (file, pattern) => {
+])('init excludes *.key files at any depth in %s', (file, pattern) => {
   expect(readFileSync(join(initAmong({}).root, file), 'utf8').split(/\r?\n/)).toContain(pattern)
 })

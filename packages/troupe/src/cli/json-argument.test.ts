@@ -28,7 +28,7 @@ it.each(['{type:Add}', "'{type:Add}'"])(
   },
 )
 
-it('jsonArgument rejects empty standard input, and a second argument that reads standard input', async () => {
+it('jsonArgument rejects "-" if standard input is empty or an earlier argument has already read it', async () => {
   const input = Readable.from([])
   await expect(jsonArgument('-', 'argument 1', input)).rejects.toThrow(/\(nothing\)\n.*quotes\.$/)
   await expect(jsonArgument('-', '--as', input)).rejects.toThrow('--as cannot be -')

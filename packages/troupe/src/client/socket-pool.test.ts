@@ -37,13 +37,13 @@ it('SocketPool spreads the calls of a busy client over all nodes, including node
 it.each([
   ['one node', 1, 10],
   ['few calls', 3, 100],
-])('SocketPool opens no second connection when it needs none: %s', async (_, nodes, pauseMs) => {
+])('SocketPool opens only one connection if %s', async (_, nodes, pauseMs) => {
   const { world, nodesOf } = balanced(nodes)
   await nodesOf(2_000, pauseMs)
   expect(world.connections).toBe(1)
 })
 
-it('SocketPool uses the main socket while additional connections are refused', async () => {
+it('SocketPool sends all calls over its first socket while the server refuses additional connections', async () => {
   const { world, nodesOf } = balanced(3)
   world.connectionsMax = 1
   expect(await nodesOf(2_000)).toEqual(new Set([0]))

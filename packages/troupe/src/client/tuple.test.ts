@@ -41,7 +41,7 @@ it('keyOf produces keys that sort in the order of their tuples, regardless of th
   fc.assert(property, RUNS)
 })
 
-it('boundsOf selects exactly the tuples that have the prefix and whose next part is in the range', () => {
+it('boundsOf returns a key range with exactly the tuples that match the prefix and whose next part is between from and to', () => {
   const bound = fc.option(part, { nil: undefined, freq: 2 })
   const property = fc.property(parts(0), parts(0), parts(0), bound, bound, (...values) => {
     const [shared, rest, morePrefix, from, to] = values
@@ -76,7 +76,7 @@ it('keyOf encodes booleans, numbers, dates and strings in the fixed storage form
   )
 })
 
-it('keyOf reports the position of a string with a lone surrogate without showing the string', () => {
+it('keyOf rejects a string with a lone surrogate, and its error names the tuple part without showing the string', () => {
   expect(() => keyOf(['a', 'secret\uD800'], 'the entry')).toThrow(
     /^part 2 of the entry is a string with a lone surrogate; use/,
   )

@@ -40,7 +40,7 @@ describe('Attribution', () => {
     expect(attribution.run(1, call('a'), nested)).toEqual(['b', 'a'])
   })
 
-  it('attributes asynchronous callbacks to the retry that scheduled them, and does not track first attempts', async () => {
+  it('attributes an asynchronous callback to the call that scheduled it, but only if that call is a retry', async () => {
     const seen = await Promise.all([
       attribution.run(1, call('a', true), shownLater),
       attribution.run(1, call('first'), shownLater),
@@ -54,7 +54,7 @@ describe('Attribution', () => {
     [999, 'a'],
     [1_000, undefined],
   ])(
-    'tracks callbacks for one second after a retry finishes: after %i ms, the attributed method is %s',
+    'attributes callbacks to a finished retry for one more second (delay: %i ms, attributed method: %s)',
     async (ms, expected) => {
       let late: Promise<string | undefined> | undefined
       await attribution.run(1, call('a', true), async () => void (late = shownLater()))

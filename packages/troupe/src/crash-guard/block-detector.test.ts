@@ -52,7 +52,7 @@ describe('blockDetector', () => {
     expect(verdicts({ ms: 4_000, cpu: 0.125 })).toContain('Blocked 3200')
   })
 
-  it("adds up the time of one execution's callbacks while the event loop does not advance", () => {
+  it('reports Blocked when several short callbacks of one execution together stall the event loop', () => {
     expect(verdicts({ ms: 4_000, token: [7, 7, 7, 0] })).toEqual(['Slow 1200', 'Blocked 2600'])
   })
 
@@ -75,7 +75,7 @@ describe('blockDetector', () => {
     ['the whole process is starved', { ms: 20_000, intervalMs: 1_000, state: 'Unknown' }],
     ['the inspector is open', { ms: 20_000, state: 'Waiting', isDebugged: true }],
     ['a native debugger has stopped the thread', { ms: 800 }, { ms: 20_000, state: 'Stopped' }],
-  ])('gives no verdict when %s', (_, ...phases) => {
+  ])('reports nothing when %s', (_, ...phases) => {
     expect(verdicts(...phases)).toEqual([])
   })
 })

@@ -29,7 +29,7 @@ describe("the crash guard's list of culprits", () => {
     expect(decodeCulprits(value)).toEqual([])
   })
 
-  it('keeps the latest incident of an execution, even when its earlier incident is withdrawn', () => {
+  it('keeps the latest incident of an execution when an earlier incident of that execution is withdrawn', () => {
     const list = withCulprit([culprit('k', 1), culprit('other', 2)], culprit('k', 2))
     expect(withoutCulprit(list, culprit('k', 1))).toEqual([culprit('other', 2), culprit('k', 2)])
     expect(withoutCulprit(list, culprit('k', 2))).toEqual([culprit('other', 2)])
@@ -50,7 +50,7 @@ describe("the crash guard's list of culprits", () => {
     expect(withCulprit(list, culprit('new', DAY_MS))).toEqual([culprit('new', DAY_MS)])
   })
 
-  it('blames no execution on the node that recorded the incident and survived it', () => {
+  it('does not make a node blame an execution for an incident that the same node recorded and survived', () => {
     expect(blamesFor([culprit('k')], 'a', 1_000).size).toBe(0)
   })
 
@@ -71,7 +71,7 @@ describe("the crash guard's list of culprits", () => {
 })
 
 describe('sharedReads', () => {
-  it('shares one read among concurrent callers, but starts a new read for callers that arrive after it began', async () => {
+  it('shares one read among simultaneous callers, and one further read among all callers that arrive during the first', async () => {
     const pending: ((value: string | Promise<string>) => void)[] = []
     const read = sharedReads(() => new Promise<string>((resolve) => pending.push(resolve)))
     const early = Promise.allSettled([read(), read()])

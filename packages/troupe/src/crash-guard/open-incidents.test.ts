@@ -17,7 +17,7 @@ describe('OpenIncidents', () => {
     expect(open.isEmpty).toBe(true)
   })
 
-  it('allows an exception to be withdrawn ten seconds after it was recorded, unless the node is stopping', () => {
+  it('allows an exception incident to be withdrawn ten seconds after it was recorded, unless the node is stopping', () => {
     const open = new OpenIncidents()
     open.admit(threw)
     expect(open.survived(60_000, MEMBER)).toBeUndefined()
@@ -42,7 +42,7 @@ describe('OpenIncidents', () => {
     expect(all.map((each) => open.admit(each))).toEqual([true, false, false])
   })
 
-  it('admits at most 32 exceptions, and still admits a process exit beyond that limit', () => {
+  it('accepts at most 32 exception incidents, but still accepts a process exit incident beyond that limit', () => {
     const open = new OpenIncidents()
     const admitted = Array.from({ length: 100 }, (_, i) => open.admit({ ...threw, label: `${i}` }))
     expect(admitted.filter(Boolean)).toHaveLength(32)

@@ -17,7 +17,7 @@ function standingStarts(arrivals: number[], runMs: number) {
 const every = (ms: number, count: number, from = 0) =>
   Array.from({ length: count }, (_, i) => from + i * ms)
 
-it('Backlog reports a standing queue from two seconds after calls begin to wait until two seconds after the last arrival', () => {
+it('Backlog reports sustained overload once calls have queued for two seconds, and until two seconds after the last arrival', () => {
   const starts = standingStarts([...every(30, 100), 60_000], 100)
 
   expect([starts[0], starts.at(-1)]).toEqual([2_100, 4_900])
@@ -27,11 +27,11 @@ it.each([
   ['calls that it keeps up with', every(100, 100), 100],
   ['one burst, however long it takes', every(0, 100), 100],
   ['pairs of calls with pauses between them', every(1_000, 9).flatMap((at) => [at, at]), 100],
-])('Backlog reports no standing queue without sustained overload: %s', (_, arrivals, runMs) => {
+])('Backlog does not report sustained overload for %s', (_, arrivals, runMs) => {
   expect(standingStarts(arrivals, runMs)).toEqual([])
 })
 
-it('Backlog reports no standing queue for isolated calls that each wait for a slow entity load', () => {
+it('Backlog does not report sustained overload for isolated calls that each wait for a slow entity load', () => {
   const backlog = new Backlog()
   for (const at of every(1_000, 9)) {
     backlog.arrived(at)
@@ -40,7 +40,7 @@ it('Backlog reports no standing queue for isolated calls that each wait for a sl
   }
 })
 
-it('Backlog refuses a call whose estimated wait is too long, and reports a standing queue for two seconds afterward', () => {
+it('Backlog reports sustained overload for two seconds after it refuses a call because of a long estimated wait', () => {
   const backlog = new Backlog()
   for (const at of every(100, 30, 1_000)) {
     backlog.arrived(at)

@@ -35,7 +35,7 @@ it('Inbox counts each waiting call once, even when different callers use the sam
   })
 })
 
-it('Inbox.merge takes the reply address and deadline from a retry, and keeps the batched sends of the original call', () => {
+it("Inbox.merge updates a queued call with the reply address and deadline of its retry, but keeps the call's batched messages", () => {
   const inbox = new Inbox({ calls: 0, firsts: 0, bytes: 0 })
   const more = [{ callId: 's', method: 'm', args: '[]' }]
   const arrival = inbox.add(callOf({ more }), START, 0)

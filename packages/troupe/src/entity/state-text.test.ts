@@ -29,7 +29,7 @@ it('stateText truncates a huge state at the character limit', () => {
     expect(stateText(state, 100)).toMatch(/^.{100}…$/)
 })
 
-it('stateText caches the keys of a large object, and lists them again after the first key is deleted', () => {
+it("stateText reuses the key list of a large object until the object's first key is deleted", () => {
   const rows = Object.fromEntries(Array.from({ length: 6_000 }, (_, i) => [`k${i}`, i]))
   let listings = 0
   const state = new Proxy(rows, { ownKeys: () => (listings++, Object.keys(rows)) })

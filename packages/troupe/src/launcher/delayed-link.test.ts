@@ -39,7 +39,7 @@ function delayedLink(delayMs: number, overrides: Partial<LinkHandlers> = {}) {
   return { link, peer, wire, heard }
 }
 
-it('DelayedLink passes frames and a close through immediately when the delay is 0', () => {
+it('DelayedLink forwards frames and the close event immediately when the delay is 0', () => {
   const { link, peer, wire, heard } = delayedLink(0)
   link.send(Uint8Array.of(1))
   peer.onFrame(Uint8Array.of(2))
@@ -71,7 +71,7 @@ it('DelayedLink copies a received frame, so later changes to the buffer do not a
   expect(heard).toEqual([1])
 })
 
-it('DelayedLink delivers delayed frames before a subsequent close, in both directions', () => {
+it('DelayedLink delivers delayed frames before a subsequent close event, in both directions', () => {
   const [closing, closed] = [delayedLink(50), delayedLink(50)]
   closing.link.send(Uint8Array.of(1))
   closing.link.close(1000, 'done')

@@ -28,12 +28,15 @@ it.each([
   ['import "boot"', true],
   ['import "kit"', true],
   ['await import(process.env.SETTINGS)', true],
-])('mayLoadEnvFile detects whether an app could load an env file: %j', async (code, expected) => {
-  const folder = mkdtempSync(join(tmpdir(), 'troupe-env-'))
-  onTestFinished(() => rmSync(folder, { recursive: true }))
-  for (const [name, text] of Object.entries({ ...FILES, 'app.ts': code })) {
-    mkdirSync(dirname(join(folder, name)), { recursive: true })
-    writeFileSync(join(folder, name), text)
-  }
-  expect(mayLoadEnvFile(await compile(join(folder, 'app.ts'), [], {}))).toBe(expected)
-})
+])(
+  "mayLoadEnvFile detects whether an app could load an env file, given the app's source code %j",
+  async (code, expected) => {
+    const folder = mkdtempSync(join(tmpdir(), 'troupe-env-'))
+    onTestFinished(() => rmSync(folder, { recursive: true }))
+    for (const [name, text] of Object.entries({ ...FILES, 'app.ts': code })) {
+      mkdirSync(dirname(join(folder, name)), { recursive: true })
+      writeFileSync(join(folder, name), text)
+    }
+    expect(mayLoadEnvFile(await compile(join(folder, 'app.ts'), [], {}))).toBe(expected)
+  },
+)

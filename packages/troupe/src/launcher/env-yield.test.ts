@@ -30,7 +30,7 @@ it.each([
   ['a reader of files that do not override it', OTHER_FILES, {}, 'live live'],
   ['a variable of the real environment', LOAD, { MAIL: 'live' }, 'live'],
 ])(
-  "yieldToEnvLoaders lets an app's own env loader override values from .env, but not the real environment: %s",
+  "yieldToEnvLoaders lets an app's own env loader override values from .env, but not real environment variables: %s",
   (_, loader, given, expected) => {
     const cwd = realpathSync(mkdtempSync(join(tmpdir(), 'troupe-env-')))
     onTestFinished(() => rmSync(cwd, { recursive: true }))

@@ -11,7 +11,7 @@ it.each([
   ['has ended while process.ppid stays, as on Windows', 'ESRCH', false],
   ['belongs to another user', 'EPERM', true],
 ])(
-  'hasParent uses the error code of process.kill to decide whether the parent is running: the parent %s',
+  'hasParent decides from the error code of process.kill whether the parent process is running: %s',
   (_, code, isRunning) => {
     vi.spyOn(process, 'kill').mockImplementation(() => {
       throw Object.assign(new Error(code), { code })

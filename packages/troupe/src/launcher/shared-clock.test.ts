@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { firstGrant, nextGrant, SLICE_MS, timeOf } from './shared-clock.ts'
 
-it('the shared clock stops while a node does not report, and catches up with wall time once no call is pending', () => {
+it('the clock that nodes share under a debugger stops while a node sends no reports, and catches up once the node is idle', () => {
   const running = nextGrant(firstGrant(0), 0, [{ at: 0, isIdle: true }])
   expect(timeOf(running, 30)).toBe(30)
 

@@ -25,14 +25,14 @@ function compiler(onChange: (() => void) | undefined): () => Promise<string> {
 describe.each([
   ['with watching', (): void => {}],
   ['without watching', undefined],
-])('Versions after its temporary folder was deleted (%s)', (_, onChange) => {
-  it('compiles and deploys the next version', async () => {
+])('the app compiler (Versions) after its temporary folder was deleted (%s)', (_, onChange) => {
+  it('still compiles the next version of the app', async () => {
     const next = compiler(onChange)
     rmSync(dirname(await next()), { recursive: true })
     expect(readFileSync(await next(), 'utf8')).toContain('shop')
   })
 
-  it('restores the file of the running version, including the lines that nodes appended to it', async () => {
+  it('restores the compiled file of the running version, including the lines that nodes appended to it', async () => {
     const file = await compiler(onChange)()
     appendFileSync(file, '{"snapshot":{},"stamps":{"größe.json":""}}\n')
     const before = readFileSync(file, 'utf8')

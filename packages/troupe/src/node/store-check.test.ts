@@ -15,7 +15,7 @@ function check(items: readonly (Partial<Entity> & { id: string })[], limit?: num
   )
 }
 
-it('StoreCheck reports the records of behaviors as BEHAVIOR_UNCHECKED, except deleted and never-written records', () => {
+it('StoreCheck reports a record that belongs to no entity type as BEHAVIOR_UNCHECKED, unless it is deleted or was never written', () => {
   expect(
     check([
       { id: 'jar|ann', bytes: JAR },
@@ -32,19 +32,19 @@ it('StoreCheck reports the records of behaviors as BEHAVIOR_UNCHECKED, except de
   ])
 })
 
-it('StoreCheck reports 50 unknown types separately, and counts the remaining records in one finding', () => {
+it('StoreCheck gives each of the first 50 unknown entity types its own finding, and groups all further types in one finding', () => {
   const notes = check(Array.from({ length: 1_000 }, (_, i) => ({ id: `${i}|cart` })))
   expect(notes).toHaveLength(51)
   expect(notes.at(-1)).toMatch(/other ids 950 50\|cart/)
 })
 
-it('StoreCheck reports the records of durable keys as KEYS_UNCHECKED', () => {
+it('StoreCheck reports the stored records of durable CRDT keys as KEYS_UNCHECKED', () => {
   const checker = new StoreCheck(app)
   checker.add({ kind: 'key', slot: 'a', number: 1, bytes: Buffer.alloc(1) })
   expect(checker.findings).toMatchObject([{ code: 'KEYS_UNCHECKED', count: 1 }])
 })
 
-it('StoreCheck reports the entities beyond its limit as LIMIT_REACHED', () => {
+it('StoreCheck stops checking entities at its limit, and reports the rest as LIMIT_REACHED', () => {
   const jars = ['a', 'b', 'c'].map((id) => ({ id: `jar|${id}`, bytes: JAR }))
   expect(check(jars, 1)).toEqual(['LIMIT_REACHED jar 2 b c'])
 })

@@ -65,7 +65,7 @@ const SEND = { type: 'box', id: 'b', method: 'paint', args: '[]' }
 /** A caller that can retry until 30 s after this deadline. */
 const session = (deadline: number) => [['caller', 1, deadline, [[1, 'null']]]] as const
 
-describe.each(Object.keys(STORES) as Store[])('LoadedRecord.nextWrite with %s', (store) => {
+describe.each(Object.keys(STORES) as Store[])('LoadedRecord.nextWrite (store: %s)', (store) => {
   const { hasDueIndex, mayUseRows, fence } = STORES[store]
   const TAGS = ['box', 'box|red']
 
@@ -135,7 +135,7 @@ describe.each(Object.keys(STORES) as Store[])('LoadedRecord.nextWrite with %s', 
     },
   )
 
-  it("clears a deleted entity's record once no retry can arrive, and removes the record if the store and all members support rows", () => {
+  it('clears the stored record of a deleted entity once no retry can arrive', () => {
     const { record, write } = load({ sessions: session(START) }, store)
     const later = START + 30_001
     expect(write(later - 1).state).not.toBeNull()
@@ -158,7 +158,7 @@ describe.each(Object.keys(STORES) as Store[])('LoadedRecord.nextWrite with %s', 
 })
 
 describe('a LoadedRecord write', () => {
-  it('advances the revision by its number of events, or by one if it has none', () => {
+  it('advances the revision by the number of events written, or by one if there are no events', () => {
     const { record, write } = load({ state: RED }, 'a store without rows')
     for (let sequence = 1; sequence <= 100; sequence++) {
       const call = callOf({ sequence, key: { id: `key:${sequence}`, until: START + HOUR } })
@@ -186,7 +186,7 @@ describe('a LoadedRecord write', () => {
     expect(recordOf(write()).state).toBe('{"color":"blue"}')
   })
 
-  it('stores a migrated state in its old form and version until a change is applied', () => {
+  it('keeps the old form and version of a migrated state in the store until the entity next changes', () => {
     const { record, apply, write } = load({
       state: RED,
       unmigrated: { state: '"old"', version: 2 },
@@ -228,7 +228,7 @@ describe('LoadedRecord.apply', () => {
     expect(recordOf(write()).outbox).toMatchObject([SEND])
   })
 
-  it('schedules the erasure of earlier call results on a delete, even if the same change sets a new state', () => {
+  it('schedules earlier call results for erasure when the entity is deleted, even if the same change sets a new state', () => {
     const { apply, write } = load({ state: RED, sessions: session(START) })
     expect(write().expiresAt).toBeUndefined()
     apply({ state: RED, isDeleted: true })
@@ -260,7 +260,7 @@ describe('LoadedRecord.apply', () => {
 })
 
 describe('LoadedRecord.hasStaleListing', () => {
-  it('is true between the load and the first write, unless the entity does not exist or has due work', () => {
+  it('is true from the load of an existing entity until its first write, unless a reminder is due', () => {
     const { record, write } = load({ state: RED, reminders: [work('r', START + HOUR)] })
     expect(record.hasStaleListing(NOW)).toBe(true)
     expect(record.hasStaleListing(START + HOUR)).toBe(false)
@@ -269,7 +269,7 @@ describe('LoadedRecord.hasStaleListing', () => {
     expect(load({}, 'a store with rows', 0).record.hasStaleListing(NOW)).toBe(false)
   })
 
-  it('becomes true at the stored expiry time when the entity has no due work', () => {
+  it("becomes true at the record's stored expiry time if no reminder, send or task is due", () => {
     const { record, write } = load({ sessions: session(START) })
     const { expiresAt } = write()
     expect(record.hasStaleListing(expiresAt! - 1)).toBe(false)

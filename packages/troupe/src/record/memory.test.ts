@@ -14,7 +14,7 @@ function holdersOf(memory: Memory) {
   return { released, busy, holdings, use }
 }
 
-it('Memory evicts entities without a state first, and then the least recently used idle entity', () => {
+it('Memory evicts entities that have no state first, and then the least recently used idle entity', () => {
   const memory = new Memory(100)
   const { released, busy, use } = holdersOf(memory)
   for (const name of ['a', 'b', 'c', 'd', 'a']) use(name, 'Stored', 20)
@@ -27,7 +27,7 @@ it('Memory evicts entities without a state first, and then the least recently us
   expect([memory.bytes, memory.evictions]).toEqual([100, 2])
 })
 
-it('Memory limits caches to a quarter of its budget, and evicts them when no entity can be evicted', () => {
+it('Memory limits caches to a quarter of the memory budget, and shrinks them further if no entity can be evicted', () => {
   const { released, busy, use } = holdersOf(new Memory(100))
   for (const name of ['rows', 'view', 'split']) use(name, 'Cache', 10)
   expect(released).toEqual(['rows'])
@@ -37,7 +37,7 @@ it('Memory limits caches to a quarter of its budget, and evicts them when no ent
   expect(released).toEqual(['rows', 'view'])
 })
 
-it('Memory.bytes equals the total size of the holdings that were neither evicted nor freed, and stays within the limit', () => {
+it('Memory.bytes equals the total size of the entities and caches still in memory, and stays within the limit', () => {
   forSeeds(10, (dice) => {
     const memory = new Memory(1_000)
     const { released, holdings, use } = holdersOf(memory)

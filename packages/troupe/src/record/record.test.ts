@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { dataIn, encodeRecord } from './record.ts'
 
-it('encodeRecord writes `data` before the other fields, where the SQL views expect it, regardless of the input order', () => {
+it('encodeRecord writes the `data` field right after the format version, where the SQL views expect it', () => {
   const { bytes } = encodeRecord({ state: '1', forgotten: 2, data: { era: 'e' } }, 1)
   expect(Buffer.from(bytes).toString()).toBe(
     '{"troupe":2,"data":{"era":"e"},"forgotten":2,"state":1}',
@@ -18,7 +18,7 @@ it.each(['a', 'é', '€', '😀'])(
 )
 
 it.each([undefined, { era: 'e', streams: [['a"}é', 0, 1, 2]], erasing: 'd/}\\' }] as const)(
-  'dataIn returns the correct data summary from any prefix of a record, or undefined if the prefix is too short: %j',
+  'dataIn reads the `data` field from a truncated record, or returns undefined if too much is cut off (data: %j)',
   (data) => {
     const { bytes } = encodeRecord({ state: '{"data":{}}', sessions: [], data }, 1)
     const read = Array.from(bytes, (_, i) =>

@@ -100,7 +100,7 @@ it(
   },
 )
 
-it('StateCache is unaffected when a method mutates the state after it returns, or stores the same object twice', () => {
+it('StateCache ignores mutations made to a state after the method has returned, and does not share an object stored twice', () => {
   const entity = entityWith({ items: itemsOf(500) })
   for (let i = 0; i < 6; i++) {
     const kept = entity.call((state) => (state.items[i + 1] = state.items[i]!))
@@ -179,7 +179,7 @@ it.each<[string, unknown, (state: State, i: number) => unknown]>([
     (state, i) => (state['count'] = i),
   ],
 ])(
-  'StateCache stops caching a state that does not benefit from being split into parts, and tries again later: %s',
+  'StateCache stops caching a state when caching saves no work, and tries again later: %s',
   { tags: 'long' },
   (_, initial, change) => {
     const memory = new Memory(Infinity)
@@ -225,7 +225,7 @@ it(
   },
 )
 
-it('StateCache.encode writes valid JSON if a getter returns undefined after its value was validated', () => {
+it('StateCache.encode writes valid JSON even if a getter in the state returns undefined on its second read', () => {
   const cache = new StateCache(new Memory(Infinity))
   const items = itemsOf(200)
   const values = [2]

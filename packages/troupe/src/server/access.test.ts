@@ -11,7 +11,7 @@ it.each([
   ['Bearer ', false],
   [undefined, false],
 ])(
-  'hasToken accepts only a Bearer header with the exact token: %j gives %j',
+  'hasToken accepts only a Bearer header with the exact token (header: %j, accepted: %j)',
   (header, isAccepted) => {
     expect(hasToken(header, 'secret')).toBe(isAccepted)
   },

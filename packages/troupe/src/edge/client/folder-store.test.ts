@@ -10,7 +10,7 @@ it.each([
   ['a reused NTFS record is a copy', 0x1_0000_0000_0007n, 0x2_0000_0000_0007n, true],
   ['an id without a sequence number is a copy', 7n, 7n, true],
 ])(
-  'folderStorage on Windows uses the file id to detect a copy if the creation time differs: %s',
+  'folderStorage on Windows decides by the file id whether a file with a changed creation time was copied: %s',
   async (_, written, read, isCopy) => {
     const folder = await mkdtemp(join(tmpdir(), 'troupe-edge-'))
     const storage = await folderStorage(folder)
@@ -33,7 +33,7 @@ it.each([
   },
 )
 
-it('folderStorage on NTFS does not treat a file from release 0.7.0 as a copy, and keeps its format', async () => {
+it('folderStorage on NTFS recognizes a file written by release 0.7.0 as not copied, and rewrites it in the same format', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'troupe-edge-'))
   const storage = await folderStorage(folder)
   onTestFinished(async () => {

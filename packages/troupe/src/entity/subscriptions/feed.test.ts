@@ -238,7 +238,7 @@ it('Feed keeps its messages within the cluster size limit with the largest resul
 })
 
 it.each([100_000, LARGEST])(
-  'Feed sends a result of %i characters once for all watchers that share it',
+  'Feed sends a watch result of %i characters once rather than once per subscriber',
   (size) => {
     const pair = new Pair()
     for (let i = 0; i < 90; i++) pair.subscribe('Watch', `${[size, size - 1, 0][i % 3]}`)

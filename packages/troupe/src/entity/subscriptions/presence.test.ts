@@ -3,7 +3,7 @@ import { it } from 'vitest'
 import { forSeeds } from '../../record/machines.test-support.ts'
 import { Presence } from './presence.ts'
 
-it("Presence lists each user once, with the details from the user's oldest subscription, and changes version when the list changes", () => {
+it("Presence lists each user once, with the details from the user's oldest open subscription", () => {
   forSeeds(50, (dice) => {
     const presence = new Presence()
     const open: { readonly id: string; readonly step: number }[] = []

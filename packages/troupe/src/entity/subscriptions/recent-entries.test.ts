@@ -3,7 +3,7 @@ import { it } from 'vitest'
 import { forSeeds } from '../../record/machines.test-support.ts'
 import { RecentEntries } from './recent-entries.ts'
 
-it('RecentEntries keeps the newest entries within its limits, and returns either all entries after a position or none', () => {
+it('RecentEntries.since returns all entries after a position, or none if some of them have already been dropped', () => {
   forSeeds(15, (dice) => {
     const recent = new RecentEntries()
     let [last, kept] = [0, [] as string[]]

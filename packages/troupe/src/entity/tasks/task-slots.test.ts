@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { TaskSlots } from './task-slots.ts'
 
-it('TaskSlots limits the total bytes of task states, but admits an oversized state when no slot is taken', () => {
+it('TaskSlots limits the total state size of running tasks, but admits an oversized task if no other task is running', () => {
   const slots = new TaskSlots(10, 100)
   const take = (bytes: number) => slots.tryReserve() && slots.take(bytes, 0)
   const free = take(150)
@@ -10,7 +10,7 @@ it('TaskSlots limits the total bytes of task states, but admits an oversized sta
   expect([take(60), take(40), take(1)].map(Boolean)).toEqual([true, true, false])
 })
 
-it('TaskSlots.book spaces the retries of waiting entities by the rate at which slots become free, up to five minutes', () => {
+it('TaskSlots.book schedules retries further apart when task slots are freed more slowly, at most five minutes ahead', () => {
   const slots = new TaskSlots(10, 100)
   const book = (now: number) => slots.book({ now, jitter: 0 }) - now
   expect([book(0), book(0), book(0)]).toEqual([1_100, 1_200, 1_300])
@@ -18,7 +18,7 @@ it('TaskSlots.book spaces the retries of waiting entities by the rate at which s
   expect([book(1_200_000), book(1_200_000), book(1_200_000)]).toEqual([121_000, 241_000, 300_000])
 })
 
-it('TaskSlots.book delays an entity by at most the age of the backlog, or by ten seconds if the backlog is new', () => {
+it('TaskSlots.book caps a retry delay at the longer of ten seconds and the time that tasks have been waiting for a slot', () => {
   const slots = new TaskSlots(1, 100)
   const book = (now: number) => slots.book({ now, jitter: 0 }) - now
   expect([book(900_000), book(930_000)]).toEqual([10_000, 30_000])

@@ -29,7 +29,7 @@ function nodeOf(node: string, timeline = new Timeline()) {
   return { recorder, timeline, begin, collect }
 }
 
-it('MessageRecorder updates a timeline entry that was collected while it was still running', () => {
+it('MessageRecorder updates a timeline entry that finishes after the timeline has collected it as running', () => {
   const { recorder, begin, collect } = nodeOf('a')
   const [finish, write] = [begin('Add'), recorder.wrote('ads', 'WriteMajority', undefined)]
   expect(collect().entries).toMatchObject([{ status: 'running' }, { status: 'running' }])
@@ -43,7 +43,7 @@ it('MessageRecorder updates a timeline entry that was collected while it was sti
   ])
 })
 
-it('MessageRecorder marks a stashed message as failed if it fails after it was collected as done', () => {
+it('MessageRecorder changes the timeline entry of a stashed message from done to failed if the message fails later', () => {
   const { recorder, begin, collect } = nodeOf('a')
   begin('Add')()
   collect()
@@ -61,7 +61,7 @@ it('MessageRecorder marks a stashed message as failed if it fails after it was c
   expect(recorder.reports).toMatchObject([{ calls: 1, errors: 1 }])
 })
 
-it('MessageRecorder keeps a rare message and a failure among thousands of frequent messages, and counts them all', () => {
+it('MessageRecorder keeps the entries of a rare message and a failed message when it drops thousands of frequent ones', () => {
   const { recorder, timeline, begin, collect } = nodeOf('a')
   begin('Pause')()
   begin('Tick', { outcome: 'Failed', problem: new Error('no rate') })()
@@ -79,7 +79,7 @@ it('MessageRecorder keeps a rare message and a failure among thousands of freque
   ])
 })
 
-it('MessageRecorder limits the number of large messages that it keeps, and of distinct message names that it reports', () => {
+it('MessageRecorder limits both the number of large messages kept and the number of distinct message names reported', () => {
   const { recorder, begin, collect } = nodeOf('a')
   const message = { text: 'x'.repeat(1_000_000) }
   for (let i = 0; i < 1_000; i++) begin(`Order${i}`, { message })()
@@ -88,7 +88,7 @@ it('MessageRecorder limits the number of large messages that it keeps, and of di
   expect(entries[0]?.args).toHaveLength(501)
 })
 
-it("the call timeline lists a message before the write that it caused, even if the message's node is collected last", () => {
+it('the call timeline lists a message before the write that it caused on another node, even if the write is reported first', () => {
   const a = nodeOf('a')
   const b = nodeOf('b', a.timeline)
   a.begin('Pause')()
@@ -97,7 +97,7 @@ it("the call timeline lists a message before the write that it caused, even if t
   expect(a.collect().entries).toMatchObject([{ name: 'Pause', writes: 1 }, { name: 'WriteLocal' }])
 })
 
-it('MessageRecorder gives generic names to replies and messages without a type, and shows their values', () => {
+it('MessageRecorder records a message that has no type name under a generic name such as "(reply)" or "(number)"', () => {
   const { recorder, begin, collect } = nodeOf('a')
   for (const [type, message] of [
     ['number', 3],

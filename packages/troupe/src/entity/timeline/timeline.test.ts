@@ -51,8 +51,9 @@ describe('state changes in the call timeline', () => {
       { $type: 'Map', value: 2 },
       ["state: { '$type': 'Map', value: 1 } → { '$type': 'Map', value: 2 }"],
     ],
-  ])('are listed by path when the state goes from %o to %o', (before, after, expected) =>
-    expect(changes(before, after)).toEqual(expected),
+  ])(
+    'are listed by property path when the state changes from %o to %o',
+    (before, after, expected) => expect(changes(before, after)).toEqual(expected),
   )
 
   it('are cut off after 20 lines, with a note that more values changed', () => {
@@ -69,7 +70,7 @@ describe('Timeline', () => {
   const names = (timeline: Timeline, selection: object) =>
     timeline.select(selection).entries.map(({ name }) => name)
 
-  it('selects a whole causal chain from any of its entries, even if an effect was recorded before the link to its cause', () => {
+  it('selects the whole causal chain of an entry, even if an effect was recorded before the link to its cause', () => {
     const timeline = new Timeline()
     timeline.note(0, 'a', 'earlier')
     begin(timeline, 'root', '1')
@@ -85,7 +86,7 @@ describe('Timeline', () => {
     expect(names(timeline, { rootOf: 99, withEffects: true })).toEqual([])
   })
 
-  it('keeps a running task and the entries of an idle entity when it drops the old entries of a busy entity', () => {
+  it('keeps the entries of a running task and of an idle entity when it drops the old entries of a busy entity', () => {
     const timeline = new Timeline()
     begin(timeline, 'quiet', '1')
     begin(timeline, 'task', '2')

@@ -10,7 +10,7 @@ const batch = (type: string, id: string): Batch => ({
   isSetup: false,
 })
 
-it('DeliveryLimit caps a stalled entity type at half of the limit, backs it off, and still admits other types', () => {
+it('DeliveryLimit lets sends to a stalled entity type use only half of the byte limit, and still admits sends to other types', () => {
   const limit = new DeliveryLimit(1e7)
   for (let id = 0; limit.acquire(batch('sink', `${id}`), 0) === 0;) id++
 
@@ -21,7 +21,7 @@ it('DeliveryLimit caps a stalled entity type at half of the limit, backs it off,
   expect(['a', 'b'].map((id) => limit.acquire(batch('mail', id), 0))).toEqual([0, 0])
 })
 
-it('DeliveryLimit pauses a fan-out for only one second although one entity of the target type has long been busy', () => {
+it('DeliveryLimit delays a fan-out at its limit by only one second, even if one older send to the same entity type is stalled', () => {
   const limit = new DeliveryLimit(1e7)
   limit.acquire(batch('inbox', 'busy'), 0)
   for (let id = 0; limit.acquire(batch('inbox', `${id}`), 120_000) === 0;) id++

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { forSeeds } from '../../record/machines.test-support.ts'
 import { WorkLimit } from './work-limit.ts'
 
-it('WorkLimit enforces its limit, wastes no permit, and first serves the oldest waiter of the type with the fewest permits', () => {
+it('WorkLimit grants a freed permit to the oldest waiter of the entity type that holds the fewest permits', () => {
   forSeeds(10, (dice) => {
     const max = 1 + dice.below(6)
     const limit = new WorkLimit(max)

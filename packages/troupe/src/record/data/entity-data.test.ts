@@ -19,7 +19,7 @@ const STEPS = [
   'crash',
 ] as const
 
-it('EntityData keeps the visible rows and erases all others, for random sequences of changes, writes and crashes', () => {
+it('EntityData keeps all live rows and eventually erases all deleted rows, under random changes, writes and crashes', () => {
   const steps = fc.array(fc.tuple(fc.constantFrom(...STEPS), fc.nat(150)), { size: 'large' })
   fc.assert(
     fc.property(steps, (script) => {
@@ -86,7 +86,7 @@ it('EntityData keeps the visible rows and erases all others, for random sequence
   )
 })
 
-it('EntityData.erase keeps new rows that were created in the key range while the range was being read for erasure', () => {
+it('EntityData.erase spares new rows that were created while the old rows in their key range were being read for erasure', () => {
   const data = new EntityData({ erasing: 'd/' }, memory)
   const garbage = data.garbage!
   data.apply({ rows: new Map(), bytes: 0, streams: new Map() }, () => 'new')

@@ -203,7 +203,7 @@ describe('CallHistory', () => {
     ['send', 'KK-KK', 'KK-KK'],
     ['numberedSend', 'KK-KK', 'KK-KK'],
   ])(
-    'deduplicates a %s call after failover according to its outcome (expected: %s for a first attempt, %s for a retry)',
+    'stores a deduplication record or not, depending on the outcome of a %s call (expected for a first attempt: %s, for a retry: %s)',
     (kind, first, retry) => {
       const letter = (run: Run, isRetry: boolean): string => {
         const entity = new Entity()
@@ -225,7 +225,7 @@ describe('CallHistory', () => {
     },
   )
 
-  it("replies to a retry with the first attempt's in-memory reply, and then requires a write to store it", () => {
+  it('returns the unstored error reply of the first attempt to a retry, and then requires that reply to be stored', () => {
     const entity = new Entity()
     entity.call(attempt('plain'), () => RUNS[2] as Run)
 
@@ -235,7 +235,7 @@ describe('CallHistory', () => {
     })
   })
 
-  it('runs a call again if its idempotency key only failed before, and rejects reuse with other arguments after a success', () => {
+  it('runs a call again if the earlier call with the same idempotency key failed', () => {
     const entity = new Entity()
     entity.call(attempt('idempotentClient', true), () => RUNS[2] as Run)
     const key = { ...ownKey('x', START), fingerprint: 'other' }
@@ -250,7 +250,7 @@ describe('CallHistory', () => {
     ['client', false],
     ['idempotent', true],
   ])(
-    'extends the receipt of a client call id on a retry, but not the receipt of an idempotency key: %s',
+    "extends the lifetime of a call's receipt on a retry, unless the call has an idempotency key (call kind: %s)",
     (kind, runsAgain) => {
       const entity = new Entity()
       entity.runs(attempt(kind))
@@ -268,7 +268,7 @@ describe('CallHistory', () => {
     ['heldNested', 'x/pay/1', 2 * MINUTE],
     ['idempotent', 'key:x', DAY],
   ])(
-    'keeps a receipt for attempts still in flight after the caller releases it: %s',
+    'keeps a receipt for a while after the caller releases it, because attempts may still be in flight (call kind: %s)',
     (kind, id, keptMs) => {
       const entity = new Entity()
       const call = attempt(kind)
@@ -280,7 +280,7 @@ describe('CallHistory', () => {
     },
   )
 
-  it('asks whether a held receipt is still needed only after the checkAt time of the latest attempt', () => {
+  it("does not ask the caller whether a receipt is still needed until the checkAt time of the call's latest attempt", () => {
     const entity = new Entity()
     const call = attempt('heldNested')
     const checkedAt = (checkAt: number): Call => ({
@@ -296,7 +296,7 @@ describe('CallHistory', () => {
     expect(entity.sweep()).toEqual(['x/pay/1'])
   })
 
-  it('moves results too large for the session into rows, and erases the rows when the session expires', () => {
+  it("stores oversized call results in separate rows, and erases those rows when the caller's session expires", () => {
     const entity = new Entity()
     const calls = [1, 2, 3].map((sequence) => callOf({ sequence }))
     const replies = calls.map(({ sequence }) => result(String(sequence).repeat(100_000)))
@@ -314,7 +314,7 @@ describe('CallHistory', () => {
     expect(entity.store.rows.size).toBe(0)
   })
 
-  it('rejects calls only temporarily while its result storage is full, and accepts calls again after old results expire', () => {
+  it('rejects calls while the storage for call results is full, and accepts calls again after old results expire', () => {
     const entity = new Entity()
     Object.assign(entity.capacity, { mayUseRows: false, resultBytesMax: 1 })
     entity.runs(callOf())
@@ -338,7 +338,7 @@ describe('CallHistory with sequence-numbered client calls', () => {
   const request = (id: string, isRetry = false) =>
     callOf({ caller: `node${++requests}`, isRetry, key: clientKey(id, START, isRetry) })
 
-  it('stores only the unacknowledged result, and rejects a duplicate of an acknowledged call with CALL_EXPIRED', () => {
+  it('stores only the result that the client has not acknowledged, and rejects a repeat of an acknowledged call with CALL_EXPIRED', () => {
     const entity = new Entity()
     for (let i = 1; i <= 50; i++) expect(entity.runs(request(numberedId(i, i)))).toBe(true)
     entity.failOver()
@@ -355,7 +355,7 @@ describe('CallHistory with sequence-numbered client calls', () => {
     expect(entity.runs(request(numberedId(51, 51), true))).toBe(true)
   })
 
-  it('keeps an unacknowledged result until the last call of its session has expired', () => {
+  it('keeps an unacknowledged result until the last call of the same client session has expired', () => {
     const entity = new Entity()
     const later = (id: string) => ({
       ...request(id),
@@ -373,7 +373,7 @@ describe('CallHistory with sequence-numbered client calls', () => {
     )
   })
 
-  it('stores an ordinary receipt instead of a client session for a call with a long timeout', () => {
+  it('deduplicates a call with a long timeout through an individual receipt instead of a client session', () => {
     const entity = new Entity()
     entity.runs(callOf({ key: clientKey(numberedId(1, 1), START + HOUR, false) }))
     entity.flush()
@@ -393,7 +393,7 @@ describe('CallHistory with sequence-numbered client calls', () => {
     ['many clients', (i: number) => numberedId(1, 1, i)],
     ['a client that acknowledges nothing', (i: number) => numberedId(i, 1)],
   ])(
-    'stays under 8 KiB of session data in the record and still deduplicates 1,000 calls: %s',
+    "deduplicates 1,000 calls with under 8 KiB of session data in the entity's record, for calls from %s",
     (_, idOf) => {
       const entity = new Entity()
       const ids = Array.from({ length: 1_000 }, (_each, i) => idOf(i + 1))
@@ -409,7 +409,7 @@ describe('CallHistory with sequence-numbered client calls', () => {
     ['refuses a retry if it takes over without notice', false, { code: 'CALL_EXPIRED' }],
     ['replies to a retry if it was a member at the last write', true, CHANGE.reply],
   ])(
-    'does not rerun a call after failover to a node of an older release: the node %s',
+    'does not rerun a retried call after failover to a node on an older release: that node %s',
     (_, isMember, reply) => {
       const entity = new Entity()
       entity.runs(request(numberedId(1, 1)))
@@ -643,7 +643,7 @@ function textOf(reply: Reply | undefined): string {
 }
 
 it(
-  'CallHistory applies each change once, keeps each final reply stable, and eventually erases all receipts, under random faults',
+  "CallHistory applies each call's change only once and never changes a final reply, under random faults",
   { tags: 'long' },
   () => {
     const seen = new Set<string>()

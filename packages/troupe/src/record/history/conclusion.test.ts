@@ -74,7 +74,7 @@ it.each([
   ["user's keyed", 'writes', 'CoveredByReceipt', 'key:k 1440, client:1 2'],
   ["user's keyed, in-process", 'writes', 'StoredReply', 'key:k 1440'],
 ] as const)(
-  'conclusionOf decides how to store the reply and which receipts to keep: a %s call that %s is %s',
+  'conclusionOf chooses how to store a reply and which receipts to keep (call: %s, outcome: %s, expected: %s)',
   (call, run, entry, receipts) => {
     const [reply, hasChanged, reach] = RUNS[run]
     const { session, receipt, attemptReceipt } = conclusionOf(

@@ -40,7 +40,7 @@ it('ReceiptLog finds the latest unexpired receipt of each id, including after re
   })
 })
 
-it('ReceiptLog stays short despite one long-lived receipt, and copies only a few receipts in each write', () => {
+it('ReceiptLog stays short even if one receipt outlives thousands of others, and keeps each write small', () => {
   const [store, log] = [new FakeStore(), new ReceiptLog([], START)]
   log.add({ id: 'lasting', until: START + 1e9, value: '1' })
   let [longest, largestWrite] = [0, 0]
@@ -57,7 +57,7 @@ it('ReceiptLog stays short despite one long-lived receipt, and copies only a few
   expect(new ReceiptLog(store.events, START + 2_000).find('lasting', START + 2_000)).toBeDefined()
 })
 
-it('ReceiptLog keeps a held receipt after its expiry time, and passes it to the sweep callback after its checkAt time', () => {
+it('ReceiptLog keeps an expired receipt that its caller has not released, and rechecks it only after its checkAt time', () => {
   const log = new ReceiptLog([], START)
   const receipt = { id: 'r', until: START, value: '1', holder: 'h', checkAt: START + 10 }
   log.add(receipt)

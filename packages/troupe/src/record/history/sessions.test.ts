@@ -25,7 +25,7 @@ it('Sessions keeps only unacknowledged replies, and reports a call that its call
   expect(sessions.bytes).toBe(6)
 })
 
-it('Sessions.stored omits in-memory replies, and includes references to rows only if the entity has receipt rows', () => {
+it('Sessions.stored omits replies kept only in memory, and lists replies kept in rows only if the entity has such rows', () => {
   const sessions = new Sessions({})
   sessions.add(callOf(), known('1'), START)
   sessions.add(callOf({ sequence: 2 }), known('2', false), START)
@@ -58,7 +58,7 @@ it('Sessions keeps a session until its latest deadline plus the allowed clock sk
   expect(sessions.find(callOf(), END + 1)).toBe('Expired')
 })
 
-it('Sessions reports a retry as expired if a node with a fast clock has dropped its session', () => {
+it("Sessions reports a retry as expired if an earlier host with a fast clock has already dropped the caller's session", () => {
   const fast = new Sessions({})
   fast.add(callOf(), known('1'), START)
   const next = new Sessions({ sessions: fast.stored(END + 1, false), forgotten: fast.forgotten })
@@ -68,7 +68,7 @@ it('Sessions reports a retry as expired if a node with a fast clock has dropped 
 })
 
 it.each([false, true])(
-  'Sessions counts the bytes of a replaced reply only once (retry: %s)',
+  "Sessions does not count a reply's bytes twice when the same call is added again (as a retry: %s)",
   (isRetry) => {
     const sessions = new Sessions({})
     sessions.add(callOf(), known('abc', false), START)

@@ -12,7 +12,7 @@ const fresh = (): Attempts => new Attempts({}, false, START)
 const pauseOf = (attempts: Attempts): number =>
   (attempts.postponed('w', START)?.notBefore ?? START) - START
 
-it('retry backoff doubles from 1 second to at most 5 minutes, and jitter shortens it by up to a quarter', () => {
+it('the retry backoff doubles from 1 second to at most 5 minutes, and jitter shortens each delay by up to a quarter', () => {
   expect([1, 2, 9, 10, 5_000].map((failures) => backoffMs(failures, 0))).toEqual([
     1_000, 2_000, 256_000, 300_000, 300_000,
   ])
@@ -23,7 +23,7 @@ it('retry backoff doubles from 1 second to at most 5 minutes, and jitter shorten
   })
 })
 
-it('Attempts postpones work longer with each crash after the first, and resets after a successful attempt', () => {
+it('Attempts postpones a reminder or send for longer after each crash beyond the first, and resets after a success', () => {
   let attempts = fresh()
   const pauses = Array.from(
     { length: 8 },
@@ -37,16 +37,16 @@ it('Attempts postpones work longer with each crash after the first, and resets a
   expect([attempts.write(START), attempts.lastExpiry(START)]).toEqual([{}, -Infinity])
 })
 
-it('Attempts.mustRunAlone becomes true for work after its second crash', () => {
+it('Attempts.mustRunAlone becomes true for a reminder or send that was running during two node crashes', () => {
   const once = crashIn(fresh(), 'w')
   expect([once.mustRunAlone('w'), crashIn(once, 'w').mustRunAlone('w')]).toEqual([false, true])
 })
 
-it('Attempts does not count an unfinished attempt as a crash when the same actor reloads its record', () => {
+it("Attempts does not count an unfinished attempt as a crash when the entity's actor only reloads its stored record", () => {
   expect(crashIn(fresh(), 'w', true).mustStore('w', false, false)).toBe(false)
 })
 
-it('Attempts.mustStore is true for the first overdue attempt, and after a crash for all overdue work and the crashed work', () => {
+it('Attempts.mustStore normally requires storing only the first overdue attempt, but every overdue attempt after a crash', () => {
   const stores = (attempts: Attempts, callId: string): boolean[] => [
     attempts.mustStore(callId, false, true),
     attempts.mustStore(callId, true, true),
@@ -58,7 +58,7 @@ it('Attempts.mustStore is true for the first overdue attempt, and after a crash 
   expect(stores(crashIn(fresh(), 'w'), 'w')).toEqual([true, true, true])
 })
 
-it('Attempts counts a repeated crash guard report only once, even after a failover', () => {
+it('Attempts counts a crash only once if the crash guard reports it repeatedly, even across a failover', () => {
   const attempts = fresh()
   attempts.blamed('w', 7, START)
   attempts.blamed('w', 7, START + HOUR)
@@ -68,7 +68,7 @@ it('Attempts counts a repeated crash guard report only once, even after a failov
   expect([pauseOf(attempts), pauseOf(next)]).toEqual([250_000, 1_250_000])
 })
 
-it('Attempts remembers the latest 64 work items that ran during a crash, and forgets them after a day', () => {
+it('Attempts remembers the last 64 reminders or sends that were running during a crash, and forgets them after a day', () => {
   let attempts = fresh()
   for (let i = 0; i < 70; i++) attempts = crashIn(attempts, `w${i}`)
   const end = attempts.lastExpiry(START)

@@ -58,7 +58,7 @@ class Sender {
 
 const FAILED = { reason: 'no', jitter: 0 }
 
-it('Outbox delivers each stored send once and in order under random faults, and releases only ids that it will not resend', () => {
+it('Outbox delivers each stored message to its target once and in order, under random faults', () => {
   forSeeds(8, (dice) => {
     const sender = new Sender()
     const targets = new Map(['a', 'b', 'c'].map((id) => [id, [] as number[]]))
@@ -143,7 +143,7 @@ it('Outbox delivers each stored send once and in order under random faults, and 
   })
 })
 
-it('Outbox stores sends inline in the format of 0.2.0 when there are few of them or rows are unavailable', () => {
+it("Outbox stores messages in the entity's record, as release 0.2.0 did, if they are few or the store cannot use rows", () => {
   const sender = new Sender()
   sender.add('a', 2)
   sender.commit()
@@ -176,7 +176,7 @@ it('Outbox stores sends inline in the format of 0.2.0 when there are few of them
   ])
 })
 
-it('Outbox retries a failed send alone after its backoff, even after a reload, without delaying other targets', () => {
+it('Outbox retries a failed message on its own after a backoff, without delaying messages to other targets', () => {
   const sender = new Sender()
   sender.add('a', 3)
   sender.commit()
@@ -190,7 +190,7 @@ it('Outbox retries a failed send alone after its backoff, even after a reload, w
   expect(sender.start()).toMatchObject([{ id: 'a', sends: [{ args: '2' }] }])
 })
 
-it('Outbox numbers a backlog of sends as one series, and releases the series only after their removal is stored', () => {
+it('Outbox gives a backlog of messages one shared id series, and releases that id only after their removal is stored', () => {
   const sender = new Sender()
   sender.add('a', INLINE_SENDS_MAX + 1)
   sender.commit()
@@ -205,7 +205,7 @@ it('Outbox numbers a backlog of sends as one series, and releases the series onl
   expect(sender.commit()).toEqual([{ type: 't', id: 'a', keys: ['series:id1'] }])
 })
 
-it('Outbox keeps the id of a delivered send until a later write has stored its removal', () => {
+it('Outbox.ids still lists a delivered message until a later write has stored its removal', () => {
   const sender = new Sender()
   sender.add('a', 1)
   sender.add('slow', 10)
@@ -218,7 +218,7 @@ it('Outbox keeps the id of a delivered send until a later write has stored its r
   expect(sender.outbox.ids()).not.toContain('id1')
 })
 
-it('Outbox appends to a large backlog without reading it, throws OUTBOX_FULL at 10,000 sends, and limits the batch size', () => {
+it('Outbox appends to a large stored backlog without rewriting it, and throws OUTBOX_FULL beyond 10,000 messages', () => {
   const sender = new Sender()
   sender.add('a', 9_999)
   sender.commit()
@@ -237,7 +237,7 @@ it('Outbox appends to a large backlog without reading it, throws OUTBOX_FULL at 
   expect(sender.write().rows).toHaveLength(1)
 })
 
-it('Outbox has at most 128 batches in flight, and serves a waiting target before a target that was just served', () => {
+it('Outbox has at most 128 batches in flight, and gives a freed place to the target that has not been served yet', () => {
   const sender = new Sender()
   for (let i = 0; i <= 128; i++) sender.add(`t${i}`, 2)
   sender.commit()

@@ -57,7 +57,7 @@ function runAll(reminders: Reminders, store: FakeStore): string[] {
 }
 
 it(
-  'Reminders runs reminders ordered by due time, kind and scheduling order, whether stored inline or in rows',
+  'Reminders runs reminders in order of due time, then kind, then scheduling order, whether stored in the record or in rows',
   { tags: 'long' },
   () => {
     const kinds = [{}, {}, {}, { isRepeat: true }, { failures: 1 }] as const
@@ -137,7 +137,7 @@ it('Reminders adds a reminder without reading the stored reminders, unless the c
   expect(runAll(reminders, store).at(-1)).toBe('new')
 })
 
-it('Reminders reads one page to find the next first attempt among 1,000 retries and 1,000 new reminders', () => {
+it('Reminders finds the next due reminder that is not a retry with one page read, even behind 1,000 pending retries', () => {
   const [store, before] = [new FakeStore(), new Reminders({})]
   for (let i = 0; i < 1_000; i++) set(before, `retry${i}`, 1, { failures: 1 })
   for (let i = 0; i < 1_000; i++) set(before, `k${i}`, 5 + i)
@@ -150,7 +150,7 @@ it('Reminders reads one page to find the next first attempt among 1,000 retries 
   expect(reminders.before(5, true)?.key).toBe('k0')
 })
 
-it('Reminders.before selects a due first attempt to run before a call, a recurring reminder only on request, and never a retry', () => {
+it('Reminders.before returns the due reminder that must run before a call, but never a reminder that is being retried', () => {
   const reminders = new Reminders({})
   const retry = set(reminders, 'retry', 1, { failures: 1 })
   const repeat = set(reminders, 'repeat', 2, { isRepeat: true })

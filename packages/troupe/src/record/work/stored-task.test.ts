@@ -21,7 +21,7 @@ it.each([
   ['after ten minutes', 10 * MINUTE, [0, 0, 0, 0, 0, 0, 0, 0]],
   ['after an hour', HOUR, [0, 0, 0, 0, 0, 0, 0, 0]],
 ])(
-  'a task whose node crashes repeatedly is postponed according to its run time, without using up attempts (crash: %s)',
+  "node crashes use up no task attempts, and delay the task's restart less the longer it had run (each crash: %s)",
   (_, livedMs, seconds) => {
     let [task, now] = [TASK, START]
     const pauses = seconds.map(() => {
@@ -53,7 +53,7 @@ it.each([
   ['one early crash among later ones', [...times(7, MINUTE), 0], true, 180],
   ['an hour without a crash', [...times(20, MINUTE), HOUR, MINUTE], false, 10],
 ])(
-  "a task's crash history determines keepsCrashing and the retry delay: %s",
+  "a task's crash history determines its retry delay and the result of keepsCrashing: %s",
   (_, lives, isFailing, seconds) => {
     const task = afterCrashes(...lives)
     expect([keepsCrashing(task), (task.dueAt - START) / 1e3]).toEqual([isFailing, seconds])
@@ -65,7 +65,7 @@ it.each([
   ['as it goes', 20_000, 16, 10],
   ['as it goes, but never ends', 20_000, 40, 290],
 ])(
-  'the retry delay of a crashing task depends on the progress that it commits: it commits %s',
+  'the retry delay of a crashing task depends on how long it kept committing progress: the task %s',
   (_, afterMs, crashes, seconds) => {
     const startedAt = START - 30_000
     let task = TASK
@@ -86,7 +86,7 @@ it("a task's crash count is reset when a deploy interrupts an attempt that has r
   expect(keepsCrashing(interrupted(running, START + 10 * MINUTE))).toBe(false)
 })
 
-it('a crash guard report uses up one task attempt, and postpones the task unless it was the last attempt', () => {
+it('a task that the crash guard blames for a crash loses one attempt, and is postponed if it has attempts left', () => {
   const blame = { reason: 'ended node a', at: START }
   const moment = { now: START, jitter: 0 }
   const first = blamed(TASK, 2, blame, moment)
@@ -94,7 +94,7 @@ it('a crash guard report uses up one task attempt, and postpones the task unless
   expect(blamed(first, 2, blame, moment)).toMatchObject({ spent: 2, dueAt: START })
 })
 
-it('a failed task stores a large error compactly with its code, and keeps that error when its failed() handler throws', () => {
+it('a failed task stores a large error in shortened form, and keeps that error if its failed() handler also throws', () => {
   const moment = { now: START, jitter: 0 }
   const large = toFailure(new UserError('BIG', 'too big', 'x'.repeat(500_000)))
   const task = failed(failed(TASK, 1, large, moment), 1, toFailure(new Error('bug')), moment)

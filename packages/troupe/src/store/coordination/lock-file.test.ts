@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { lockFolder } from './lock-file.ts'
 
-it("lockFolder rejects a locked folder's path in different letter case only on a case-insensitive file system", async () => {
+it('lockFolder treats paths that differ only in letter case as the same folder only on a case-insensitive file system', async () => {
   const root = mkdtempSync(join(tmpdir(), 'troupe-lock-'))
   onTestFinished(() => rmSync(root, { recursive: true }))
   onTestFinished(await lockFolder(join(root, 'data'), 'launcher'))

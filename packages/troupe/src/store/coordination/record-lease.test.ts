@@ -37,13 +37,13 @@ describe('RecordLease', () => {
     expect([await b.acquire(), await a.acquire()]).toEqual([true, false])
   })
 
-  it('is not acquired if the write takes as long as the lease duration', async () => {
+  it('is not acquired if the store write that claims it takes as long as the lease duration', async () => {
     const { time, a } = twoOwners()
     time.ofWrite = 10_000
     expect(await a.acquire()).toBe(false)
   })
 
-  it('stays released when a renewal was in flight', async () => {
+  it('stays released if release() is called while a renewal is in flight', async () => {
     const { a, b } = twoOwners()
     await a.acquire()
     await Promise.all([a.renew(), a.release()])

@@ -23,7 +23,7 @@ it('isEmbeddable accepts the output of JSON.stringify', () => {
 })
 
 it(
-  'isEmbeddable accepts the same texts as JSON.parse among all short sequences of JSON tokens',
+  'isEmbeddable agrees with JSON.parse on which short sequences of JSON tokens are valid',
   { tags: 'long' },
   () => {
     const tokens = [...'{}[],:"\\-+.e01 '.split(''), '"a"', 'null', 'tru', '\\u00e9']
@@ -45,6 +45,7 @@ it.each([
   ['a lone surrogate', Buffer.from(JSON.stringify('\uD800'))],
   ['deep nesting', Buffer.from('['.repeat(50_000) + ']'.repeat(50_000))],
   ['further fields', Buffer.from('1,"id":"other"')],
-])('isEmbeddable rejects a value that is unsafe to embed in an export line: %s', (_, bytes) =>
-  expect(isEmbeddable(bytes)).toBe(false),
+])(
+  'isEmbeddable rejects JSON text that is unsafe to embed in a line of an export file: %s',
+  (_, bytes) => expect(isEmbeddable(bytes)).toBe(false),
 )

@@ -40,13 +40,13 @@ const TEXT = FILE.toString()
 const LINES = TEXT.trimEnd().split('\n')
 const lineAt = (offset: number): number => FILE.toString('latin1', 0, offset).split('\n').length
 
-describe('the export format', () => {
+describe('the export file codec', () => {
   it.each([1, 7, 65_536])(
-    'decodes to the original items when the file is read in chunks of %i bytes',
+    'decodes the original items when the file is read in chunks of %i bytes',
     (chunkBytes) => expect(decoded(FILE, chunkBytes)).toEqual(ITEMS),
   )
 
-  it('is valid JSON on every line, and embeds JSON values directly', () =>
+  it('writes valid JSON on every line, and embeds JSON values directly', () =>
     expect(LINES.map((line) => JSON.parse(line))[3]).toMatchObject({ json: { n: 1, crc: 'é' } }))
 
   it('splits a large value across several lines, and reassembles it on decoding', () => {
@@ -63,9 +63,7 @@ describe('the export format', () => {
     ['a BOM', `\uFEFF${TEXT}`],
     ['no final newline', TEXT.trimEnd()],
     ['blank lines and blanks', `\n${TEXT.replaceAll('\n', ' \n\n\t')}`],
-  ])('decodes a file despite a harmless text change: %s', (_, text) =>
-    expect(decoded(text, 2)).toEqual(ITEMS),
-  )
+  ])('still decodes a file that has %s', (_, text) => expect(decoded(text, 2)).toEqual(ITEMS))
 
   it('reports the line number of a flipped bit at any byte of the file', { tags: 'long' }, () => {
     for (let at = 0; at < FILE.length; at++) {
@@ -102,7 +100,7 @@ describe('the export format', () => {
     ['{"id":1}\n', 'not the first line of a file from troupe export'],
     ['', 'the file is empty'],
   ])(
-    'explains why it cannot read a file with another format or encoding, or an empty file (case %#)',
+    'explains why it cannot read an empty file, or a file in another format or encoding (case %#)',
     (file, problem) => expect(() => decoded(file)).toThrow(new RegExp(`^line 1: .*${problem}`)),
   )
 
