@@ -25,7 +25,7 @@ async function answering(model: Model = scriptedModel) {
   return { t, conversation, events, answer }
 }
 
-it('a client that follows a conversation in the middle of a response receives the whole response', async () => {
+it('a client that subscribes to a conversation while the model is responding still receives the whole response', async () => {
   const { t } = await answering()
   let text = ''
   const options = { ...ann, follow: true }
@@ -37,7 +37,7 @@ it('a client that follows a conversation in the middle of a response receives th
   expect(text).toBe(scriptedAnswer('Why?'))
 })
 
-it('a conversation generates its response again after a crash, and the transcript shows only the latest attempt', async () => {
+it("a conversation restarts the model's response after a crash, and its transcript shows only the latest attempt", async () => {
   const { t, events, answer } = await answering()
   expect(await answer()).toContain('You asked')
   await t.restart()

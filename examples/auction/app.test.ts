@@ -20,7 +20,7 @@ async function start() {
 const served = (t: Pick<Cluster, 'nodes'>) =>
   t.nodes.map((node) => findAds(node, 'news')[0]?.campaign)
 
-it('the top winner of an auction is served on every node', async () => {
+it('every node serves the top-ranked ad of an auction', async () => {
   await using t = await start()
   const probe = t.createProbe<AuctionResult>() // an actor that collects what it receives
 
@@ -63,7 +63,7 @@ it('a delayed Put to the serve index does not bring back the ad of a paused camp
   expect(served(t)).toEqual(['tea', 'tea', 'tea'])
 })
 
-it('both sides of a partition serve ads, and a paused ad is removed everywhere once the partition heals', async () => {
+it("both sides of a partition keep serving ads, and a paused campaign's ad is gone from all nodes once the partition heals", async () => {
   await using t = await start()
   const { node } = await t.inspect('campaign', 'tea')
   const owner = t.nodes.find(({ name }) => name === node)!
@@ -80,7 +80,7 @@ it('both sides of a partition serve ads, and a paused ad is removed everywhere o
   expect(served(t)).toEqual(['coffee', 'coffee', 'coffee'])
 })
 
-it('the serve index retries a removal, and confirms it only when it reaches a majority', async () => {
+it('the serve index replies NotConfirmed to a Remove without a majority, and Removed if a retry reaches a majority', async () => {
   await using t = await start()
   const probe = t.createProbe<string>()
   const remove = { type: 'Remove', campaign: 'tea', belowVersion: 2, replyTo: probe.ref } as const
@@ -159,7 +159,7 @@ it('the auction app rejects invalid HTTP requests and a negative price, and char
 })
 
 // exploreApp runs the scenario again for each message: it is overtaken, lost or late, replication lags, or a node crashes.
-it('an ad is charged at most once, and is removed when its campaign is paused, under each single injected fault', async () => {
+it('in every run with one injected fault, an ad is charged at most once and is removed when its campaign is paused', async () => {
   let isChecking = false // the auctions that follow on the timer get no faults
   const others = /blog|coffee|cocoa/ // their messages would only repeat the runs of news and tea
 

@@ -33,7 +33,7 @@ it('ordersOf pages through open orders, newest first, while other orders are pla
   expect((await ordersOf(client, 'ada', 'paid')).orders).toMatchObject([{ id: '3' }])
 })
 
-it('the ledger records each order and payment once, although every node crashed', async () => {
+it("a customer's ledger records each order and payment once, even after all nodes crash", async () => {
   const t = await shopWithOrders()
   await t.client.order('25').pay()
   await t.restart()
@@ -58,7 +58,7 @@ it("an order's total follows changes to its lines, and a negative quantity is re
   expect((await t.inspect('order', '1')).state).toMatchObject({ cents: 1800 })
 })
 
-it("the back office's HTTP routes return ledgers and orders, 400 for invalid queries, and 501 for totals without PostgreSQL", async () => {
+it("the back office's HTTP routes return ledgers and orders, and respond with 400 to invalid queries", async () => {
   await using t = await testApp(app, {
     deps: { reports: openReports(undefined) },
   })

@@ -25,7 +25,7 @@ function reader<T>(values: AsyncIterable<T>): () => Promise<T> {
   return async () => (await iterator.next()).value
 }
 
-it('a chat room admits only invited users, and forbids a member that is not the owner to remove others', async () => {
+it('a chat room rejects uninvited users, and does not let an ordinary member remove the owner', async () => {
   const { room } = await chat()
   await room('tea', bob).join()
 
@@ -41,7 +41,7 @@ it('a chat room rejects a blank message', async () => {
   await expect(room('tea', ann).post(' ')).rejects.toMatchObject({ code: 'INVALID_ARGUMENTS' })
 })
 
-it("a chat room's stream returns the last 50 messages, and earlier messages with `before`", async () => {
+it("a chat room's message stream returns the last 50 messages, or earlier messages when the `before` option is set", async () => {
   const { room } = await chat()
   for (let n = 1; n <= 60; n++) await room('tea', ann).post(`message ${n}`)
   async function history(before?: number) {
@@ -55,7 +55,7 @@ it("a chat room's stream returns the last 50 messages, and earlier messages with
   expect(await history(11)).toEqual(['message 1', 'message 10'])
 })
 
-it('a follower of a chat room receives each message once and in order, although every node crashes', async () => {
+it('a subscriber to a chat room receives each message once and in order, even if all nodes crash between messages', async () => {
   const { t, room } = await chat()
   const next = reader(room.stream('tea', 'messages', { ...bob, follow: true }))
   await room('tea', ann).post('before')

@@ -61,7 +61,7 @@ it("an order is charged once, although the payment service's reply is lost and t
   expect(refunds()).toEqual([])
 })
 
-it('an unpaid order is canceled at its deadline although every node crashed, and a late payment is refunded', async () => {
+it('an unpaid order is canceled at its deadline even after all nodes crash, and a late payment is refunded', async () => {
   const { t, order, mugs, refunds } = await shopWithOrder()
   await t.restart()
   await t.clock.advance('15m')
@@ -86,7 +86,7 @@ it('a paid order is refunded once, and a second refund fails with NOT_PAID', asy
   expect(refunds()).toEqual(['p1'])
 })
 
-it('an order returns its stock once, even if its payment is reported as declined twice', async () => {
+it('an order releases its reserved stock once, even if its payment is reported as declined twice', async () => {
   const { t, order, mugs } = await shopWithOrder()
   await order.declined()
   await order.declined()

@@ -16,7 +16,7 @@ describe('the acceptance tests', () => {
   const parts = inOneProcess.flatMap((test) => ('play' in test ? [test] : []))
 
   it.each(parts)(
-    'run their first part and report a figure: $name',
+    'each run their first part and report a numeric result: $name',
     { timeout: 180_000 },
     async (test) => {
       expect(test.figure(await test.play(1))).toMatch(/\d/)
@@ -24,7 +24,7 @@ describe('the acceptance tests', () => {
   )
 
   it(
-    'report a Vitest suite as met, with its test count, when all of its tests pass',
+    'count a Vitest suite as met, and report its number of tests, when all of its tests pass',
     { timeout: 60_000 },
     async () => {
       const files = ['packages/testkit/src/simulation/lanes.test.ts']

@@ -23,7 +23,7 @@ async function begin(seed: number, overrides: Partial<AdCounterConfig> = {}) {
 }
 
 describe('the ad counter on three nodes', () => {
-  it('loses no view and counts none twice, online and offline, and all replicas agree', async () => {
+  it('counts every ad view exactly once, with online and offline clients, and ends with all replicas in agreement', async () => {
     await using t = await begin(7)
 
     const report = await t.report()
@@ -36,7 +36,7 @@ describe('the ad counter on three nodes', () => {
     expect(report.linkMessages).toBeGreaterThan(0)
   })
 
-  it('stops each ad at its limit while all clients are online, and exceeds the limit only in the offline round', async () => {
+  it('shows each ad only up to its view limit while all clients are online, but exceeds the limit when some are offline', async () => {
     await using t = await begin(8, { pauseMs: 100 })
 
     const { rounds } = await t.report()
@@ -75,7 +75,7 @@ describe('the ad counter on three nodes', () => {
   })
 })
 
-it('the ad counter app withdraws an ad once an offline device has synced its views, and keeps it withdrawn after a restart', async () => {
+it('the ad counter withdraws an ad when an offline device syncs views beyond its limit, and keeps it withdrawn after a restart', async () => {
   const [round] = roundsOf(defaultConfig)
   await using t = await testApp(app, { arbiter: true, strict: 'warnings' })
   await using device = await t.openEdge()

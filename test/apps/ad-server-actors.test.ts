@@ -37,7 +37,7 @@ describe('AuctioneerEntity', () => {
 
 describe('CampaignEntity', () => {
   it(
-    'charges a lease once, although all nodes crash and the spend report is repeated',
+    "charges a budget lease's spend once, even if all nodes crash and the spend report is then repeated",
     { tags: 'long' },
     async () => {
       const { cluster } = await startAds(scenarioOf(campaignOf('shoes')))

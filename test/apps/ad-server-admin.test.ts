@@ -8,7 +8,7 @@ const SHOES = scenarioOf(campaignOf('shoes'))
 const [EVERYWHERE, NOWHERE] = ['shoes-1,shoes-1,shoes-1', '-,-,-']
 
 it(
-  "the ad server serves catalog changes made through any node's admin API, even after all nodes crash",
+  "catalog changes made through any node's admin API are still served after all nodes crash and restart",
   { tags: 'long' },
   async () => {
     const { admin, cluster, shown, wait } = await startAds(SHOES)
@@ -42,7 +42,7 @@ it(
 )
 
 it(
-  'admin edits send Put, Append, UpdateCpm and Remove to the serve index, which gets the new price and impression counts',
+  'edits through the admin API reach the serve index as Put, Append, UpdateCpm and Remove messages',
   { tags: 'long' },
   async () => {
     const { admin, node, shown, wait } = await startAds(SHOES)
@@ -71,7 +71,7 @@ it.each([
   ['/campaigns/shoes', { dailyBudgetMicros: 0 }, { dailyBudgetMicros: 1e6 }],
   ['/campaigns/shoes', { status: 'Paused' }, { status: 'Active' }],
 ])(
-  'the ad server stops serving an ad after PATCH %s %j, and resumes when the change is undone',
+  'the ad server stops serving an ad after an edit makes it ineligible, and resumes when the edit is undone: PATCH %s %j',
   { tags: 'long' },
   async (path, change, undo) => {
     const { admin, shown, wait } = await startAds(SHOES)
@@ -86,27 +86,31 @@ it.each([
   },
 )
 
-describe('a takedown through the admin API', () => {
+describe('taking down ads through the admin API', () => {
   it.each([
     '/campaigns/shoes',
     '/campaigns/shoes/creatives/shoes-1',
     '/sites/site-1',
     '/sites/site-1/slots/top',
     '/sites/site-1/pages/%2F1',
-  ])('stops the ads and clears the index after DELETE %s', { tags: 'long' }, async (path) => {
-    const { admin, node, shown, wait } = await startAds(SHOES)
-    expect(shown()).toBe(EVERYWHERE)
-    expect((await admin(`DELETE ${path}`)).status).toBe(200)
-    expect(shown()).not.toMatch(/shoes.*shoes/)
-    await wait(0.2)
-    expect(shown()).toBe(NOWHERE)
-    expect(node(1).flat.viewsOf('site-1|top')).toEqual([])
-    expect((await admin(`GET ${path}`, undefined, 2)).status).toBe(404)
-  })
+  ])(
+    'stops serving the ads and removes them from the serve index: DELETE %s',
+    { tags: 'long' },
+    async (path) => {
+      const { admin, node, shown, wait } = await startAds(SHOES)
+      expect(shown()).toBe(EVERYWHERE)
+      expect((await admin(`DELETE ${path}`)).status).toBe(200)
+      expect(shown()).not.toMatch(/shoes.*shoes/)
+      await wait(0.2)
+      expect(shown()).toBe(NOWHERE)
+      expect(node(1).flat.viewsOf('site-1|top')).toEqual([])
+      expect((await admin(`GET ${path}`, undefined, 2)).status).toBe(404)
+    },
+  )
 
   describe.each([0, 1, 2] as const)('while node %i is partitioned', (lonely) => {
     it(
-      'is confirmed on the majority side, and the campaign can be resumed after the partition heals',
+      'a pause sent to the majority side succeeds, and the campaign can be resumed after the partition heals',
       { tags: 'long' },
       async () => {
         const { admin, cluster, serve, shown, wait } = await startAds(SHOES, {
@@ -125,7 +129,7 @@ describe('a takedown through the admin API', () => {
     )
 
     it.each([0, 60])(
-      'returns 503 UNCONFIRMED on the minority side, and completes when the partition heals %i s later',
+      'a pause sent to the minority side returns 503 UNCONFIRMED, and takes effect everywhere when the partition heals %i s later',
       { tags: 'long' },
       async (seconds) => {
         const { admin, cluster, serve, shown, wait } = await startAds(SHOES, {
@@ -280,7 +284,7 @@ it(
 )
 
 it(
-  'the ad server counts a click repeated on several nodes once, and redirects every click, even an expired one',
+  'the ad server counts a click once even if it is repeated on several nodes, and redirects even an expired click',
   { tags: 'long' },
   async () => {
     const { get, node, serve, wait } = await startAds(SHOES)
@@ -322,7 +326,7 @@ it.each([
   [[2], 0.06],
   [[0, 1, 2], 1.3],
 ] as const)(
-  'the ad server charges all served ads when the nodes %j crash %d s after serving them',
+  'the ad server charges for all served ads even if nodes crash soon after serving them (nodes %j, after %d s)',
   { tags: 'long' },
   async (victims, seconds) => {
     const { admin, cluster, shown, wait } = await startAds(SHOES)
@@ -347,7 +351,7 @@ it('the ad server escapes non-ASCII characters in creative ids and landing URLs'
   expect(get(serve().clickUrl).headers['location']).toBe('https://t.example/%C3%BC')
 })
 
-it('a newly created site can be auctioned immediately, and reports 0 bidders when it has no slots', async () => {
+it('an auction for a newly created site succeeds immediately, and reports 0 bidders if the site has no slots', async () => {
   const { admin } = await startAds(scenarioOf(campaignOf('shoes', { categories: [] })))
   for (const siteId of ['a', 'b', 'c', 'd']) {
     await admin('POST /sites', { siteId })

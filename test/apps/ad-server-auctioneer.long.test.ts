@@ -2,11 +2,11 @@ import { describe, expect, it } from 'vitest'
 import { startAds } from './ad-server-app.ts'
 import { campaignOf, scenarioOf } from './ad-server-cluster.ts'
 
-describe('an ad slot with more bidders than the index holds', () => {
+describe('an ad slot with more bidders than the serve index can hold', () => {
   const many = (count: number, fields = {}) =>
     Array.from({ length: count }, (_, i) => campaignOf(`c${i}`, fields))
 
-  it('is filled by a lower bidder while pacing holds back all higher bidders', async () => {
+  it('is filled by a lower bidder while budget pacing throttles all higher bidders', async () => {
     const small = many(70, { maxCpmMicros: 5e6, dailyBudgetMicros: 25_000 })
     const large = campaignOf('large', { maxCpmMicros: 4e6, dailyBudgetMicros: 1e11 })
     const { admin, serve, wait } = await startAds(scenarioOf(...small, large), { isPaced: true })
@@ -22,7 +22,7 @@ describe('an ad slot with more bidders than the index holds', () => {
     expect(serve()).toBeUndefined()
   })
 
-  it('rotates equal bidders, so that each is indexed within five auctions', async () => {
+  it('rotates among equal bidders, so that each of them enters the serve index within five auctions', async () => {
     const { admin, node, wait } = await startAds(scenarioOf(...many(60)))
     const listed = new Set<string>()
     for (let turn = 0; turn < 5; turn++) {

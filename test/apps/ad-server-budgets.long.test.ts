@@ -11,7 +11,7 @@ describe("a campaign's daily budget", () => {
   /** Pays 100 impressions at the floor of a dollar. */
   const poor = campaignOf('shoes', { dailyBudgetMicros: 100_000 })
 
-  it('is spent by three nodes to within one bid, after which they return NoContent with the reason "budget"', async () => {
+  it('is spent by three nodes until less than one bid is left, and the nodes then return NoContent with the reason "budget"', async () => {
     await using ads = await AdCluster.start(scenarioOf(poor))
     await ads.isServed()
     let paidMicros = 3_000
@@ -79,7 +79,7 @@ describe("a campaign's daily budget", () => {
 })
 
 describe("a campaign's budget after wall clocks jump by an hour", () => {
-  it('recovers the leases of a crashed node when they really expire, and not earlier', async () => {
+  it("recovers a crashed node's leases only after their real expiry time, not early because of the jump", async () => {
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
     await ads.isServed()
     ads.cluster.nodes[2]?.crash()
@@ -97,7 +97,7 @@ describe("a campaign's budget after wall clocks jump by an hour", () => {
 })
 
 describe('budget pacing', () => {
-  it('makes three nodes return "paced" for most requests when the daily budget is small', async () => {
+  it('refuses most ad requests with the reason "paced" when the campaign\'s daily budget is small', async () => {
     // A dollar a day pays one impression in 86 seconds at the floor: 720 requests a minute must wait.
     const campaign = campaignOf('shoes', { dailyBudgetMicros: 1_000_000 })
     await using ads = await AdCluster.start(scenarioOf(campaign), { isPaced: true })

@@ -135,7 +135,7 @@ describe('CampaignEntity', () => {
   })
 
   it.each<StoreFault>(['FailsBefore', 'FailsAfter'])(
-    'sends no reply after a failed write, and grants the lease once when the request is repeated: %s',
+    'does not reply to a lease request whose write failed, and grants the lease when the request is repeated: %s',
     async (fault) => {
       await using f = new CampaignsUnderTest()
       const campaign = await f.start()
@@ -201,7 +201,7 @@ describe('CampaignEntity', () => {
     ['charges from the journal at once when the node is lost', 'lost', 3_000],
     ['charges from the journal before the day ends', 'midnight', 3_000],
   ])(
-    "reads the spend journal only when a node's reports are not enough: %s",
+    "charges a lease from the spend journal only if the node's spend reports are insufficient: %s",
     async (_, event, expectedMicros) => {
       await using f = new CampaignsUnderTest()
       const campaign = await f.start()
@@ -224,7 +224,7 @@ describe('CampaignEntity', () => {
     },
   )
 
-  it('recovers the open leases of the previous owner, and publishes a higher revision', async () => {
+  it('restores the open leases that its previous instance stored, and publishes a record with a higher revision', async () => {
     await using f = new CampaignsUnderTest()
     const first = await f.start(1)
     const client = f.kit.createProbe<LeaseAnswer>()

@@ -55,7 +55,7 @@ describe('an ad server node that restarts with a catalog file', () => {
   )
 
   it(
-    'applies the edits of a file not seen before, but undoes no removal or pause until an explicit reload',
+    'applies the edits in a new file, but restores no removed or paused campaign until the file is explicitly reloaded',
     { tags: 'long' },
     async () => {
       const { restart, reload, listed } = await start(fileOf('tea banned', cpm(5)))
@@ -89,7 +89,7 @@ describe('an ad server node that restarts with a catalog file', () => {
   const paused = { status: 'Paused' }
 
   it(
-    'undoes a pause and a removal that came from the file of an earlier start, even on another node',
+    'restores campaigns that were paused or removed only by the file of an earlier restart, even that of another node',
     { tags: 'long' },
     async () => {
       const { admin, restart, listed } = await start(fileOf('tea back other'))
@@ -101,7 +101,7 @@ describe('an ad server node that restarts with a catalog file', () => {
   )
 
   it(
-    'undoes a pause that came from its own reload, even if another node started with the new file first',
+    "resumes a campaign that this node's own file reload had paused, even if another node restarted with the new file first",
     { tags: 'long' },
     async () => {
       const { restart, reload, listed } = await start(fileOf('tea'))
@@ -112,7 +112,7 @@ describe('an ad server node that restarts with a catalog file', () => {
   )
 
   it.each(['before', 'after'])(
-    'does not undo a pause made through the admin API %s the file also paused the campaign',
+    "does not resume a campaign that both an earlier file and the admin API paused (API pause %s the file's pause)",
     { tags: 'long' },
     async (when) => {
       const { admin, restart, listed } = await start(fileOf('tea'))
@@ -131,7 +131,7 @@ describe('an ad server node that restarts with a catalog file', () => {
     [[], 'tea Active 5'],
     [['unknown'], 'tea Paused 5'],
   ])(
-    'resumes a campaign paused under an earlier release only if there are no stored takedowns: %j gives %s',
+    'resumes a campaign that an older release stored as paused only if no takedown is stored (takedowns: %j; result: %s)',
     async (takedowns, expected) => {
       const catalog = new Uint8Array(gzipSync(JSON.stringify(fileOf('tea', paused))))
       const state = { current: { revision: 1, catalog, takedowns }, imported: catalog }
@@ -148,12 +148,16 @@ describe('an ad server node that restarts with a catalog file', () => {
     },
   )
 
-  it('applies a file that reverts its own previous edit', { tags: 'long' }, async () => {
-    const { restart, listed } = await start(fileOf('tea', cpm(5)))
-    await restart(0, fileOf('tea', cpm(6)))
-    await restart(0, fileOf('tea', cpm(5)))
-    expect(await listed()).toEqual(['tea Active 5'])
-  })
+  it(
+    'applies a file that reverts the edit made by the previous file',
+    { tags: 'long' },
+    async () => {
+      const { restart, listed } = await start(fileOf('tea', cpm(5)))
+      await restart(0, fileOf('tea', cpm(6)))
+      await restart(0, fileOf('tea', cpm(5)))
+      expect(await listed()).toEqual(['tea Active 5'])
+    },
+  )
 })
 
 it(
@@ -222,7 +226,7 @@ it(
 )
 
 it(
-  'a budget of 0 is accepted from a file and from the admin API, as in release 0.2.0, and the campaign serves no ads',
+  'a campaign with a budget of 0 is accepted from a file and from the admin API, as in release 0.2.0, and serves no ads',
   { tags: 'long' },
   async () => {
     const stopped = { dailyBudgetMicros: 0 }
@@ -263,7 +267,7 @@ describe('a node that has missed a catalog change during a partition', () => {
   )
 
   it.each(['short', 'served'])(
-    'can delete a campaign created during the partition as soon as it heals (id form: %s)',
+    'can delete a campaign that was created during the partition, as soon as the partition heals (id form: %s)',
     { tags: 'long' },
     async (form) => {
       const { admin, cluster, lonely } = await start('POST /campaigns', campaignOf('new'))
@@ -335,7 +339,7 @@ it(
 )
 
 it(
-  'after a takedown during a store outage, a slot is filled by an outbid campaign once the higher bidders run out of money',
+  'after a campaign is paused during a store outage, a low bidder fills the slot once all higher bidders run out of budget',
   { tags: 'long' },
   async () => {
     const poor = Array.from({ length: 50 }, (_, i) =>

@@ -49,7 +49,7 @@ async function explore(catalog: CatalogData, act: (t: Ads) => Promise<() => Prom
   expect(runs).toBeGreaterThan(3)
 }
 
-it('every node serves the winner of an auction, under each single injected fault', async () => {
+it('in every run with one injected fault, all nodes end up serving the winner of an auction', async () => {
   await explore(
     scenarioOf(campaignOf('shoes', { status: 'Paused' })),
 
@@ -69,7 +69,7 @@ it('every node serves the winner of an auction, under each single injected fault
   )
 })
 
-it('a campaign leases and charges no more than its budget, under each single injected fault', async () => {
+it("in every run with one injected fault, a campaign's spend plus its leased amount stays within its budget", async () => {
   // At $5 for a thousand ads, the budget buys 40.
   const catalog = scenarioOf(campaignOf('shoes', { dailyBudgetMicros: 200_000 }))
   const [site] = catalog.sites
@@ -101,7 +101,7 @@ it('a campaign leases and charges no more than its budget, under each single inj
   )
 })
 
-it('an ad is not served again after its takedown is confirmed, under each single injected fault', async () => {
+it('in every run with one injected fault, an ad is not served again after its takedown is confirmed', async () => {
   await explore(scenarioOf(campaignOf('shoes')), async (t) => {
     await t.clock.until(() => serve(t).every(Boolean))
     let isConfirmed = false

@@ -4,7 +4,7 @@ import type { Line } from '../../apps/ad-server/src/shared/budget-protocol.ts'
 import { SpendJournal } from '../../apps/ad-server/src/shared/spend-journal.ts'
 import { JOURNAL, LEASE_ID, MIXED, SPEND, startBooks } from '../compat/ad-books.ts'
 
-it("SpendJournal writes a lease's itemized spend immediately while a member on an older release cannot read totals alone", async () => {
+it("SpendJournal immediately writes a lease's spend per creative and site if a member's older release cannot read a bare total", async () => {
   await using t = await startBooks()
   const members = { ...MIXED }
   const journal = new SpendJournal(t.nodes[0].data, members)
@@ -20,7 +20,7 @@ it("SpendJournal writes a lease's itemized spend immediately while a member on a
   expect(await write()).toEqual(SPEND)
 })
 
-it('SpendJournal writes only the changed entries of a lease with many lines, and removes all entries when it is settled', async () => {
+it('SpendJournal rewrites only the changed entries of a lease with many line items, and deletes all of them on settlement', async () => {
   await using t = await startBooks()
   const { data } = t.nodes[0]
   const journal = new SpendJournal(data, MIXED)
@@ -58,7 +58,7 @@ it.each([
   ['a member is unreachable', { ...HEALTHY, unreachable: ['new'] }, undefined],
   ['its campaign does not reply', HEALTHY, new Set([LEASE_ID])],
 ])(
-  "SpendJournal writes only a lease's total, and starts to write its itemized spend when %s",
+  "SpendJournal normally writes only a lease's total, and also writes its spend per creative and site when %s",
   async (_, state, unanswered) => {
     await using t = await startBooks()
     const { data } = t.nodes[0]
@@ -91,7 +91,7 @@ it.each([
   },
 )
 
-it("SpendJournal starts to write a lease's itemized spend once three writes to the store are unconfirmed", async () => {
+it("SpendJournal also writes a lease's spend per creative and site once three writes of its total are unconfirmed", async () => {
   await using t = await startBooks()
   const journal = new SpendJournal(t.nodes[0].data, { ...MIXED, state: HEALTHY })
   journal.forgetSettled(t.clock.now())

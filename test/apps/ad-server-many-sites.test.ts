@@ -47,7 +47,7 @@ async function start(pages: readonly number[]) {
 
 const EIGHT_SITES = [1, 1, 1, 1, 1, 1, 1, 1]
 
-it('after a campaign changes, a node runs two auctions at a time until all sites have been auctioned', async () => {
+it('after a campaign changes, a node runs a new auction for every site, two auctions at a time', async () => {
   await using t = await start(EIGHT_SITES)
   const bid = t.cluster.intercept({ type: 'CampaignBidResponse', from: 'campaign/adv|shoes' })
   t.rebid(6e6)
@@ -64,7 +64,7 @@ it.each([
   ['has the new prices', 4e6, Array(250).fill(4e6)],
   ['is empty if they are below the floor', 1_000, []],
 ])(
-  'when all bids change at once, the index writes are spread over time, until the index %s',
+  'when all bids change at once, the serve index is updated gradually: %s',
   async (_, maxCpmMicros, expected) => {
     const catalogAt = (bid: number) =>
       manySites(
@@ -112,7 +112,7 @@ async function startRepricing() {
 }
 
 it(
-  'a requested auction completes within 500 ms while other auctions are rewriting prices',
+  'an explicitly requested auction completes within 500 ms while other auctions are rewriting prices in the index',
   { tags: 'long' },
   async () => {
     const { cluster, node } = await startRepricing()
@@ -200,7 +200,7 @@ it('editing one site triggers an auction for only that site', async () => {
 })
 
 it(
-  'a requested auction of a small site is not blocked while two large sites are being written to the index',
+  'an explicitly requested auction of a small site does not wait for the index writes of two large sites',
   { tags: 'long' },
   async () => {
     await using t = await start([150, 150, 1])
@@ -230,7 +230,7 @@ it('an auctioneer repeats an auction with exponential backoff while a campaign d
 })
 
 it(
-  'ServeIndex removes a paused campaign from 450 slots, which takes more than one batch',
+  'ServeIndex removes a paused campaign from all of 450 slots, although that takes more than one batch',
   { tags: 'long' },
   async () => {
     await using t = await start([450])
@@ -261,7 +261,7 @@ it('ServeIndex confirms a removal only once it has reached a majority of the nod
 })
 
 it(
-  "ads that one node removed for a brief pause are restored, even if the auctioneer's node never saw the pause",
+  'ads that one node removed during a brief campaign pause return to the index, even if the auctioneer never saw the pause',
   { tags: 'long' },
   async () => {
     await using ads = await AdCluster.start(manySites([3], campaignOf('shoes')))
@@ -283,7 +283,7 @@ it(
 )
 
 it(
-  'the index holds only the top candidatesMax bids, and a lower bid is served when those campaigns cannot pay',
+  'the index holds only as many top bids as candidatesMax allows, but a lower bid is served once those cannot pay',
   { tags: 'long' },
   async () => {
     const poor = ['a', 'b'].map((id) =>
@@ -364,7 +364,7 @@ it("the ad server deletes a departed node's creative statistics once they are an
   expect(kept).toEqual(['creative-stats|recent'])
 })
 
-it('index entries with equal ctrStats share one object on each node, and a hash collision does not mix up counts', async () => {
+it('index entries with equal ctrStats share one object, while different ctrStats with the same hash stay separate', async () => {
   await using ads = await AdCluster.start(manySites([3], campaignOf('shoes')))
   await ads.cluster.clock.until(() => [0, 1, 2].every((i) => ads.at(i).flat.size === 3), '60s')
   const [view] = ads.at(0).flat.read('site-0', 'slot-0')

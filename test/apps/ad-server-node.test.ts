@@ -97,7 +97,7 @@ describe('an ad server with three nodes', () => {
   })
 
   it(
-    'shuts down a permanently isolated node without a failed shutdown task',
+    "shuts down a node that stays partitioned from the others, and none of that node's shutdown tasks fails",
     { tags: 'long' },
     async () => {
       for (const lost of ALL) {
@@ -132,10 +132,10 @@ describe('an ad server with three nodes', () => {
   })
 })
 
-describe('a removed creative', () => {
+describe('removing a creative from the serve index', () => {
   const two = campaignOf('shoes', { creatives: [creativeOf('shoes-1'), creativeOf('shoes-2')] })
 
-  it('is not served again when a late auction puts it back into the index', async () => {
+  it('the creative is not served again, even if a late Append puts it back into the index', async () => {
     await using ads = await AdCluster.start(scenarioOf(two))
     await ads.isServed()
     const late = ads
@@ -164,7 +164,7 @@ describe('a removed creative', () => {
     for (const i of ALL) for (let n = 0; n < 40; n++) expect(shown(ads.decide(i))).toBe('shoes-2')
   })
 
-  it('is gone from the index on a majority of nodes by the time Remove is confirmed', async () => {
+  it('the creative is gone from the index on a majority of nodes by the time the Remove request is confirmed', async () => {
     await using ads = await AdCluster.start(scenarioOf(two))
     await ads.isServed()
     const [index, { catalog }] = [refOf(ads.at(0), ServeIndex), ads.at(0)]
@@ -191,7 +191,7 @@ describe('a removed creative', () => {
   })
 
   it(
-    'stays in the index if it is added again while the removal is being retried',
+    'the creative stays in the index if it is added again while the Remove request is being retried',
     { tags: 'long' },
     async () => {
       await using ads = await AdCluster.start(scenarioOf(two))
@@ -232,7 +232,7 @@ describe('a removed creative', () => {
     },
   )
 
-  it('gets a RemoveFailed reply after six attempts in 5.8 seconds when no majority is reachable', async () => {
+  it('a Remove request gets RemoveFailed after six attempts in 5.8 seconds when no majority is reachable', async () => {
     await using ads = await AdCluster.start(scenarioOf(two))
     await ads.isServed()
     const [a, b, c] = ads.cluster.nodes
@@ -336,7 +336,7 @@ describe('expired serve index entries', () => {
 })
 
 it(
-  'the ad server keeps a click that arrives just before its last node stops gracefully',
+  "the ad server still reports a click that arrived just before the cluster's last node stopped gracefully",
   { tags: 'long' },
   async () => {
     const { admin, cluster, get, serve, wait } = await startAds(scenarioOf(campaignOf('shoes')))
@@ -356,7 +356,7 @@ it(
 )
 
 it.each([true, false])(
-  'a node cut off from its peers and the store reports itself ready only with readyWhenCutOff (set to %s)',
+  'an ad server node that is cut off from its peers and the store is ready only if the readyWhenCutOff option is true (%s)',
   { tags: 'long' },
   async (readyWhenCutOff) => {
     const options = { arbiter: true, readyWhenCutOff }

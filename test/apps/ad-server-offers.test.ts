@@ -45,7 +45,7 @@ async function start(catalog = catalogWith(), nodes = 1) {
 }
 
 it(
-  'after a campaign is edited, each auctioning node requests a bid once from that campaign, and from no other',
+  'after a campaign is edited, each node that runs auctions requests one new bid from that campaign, and none from the others',
   { tags: 'long' },
   async () => {
     await using t = await start(catalogWith(), 3)
@@ -60,7 +60,7 @@ it(
   },
 )
 
-it('an auction after a site edit reuses cached bids, but a requested auction asks every campaign again', async () => {
+it('an auction caused by a site edit reuses cached bids, but an explicitly requested auction asks every campaign again', async () => {
   await using t = await start()
   await t.editSite()
   expect(t.shoes()).toMatchObject([{ floorMicros: 1 }])
@@ -70,7 +70,7 @@ it('an auction after a site edit reuses cached bids, but a requested auction ask
   expect(t.asks()).toBe(2)
 })
 
-it('one cached bid is filtered for each site by the allowlist, categories, creative sizes and floor price', async () => {
+it("each site's auction filters a campaign's cached bid by site allowlist, category, creative size and floor price", async () => {
   const catalog = catalogWith({
     siteAllowlist: [0, 1, 2, 3, 4].map((i) => `site-${i}`),
     categories: ['sport', 'travel'],
@@ -98,7 +98,7 @@ it.each([
   { isExhausted: true },
   { status: 'Paused' },
 ] as const)(
-  "a node requests a new bid after the campaign's record changes, even if it changes back: %o",
+  'a node requests a new bid from a campaign whose record has changed, even if the change was then reverted: %o',
   async (change) => {
     await using t = await start()
     const record = t.node.directory.recordOf(SHOES)!
@@ -111,7 +111,7 @@ it.each([
   },
 )
 
-it("a node requests a new bid when its catalog changes before the campaign's record does", async () => {
+it('a node requests a new bid from a campaign as soon as its catalog entry changes, before its replicated record does', async () => {
   await using t = await start()
   vi.spyOn(t.node.directory, 'observe').mockReturnValue()
   await t.load(catalogWith({ creatives: [creativeOf('shoes-2')] }))
@@ -126,7 +126,7 @@ it.each([
   { bids: [{ category: 'sport', cpmMicros: 2e6 }] },
   { creatives: [creativeOf('shoes-2')] },
 ])(
-  "an auction is repeated when a campaign's bid was based on a different catalog version (case %#)",
+  "an auction is repeated when a campaign's bid does not match the auctioneer's version of the catalog (case %#)",
   async (other) => {
     await using t = await start()
     const before = t.shoes()
@@ -212,7 +212,7 @@ it(
   },
 )
 
-it('after a campaign changes, only the first auctions wait for its lost bid, and a later request gets the new price', async () => {
+it("if a changed campaign's bid is lost, auctions finish without requesting it again, and a later retry gets the new price", async () => {
   await using t = await start()
   const reply = t.cluster.intercept({ type: 'CampaignBidResponse', from: `campaign/${SHOES}` })
   t.node.load(catalogWith({ maxCpmMicros: 8e6 }))
@@ -226,7 +226,7 @@ it('after a campaign changes, only the first auctions wait for its lost bid, and
   for (const i of PAGES.keys()) expect(t.shoes(`site-${i}`)).toMatchObject([{ cpmMicros: 8e6 }])
 })
 
-it('a bid that arrives after its auction has ended is used in the repeated auction, without another request', async () => {
+it('a bid that arrives after its auction has ended is used when the auction is rerun, without another bid request', async () => {
   await using t = await start()
   const reply = t.cluster.intercept({ type: 'CampaignBidResponse', from: `campaign/${SHOES}` })
   t.node.load(catalogWith({ creatives: [creativeOf('shoes-2')] }))
@@ -244,7 +244,7 @@ it.each([
   ['category', { categories: ['food', 'sport'] }, { categories: ['sport'] }],
   ['site', { siteAllowlist: PAGES.map((_, i) => `site-${i}`) }, { siteAllowlist: ['site-3'] }],
 ])(
-  'a campaign stays on a site that it still targets when an edit removes another targeted %s',
+  "a campaign's ad stays on a site that the campaign still targets when an edit narrows its targeting by %s",
   async (_, before, after) => {
     await using t = await start(catalogWith(before))
     // A campaign's record reaches the auctions after its entry in the catalog.

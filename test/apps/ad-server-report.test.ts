@@ -58,7 +58,7 @@ it(
 )
 
 it(
-  'a report applies a repeated batch once, and totals more lines than one page holds',
+  'the report entity counts a repeated batch only once, and totals all lines even if they span several pages',
   { tags: 'long' },
   async () => {
     const { admin, cluster } = await startAds(SHOES)
@@ -140,7 +140,7 @@ it(
 )
 
 it(
-  'readReport rejects a month with too many rows, but can return that month grouped by campaign',
+  'readReport rejects a month that has too many rows, but returns the same month when it is grouped by campaign',
   { tags: 'long' },
   async () => {
     const counts = { impressions: 1, clicks: 0, spentMicros: 3 }
@@ -165,7 +165,7 @@ it(
   },
 )
 
-it('the report includes daily spend charged by a campaign on release 0.2.0, even if that release dropped the ledger', async () => {
+it('the report includes daily spend that a campaign charged under release 0.2.0, although that release stores no ledger', async () => {
   const { admin, cluster } = await startAds(SHOES)
   const fresh = freshCampaign('adv|hats', 'x', 9)
   let state: CampaignState = {

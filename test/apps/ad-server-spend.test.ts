@@ -32,7 +32,7 @@ it.each<[string, (ads: Ads) => Promise<unknown>]>([
       admin('DELETE /campaigns/shoes').then(() => admin('POST /campaigns', shoesOf('new'))),
   ],
 ])(
-  "a campaign's spend for the day still counts after its advertiser changes (by %s)",
+  "a campaign's spend for the day still counts toward its budget after its advertiser is changed by %s",
   async (_, change) => {
     const ads = await startAds(scenarioOf(shoesOf('old')))
     await visit(ads, 20)
@@ -50,7 +50,7 @@ it.each<[string, (ads: Ads) => Promise<unknown>]>([
 )
 
 it(
-  "a campaign's daily budget holds across repeated advertiser changes and a restart, and is renewed the next day",
+  "a campaign's daily budget is still enforced after several advertiser changes and a restart, and is renewed the next day",
   { tags: 'long' },
   async () => {
     const ads = await startAds(scenarioOf(shoesOf('old')), {
@@ -76,7 +76,7 @@ it.each([
   ['is still active', { status: 'Active', outstandingMicros: 1 }, 0],
   ['has an open lease', { outstandingMicros: 6_000 }, 4],
 ] as const)(
-  "after an advertiser change, budget is withheld while the campaign's former entity %s",
+  'after a campaign changes its advertiser, budget is held back while its entity under the old advertiser %s',
   async (_, reply, served) => {
     const ads = await startAds(scenarioOf(shoesOf('old')))
     await visit(ads, 20)
@@ -94,7 +94,7 @@ it.each([
   },
 )
 
-it('pacing includes what a campaign spent under its former advertiser', async () => {
+it('budget pacing counts the amount that a campaign spent under its previous advertiser', async () => {
   const startMs = Date.UTC(2026, 0, 1, 12)
   const ads = await startAds(scenarioOf(shoesOf('old', 100_000)), { isPaced: true, startMs })
   const before = await visit(ads)
@@ -104,7 +104,7 @@ it('pacing includes what a campaign spent under its former advertiser', async ()
   expect(before + (await visit(ads))).toBeLessThanOrEqual(54)
 })
 
-it("a removed campaign's spend immediately includes the spend under its former advertiser, and does not change", async () => {
+it("a deleted campaign's reported spend includes its spend under a previous advertiser at once, and then stays constant", async () => {
   const ads = await startAds(scenarioOf(shoesOf('old')))
   await visit(ads, 5)
   await rename(ads, 'new')
@@ -114,7 +114,7 @@ it("a removed campaign's spend immediately includes the spend under its former a
   for (let i = 0; i < 15; i++, await ads.wait(1)) expect(await spent(ads)).toBe(12_000)
 })
 
-it('retiredAfter drops a retired campaign id after two days, or when the catalog lists it again', () => {
+it("retiredAfter forgets a removed campaign's id after two days, or when the catalog lists the campaign again", () => {
   const [listed, empty] = [scenarioOf(shoesOf('old')), scenarioOf()]
   const retired = retiredAfter([], listed, empty, 0)
 
@@ -123,7 +123,7 @@ it('retiredAfter drops a retired campaign id after two days, or when the catalog
   expect(retiredAfter(retired, empty, listed, 1)).toEqual([])
 })
 
-it('retiredAfter keeps the ids from five advertiser changes of 1,000 campaigns, and limits the list to 250 kB', () => {
+it('retiredAfter keeps the old ids of 1,000 campaigns through five advertiser changes, but caps its list at 250 kB', () => {
   const all = (advertiserId: string) =>
     scenarioOf(
       ...Array.from({ length: 1_000 }, (_, i) => campaignOf(`shoes-${i}`, { advertiserId })),

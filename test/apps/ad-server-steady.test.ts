@@ -26,7 +26,7 @@ async function serveFor({ serve, wait }: Ads, seconds: number) {
 }
 
 it(
-  'the spend journal prunes the tombstones of settled leases, and replica repair does not bring them back',
+  'the spend journal prunes the tombstones of settled leases, and anti-entropy repair does not bring them back',
   { tags: 'long' },
   async () => {
     const ads = await startAds(SHOES, { arbiter: true })
@@ -56,7 +56,7 @@ it(
 )
 
 it(
-  'tombstones of settled leases and removed index entries are kept while a member on release 0.6 would send them back',
+  'tombstones of settled leases and of removed index entries are not pruned while a member behaves like release 0.6',
   { tags: 'long' },
   async () => {
     const ads = await startAds(SHOES)
@@ -75,7 +75,7 @@ it(
 )
 
 it(
-  'removed index entries cause no continuous replica repairs after a node restarts',
+  'removed serve index entries do not cause endless anti-entropy repairs after a node restarts',
   { tags: 'long' },
   async () => {
     const ads = await startAds(SHOES, { stableAfterMs: 10_000 })
@@ -111,7 +111,7 @@ it(
 )
 
 it.each([0, 1, 2])(
-  'ads are charged to the right day when the store fails shortly before midnight, just after the last ad of node %i',
+  'ads served shortly before midnight are charged to that day, even if the store fails just after the last ad (node %i)',
   { tags: 'long' },
   async (i) => {
     const ads = await startAds(SHOES, { arbiter: true, startMs: MIDNIGHT_MS - 30_000 })
@@ -131,7 +131,7 @@ it.each([0, 1, 2])(
 )
 
 it(
-  'a campaign sends its counts to the report entity in about one batch every ten seconds',
+  'a campaign sends its impression counts to the report entity in batches, at most about once every ten seconds',
   { tags: 'long' },
   async () => {
     const ads = await startAds(SHOES)
@@ -152,7 +152,7 @@ it(
   },
 )
 
-it("of the ad server's replicated keys, only those of the serve index are configured to expire", async () => {
+it('the serve index keys are the only replicated keys of the ad server that are configured to expire', async () => {
   const ads = await startAds(SHOES)
   await serveFor(ads, 2)
   await ads.admin('POST /campaigns/shoes/pause')
@@ -190,7 +190,7 @@ it(
   },
 )
 
-it("a removed campaign's record is dropped after its last day, and the campaign is served when it is created again", async () => {
+it("a deleted campaign's record is dropped the day after its deletion, and the campaign is served if it is created again", async () => {
   const ads = await startAds(SHOES)
   const { admin, node, wait } = ads
   const records = () => [0, 1, 2].map((i) => node(i).directory.size)

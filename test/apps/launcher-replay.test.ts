@@ -35,7 +35,7 @@ const without = (file: string) => {
   return others
 }
 
-describe('a folder of recordings', () => {
+describe('a folder of recorded traffic to replay', () => {
   it('is read completely, and each row is either used or refused with a reason', async () => {
     const folder = folderWith(GOOD)
     const drive = replayDrive(folder, await readRecordings(folder), { slotsPerDay: 1_000 })
@@ -56,9 +56,12 @@ describe('a folder of recordings', () => {
     ['weblog/requests.tsv', /weblog\/requests\.tsv is missing; the folder must hold/],
     ['ad-exchange/exchange-7-cpc.csv', /ad-exchange\/exchange-7-cpc\.csv is missing; the folder/],
     ['ad-exchange/exchange-7-cpm.csv', /ad-exchange\/ holds no exchange-NAME-cpm\.csv and/],
-  ])('is rejected with an error that names the missing file: %s', async (file, message) => {
-    await expect(readRecordings(folderWith(without(file)))).rejects.toThrow(message)
-  })
+  ])(
+    'is rejected if a required file is missing, with an error that names the file: %s',
+    async (file, message) => {
+      await expect(readRecordings(folderWith(without(file)))).rejects.toThrow(message)
+    },
+  )
 
   it('is rejected with REPLAY_UNREADABLE if it does not exist', async () => {
     await expect(readRecordings(join(scratch, 'nowhere'))).rejects.toMatchObject({

@@ -68,7 +68,7 @@ describe('an ask to an actor on another node', () => {
   })
 
   it.each(['NodeRemoved', 'NodeRestarted'])(
-    'rejects with TARGET_TERMINATED if the request is still queued when the target node is gone: %s',
+    'rejects with TARGET_TERMINATED if the target node is removed or restarts while the request is still queued: %s',
     async (reason) => {
       await using cluster = await TestCluster.start({ nodes: 3 })
       const [a, b] = cluster.nodes
@@ -181,7 +181,7 @@ describe('an ask to an actor on another node', () => {
   })
 
   it.each(['breaks', 'is closed because nobody talks'])(
-    'still receives its reply, as long as the node has other links, when the link of the request %s',
+    'still gets its reply if the link that carried the request closes while other links to that node remain (the link %s)',
     async (fate) => {
       const settings = { idleStreamMs: fate === 'breaks' ? 300_000 : 10_000 }
       await using cluster = await TestCluster.start({ nodes: 2, settings })

@@ -6,7 +6,7 @@ import { counterOn } from './counter.ts'
 import { associationOf, linkEventsOf } from './link-observer.ts'
 
 describe('messages on a link that breaks or closes', () => {
-  it('are counted as LinkBroken and reported in a MessagesDropped event unless the peer confirmed them', async () => {
+  it('are counted as dropped (LinkBroken) and reported in a MessagesDropped event if the peer had not confirmed them', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const { ref, numbers } = counterOn(b, a)
@@ -24,7 +24,7 @@ describe('messages on a link that breaks or closes', () => {
     expect(events).toContainEqual({ ...dropped, messages: 7 })
   })
 
-  it('are counted as LinkBroken if the peer was removed before the link broke', async () => {
+  it('are counted as dropped (LinkBroken) if the peer is removed from the cluster before the broken link is detected', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b, c] = cluster.nodes
     const { ref } = counterOn(c, a)
@@ -40,7 +40,7 @@ describe('messages on a link that breaks or closes', () => {
     expect(a.cluster.metrics.dropped.get('LinkBroken')).toBe(1)
   })
 
-  it('are either delivered or counted as dropped when the peer leaves gracefully, with fewer than 20 dropped', async () => {
+  it('are each delivered or counted as dropped when the peer leaves gracefully, and fewer than 20 are dropped', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const { ref, numbers } = counterOn(b, a)
@@ -79,7 +79,7 @@ describe('messages on a link that breaks or closes', () => {
     expect(numbers).toEqual([1])
   })
 
-  it('are counted as LinkBroken if the sending node stops during a partition', async () => {
+  it('are counted as dropped (LinkBroken) if the sending node stops during a partition', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const { ref } = counterOn(b, a)
@@ -94,7 +94,7 @@ describe('messages on a link that breaks or closes', () => {
     expect(membership.metrics.dropped.get('LinkBroken')).toBe(1)
   })
 
-  it("are delivered over a link that is still in its handshake when the leaving sender's other links close", async () => {
+  it("are delivered from a leaving node even if their link is still in its handshake when the node's other links close", async () => {
     // The link opens after 1.2 s for c, and takes 0.3 s more to bring something.
     const settings = { shutdownFlushMs: 1_300 }
     await using cluster = await TestCluster.start({ nodes: 3, settings })

@@ -68,7 +68,7 @@ describe('a service registered on one node (ClusterReceptionistSpec)', () => {
     expect(await cluster.run(Promise.resolve(answer))).toBe('a')
   })
 
-  it('updates the listing of a remote subscriber when it registers, deregisters or stops', async () => {
+  it("appears in a remote subscriber's listing when it registers, and disappears when it deregisters or stops", async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const heard = listingsOn(b)
@@ -112,7 +112,7 @@ describe('a service registered on one node (ClusterReceptionistSpec)', () => {
     for (const node of [a, b, c]) expect(await listedOn(cluster, node)).toBe('a')
   })
 
-  it('is removed when its node crashes, and listed again once it registers on the restarted node', async () => {
+  it('is removed from listings when its node crashes, and is listed again once it registers on the restarted node', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b, c] = cluster.nodes
     serveOn(a)
@@ -180,7 +180,7 @@ describe('a service registered on one node (ClusterReceptionistSpec)', () => {
 })
 
 describe('services of unreachable nodes (ClusterReceptionistUnreachabilitySpec)', () => {
-  it('are listed only in allServiceInstances, and return to serviceInstances when the node is reachable again', async () => {
+  it('are in allServiceInstances but not in serviceInstances until their node is reachable again', async () => {
     await using cluster = await TestCluster.start({
       nodes: 3,
       settings: { downing: { strategy: 'KeepMajority', stableAfterMs: 600_000 } },

@@ -51,7 +51,7 @@ it('a joining node with a duplicate uid is rejected with a logged error, and ter
   await cluster.run(system.whenTerminated)
 })
 
-it('a process with the address and uid of a running member cannot join, and logs that its links are replaced', async () => {
+it('a second process with the address and uid of a running member cannot join, and logs that its links keep being replaced', async () => {
   await using cluster = await TestCluster.start({ nodes: 3 })
   const [a, , c] = cluster.nodes
   const logs = new CapturedLogs()

@@ -71,7 +71,7 @@ describe('nodes that get their seeds from discovery (ClusterBootstrapIntegration
     },
   )
 
-  it('join the existing cluster, even if the node with the lowest address restarts after a crash', async () => {
+  it('join the existing cluster instead of founding another, even if the node with the lowest address crashes and restarts', async () => {
     await using cluster = discovered(1)
     const [a, b, c, d, e] = cluster.nodes
     await Promise.all([a, b, c].map((node) => node.start()))

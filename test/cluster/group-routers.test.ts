@@ -57,7 +57,7 @@ describe('a group router in a cluster (GroupRouterSpec)', () => {
     }
   })
 
-  it('sends the same keys to the same worker from each node (ClusterConsistentHashingGroupSpec)', async () => {
+  it('with consistent hashing, routes a key to the same worker from every node (ClusterConsistentHashingGroupSpec)', async () => {
     await using cluster = await workers()
     const strategy = RoutingStrategy.consistentHashing<Job>(({ key }) => key)
     const placements = new Set<string>()
@@ -103,7 +103,7 @@ describe('a group router in a cluster (GroupRouterSpec)', () => {
     expect(await cluster.send(group, ['1', '2', '3'])).toContain('c')
   })
 
-  it('does not drop a message with NoRoutees if its only routee is unreachable', async () => {
+  it('does not drop a message with the reason NoRoutees when its only routee is unreachable', async () => {
     await using cluster = await workers({ downsNobody: true })
     const [a, b, c] = cluster.nodes
     const others = ServiceKey.create<Job>('others')

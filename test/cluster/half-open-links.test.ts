@@ -10,7 +10,7 @@ describe('a half-open link', () => {
     ['', {}],
     [' (frames are sealed)', { secret: 'a secret that all nodes of this cluster know' }],
   ])(
-    'is closed and reopened on both the control and ordinary streams, and no member is removed%s',
+    'is closed and reopened on both the control and ordinary streams, and no member is removed (%s)',
     async (_, settings) => {
       await using cluster = await TestCluster.start({ nodes: 3, settings })
       const [a, b] = cluster.nodes

@@ -125,7 +125,7 @@ async function attack(seed: number) {
   })
 }
 
-describe('mutated frames from an authenticated peer', () => {
+describe('randomly corrupted frames from an authenticated peer', () => {
   it(
     `do not affect membership or the traffic of other peers (${FRAMES} frames)`,
     { tags: 'long', timeout: 60_000 + FRAMES },
@@ -211,7 +211,7 @@ describe('a declared length that exceeds the frame (memberlist #357, #361, #363;
     ['context', [4, ...huge, 0x61]],
     ['a message', [...actor, 16, ...huge, 1]],
     ['a message to a target in place', [3, 1, 0x61, ...huge, 1]],
-  ])('closes the link if the length is part of the frame structure: %s', async (_, frame) => {
+  ])('closes the link if it is the length of an item in the frame itself: %s', async (_, frame) => {
     expect(await outcome(frame)).toEqual({ isClosed: true, undecodable: undefined })
   })
 
@@ -222,13 +222,16 @@ describe('a declared length that exceeds the frame (memberlist #357, #361, #363;
     ['bytes', [...actor, 16, 5, 0xc6, 0x7f, 0xff, 0xff, 0xff]],
     ['an extension', [...actor, 16, 6, 0xc9, 0x7f, 0xff, 0xff, 0xff, 0x52]],
     ['the settings of one who wants to join', [...membership, 16, 6, 0, ...huge]],
-  ])('drops only the message if the length is inside its payload: %s', async (_, frame) => {
-    expect(await outcome(frame)).toEqual({ isClosed: false, undecodable: 1 })
-  })
+  ])(
+    'drops only the affected message if it is the length of a value inside a message: %s',
+    async (_, frame) => {
+      expect(await outcome(frame)).toEqual({ isClosed: false, undecodable: 1 })
+    },
+  )
 })
 
-describe('mutated handshake frames', () => {
-  it('open no link if the proof was changed, and do not disturb other peers if the Hello was changed', async () => {
+describe('randomly corrupted handshake frames', () => {
+  it('open no link if the proof is corrupted, and do not disturb other peers if the Hello is corrupted', async () => {
     await using cluster = await attack(SEED)
     const { victim, ask, answers } = cluster
     const accepted = victim.cluster.metrics.linksAccepted

@@ -100,7 +100,7 @@ describe('remoting regressions', () => {
   })
 
   it.each([0, 2_000, 8_000])(
-    'a node that leaves under load gets no ThisNodeQuarantined event if its links stay open for %i ms (akka #31095)',
+    'a node that leaves under load gets no ThisNodeQuarantined event, even if its links stay open %i ms longer (akka #31095)',
     { tags: 'long' },
     async (lingerMs) => {
       for (let seed = 1; seed <= 4; seed++) {
@@ -205,7 +205,7 @@ describe('remoting regressions', () => {
   )
 
   it(
-    'associations with nodes that connect but never join are deleted after their links close',
+    'a node deletes its associations with peers that connected but never joined, once their links have closed',
     { tags: 'long' },
     async () => {
       await using cluster = await TestCluster.start({ nodes: 2 })
@@ -225,7 +225,7 @@ describe('remoting regressions', () => {
     },
   )
 
-  it('a node that does not acknowledge watches within watchGiveUpMs is quarantined, and all watches on it fire', async () => {
+  it("a node that does not acknowledge a watch within watchGiveUpMs is quarantined, and its actors' watchers get Terminated", async () => {
     await using cluster = await TestCluster.start({
       nodes: 3,
       settings: { stableAfterMs: 86_400_000, watchGiveUpMs: 20_000 },
@@ -254,7 +254,7 @@ describe('remoting regressions', () => {
     expect(atC.some(({ type }) => type === 'ThisNodeQuarantined')).toBe(true)
   })
 
-  it('a watch on a node that was never reached fires after watchGiveUpMs', async () => {
+  it('watching an actor on a node that was never reached delivers Terminated after watchGiveUpMs', async () => {
     await using cluster = await TestCluster.start({ nodes: 1, settings: { watchGiveUpMs: 20_000 } })
     const [a] = cluster.nodes
     const watcher = watcherOn(a)
@@ -270,7 +270,7 @@ describe('remoting regressions', () => {
   })
 
   it(
-    'a node with more than 20,000 watches unacknowledged for a minute is removed, and all the watches fire',
+    'a node that leaves over 20,000 watches unacknowledged for a minute is removed, and every watch gets Terminated',
     { tags: 'long' },
     async () => {
       await using cluster = await TestCluster.start({
@@ -333,7 +333,7 @@ describe('remoting regressions', () => {
     },
   )
 
-  it('quarantining a node blocks messages to that incarnation only, not to the next one at its address', async () => {
+  it('quarantining a node blocks messages to that incarnation, but not to a new incarnation at the same address', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, , c] = cluster.nodes
     const before = counterOn(c, a)

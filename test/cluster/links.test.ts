@@ -26,7 +26,7 @@ describe('messages to an actor on another node', () => {
     expect(numbers.length).toBeGreaterThan(1_000)
   })
 
-  it('are queued during a partition up to linkQueueMax, and the excess become dead letters', async () => {
+  it('are queued during a partition up to the linkQueueMax limit, and the excess become dead letters', async () => {
     await using cluster = await TestCluster.start({ nodes: 2, settings: { linkQueueMax: 100 } })
     const [a, b] = cluster.nodes
     const { ref, numbers } = counterOn(b, a)
@@ -45,7 +45,7 @@ describe('messages to an actor on another node', () => {
     expect(numbers).toEqual(Array.from({ length: 101 }, (_, number) => number))
   })
 
-  it('fill at most the link buffer and the send queue while the peer reads nothing', async () => {
+  it('are buffered only up to the limits of the link buffer and the send queue while the peer reads nothing', async () => {
     const settings = { linkBufferBytesMax: 100_000, linkQueueMax: 50 }
     await using cluster = await TestCluster.start({ nodes: 2, settings })
     const [a, b] = cluster.nodes
@@ -86,7 +86,7 @@ describe('messages to an actor on another node', () => {
     expect(a.system.deadLetters.total).toBe(1)
   })
 
-  it('become dead letters once the restarted node has connected, even while its old incarnation is still a member', async () => {
+  it("become dead letters if sent to a node's old incarnation after the new one has connected, even before the old one is removed", async () => {
     await using cluster = await replacementInProgress()
     const { a, before, after } = cluster
 

@@ -134,7 +134,7 @@ describe('the management endpoint (ClusterHttpManagementRoutesSpec)', () => {
     expect((await node.request('/')).body['error']).toContain('/metrics')
   })
 
-  it('lets a member leave through PUT if isWritable is set, and closes when the system terminates', async () => {
+  it('makes a member leave on a PUT request if isWritable is set, and stops listening when the actor system terminates', async () => {
     await using node = await managed({ isWritable: true })
     const { address } = node.cluster.self
 
@@ -216,7 +216,7 @@ describe('HTTP handling of the management endpoint', () => {
     [{ host: 'node.example' }, true, 200],
     [{ host: 'page.example', origin: 'http://page.example' }, true, 403],
   ])(
-    'checks the Host and Origin headers: %j with isExposed %s gets status %i',
+    'accepts or rejects a request by its Host and Origin headers (headers: %j; isExposed: %s; status: %i)',
     async (headers, isExposed, status) => {
       await using node = await managed({ isExposed })
 
@@ -231,7 +231,7 @@ describe('HTTP handling of the management endpoint', () => {
   )
 
   it.each(['/alive', '/ready'])(
-    'serves the probe %s for any Host header, but rejects a request with an Origin header',
+    'serves the health probe %s for any Host header, but rejects a request that has an Origin header',
     async (path) => {
       await using node = await managed()
       const statusFor = (headers: Record<string, string>) =>

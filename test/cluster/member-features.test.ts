@@ -42,7 +42,7 @@ describe('Cluster.allReadRows', () => {
     expect(answersOf(nodes)).toEqual([true, true, true])
   })
 
-  it('connects to members that this node has no link with, and then becomes true', async () => {
+  it('becomes true by connecting to the members that this node has no link with yet', async () => {
     const settings = { ...localClusterSettings(), monitoredBy: 1 }
     await using cluster = await TestCluster.start({ nodes: 20, settings })
     expect(answersOf(cluster.nodes)).toContain(false)

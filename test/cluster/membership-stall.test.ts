@@ -3,7 +3,7 @@ import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
 
 describe('a node that resumes after a process pause longer than the stall limit', () => {
-  it('handles a remote message only after its membership is confirmed and it is no longer fenced', async () => {
+  it('handles a remote message only after the cluster has confirmed that the node is still a member', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, , c] = cluster.nodes
     const handled: string[] = []
@@ -39,7 +39,7 @@ describe('a node that resumes after a process pause longer than the stall limit'
     expect(a.cluster.isFenced).toBe(false)
   })
 
-  it('handles local messages while fenced, and holds remote messages that were already in the mailbox', async () => {
+  it('handles local messages while it is fenced, but defers remote messages, even those already in a mailbox', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, , c] = cluster.nodes
     const handled: string[] = []
@@ -74,7 +74,7 @@ describe('a node that resumes after a process pause longer than the stall limit'
     ])
   })
 
-  it('delivers Terminated after the held messages of the remote actor that stopped', async () => {
+  it("delivers Terminated for a remote actor only after that actor's messages that were deferred by the fence", async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, , c] = cluster.nodes
     const speaker = a.system.systemActorOf<ActorRef<string>>(
@@ -116,7 +116,7 @@ describe('a node that resumes after a process pause longer than the stall limit'
     expect(heard).toEqual(['slow', 'second', 'third', 'Terminated'])
   })
 
-  it('turns held remote messages into NodeStalled dead letters if it was removed during the pause', async () => {
+  it('turns its deferred remote messages into NodeStalled dead letters if it was removed during the pause', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b, c] = cluster.nodes
     const handled: string[] = []

@@ -28,7 +28,7 @@ function membersOf(node: SimulatedNode): string {
 }
 
 describe('joining a cluster', () => {
-  it('takes less than 6 seconds for five nodes with the default settings', async () => {
+  it('takes five nodes less than 6 seconds with the default settings', async () => {
     await using cluster = await TestCluster.start({ nodes: 5 })
 
     expect(cluster.clock.now).toBeLessThan(6_000)
@@ -36,7 +36,7 @@ describe('joining a cluster', () => {
     expect(cluster.nodes[3].cluster.state.leader?.address).toBe('a:2551')
   })
 
-  it('waits for the first seed, because no other node starts a cluster', async () => {
+  it('waits until the first seed node starts, because no other node may found the cluster', async () => {
     await using cluster = new TestCluster({ nodes: 3 })
     const [a, b, c] = cluster.nodes
     await Promise.all([b.start(), c.start()])
@@ -49,7 +49,7 @@ describe('joining a cluster', () => {
     expect(oldestFirst(a)).toMatch(/^a/)
   })
 
-  it('makes a restarted first seed rejoin the existing cluster as its youngest member', async () => {
+  it('a first seed node that restarts rejoins the existing cluster as its youngest member', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b] = cluster.nodes
 
@@ -61,7 +61,7 @@ describe('joining a cluster', () => {
     expect(oldestFirst(a)).toMatch(/a$/)
   })
 
-  it('rejects whenUp with JOIN_TIMED_OUT and the connection errors if the first seed is not running', async () => {
+  it('whenUp rejects with JOIN_TIMED_OUT and lists the connection errors if the first seed is not running', async () => {
     await using cluster = new TestCluster({ nodes: 2 })
     const [, b] = cluster.nodes
     await b.start()
@@ -78,7 +78,7 @@ describe('joining a cluster', () => {
     })
   })
 
-  it('logs a warning with the connection errors every ten seconds until it succeeds', async () => {
+  it('a node that cannot join logs a warning with its connection errors every ten seconds', async () => {
     const logs = new CapturedLogs()
     await using cluster = new TestCluster({ nodes: 2, logger: () => logs.logger })
     const [, b] = cluster.nodes
@@ -99,7 +99,7 @@ describe('joining a cluster', () => {
     })
   })
 
-  it('rejects whenUp with CLUSTER_SHUT_DOWN and the reason if the node is stopped before it has joined', async () => {
+  it('whenUp rejects with CLUSTER_SHUT_DOWN and the reason if the node is stopped before it has joined', async () => {
     await using cluster = new TestCluster({ nodes: 2 })
     const [, b] = cluster.nodes
     await b.start()
@@ -137,7 +137,7 @@ describe('a majority of seeds that restart while partitioned from the remaining 
   }
 
   it(
-    'form a second cluster with KeepMajority, and both clusters log the split brain after the partition heals',
+    'cause a split brain under KeepMajority: they form a second cluster, and both clusters log it once the partition heals',
     { tags: 'long' },
     async () => {
       await using cluster = await story({ strategy: 'KeepMajority' })
@@ -162,7 +162,7 @@ describe('a majority of seeds that restart while partitioned from the remaining 
   )
 
   it(
-    'form the only cluster with StaticQuorum, because the remaining members shut down',
+    'cause no split brain under StaticQuorum: they form a new cluster, and the remaining members shut down',
     { tags: 'long' },
     async () => {
       await using cluster = await story({ strategy: 'StaticQuorum', quorumSize: 3 })
@@ -242,7 +242,7 @@ describe('a node that crashes', () => {
     await cluster.clock.until(() => membersOf(b) === 'a:Up b:Up', '5s')
   })
 
-  it('rejoins within 6 seconds if it restarts immediately, regardless of which member it is (actor-ts #940)', async () => {
+  it('rejoins within 6 seconds if it restarts immediately, whichever member it is (actor-ts #940)', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
 
     for (const node of cluster.nodes.slice(0, 3)) {
@@ -290,7 +290,7 @@ describe('a node that leaves', () => {
     expect(heard.at(-1)).toBe('MemberRemoved c')
   })
 
-  it('is removed promptly and succeeded by the next member if it is the leader', async () => {
+  it('is removed promptly even if it is the leader, and the next member becomes the leader', async () => {
     await using cluster = await TestCluster.start({ nodes: 3, settings: localClusterSettings() })
     const [a, b, c] = cluster.nodes
     const heard = eventsOn(b)
@@ -394,7 +394,7 @@ describe('a network partition', () => {
     await cluster.clock.until(() => membersOf(c) === 'c:Up d:Up e:Up', '60s')
   })
 
-  it('keeps a manually downed node from learning of its removal, so it shuts down only after the network heals', async () => {
+  it('a node that is manually downed during the partition keeps running, and shuts down once the network heals', async () => {
     await using cluster = await TestCluster.start({
       nodes: 3,
       settings: { stableAfterMs: 300_000 },

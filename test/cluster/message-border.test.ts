@@ -106,7 +106,7 @@ describe('a message whose type has a schema', () => {
     expect(b.cluster.metrics.dropped.get('InvalidMessage')).toBe(2)
   })
 
-  it('rejects the ask with INVALID_MESSAGE and logs the path of the invalid field if validation fails', async () => {
+  it('makes an ask reject with INVALID_MESSAGE if validation fails, and the path of the invalid field is logged', async () => {
     const logs = new CapturedLogs()
     const schema = schemaOf(() => ({ issues: [{ message: 'must be above 0', path: ['amount'] }] }))
     await using cluster = await TestCluster.start({
@@ -124,7 +124,7 @@ describe('a message whose type has a schema', () => {
     expect(logs.withPhrase('message refused')[0]?.fields['detail']).toBe('amount: must be above 0')
   })
 
-  it('is logged only 10 times when it fails validation 500 times', async () => {
+  it('causes only 10 log entries when 500 such messages fail validation', async () => {
     const logs = new CapturedLogs()
     await using cluster = await TestCluster.start({
       nodes: 2,
@@ -199,7 +199,7 @@ describe('CRDTs and other registered classes in a remote message', () => {
     observe: () => true,
   }
 
-  it('arrive as CRDT snapshots of the same class, and an LWWMap copy throws on put', async () => {
+  it('CRDTs arrive as copies of the same class with the state at send time, and put() on a received LWWMap throws', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const { heard, ref } = listenerOn(b, a)
@@ -235,7 +235,7 @@ describe('CRDTs and other registered classes in a remote message', () => {
     expect(() => copy.put('apple', 4)).toThrow(/a copy without a clock/)
   })
 
-  it('arrive as independent copies, so increments to two copies of a GCounter both survive a merge', async () => {
+  it('a GCounter that appears twice in a message arrives as two independent copies, whose increments both survive a merge', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const { heard, ref } = listenerOn(b, a)
@@ -252,7 +252,7 @@ describe('CRDTs and other registered classes in a remote message', () => {
     expect(first.value).toBe(3)
   })
 
-  it('arrive as instances of a custom class that was added with registerWireValue (actor-ts #1386)', async () => {
+  it('instances of a custom class keep their class if it is registered with registerWireValue (actor-ts #1386)', async () => {
     registerWireValue<Money>({
       name: 'test-money',
       Class: Money,
@@ -271,7 +271,7 @@ describe('CRDTs and other registered classes in a remote message', () => {
     expect(amount).toMatchObject({ cents: 250, readBy: 'test' })
   })
 
-  it('make an ask reject with NOT_DELIVERED if the receiving node has not registered the class', async () => {
+  it('an ask rejects with NOT_DELIVERED if the receiving node has not registered a class in the request', async () => {
     // All nodes of a test know the same classes. So it is written under a name that nobody knows.
     const names = ['test-ghost']
     registerWireValue<Ghost>({

@@ -53,7 +53,7 @@ describe('watching an actor on another node', () => {
     expect(watcher.heard).toEqual([])
   })
 
-  it('delivers one message if watchWith is called twice with equal refs and equal messages', async () => {
+  it('delivers only one notification if watchWith is called twice with equal refs and equal messages', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const speaker = speakerOn(b)
@@ -125,7 +125,7 @@ describe('watching an actor on another node', () => {
     expect(first.heard).toEqual([])
   })
 
-  it('leaves no watch unacknowledged, even if an acknowledgment is lost when a link breaks', async () => {
+  it('gets every watch request acknowledged eventually, even if an acknowledgment is lost when a link breaks', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const watcher = watcherOn(a)

@@ -299,7 +299,7 @@ it.each<[string, string, Path]>([
   ['a snapshot', 'NOT_ENCODABLE', eventSourced(1)],
   ['a durable queue', 'NOT_ENCODABLE', queued],
 ])(
-  'a value passed through %s arrives unchanged, is rejected, or has its data loss reported by ValueAudit',
+  'a value is never altered silently: it arrives unchanged, is rejected or is reported by ValueAudit (sent through %s)',
   { tags: 'long', timeout: 60_000 },
   async (_, code, send) => {
     await using nodes = await start()
@@ -331,7 +331,7 @@ it.each<[string, string, Path]>([
   },
 )
 
-it('entity() either preserves a value as an argument, in state and as a result, or rejects it with INVALID_VALUE', async () => {
+it('an entity either returns a value unchanged after storing it in its state, or rejects the value with INVALID_VALUE', async () => {
   const box = entity('box', {
     state: { items: [] as unknown[] },
     methods: {

@@ -88,7 +88,7 @@ const LONG = { tags: ['long'] }
 
 describe('singleton handover when the host node leaves', LONG, () => {
   it.each(Object.entries({ slow, stashing, opening, backingOff, closing }))(
-    'forwards unhandled messages to the successor ahead of newer messages, for an instance that is %s',
+    'forwards unhandled messages to the successor ahead of newer messages (state of the old instance: %s)',
     async (_, behavior) => {
       await using t = await start(behavior, { stopTimeoutMs: 2_000 })
       t.tell('c', range(60))
@@ -105,7 +105,7 @@ describe('singleton handover when the host node leaves', LONG, () => {
     },
   )
 
-  it('lets the instance finish its running handler and its stop message without a forced stop', async () => {
+  it('lets the old instance finish its running handler and handle its stopMessage, without a forced stop', async () => {
     const behavior = (tools: Tools) =>
       Behaviors.receive<Job>(async (job) => {
         if (job.n < 0) return (tools.context.log.info({}, 'obeyed'), Behaviors.stopped)
@@ -121,7 +121,7 @@ describe('singleton handover when the host node leaves', LONG, () => {
   })
 
   it.each([1, 100])(
-    'waits for pipeToSelf work and forwards the stash in order (unstashing %i at a time)',
+    'waits for pending pipeToSelf results, and forwards the stash in order (the instance unstashes %i at a time)',
     async (count) => {
       const behavior = ({ context, done, sleep }: Tools) => {
         const stash = context.stash(100)
@@ -145,7 +145,7 @@ describe('singleton handover when the host node leaves', LONG, () => {
     },
   )
 
-  it('forwards the stash and the mailbox after a forced stop, even if a child is slow to stop', async () => {
+  it('forwards the stash and the mailbox after a forced stop of the instance, even if a child actor is slow to stop', async () => {
     const behavior = (tools: Tools) => {
       tools.context.spawn(closing(tools), 'connection')
       return Behaviors.receive<Job>((job) =>
@@ -184,15 +184,18 @@ describe('singleton handover when the host node leaves', LONG, () => {
         })
       },
     }),
-  )('forwards the stash of the instance even if cleanup is slow: %s', async (_, behavior) => {
-    await using t = await start(behavior, { stopTimeoutMs: 2_000 })
-    t.tell('c', range(3))
-    await t.leave(0)
+  )(
+    "forwards the instance's stash even if a resource or child takes long to close: %s",
+    async (_, behavior) => {
+      await using t = await start(behavior, { stopTimeoutMs: 2_000 })
+      t.tell('c', range(3))
+      await t.leave(0)
 
-    expect(t.handled).toEqual(range(3))
-  })
+      expect(t.handled).toEqual(range(3))
+    },
+  )
 
-  it('forwards the stash ahead of the mailbox if a delayed PostStop handler does not read the stash', async () => {
+  it('forwards the stash ahead of the mailbox if PostStop is delayed by a slow child and does not read the stash', async () => {
     const behavior = (tools: Tools) => {
       tools.context.spawn(closing(tools))
       return Behaviors.receive<Job>(
@@ -216,7 +219,7 @@ describe('singleton handover when the host node leaves', LONG, () => {
     ['takes the stash', 0, 24_000],
     ['crashes', 3, 30_000],
   ])(
-    'lets the node exit soon after a slow cleanup if the successor %s',
+    "lets the leaving node exit soon after the instance's slow child has stopped (the successor %s)",
     async (event, lost, withinMs) => {
       const behavior = (tools: Tools) => (tools.context.spawn(closing(tools)), stashing(tools))
       await using t = await start(behavior, { stopTimeoutMs: 2_000, nodes: 2 })
@@ -233,7 +236,7 @@ describe('singleton handover when the host node leaves', LONG, () => {
     },
   )
 
-  it('lets PostStop read the stash, and forwards only the messages left in the mailbox', async () => {
+  it('forwards only the mailbox, not the stash, if the PostStop handler has read the stash', async () => {
     const behavior = ({ context, done, sleep }: Tools) => {
       const batch = context.stash(100)
       return Behaviors.receive<Job>(
@@ -249,7 +252,7 @@ describe('singleton handover when the host node leaves', LONG, () => {
     expect([...t.hosts]).toEqual(['a', 'b'])
   })
 
-  it('does not forward stashed messages that the handler of the stop message has processed', async () => {
+  it('does not forward stashed messages that the instance has processed on receiving its stopMessage', async () => {
     const behavior = ({ context, done }: Tools) =>
       Behaviors.receive<Job>((job) => {
         if (job.n >= 0) return (context.stash(10).stash(job), Behaviors.same)
@@ -340,7 +343,7 @@ describe('singleton handover when the host node leaves', LONG, () => {
   })
 
   it.each([0, 2_000, 6_000])(
-    'forwards the backlog to the third node if the second node leaves %i ms after the first',
+    'forwards the unhandled messages to the third node if the successor also leaves, %i ms after the host',
     async (laterMs) => {
       await using t = await start(closing, { stopTimeoutMs: 5_000 })
       t.tell('c', range(100))
@@ -354,7 +357,7 @@ describe('singleton handover when the host node leaves', LONG, () => {
   )
 
   it.each([0, 2])(
-    'delivers in order the messages buffered by the proxy of a node that also leaves (node %i)',
+    "delivers in order the messages that a singleton proxy has buffered, even if the proxy's node also leaves (node %i)",
     async (sender) => {
       await using t = await start(slow, { stopTimeoutMs: 5_000 })
       t.tell('abc'.charAt(sender), range(100))
@@ -367,7 +370,7 @@ describe('singleton handover when the host node leaves', LONG, () => {
     },
   )
 
-  it('delivers the messages buffered by the proxy of a node that leaves before the handover completes', async () => {
+  it("delivers the messages that a singleton proxy has buffered, even if the proxy's node leaves before the handover ends", async () => {
     await using t = await start(slow, { stopTimeoutMs: 30_000 })
     t.tell('c', range(200))
     const stopped = t.leave(0)
@@ -389,7 +392,7 @@ describe('singleton handover when the host node leaves', LONG, () => {
     expect(t.logs.matching({ pattern: NO_SUCCESSOR })).toMatchObject([{ fields: { messages: 3 } }])
   })
 
-  it('drops only the backlog messages that are not serializable', async () => {
+  it('drops the unhandled messages that are not serializable, and forwards the rest', async () => {
     await using t = await start(stashing)
     for (const job of [{ n: 0 }, { n: 1, callback() {} }, { n: 2 }]) t.refs['a']?.tell(job)
     await t.leave(0)
@@ -453,7 +456,7 @@ describe('a singleton whose node leaves during a long pipeToSelf call', LONG, ()
     expect([...t.hosts]).toEqual(['a', 'b'])
   })
 
-  it('finishes a further pipeToSelf call that it starts during the handover, without a forced stop', async () => {
+  it('finishes another pipeToSelf call that it starts during the handover, without being stopped by force', async () => {
     await using t = await start(polling)
     const stopped = t.leave(0)
     await t.clock.advance(4_500)
@@ -494,7 +497,7 @@ describe('a singleton with no supervisor for the error that it throws', () => {
     expect(t.handled).toEqual(range(10, 30))
   })
 
-  it('keeps its backlog if it has a supervisor only for another class of errors', async () => {
+  it('still handles its queued messages if its supervisor covers only another error class', async () => {
     await using t = await start(({ done }) =>
       Behaviors.supervise(Behaviors.receive(failingBelow(1, done))).onFailure(
         SupervisorStrategy.resume,

@@ -57,7 +57,7 @@ describe('a singleton with a lease (ClusterSingletonManagerLeaseSpec)', () => {
   })
 
   it(
-    'stops and leaves the lease free on a partitioned minority node before that node shuts down',
+    'stops on the minority side of a partition before its node shuts down, and that node does not acquire the lease again',
     { tags: 'long' },
     async () => {
       await using cluster = await leased(false, 5)
@@ -79,7 +79,7 @@ describe('a singleton with a lease (ClusterSingletonManagerLeaseSpec)', () => {
     },
   )
 
-  it('does not delay the leave of a node that is still waiting for the lease', async () => {
+  it('does not delay the graceful leave of a node that is still waiting for the lease', async () => {
     await using cluster = await leased(true)
     const { clock, nodes } = cluster
     const start = clock.now

@@ -26,7 +26,7 @@ describe('an ask to a singleton', () => {
     return Object.assign(cluster, { proxies, ask })
   }
 
-  it('rejects promptly with TARGET_TERMINATED if the singleton throws, from every node', async () => {
+  it('rejects promptly with TARGET_TERMINATED if the singleton throws, whichever node asks', async () => {
     await using cluster = await oracles()
     const { proxies, ask } = cluster
 

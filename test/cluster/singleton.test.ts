@@ -48,7 +48,7 @@ describe('a singleton (ClusterSingletonManagerSpec)', () => {
     expect(cluster.watch.started).toEqual(['a'])
   })
 
-  it('has its host node listed in ClusterSingleton.locations, and no entry while it is not running', async () => {
+  it('is listed with its host node in ClusterSingleton.locations, and is not listed while it is not running', async () => {
     await using cluster = await singletons(3)
     const { clock, nodes, watch } = cluster
     const [a, b, c] = nodes
@@ -64,7 +64,7 @@ describe('a singleton (ClusterSingletonManagerSpec)', () => {
     expect(places()).toEqual([b.address, b.address])
   })
 
-  it('runs on the oldest node with the role, and replies to requests from nodes without the role', async () => {
+  it('with a role, runs on the oldest node that has the role, and also replies to requests from other nodes', async () => {
     await using cluster = await singletons(4, {
       role: 'worker',
       settings: ({ name }) => ({ roles: name === 'c' || name === 'd' ? ['worker'] : [] }),
@@ -103,7 +103,7 @@ describe('a singleton (ClusterSingletonManagerSpec)', () => {
     expect(await cluster.answers(b)).toBe('b')
   })
 
-  it('moves without waiting for the removal margin if the successor learns of the restart only from a third node', async () => {
+  it("moves without waiting for the removal margin, even if the successor learns of the host's restart only from a third node", async () => {
     await using cluster = await singletons(3)
     const { clock, network, nodes, watch } = cluster
     const [a, b] = nodes
@@ -311,7 +311,7 @@ describe('the epoch of a singleton', () => {
   )
 
   it(
-    'increases across a full cluster restart if clocks are set back by less than the previous uptime',
+    'increases across a full cluster restart, even if the clocks are set back by 5 minutes after 10 minutes of uptime',
     { tags: 'long' },
     async () => {
       await using cluster = await singletons(2)
@@ -345,7 +345,7 @@ describe('the epoch of a singleton', () => {
 })
 
 describe('the proxy of a singleton that is not running (ClusterSingletonProxySpec)', () => {
-  it('buffers up to bufferSize messages, and drops the oldest as SingletonBufferFull dead letters', async () => {
+  it('buffers messages up to the bufferSize limit, and then drops the oldest as SingletonBufferFull dead letters', async () => {
     await using cluster = await singletons(2, { role: 'nobody', bufferSize: 10 })
     const [a] = cluster.nodes
     const letters = a.createProbe<DeadLetter>()
@@ -394,7 +394,7 @@ describe('the proxy of a singleton that is not running (ClusterSingletonProxySpe
     expect(spoken()).toMatchObject([{ level: 'warn', fields: { role: 'wroker', waiting: 1 } }])
   })
 
-  it('logs a warning if the oldest member has not initialized the singleton, but not during the later takeover', async () => {
+  it('logs one warning if the oldest member has not initialized the singleton, and none when another member takes over', async () => {
     const logs = new CapturedLogs()
     const phrase =
       'singleton not responding; its messages are buffered. Start it on every node that may run it'

@@ -78,7 +78,7 @@ describe('a downing decision', () => {
     }
   })
 
-  it('is not made while a StaticQuorum cluster is still forming with fewer members than the quorum (actor-ts #933)', async () => {
+  it('is not made under StaticQuorum while a new cluster still has fewer members than the quorum (actor-ts #933)', async () => {
     await using cluster = new TestCluster({
       nodes: 3,
       settings: { downing: { strategy: 'StaticQuorum', quorumSize: 3 } },
@@ -95,7 +95,7 @@ describe('a downing decision', () => {
   })
 
   it(
-    'is not made with the Manual strategy, so a crashed member stays until down() is called',
+    'is not made under the Manual strategy, so a crashed member stays until down() is called',
     { tags: 'long' },
     async () => {
       const settings = { downing: { strategy: 'Manual' } } as const
@@ -197,7 +197,7 @@ describe('split brain regressions', () => {
     expect([addressesOf(a), addressesOf(d)]).toEqual(['ad', 'ad'])
   })
 
-  it('the minority side has shut down by the end of the removal margin of the majority side (akka #29612)', async () => {
+  it("the minority side of a partition has shut down by the time the majority's removal margin ends (akka #29612)", async () => {
     await using cluster = await TestCluster.start({ nodes: 5 })
     const { nodes, clock, network } = cluster
     const [a, b, c, d, e] = nodes

@@ -10,7 +10,7 @@ const { frames, header } = JSON.parse(
   readFileSync(new URL('fixtures/handover-0.6.1.json', import.meta.url), 'utf8'),
 ) as { frames: string[]; header: string }
 
-it('the singleton backlog protocol encodes and decodes the same frames as release 0.6.1', () => {
+it("the protocol that hands over a singleton's unhandled messages encodes and decodes the same frames as release 0.6.1", () => {
   const codec = backlogProtocol.codec(string({ maxBytes: 100 }) as never)
   expect(frames.map((frame) => decode(codec, Buffer.from(frame, 'hex')))).toEqual(BACKLOG)
   expect(BACKLOG.map((each) => Buffer.from(encode(codec, each)).toString('hex'))).toEqual(frames)

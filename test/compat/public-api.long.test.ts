@@ -9,7 +9,7 @@ const current = publicApi(root)
 // Each release contains the API of those before it, so only the latest list is kept.
 const released = readFileSync(join(FIXTURES, 'api.txt'), 'utf8').trim().split('\n')
 
-it('the public API still contains everything that has been released', () => {
+it('the current public API contains every declaration of the released API', () => {
   const lines = new Set(current.lines)
   expect(released.length).toBeGreaterThan(8_000)
   expect(released.filter((line) => !lines.has(line))).toEqual([])

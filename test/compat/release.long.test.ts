@@ -53,7 +53,7 @@ import { counterOf, ID_FACTS, ID_MESSAGES } from './spent-ids.ts'
 
 describe.each(['queue', 'crdts'] as const)('recorded files in the %s format', (format) => {
   it.each(setsOf(format))(
-    'written by release %s can be read completely and accept further writes',
+    'can be read completely and accept further writes (written by release %s)',
     (release) => expectCompatible(format, unpack(release, format)),
   )
 })
@@ -128,7 +128,7 @@ it.each(setsOf('beacon-tokens', { since: '0.3.0' }))(
 )
 
 it.each(setsOf('ad-books'))(
-  'spend that release %s wrote to the journal is still read by creative and site',
+  'spend that release %s wrote to the spend journal can still be read, itemized by creative and site',
   async (release) => {
     await using t = await startBooks()
     const { data } = t.nodes[0]
@@ -143,7 +143,7 @@ it.each(setsOf('ad-books'))(
 )
 
 it.each(setsOf('ad-books'))(
-  'a ledger stored by release %s reaches the report once, even if its batches are repeated',
+  'a spend ledger stored by release %s is counted in the report once, even if its batches are sent twice',
   async (release) => {
     await using t = await startBooks()
     const report = t.client.report('tea')
@@ -160,7 +160,7 @@ it.each(setsOf('ad-books'))(
 )
 
 it.each(setsOf('live-protocol', { since: '0.4.0' }))(
-  "the live protocol's negotiated frames are the same as in release %s",
+  "the live protocol's frames for negotiated features are the same as in release %s",
   (release) => {
     const { negotiated } = unpack(release, 'live-protocol').expected
     expect(negotiated.toNode.map(parseRequest)).toEqual(
@@ -174,7 +174,7 @@ it.each(setsOf('live-protocol', { since: '0.4.0' }))(
 )
 
 it.each(setsOf('links'))(
-  'link feature bits and sender contexts are decoded as release %s sent them',
+  "the link feature bits and a message's sender context are decoded as release %s encoded them",
   (release) => {
     const { features, sender } = unpack(release, 'links').expected
     expect(FEATURES).toMatchObject(features)
@@ -210,7 +210,7 @@ async function startWithJournal({
 }
 
 it.each(setsOf('ad-books', { since: '0.4.0' }))(
-  "a lease total that release %s wrote to the spend journal is used only when the lease's node is lost",
+  "a lease's total spend, as release %s wrote it to the spend journal, is used only if the lease's node is lost",
   async (release) => {
     await using t = await startWithJournal(unpack(release, 'ad-books').expected)
     const reader = new SpendJournal(t.nodes[0].data, MIXED)
@@ -220,7 +220,7 @@ it.each(setsOf('ad-books', { since: '0.4.0' }))(
 )
 
 it.each(setsOf('ad-books', { since: '0.7.0' }))(
-  'the node marks of release %s are recognized, and its lease total without lines is used only when that node is lost',
+  'SpendJournal reads the per-node markers and lease totals of release %s, and uses a total only if its node is lost',
   async (release) => {
     await using t = await startWithJournal(unpack(release, 'ad-books').expected.upgraded)
     const reader = new SpendJournal(t.nodes[0].data, UPGRADED)
@@ -241,7 +241,7 @@ describe.each(setsOf('spent-ids'))(
       expect(first.type === 'Ages' && first.ages.map((age) => factOf(age, 5))).toEqual(ID_FACTS)
     })
 
-    it('pruning a node from a stored counter also prunes its second replica id ("leader+estate"), and keeps the value', () => {
+    it("pruning a node from a stored counter also prunes the node's secondary replica id, and keeps the counter's value", () => {
       const { expected } = unpack(release, 'spent-ids')
       const state = Buffer.from(expected.counter, 'hex')
       expect(state.toString()).toContain('leader+estate')
@@ -255,7 +255,7 @@ describe.each(setsOf('spent-ids'))(
 )
 
 it.each(setsOf('replica-ages'))(
-  "the replicator's age messages and stored record header from release %s are decoded unchanged",
+  'the replicator decodes the replica-age messages and the stored record header of release %s unchanged',
   (release) => {
     const { frames, header } = unpack(release, 'replica-ages').expected
     expectFrames(replicatorProtocol.codec(undefined as never), AGE_MESSAGES, frames)
@@ -264,7 +264,7 @@ it.each(setsOf('replica-ages'))(
 )
 
 it.each(setsOf('crashed-task'))(
-  "a task's three crashes, as stored by release %s, still count toward its crash streak",
+  'three consecutive crashes of a task, as stored by release %s, still count when the task crashes again',
   (release) => {
     const task = unpack(release, 'crashed-task').expected
     expect(keepsCrashing(task)).toBe(true)

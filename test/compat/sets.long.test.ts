@@ -24,14 +24,14 @@ function namesIn(set: string, fixture: Fixture): string[] {
     })
 }
 
-it('every recorded fixture is tested when all releases are selected', () => {
+it('setsOf selects every recorded compatibility fixture when its `all` option is set', () => {
   for (const set of SETS) {
     const run = fixtures.filter((fixture) => setsOf(fixture, { all: true }).includes(set))
     expect(new Set(run), set).toEqual(new Set(fixturesIn(set)))
   }
 })
 
-it('by default, each fixture format is tested with the releases listed in FORMATS and with the newest release', () => {
+it('by default, setsOf selects for each fixture the releases listed in FORMATS plus the newest release', () => {
   for (const fixture of fixtures)
     expect(setsOf(fixture, { all: false }), fixture).toEqual([
       ...new Set([...FORMATS[fixture], SETS.at(-1)]),
@@ -39,7 +39,7 @@ it('by default, each fixture format is tested with the releases listed in FORMAT
 })
 
 it.each(fixtures)(
-  'the releases that are tested by default cover every recorded field of the fixture %s',
+  'the releases that are tested by default cover every field that any release recorded for the fixture %s',
   (fixture) => {
     const selected = setsOf(fixture, { all: false })
     const covered = new Set(selected.flatMap((set) => namesIn(set, fixture)))

@@ -5,7 +5,7 @@ import { root } from '../repo/repository.ts'
 import { COMMITS, isAtLeast } from './releases/releases.ts'
 
 // The commit that records a release also sets the next version, so no second tarball has the release's version.
-it('the checkout has a later version than every recorded release', () => {
+it('the version in this checkout is later than every release that has recorded fixtures', () => {
   const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 
   expect(

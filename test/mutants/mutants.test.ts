@@ -12,7 +12,7 @@ describe('the list of mutants', () => {
     expect(new Set(names).size).toBe(names.length)
   })
 
-  it('matches exactly one place in the code for each mutant', () => {
+  it('has a search string for each mutant that matches exactly one place in the code', () => {
     for (const { file, search, replacement } of mutants) {
       expect.soft(existsSync(join(root, file)), file).toBe(true)
       const text = readFileSync(join(root, file), 'utf8')
@@ -38,7 +38,7 @@ describe('the list of mutants', () => {
     }
   })
 
-  it('selects only test files that exist', { tags: 'long' }, () => {
+  it('names only test files that exist', { tags: 'long' }, () => {
     const paths = sourcesIn(['apps', 'packages', 'test']).map(({ path }) => path)
     const isThere = (filter: string): boolean =>
       paths.some((path) => path.endsWith('.test.ts') && path.includes(filter))

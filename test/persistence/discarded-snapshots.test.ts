@@ -69,7 +69,7 @@ it.each<[string, [Behavior<Command>, Command['cents']][], RegExp]>([
     /^6$/,
   ],
 ])(
-  'EventSourced, on discarding a snapshot, rebuilds the correct state or fails because events are missing; history: %s',
+  'an event-sourced actor that discards its snapshot recovers only if its event history is complete (history: %s)',
   async (_, history, expected) => {
     await using kit = persistentKit().kit
     const send = (behavior: Behavior<Command>, cents: Command['cents']): Promise<number> =>

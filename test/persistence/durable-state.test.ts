@@ -70,7 +70,7 @@ describe('DurableState.behavior', () => {
     expect(f.persistence.metrics.writes).toBe(3)
   })
 
-  it('is listed by ids() under the tags of its latest state only, and under no tag after a deletion', async () => {
+  it('is listed by Persistence.ids() only under the tags of its latest state, and under no tag after a deletion', async () => {
     await using f = persistentKit()
     const tags = ({ balance }: Account): string[] => [balance < 5 ? 'poor' : 'rich']
     const ref = f.kit.spawn(account('account|1', { tags }))
@@ -88,7 +88,7 @@ describe('DurableState.behavior', () => {
     expect(await found()).toEqual([[], []])
   })
 
-  it('stops if Persistence.start has not been called, and a second Persistence.start throws', async () => {
+  it('stops its actor if Persistence.start has not been called', async () => {
     await using kit = ActorTestKit.create()
     const ref = await kit.expectLogs({ level: 'error' }, () => kit.spawn(account('account|1')))
     await kit.createProbe().expectTerminated(ref)
@@ -104,7 +104,7 @@ describe('DurableState.behavior', () => {
     expect(() => account(id)).toThrow(expect.objectContaining({ code: 'INVALID_ID' }))
   })
 
-  it('fails an entity whose persistence id lacks the type prefix, since another entity type could share its state', async () => {
+  it('fails a sharded entity whose persistence id is just its entity id, without the entity type as a prefix', async () => {
     await using f = persistentKit()
     const refusal = { phrase: 'actor failed', cause: /prefix it with the type/ }
 
@@ -135,7 +135,7 @@ describe('a DurableState actor', () => {
     ['was not stored', 'FailsBefore', 4],
     ['was stored', 'FailsAfter', 7],
   ])(
-    'does not reply after a write reports a failure, and continues from the stored state (the write %s)',
+    'sends no reply when a write reports a failure, and restarts from the state in the store (the write %s)',
     async (_, fault, balance) => {
       await using f = persistentKit({ fault: failing('Write', fault) })
       const ref = f.kit.spawn(Behaviors.supervise(account('account|1')).onFailure(again))
@@ -157,7 +157,7 @@ describe('a DurableState actor', () => {
     await f.replies.expectMessage(7)
   })
 
-  it('under SupervisorStrategy.resume, fails the command with StateNotLoaded instead of retrying the load indefinitely', async () => {
+  it('fails a command with StateNotLoaded if the load fails under SupervisorStrategy.resume, instead of retrying forever', async () => {
     let loads = 0
     const fault = ({ type }: StoreCall): StoreFault | undefined =>
       type === 'Load' && ++loads <= 100 ? 'FailsBefore' : undefined
@@ -246,7 +246,7 @@ describe('a DurableState actor', () => {
     ['before its first turn', false],
     ['while it loads', true],
   ])(
-    'queues up to commandsMax commands, and counts the excess as MailboxFull dead letters: %s',
+    'queues commands up to the commandsMax limit, and counts the excess as MailboxFull dead letters: %s',
     async (_, hasBegun) => {
       const fault = ({ type }: StoreCall): Promise<undefined> | undefined =>
         type === 'Load' ? new Promise(() => {}) : undefined
@@ -331,7 +331,7 @@ describe('a stored state written by a newer release', () => {
 })
 
 describe('concurrent recoveries', () => {
-  it('are limited to recoveriesMax, and the waiting ones complete later', async () => {
+  it('run at most recoveriesMax at a time, and the recoveries that had to wait complete later', async () => {
     const open: (() => void)[] = []
     const fault = ({ type }: StoreCall): Promise<undefined> | undefined =>
       type === 'Load'
@@ -354,7 +354,7 @@ describe('concurrent recoveries', () => {
 })
 
 describe('a slow recovery', () => {
-  it('may exceed the message handler timeout, which still applies to the commands that follow', async () => {
+  it('may take longer than the message handler timeout, although that timeout still applies to later commands', async () => {
     let loaded: () => void = () => {}
     const fault = async ({ type }: StoreCall): Promise<undefined> => {
       if (type === 'Load') await new Promise<void>((resolve) => (loaded = resolve))
@@ -373,7 +373,7 @@ describe('a slow recovery', () => {
 })
 
 describe('an unreachable store', () => {
-  it('makes the persistence health check fail, is not retried on every actor restart, and is opened once it is back', async () => {
+  it('fails the persistence health check until it is back, and is not reopened on every actor restart', async () => {
     const store = memoryStore()
     let isUp = false
     const opening = { count: 0 }

@@ -28,7 +28,7 @@ describe('effects of a DurableState command handler', () => {
     expect(await entered.receiveMessages(3)).toEqual(['ann', 'bob', 'cat'])
   })
 
-  it('an async handler can return Effect.persist, Effect.none or Effect.unhandled, and stop the actor after a write', async () => {
+  it('an async handler can return Effect.persist, Effect.none or Effect.unhandled, and can stop the actor after a write', async () => {
     await using f = persistentKit()
     const ref = f.kit.spawn(
       DurableState.behavior<string, number>({
@@ -50,7 +50,7 @@ describe('effects of a DurableState command handler', () => {
     expect(f.persistence.metrics.writes).toBe(3)
   })
 
-  it('behind Behaviors.transformMessages, recovery does not invoke onCommand or cause a write', async () => {
+  it('recovery does not call onCommand or cause a write when the behavior is wrapped in Behaviors.transformMessages', async () => {
     await using f = persistentKit()
     const counter = DurableState.behavior<'add', number>({
       id: 'counter',
@@ -79,7 +79,7 @@ describe('effects of a DurableState command handler', () => {
     })
   })
 
-  it('a command returned by the default case of a switch counts as unhandled, even if it looks like an effect', async () => {
+  it('an unknown command that onCommand returns as is (`command satisfies never`) is unhandled, even if it looks like an effect', async () => {
     await using f = persistentKit()
     type Door = { readonly type: 'Open' } | { readonly type: 'Close' }
     const door = f.kit.spawn(
@@ -123,7 +123,7 @@ describe('effects of a DurableState command handler', () => {
     await f.replies.expectMessage(3)
   })
 
-  it("a callback's return value after a write is ignored if it is not an effect", async () => {
+  it('the return value of an Effect.persist callback is ignored if it is not an effect', async () => {
     await using f = persistentKit()
     const heard: number[] = []
     const listener: (now: number) => void = (now) => heard.push(now)
@@ -147,7 +147,7 @@ describe('effects of a DurableState command handler', () => {
     ['Delete', () => (Effect.delete(), Effect.none)],
     ['Reply', (_, __, { self }) => Effect.persist(7, () => void Effect.reply(self, 'done'))],
   ])(
-    'an effect that is created but not returned is logged each time: %s',
+    'an effect that a handler creates but does not return is logged each time: %s',
     async (effect, onCommand) => {
       await using f = persistentKit()
       const ref = f.kit.spawn(DurableState.behavior({ id: 'counter', empty: 0, onCommand }))
@@ -165,7 +165,7 @@ describe('effects of a DurableState command handler', () => {
     },
   )
 
-  it('an effect that is created in onRecovered is logged as not returned', async () => {
+  it('an effect that is created in onRecovered causes the "created but not returned" log entry', async () => {
     await using f = persistentKit()
     f.kit.spawn(
       account('account|1', { onRecovered: () => Effect.persist<Account, Account>({ balance: 7 }) }),
@@ -179,7 +179,7 @@ describe('effects of a DurableState command handler', () => {
     ).toHaveLength(1)
   })
 
-  it('a modified copy of an effect runs, and the original is not logged as not returned', async () => {
+  it('returning a modified copy of an effect runs the copy, and logs no "created but not returned" entry for the original', async () => {
     await using f = persistentKit()
     const ref = f.kit.spawn(
       account('account|1', {

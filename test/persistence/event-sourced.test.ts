@@ -120,7 +120,7 @@ describe('an event-sourced actor', () => {
     expect(replayed).toEqual(['g'])
   })
 
-  it('fails its recovery when an upcaster discards the snapshot and eventsKept may have deleted earlier events', async () => {
+  it('fails to recover when an upcaster discards the snapshot and the eventsKept option may have deleted earlier events', async () => {
     await using f = fixture()
     const options = { snapshotEvery: 2, eventsKept: 1 }
     const before = f.kit.spawn(basket(options))
@@ -133,7 +133,7 @@ describe('an event-sourced actor', () => {
     expect(f.persistence.metrics.recoveryFailures).toBe(1)
   })
 
-  it('deletes the events that a snapshot covers, except for the last eventsKept', async () => {
+  it('deletes the events that a snapshot covers, but keeps as many of the latest events as eventsKept specifies', async () => {
     await using f = fixture()
     const ref = f.kit.spawn(basket({ snapshotEvery: 3, eventsKept: 2 }))
     for (const item of 'abcdefg') f.put(ref, item)
@@ -142,7 +142,7 @@ describe('an event-sourced actor', () => {
     expect(await f.stored()).toEqual({ snapshot: 6, events: [5, 6, 7] })
   })
 
-  it('recovers the full state when a delayed write deletes events during the replay', async () => {
+  it('recovers the full state even if a delayed write deletes old events while they are being replayed', async () => {
     const encoded = (value: string) => ({
       bytes: new TextEncoder().encode(JSON.stringify(value)),
       version: 1,

@@ -78,7 +78,7 @@ describe.each(['DurableState', 'EventSourced'])('%s with pipelining', (kind) => 
     }
   }
 
-  it('handles commands during a write, and delays each reply until the state that it reports is stored', async () => {
+  it('handles further commands during a write, but sends each reply only once the state that it reports is stored', async () => {
     await using f = fixture()
     await f.send('Read', 1)
     await f.send('Read', 2, 'Read', 3, 4)
@@ -147,7 +147,7 @@ describe.each(['DurableState', 'EventSourced'])('%s with pipelining', (kind) => 
     expect(f.results).toEqual(Array.from({ length: 3_001 }, (_, i) => i + 1))
   })
 
-  it('fails the actor when a callback returns another write, which would undo later commands', async () => {
+  it("fails the actor when a write's callback returns another write, which would overwrite the effects of later commands", async () => {
     await using f = fixture({ isGated: false })
     await f.kit.expectLogs({ phrase: 'actor failed', cause: /returned another write/ }, () =>
       f.send('Chain', 10),

@@ -5,7 +5,7 @@ import { change, put } from './row-conformance.ts'
 
 const RANGE = { from: '', to: 'z', limit: 9, bytesMax: 99 }
 
-it('Persistence reads rows and expiry times from the store, and passes the group fence to load()', async () => {
+it("Persistence returns the store's rows and expiry times, and passes the group option of load() on to the store", async () => {
   await using f = persistentKit()
   const { persistence } = f
   expect(await persistence.load('a', 1, { group: 'g', claimsId: false })).toMatchObject({
@@ -51,7 +51,7 @@ it('Persistence refuses row operations on a store without row support, even if i
   await expect(persistence.getRows('a', ['k'])).rejects.toMatchObject({ code: 'INVALID_SETTING' })
 })
 
-it("failed row reads are reported to the memory store's fault hook and open the circuit breaker", async () => {
+it("row reads that fail through memoryStore's fault hook open the circuit breaker of Persistence", async () => {
   const calls: StoreCall[] = []
   await using f = persistentKit({
     failuresMax: 2,

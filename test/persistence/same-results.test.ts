@@ -30,7 +30,7 @@ describe.each(
       [false, true].map((pipelining) => ({ kind, host, pipelining })),
     ),
   ),
-)('a $host $kind actor with pipelining: $pipelining', ({ kind, host, pipelining }) => {
+)('a persistent actor ($host, $kind, pipelining: $pipelining)', ({ kind, host, pipelining }) => {
   async function run({ commands, onRecovered, watchesInSetup, leaves, defaults }: Scenario) {
     const seen = { stored: [] as number[], atSignal: [] as number[][], startedAt: [] as number[] }
     const watch = (context: ActorContext<Command>): void =>
@@ -101,11 +101,11 @@ describe.each(
     ['a leave', { commands: ['Lock', 1, 2, 3, 'Unlock'], leaves: true }],
     ['its own stop', { commands: [1, 'Lock', 2, 3, 'Unlock', 'Stop', 4] }],
     ['failed starts', { commands: [1, 2, 3], onRecovered: failThrice }],
-  ])('stores its commands in order; scenario: %s', async (_, scenario) => {
+  ])('stores its commands in the order sent (scenario: %s)', async (_, scenario) => {
     expect((await run(scenario)).stored).toEqual([1, 2, 3])
   })
 
-  it("batches writes while a command is stashed only if pipelining is on and `defaults: '0.9'` is not set", async () => {
+  it("batches its writes while a command is stashed, provided that pipelining is on and `defaults: '0.9'` is not set", async () => {
     const writes = Array.from({ length: 500 }, () => ({ type: 'Write' }) as const)
     const commands: Command[] = ['Lock', 1, ...writes, 'Unlock', 2]
     expect((await run({ commands })).stored).toEqual(pipelining ? [1, 2] : [])
@@ -131,7 +131,7 @@ describe.each(
     expect(startedAt[5]! - startedAt[4]!).toBeGreaterThanOrEqual(1_600)
   })
 
-  it("waits for an async onRecovered before handling commands only with `defaults: '0.9'`", async () => {
+  it("waits for an async onRecovered before it handles commands if `defaults: '0.9'` is set, and not otherwise", async () => {
     const scenario = { commands: [1], onRecovered: () => sleep(28_000) }
     expect((await run(scenario)).stored).toEqual([1])
     expect((await run({ ...scenario, defaults: '0.9' })).stored).toEqual([])

@@ -78,7 +78,7 @@ describe('DiskProducerQueue on a persistence store', () => {
     await expect(old.storeSent([entry(2)])).rejects.toMatchObject({ code: 'QUEUE_FAILED' })
   })
 
-  it("does not mistake another instance's write for its own failed write when it retries", async () => {
+  it('fails with QUEUE_FAILED when it retries a failed write and finds that another instance has written in the meantime', async () => {
     let isFailing = false
     const fault: MemoryStoreOptions['fault'] = () => (isFailing ? 'FailsBefore' : undefined)
     await using f = persistentKit({ store: memoryStore({ fault }) })

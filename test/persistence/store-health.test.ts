@@ -30,7 +30,7 @@ class FailingStore implements PersistenceStore {
 }
 
 describe('the health of a store that no actor has used yet', () => {
-  it('the node is not ready until the store has been reached, and retries every few seconds', async () => {
+  it('Persistence is not ready until it has reached the store, and retries every few seconds', async () => {
     const store = new FailingStore('wrong password')
     await using f = persistentKit({ store })
     await f.kit.clock.advance('60s')
@@ -51,7 +51,7 @@ describe('the health of a store that no actor has used yet', () => {
     expect(f.persistence.health).toEqual({ isHealthy: true })
   })
 
-  it('a store failure is detected within 5 s and makes the node unhealthy, but the node stays ready', async () => {
+  it('Persistence reports itself unhealthy within 5 s of a store failure, but stays ready', async () => {
     const store = new FailingStore()
     await using f = persistentKit({ store })
     await f.kit.settle()
@@ -96,7 +96,7 @@ describe('a failing store', () => {
     expect(f.kit.logs.withPhrase('actor failed').length).toBeGreaterThan(50)
   })
 
-  it('causes only the first 10 of 100 failed starts of one actor to be logged at error level', async () => {
+  it("is logged at error level for only the first 10 of an actor's 100 failed starts", async () => {
     const store = new FailingStore('connection refused')
     await using f = persistentKit({ store, failuresMax: 3 })
     await f.kit.settle()
@@ -110,7 +110,7 @@ describe('a failing store', () => {
     expect(failed.filter(({ level }) => level === 'error')).toHaveLength(10)
   })
 
-  it('is logged with its location, and the load error names the entity and that location', async () => {
+  it('is logged with its location, and the error of a failed load names both the entity and that location', async () => {
     const store = Object.assign(new FailingStore('no space left'), { place: '/data/states.mdb' })
     await using f = persistentKit({ store })
     f.kit.spawn(account('account|1'))

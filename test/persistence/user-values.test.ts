@@ -83,7 +83,7 @@ describe.each([false, true])('an event-sourced actor with pipelining: %s', (pipe
     expect(recoveries).toBe(1)
   })
 
-  it('fails the ask with an error that the change may or may not be stored when a write fails', async () => {
+  it('fails the ask with a "may or may not be stored" error when a write fails', async () => {
     await using f = persistentKit({
       fault: ({ type }) => (type === 'Write' ? 'FailsAfter' : undefined),
     })
@@ -133,7 +133,7 @@ class SetCart extends Set {
 }
 
 it.each([PrivateCart, LoweredCart, DerivedCart, SetCart])(
-  'an `empty` state with hidden fields can be used, but logs a warning when a second actor uses it: %o',
+  'an `empty` state with hidden fields, such as #private ones, works but causes a warning when a second actor uses it: %o',
   async (Class) => {
     await using f = persistentKit()
     const empty = new Class()

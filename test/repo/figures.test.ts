@@ -11,7 +11,7 @@ function tableUnder(file: string, heading: string) {
 
 const published = tableUnder('docs/benchmarks.md', 'Beside the alternatives')
 
-it("every decimal figure in the README's Figures section appears in a table of the manual", () => {
+it("every decimal number in the README's Figures section appears in a table of docs/benchmarks.md or docs/ad-server.md", () => {
   const read = (file: string) => readFileSync(join(root, file), 'utf8')
   const section = read('README.md').split('\n## Figures\n')[1]!.split('\n## ')[0]!
   const quoted = section.match(/\d+\.\d+/g)!
@@ -21,7 +21,7 @@ it("every decimal figure in the README's Figures section appears in a table of t
   expect(quoted.filter((figure) => !cells.includes(`| ${figure} `))).toEqual([])
 })
 
-it('each ratio in the comparison table of docs/benchmarks.md has a range that contains its median', () => {
+it('each median ratio in the comparison table of docs/benchmarks.md lies within its stated range', () => {
   for (const row of published.slice(2)) {
     const [, median, least, most] = /([\d.]+) \(([\d.]+) to ([\d.]+)\) \|$/.exec(row) ?? []
     expect(Number(least) <= Number(median) && Number(median) <= Number(most), row).toBe(true)

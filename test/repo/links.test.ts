@@ -64,7 +64,7 @@ describe('the documentation pages', () => {
     expect(named.filter((target) => isBroken(target, 'README.md'))).toEqual([])
   })
 
-  it('are all linked from docs/README.md if they are under docs/, except decision records and pages kept for released links', () => {
+  it('docs/README.md links to every page under docs/, except decision records and the pages in RELEASED_LINKS', () => {
     const listed = linksOf('docs/README.md').map((target) => posix.join('docs', target))
     const missing = docs.filter(
       (page) =>

@@ -37,7 +37,7 @@ describe('package-lock.json', () => {
     return file
   }
 
-  it('has the binary packages of every platform and no registry URLs', () => {
+  it('lists the binary packages for every platform, and contains no registry URLs', () => {
     expect(fix(['--check'])).toEqual({ status: 0, stdout: '' })
   })
 
@@ -49,7 +49,7 @@ describe('package-lock.json', () => {
     expect(tooNew.map(([at]) => at)).toEqual([])
   })
 
-  it("fails fix-lock.mjs --check when another platform's binary is missing, and passes after the script repairs it", () => {
+  it("fix-lock.mjs --check fails if another platform's binary package is missing, and passes once fix-lock.mjs has added it", () => {
     const { packages } = lock()
     const foreign = Object.keys(packages).find((at) => at.includes('@turbo/darwin'))
     expect(foreign).toBeDefined()
@@ -66,7 +66,7 @@ describe('package-lock.json', () => {
     expect(fix(['--check', file]).status).toBe(0)
   })
 
-  it('fails fix-lock.mjs --check when it has a registry URL, and passes after the script repairs it', () => {
+  it('fix-lock.mjs --check fails if the lock file has a registry URL, and passes once fix-lock.mjs has removed it', () => {
     const changed = lock()
     const ws = changed.packages['node_modules/ws']
     expect(ws).toBeDefined()

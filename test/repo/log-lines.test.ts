@@ -14,7 +14,7 @@ it('docs/reference/log-messages.md explains the warnings and errors that the pac
   expect(lines.filter((line) => !quoted.some((start) => line.startsWith(start)))).toEqual([])
 })
 
-it('docs/reference/log-messages.md quotes only phrases and reasons that exist', () => {
+it('docs/reference/log-messages.md quotes only log phrases and reasons that exist in the source code', () => {
   const code = sources.map(({ text }) => text.replaceAll('"', "'")).join('\n')
 
   expect(quoted.filter((start) => !code.includes(`'${start}`))).toEqual([])

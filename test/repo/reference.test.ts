@@ -48,7 +48,7 @@ describe('docs/reference/settings.md', () => {
   })
 
   it.each(tables)(
-    'lists the field names and defaults of $folder $types',
+    'lists the field names and defaults of these option types in $folder: $types',
     ({ folder, types, rows }) => {
       const fields = types.flatMap((type) => fieldsOf(folder, type))
       const known = fields.filter(({ value }) => value !== undefined)
@@ -66,7 +66,7 @@ describe('docs/reference/entity-api.md', () => {
   const tables = page('entity-api').split('<!-- ')
 
   it.each(['Self', 'Collection', 'View', 'Task', 'EntityClient', 'StreamEntry', 'Found'])(
-    'has every member of %s, with its parameters and options',
+    'documents every member of the type %s, with its parameters and options',
     (type) => {
       const rows = rowsOf(tables.find((text) => text.startsWith(`${type} -->`)) ?? '')
       const documented = rows.map(([signature, meaning = '']) => ({
@@ -95,7 +95,7 @@ it.each([
   [String.raw`'This node\'s "open" links.'`, `This node's "open" links.`],
   ["`This node's links.`", "This node's links."],
 ])(
-  'the metrics check extracts a help text from any kind of string literal: %s',
+  "the check of docs/reference/metrics.md extracts a metric's help text from any kind of string literal: %s",
   (literal, help) => {
     expect(metricsIn(`['links', ${literal}, read]`)).toEqual([['links', help]])
   },

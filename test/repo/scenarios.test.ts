@@ -30,7 +30,7 @@ describe.each([
 ])('the scenario table in %s', (file, scenarios) => {
   const rows = rowsOf(file)
 
-  it('has more than the minimum number of rows', () => {
+  it('has more rows than the minimum that is set for that file', () => {
     expect(rows.length).toBeGreaterThan(scenarios)
   })
 

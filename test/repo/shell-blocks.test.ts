@@ -50,7 +50,7 @@ function expectToPaste(block: string) {
 const hasZsh = spawnSync('setsid', ['zsh', '--version']).status === 0
 
 describe.skipIf(!hasZsh)('shell code blocks', () => {
-  it('in every Markdown page run the same commands when pasted into bash or zsh as in a script', () => {
+  it('in all Markdown pages behave the same when pasted into bash or zsh as when run as a script', () => {
     const blocks = pages().flatMap((page) =>
       Array.from(
         readFileSync(page, 'utf8').matchAll(
@@ -70,9 +70,12 @@ describe.skipIf(!hasZsh)('shell code blocks', () => {
     ['npx troupe call order 1 add [500]', 'into zsh'],
     ['npx troupe tell "hello!there"', 'into bash'],
     ['npx troupe init <dir>', 'syntax error'],
-  ])('fail the check if they cannot be pasted into bash or zsh: %j', (block, problem) => {
-    expect(() => expectToPaste(block)).toThrow(problem)
-  })
+  ])(
+    'are rejected by the paste check if they would break when pasted into bash or zsh: %j',
+    (block, problem) => {
+      expect(() => expectToPaste(block)).toThrow(problem)
+    },
+  )
 })
 
 function pages(): string[] {

@@ -9,7 +9,7 @@ it.each([
   ['has everything', true, [NAMESPACES, POSTGRES]],
   ['lacks what cannot be installed', false, [POSTGRES]],
 ])(
-  'CI reports a skipped test unless the host lacks a requirement that cannot be installed (the host %s)',
+  'CI accepts a skipped test only if it needs something that cannot be installed on the host (the host %s)',
   (_, isMet, expected) => {
     const needs = NEEDS.map((need: object) => ({ ...need, isMet: () => isMet }))
     expect(unexcused([NAMESPACES, POSTGRES], needs)).toEqual(expected)

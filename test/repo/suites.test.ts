@@ -18,11 +18,14 @@ it.each([
   ['test/simulation/a.long.test.ts', '', ['long']],
   ['test/processes/tools/a.long.test.ts', '', ['tools']],
   ['test/compat/releases/a.test.ts', '', ['compat']],
-])('suitesOf assigns the file %s with the content %j to the suites %j', (file, text, suites) => {
-  expect(suitesOf(file, text)).toEqual(suites)
-})
+])(
+  "suitesOf selects a test file's suites from its path and content (path: %s; content: %j; suites: %j)",
+  (file, text, suites) => {
+    expect(suitesOf(file, text)).toEqual(suites)
+  },
+)
 
-it('no helper file uses long tags or imports sized.ts, because suite selection reads only test files', () => {
+it('no test helper file uses the "long" tag or imports sized.ts, because suite selection reads only test files', () => {
   const helpers = sourcesIn(['packages', 'apps', 'test']).filter(
     ({ path }) => !/\.test\.ts$|^test\/repo\/(sized|suites)\.ts$/.test(path),
   )

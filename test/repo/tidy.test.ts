@@ -12,7 +12,7 @@ describe('the repository', () => {
     expect(violations(files)).toEqual([])
   })
 
-  it('creates PostgreSQL pools for tests only in the shared helper and in the listed sample apps', () => {
+  it('creates PostgreSQL pools in test/ only in the shared pool helper and in three listed files that contain sample apps', () => {
     const creators = files.filter(
       ({ path, text }) => path.startsWith('test/') && /new (pg\.)?Pool\(/.test(text),
     )
@@ -122,13 +122,16 @@ describe('the repository rules in tidy-rules.ts', () => {
     ['packages/troupe/src', 1],
     ['packages/actor/src', 1],
     ['packages/actor/src/cell', 0],
-  ])('count a cycle of type imports in %s as %i violations', (folder, count) => {
-    const found = violations([
-      { path: `${folder}/actor-cell.ts`, text: "import type { B } from './turn.ts'\n" },
-      { path: `${folder}/turn.ts`, text: "import type { A } from './actor-cell.ts'\n" },
-    ])
-    expect(found).toHaveLength(count)
-  })
+  ])(
+    'report a cycle of type imports except inside the actor cell folder (folder: %s; violations: %i)',
+    (folder, count) => {
+      const found = violations([
+        { path: `${folder}/actor-cell.ts`, text: "import type { B } from './turn.ts'\n" },
+        { path: `${folder}/turn.ts`, text: "import type { A } from './actor-cell.ts'\n" },
+      ])
+      expect(found).toHaveLength(count)
+    },
+  )
 
   it.each([
     ['record/planted.ts', "import { a } from '../entity/caller.ts'", 'entity is not below record'],
@@ -142,13 +145,13 @@ describe('the repository rules in tidy-rules.ts', () => {
     ['client/http-client.ts', "import { a } from 'node:crypto'", 'runs in a browser too'],
     ['values.ts', "import { a } from 'node:util'", 'runs in a browser too'],
   ])(
-    'report an import that violates the layers of the troupe package, in %s',
+    'report an import that violates the layering inside the troupe package (importing file: %s)',
     (file, text, sentence) => {
       expect(at(`packages/troupe/src/${file}`, text)).toEqual([expect.stringContaining(sentence)])
     },
   )
 
-  it('report an import that violates the layers of the ad server', () => {
+  it('report an import that violates the layering inside the ad server', () => {
     expect(
       at('apps/ad-server/src/catalog/planted.ts', "import { a } from '../actors/a.ts'"),
     ).toEqual([expect.stringContaining('actors is not below catalog')])
@@ -187,7 +190,7 @@ describe('the repository rules in tidy-rules.ts', () => {
     ).toHaveLength(1)
   })
 
-  it('do not report comments, strings and harmless code that resemble a violation', () => {
+  it('do not report a comment, a string or harmless code that merely resembles a violation', () => {
     const text = [
       '// setTimeout(() => Date.now())',
       "export const text = 'Math.random()'",

@@ -4,6 +4,6 @@ import { indexFollowsCatalog } from './ad-auctions.ts'
 import { seeds } from './seeds.ts'
 
 it.each([...seedsOf(process.env, seeds(4, 2)).seeds])(
-  "each node's ad index catches up with catalog edits despite late bids, crashes and handoffs, seed %i",
+  "each node's serve index catches up with catalog edits despite late bids, crashes and shard handoffs, seed %i",
   indexFollowsCatalog,
 )

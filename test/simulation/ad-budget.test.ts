@@ -31,7 +31,7 @@ simulation(
 )
 
 if (!IS_SHORT_RUN)
-  it('the budget simulation fails if each node keeps budgets in its own store instead of a shared one', async () => {
+  it('the budget simulation fails if each node keeps budgets in its own store instead of a shared store', async () => {
     const story: SimulationBody = (world) =>
       budgetHoldsThroughIsolation(world, { hasOwnStores: true })
     let failures = 0

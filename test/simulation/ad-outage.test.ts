@@ -16,6 +16,6 @@ it.each(seeds(countOf(6)))(
 )
 
 it.each(seeds(countOf(8)))(
-  'ads served by crashed or evicted nodes are all charged from the journal, seed %i',
+  'ads served by nodes that then crash or are evicted are all charged from the spend journal, seed %i',
   journalChargesLostNodes,
 )

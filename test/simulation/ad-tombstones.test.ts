@@ -11,7 +11,7 @@ import { seeds } from './seeds.ts'
 const NODES = [0, 1, 2] as const
 
 it.each([...seedsOf(process.env, seeds(8)).seeds])(
-  'the ad index prunes its tombstones after a long partition and a restart, and no removed ad reappears, seed %i',
+  'the serve index prunes its tombstones after a long partition and a restart, and no removed ad reappears, seed %i',
   async (seed) => {
     const random = new SeededRandom(seed)
     const catalog = manySites([2, 2, 1], ...['shoes', 'hats', 'tea'].map((id) => campaignOf(id)))

@@ -55,7 +55,7 @@ function problemOf({ outcome, runs, attempts, expires, hasReplied, problem }: Re
   return problem
 }
 
-it('under faults and handoffs, a request is skipped only if it has expired or has a reply, and no attempt record leaks', async () => {
+it("under faults and handoffs, an actor skips a request's attempt only if the request has expired or already has a reply", async () => {
   const seen = { Expired: 0, AlreadyAnswered: 0 }
   function skipped(_cell: unknown, job: unknown, _carried: unknown, reason: string) {
     const record = requests[(job as Job).id]!

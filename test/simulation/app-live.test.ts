@@ -47,7 +47,7 @@ const { TROUPE_SEED, TROUPE_SEEDS, TROUPE_REPLAY } = process.env
 const seeds = Number(TROUPE_SEEDS ?? SEEDS)
 
 it(
-  'WebSocket clients see only committed, current and authorized data under faults',
+  'under faults, WebSocket clients see only data that is committed, current and authorized for them',
   async () => {
     const reached = await simulateLive({ seeds })
     if (TROUPE_SEEDS !== undefined) console.log(reached)

@@ -67,7 +67,7 @@ const simulate = (fault: Fault, options: PlayOptions) =>
 afterEach(() => void vi.restoreAllMocks())
 
 it.for(NAMED_FAULTS)(
-  'an app has the expected outcome under a simulated network fault: %s',
+  'an app behaves as expected under a simulated network fault: %s',
   ([, fault]) => simulate(fault, { seeds: seeds(4) }),
 )
 

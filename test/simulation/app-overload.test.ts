@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { simulateOverload } from './app-overload.ts'
 
-it('an overloaded app loses no confirmed call, applies none twice and applies no refused call, under bursts and faults', async () => {
+it('under bursts and faults, an overloaded app applies each confirmed call once and never applies a refused call', async () => {
   const reached = await simulateOverload({ seeds: 6 })
   // One seed alone need not reach every situation.
   if ((process.env['TROUPE_SEED'] ?? process.env['TROUPE_REPLAY']) !== undefined) return

@@ -72,7 +72,7 @@ const [plain, api] = [release(undefined), release('worker')]
 const worker = { ...api, settings: { cluster: { roles: ['worker'] } } }
 const ROLES = { a: api, b: api, c: worker, d: worker }
 
-it('each entity runs once, on a node with its role, and loses no send or reminder through deploys, a rollback and worker crashes', async () => {
+it('each entity has one instance, on a node with its role, and loses no send or reminder through deploys and crashes', async () => {
   const options = { name: 'app roles', nodes: 4, arbiter: true, seeds: seeds(48, 2) }
   await simulateApp(plain, options, async (t) => {
     const isLive = (host: Host) => {

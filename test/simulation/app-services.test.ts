@@ -102,13 +102,13 @@ it("a service client's call is applied at most once under faults, and every retr
 })
 
 if (!IS_SHORT_RUN)
-  it('the service simulation detects a call applied twice if client sessions keep no results', async () => {
+  it("the service simulation detects a call applied twice if the results of a client session's calls are not kept", async () => {
     vi.spyOn(ClientSessions.prototype, 'find').mockReturnValue(undefined)
     await expect(simulate({ seeds: 20, shrinkRunsMax: 0 })).rejects.toThrow('applied twice')
   })
 
 if (!IS_SHORT_RUN)
-  it('the service simulation detects an idempotency key applied twice if a scan misses stored receipts', async () => {
+  it('the service simulation detects a call applied twice if the scan for stored idempotency receipts finds none', async () => {
     const scanned = Reflect.get(ReceiptRows.prototype, 'scanned')
     vi.spyOn(ReceiptRows.prototype, 'scanned').mockImplementation(function (this: ReceiptRows) {
       scanned.call(this, [], true)

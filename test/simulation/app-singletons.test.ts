@@ -33,7 +33,7 @@ const byHand = defineApp({
   },
 })
 
-it('two instances of a singleton never overlap while deploys add and remove it under faults', async () => {
+it('a singleton never has two instances at once while deploys add and remove it under faults', async () => {
   await simulateBoth(without, { name: 'app singletons', nodes: 4, seeds: seeds(20) }, async (t) => {
     overlaps = []
     const releases: App<object>[] = [without, declared, declared, byHand]

@@ -26,7 +26,7 @@ const { TROUPE_SEED, TROUPE_SEEDS, TROUPE_REPLAY } = process.env
 const count = Number(TROUPE_SEEDS ?? seeds(SEEDS, 4))
 
 it(
-  'during graceful node stops, no job starts twice, each dropped job is counted, and no job that ran is reported as dropped',
+  'during graceful node stops, no actor message is handled twice, and every message that is dropped is counted',
   async () => {
     const reached = await simulateStops({ name: 'app stops', seeds: count })
     if (TROUPE_SEEDS !== undefined) console.log(reached)

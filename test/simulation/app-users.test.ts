@@ -19,7 +19,7 @@ const { TROUPE_SEED, TROUPE_SEEDS, TROUPE_REPLAY } = process.env
 const seeds = Number(TROUPE_SEEDS ?? SEEDS)
 
 it(
-  'each request runs as the user that started it, and no two calls share a call id, while users change under faults',
+  'under faults, each request runs as the user that started it, and no two calls share a call id',
   async () => {
     const reached = await simulateUsers({ seeds })
     if (TROUPE_SEEDS !== undefined) console.log(reached)

@@ -15,7 +15,7 @@ afterEach(() => {
   vi.unstubAllEnvs()
 })
 
-it('calls, sends and reminders are applied once and in order under faults, and leave no rows in the store', async () => {
+it('under faults, entity calls, sends and reminders are applied once and in order, and their bookkeeping rows are deleted', async () => {
   const reached = await simulateWork({ seeds: 3 })
   for (const rows of ['sendRows', 'reminderRows', 'receiptRows']) {
     expect(reached[rows], rows).toBeGreaterThan(0)

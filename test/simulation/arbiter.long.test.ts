@@ -11,7 +11,7 @@ const seeds = (count: number) => Array.from({ length: count }, (_, i) => i + 1)
 const names = (nodes: readonly { name: string }[]) => nodes.map(({ name }) => name).sort()
 
 describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2))))(
-  'a cluster with an arbiter, seed %i',
+  'a cluster whose membership is arbitrated by the store, seed %i',
   (seed) => {
     it.each([
       [2, [0]],
@@ -22,7 +22,7 @@ describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2)
       [3, [1, 2]],
       [5, [0, 1, 3]],
     ])(
-      'with %i nodes, serves again within 8 s after a crash (crashed nodes, 0 is the oldest: %j)',
+      'serves requests again within 8 s after a crash (%i nodes; crashed nodes, by age with 0 as the oldest: %j)',
       async (count, victims) => {
         using run = await arbitrated(count, seed)
         const crashedAt = run.clock.now
@@ -33,7 +33,7 @@ describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2)
       },
     )
 
-    it('nodes at new addresses replace a crashed cluster and inherit its node slots', async () => {
+    it('new nodes at new addresses replace a fully crashed cluster, and inherit its node slots', async () => {
       using run = await arbitrated(6, seed, 3)
       const slots = () =>
         Promise.all(run.alive().map(({ cluster }) => cluster.slot({ timeoutMs: 1 })))
@@ -45,7 +45,7 @@ describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2)
       expect(new Set(await slots())).toEqual(before)
     })
 
-    it('after a graceful stop of all nodes, a new node starts without delay in the most recently used node slot', async () => {
+    it('after all nodes have stopped gracefully, a starting node is Up at once and takes the node slot that was vacated last', async () => {
       using run = await arbitrated(2, seed)
       const [first, last] = [run.byAge[0]!, run.byAge[1]!]
       const slot = await last.cluster.slot({ timeoutMs: 1 })
@@ -96,7 +96,7 @@ describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2)
       expect(failures()).toContain('member downed')
     })
 
-    it('a 3 s pause or partition moves no entity, and a healthy cluster writes to the store about twice a second at most', async () => {
+    it('a 3 s process pause or partition of any one node moves no entity', async () => {
       using run = await arbitrated(3, seed)
       const before = await run.owners()
       for (const node of run.byAge) {
@@ -116,7 +116,7 @@ describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2)
     })
 
     it.each(['both ways', 'one way'])(
-      'a broken link between two nodes evicts only one of them, even after the evicted node restarts (broken %s)',
+      'a broken link between two nodes evicts one of them once, and the restarted node is not evicted again (broken %s)',
       async (how) => {
         using run = await arbitrated(4, seed)
         const { network } = run.cluster
@@ -143,7 +143,7 @@ describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2)
     })
 
     it.each(['loses the store', 'is downed by hand'])(
-      'replaces a node that must stop, and the remaining nodes take over its entities (the node %s)',
+      'the remaining nodes take over the entities of a node that stops because it %s',
       async (how) => {
         using run = await arbitrated(3, seed)
         if (how === 'loses the store') run.store.cut.add(run.byAge[0]!)
@@ -182,7 +182,7 @@ async function isolateTheOldest() {
   await run.clock.advance('5s')
 }
 
-it('an isolated node stops its entities before its successor starts them, but not if its node lease is 3 s longer', async () => {
+it('an isolated node stops its entities before another node starts them, unless its node lease is artificially extended by 3 s', async () => {
   await isolateTheOldest()
   const original = Object.getOwnPropertyDescriptor(Arbitration.prototype, 'leaseUntil')!
   using _ = vi.spyOn(Arbitration.prototype, 'leaseUntil', 'get').mockImplementation(function (

@@ -43,7 +43,7 @@ describe('the trace of a simulated cluster', () => {
     })
   })
 
-  it('differs between two runs of one seed if outside nondeterminism leaks in, so that the leak is detected', async () => {
+  it('differs between two runs of the same seed if the run reads a nondeterministic value from outside', async () => {
     let draws = 0
     const leak = (): number => draws++
 

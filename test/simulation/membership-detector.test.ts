@@ -8,7 +8,7 @@ describe('the heartbeat failure detector', () => {
     expect(falseSuspicions(1, 0.25)).toBe(0)
   })
 
-  it('marks no peer unreachable when its own ticks run twenty times too slowly', () => {
+  it("marks no peer unreachable when the monitoring node's own timer ticks come twenty times too slowly", () => {
     const nodes = ['a', 'b'].map((name) => ({ address: `${name}:1`, uid: name }))
     const [self] = nodes
     if (self === undefined) throw new Error('two nodes')

@@ -20,7 +20,7 @@ import {
  * duration of one test, and has to be found within a few seeds by the simulations of
  * `membership.test.ts`, which pass with the same seeds when it is not there.
  */
-describe('the membership simulations', () => {
+describe('the membership simulations with an injected bug', () => {
   const undo: (() => void)[] = []
   afterEach(() => {
     for (const each of undo.splice(0).reverse()) each()

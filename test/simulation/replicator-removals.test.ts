@@ -36,26 +36,26 @@ simulation(
   removalOutlivesItsMajority,
 )
 
-it('a removal acknowledged by a majority is not lost when two of the three nodes that hold it restart at once (seed 649)', async () => {
+it('a map removal acknowledged by a majority survives when two of the three nodes that hold it restart at once (seed 649)', async () => {
   expect((await runSimulation(649, WORLD, (world) => removalsLast(world))).error).toBeUndefined()
 })
 
-it("a majority read does not miss a removal if the reader's value changes after a peer has reported the same value (seed 7657)", async () => {
+it("a majority read sees a map removal even if the reader's own replica changes during the read (seed 7657)", async () => {
   expect((await runSimulation(7657, WORLD, (world) => removalsLast(world))).error).toBeUndefined()
 })
 
 if (!IS_SHORT_RUN)
-  it('the removal simulation detects a map that keeps no tombstones', async () => {
+  it('the map removal simulation detects a map that keeps no tombstones', async () => {
     expect(await isFoundOut({ mapType: ForgetfulMap })).toBe(true)
   })
 
 if (!IS_SHORT_RUN)
-  it('the removal simulation fails when removals use writeLocal instead of a majority', async () => {
+  it('the map removal simulation fails when removals use writeLocal instead of a majority', async () => {
     expect(await isFoundOut({ removal: writeLocal })).toBe(true)
   })
 
 if (!IS_SHORT_RUN)
-  it('the removal simulation fails when clocks are skewed and a removal follows a local read instead of a majority read', async () => {
+  it('the map removal simulation fails when clocks are skewed and a removal follows a local read instead of a majority read', async () => {
     expect(await isFoundOut({ areClocksOff: true, readFirst: readLocal })).toBe(true)
   })
 

@@ -71,7 +71,7 @@ const app = defineApp({ name: 'books', entities: {}, actors: [Ledger, Sender] })
 it('a singleton handles each message once and in order through deploys', () =>
   deploys('singleton deploys', ledger, 8))
 
-it("a singleton's stashed messages are processed once and in order, by its slow close() or by its successor", () =>
+it("through deploys, a singleton's stashed messages are processed once and in order, by its slow close() or by its successor", () =>
   deploys('singleton deploys with a stash', stashingLedger, 3))
 
 async function deploys(name: string, behavior: typeof ledger, count: number) {

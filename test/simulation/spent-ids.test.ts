@@ -17,7 +17,7 @@ const app = defineApp({
   settings: { replicator: { pruneAfterMs: 20_000 } },
 })
 
-it('an ORSet drops the ids of former nodes under faults and deploys, and no removed element reappears', async () => {
+it('an ORSet drops the replica ids of former nodes under faults and deploys, and no removed element reappears', async () => {
   await simulateApp(app, { arbiter: true, seeds: seeds(4) }, async (t) => {
     const running = () => t.nodes.filter(({ isRunning }) => isRunning)
     const removed = new Set<number>()

@@ -30,15 +30,15 @@ async function startOnCopy(run: Run) {
 }
 
 describe.each(SEEDS)(
-  'an arbiter store that is copied, restored, failed over or slow, seed %i',
+  'a cluster whose arbiter store is copied, restored, failed over or slow, seed %i',
   (seed) => {
-    it('nodes on a copy of the store form their own cluster, even if the live members admit any node as release 0.2 does', async () => {
+    it('nodes that use a copy of the store form a separate cluster, even if the members admit any node, as release 0.2 does', async () => {
       using _ = vi.spyOn(JoinGate.prototype, 'check').mockReturnValue('Admit')
       using run = await arbitrated(5, seed, 3)
       await startOnCopy(run)
     })
 
-    it('members refuse a node on a copy of the store that, like release 0.2, does not verify that they share its store', async () => {
+    it('members refuse a node that uses a copy of the store, even if that node skips its own check, as release 0.2 does', async () => {
       using run = await arbitrated(5, seed, 3)
       // Nodes that appear after the first read count as proven.
       const propose = Reflect.get(Arbitration.prototype, 'propose')
@@ -60,7 +60,7 @@ describe.each(SEEDS)(
     })
 
     it.each(['an older roster', 'no roster'])(
-      'all nodes begin to shut down within a second, and write nothing, after the store is restored to a backup with %s',
+      'all nodes begin to shut down within a second, and write nothing, after the store is restored from a backup with %s',
       async (what) => {
         using run = await arbitrated(3, seed)
         const backup = what === 'no roster' ? undefined : run.database.record
@@ -87,7 +87,7 @@ describe.each(SEEDS)(
         expect(coordinatedShutdown.reason).toContain('(a revision)')
     })
 
-    it('nodes on a primary database that cannot commit are fenced before their successors start', async () => {
+    it('nodes whose database can no longer commit are fenced when another node takes over on a copy of that database', async () => {
       using run = await arbitrated(3, seed, 2)
       const successor = run.cluster.nodes[2]!
       run.elsewhere.set(successor, { ...run.database })
@@ -113,7 +113,7 @@ describe.each(SEEDS)(
       expect(run.cluster.isFormed()).toBe(true)
     })
 
-    it('the shortest node lease does not expire with a store latency of 200 ms', async () => {
+    it('a node lease of only 2 s does not expire with a store latency of 200 ms', async () => {
       using run = await arbitrated(5, seed, 5, 2_000)
       Object.assign(run.store, { latencyMs: 90, delayMs: 20 })
       for (let step = 0; step < 600; step++) {

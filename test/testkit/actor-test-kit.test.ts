@@ -77,13 +77,13 @@ describe('ActorTestKit', () => {
     expect(draws[0]).not.toBe(draws[2])
   })
 
-  it('throws NOT_OF_THIS_KIT on access to clock if it was created with a custom platform', async () => {
+  it('throws NOT_OF_THIS_KIT when its `clock` property is read if it was created with a custom platform', async () => {
     await using kit = ActorTestKit.create({ platform: nodePlatform() })
 
     expect(() => kit.clock).toThrow(expect.objectContaining({ code: 'NOT_OF_THIS_KIT' }))
   })
 
-  it('stops a child actor with stop(), and rejects an actor of another kit', async () => {
+  it('stop() stops a child actor, and rejects an actor that belongs to another kit', async () => {
     await using kit = ActorTestKit.create()
     await using other = ActorTestKit.create()
     const notes: string[] = []

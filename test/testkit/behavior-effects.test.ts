@@ -138,7 +138,7 @@ describe('the effects recorded by BehaviorTestKit', () => {
   ]
 
   it.each(cases)(
-    'include the context call and its arguments for the effect type %s',
+    'describe each context call with its arguments (effect type: %s)',
     (_, work, expected) => {
       const { kit, perform } = obedient()
 
@@ -149,7 +149,7 @@ describe('the effects recorded by BehaviorTestKit', () => {
     },
   )
 
-  it('are returned in order, and each only once', () => {
+  it('are returned in order, and each effect is returned only once', () => {
     const { kit, perform } = obedient()
     perform((context) => {
       context.watch(other)
@@ -185,7 +185,7 @@ describe('effect assertions of BehaviorTestKit', () => {
     expect(mistakes).toBeTypeOf('function')
   })
 
-  it('expectEffect fails with the differing fields and the effects that follow', () => {
+  it('a failing expectEffect reports the fields that differ and the effects recorded after the mismatch', () => {
     const { kit, perform } = obedient()
     perform(({ timers }) => {
       timers.startSingleTimer('k', 'tick', 10)
@@ -347,7 +347,7 @@ describe('context.ask in BehaviorTestKit', () => {
     expect(effect.timeoutMs).toBe(1_000)
   })
 
-  it('is completed by respond() on its effect, and cannot be completed again', () => {
+  it('is completed by calling respond() on the AskInitiated effect, and cannot be completed again', () => {
     const { seen, effect } = asking()
 
     effect.respond(42)
@@ -358,7 +358,7 @@ describe('context.ask in BehaviorTestKit', () => {
     expect(seen).toEqual(['tick'])
   })
 
-  it('times out on timeout(), after which a reply becomes a LateReply dead letter', () => {
+  it('times out when the test calls timeout() on its effect, and a later reply becomes a LateReply dead letter', () => {
     const { kit, seen, oracle, effect } = asking()
 
     effect.timeout()
@@ -393,7 +393,7 @@ describe('pipeToSelf in BehaviorTestKit', () => {
     return { kit, seen, effect: kit.expectEffectType('PipeToSelfInitiated') }
   }
 
-  it('delivers the value given to succeed(), and ignores the real result of the promise', async () => {
+  it("delivers the value that the test passes to succeed() on its effect, and ignores the promise's real result", async () => {
     const { kit, seen, effect } = piping(Promise.resolve(2))
 
     effect.succeed(1)
@@ -406,7 +406,7 @@ describe('pipeToSelf in BehaviorTestKit', () => {
     )
   })
 
-  it('delivers the failure message when the test calls fail()', () => {
+  it('delivers the failure message when the test calls fail() on its effect', () => {
     const { seen, effect } = piping(new Promise(() => {}))
 
     effect.fail(new Error('disk full'))

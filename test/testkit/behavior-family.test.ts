@@ -63,7 +63,7 @@ describe('child actors in BehaviorTestKit', () => {
       )
     })
 
-  it('collect their messages in childInbox', () => {
+  it("have their incoming messages collected in the kit's childInbox", () => {
     const kit = BehaviorTestKit.create(parent([]))
 
     kit.run({ type: 'Forward', amount: 5 })
@@ -102,7 +102,7 @@ describe('child actors in BehaviorTestKit', () => {
     )
   })
 
-  it('can be reported as terminated or failed with signal(), but only if the parent watches them', () => {
+  it('can be reported to their parent as terminated or failed with signal(), but only if the parent watches them', () => {
     const ended: string[] = []
     const kit = BehaviorTestKit.create(parent(ended, 'message'))
     kit.signal({ type: 'Terminated', ref: kit.childInbox('account').ref })
@@ -142,7 +142,7 @@ describe('child actors in BehaviorTestKit', () => {
     expect(kit.retrieveEffects().map(({ type }) => type)).toEqual(['Spawned', 'Failed', 'Spawned'])
   })
 
-  it('cause childInbox to throw NOT_OF_THIS_KIT for an unknown name', () => {
+  it('childInbox throws NOT_OF_THIS_KIT for an unknown child name', () => {
     expect(() => BehaviorTestKit.create(account()).childInbox('x')).toThrow(
       expect.objectContaining({
         code: 'NOT_OF_THIS_KIT',
@@ -181,7 +181,7 @@ describe('BehaviorTestKit.signal', () => {
     )
   })
 
-  it('delivers MessageAdaptionFailure and PostStop, and throws the cause of an unhandled MessageAdaptionFailure', () => {
+  it('delivers MessageAdaptionFailure and PostStop to the behavior, and throws the cause if MessageAdaptionFailure is unhandled', () => {
     const notes: string[] = []
     const kit = BehaviorTestKit.create(
       Behaviors.receiveSignal<never>((signal) => {

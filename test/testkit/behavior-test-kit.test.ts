@@ -308,7 +308,7 @@ describe('async handlers in BehaviorTestKit', () => {
     kit.selfInbox.expectMessage(6)
   })
 
-  it('time out, as do their asks, according to the simulated time of the kit', async () => {
+  it("time out by the kit's simulated clock, and so do the asks that they await", async () => {
     const asking = (timeoutMs: number) =>
       BehaviorTestKit.create(
         Behaviors.receive<ActorRef<never>>(async (ref, context) => {
@@ -331,7 +331,7 @@ describe('async handlers in BehaviorTestKit', () => {
     await expect(failed).rejects.toMatchObject({ code: 'HANDLER_TIMED_OUT' })
   })
 
-  it('make runAsync reject and stop the behavior if they reject', async () => {
+  it('make runAsync reject, and stop the behavior, if their promise rejects', async () => {
     const kit = BehaviorTestKit.create(saving(() => Promise.reject(new Error('disk full'))))
 
     await expect(kit.runAsync(1)).rejects.toThrow('disk full')

@@ -158,7 +158,7 @@ it.each(Object.entries(CHECKS))(
 )
 
 it(
-  'expectSteady fails for an app that creates a new entity in every round',
+  'the leak check expectSteady fails for an app that creates a new entity in every round',
   { tags: 'long' },
   async () => {
     const growing = expectSteady(app, { nodes: 1 }, (t, round) => t.client.visit(`${round}`).set())

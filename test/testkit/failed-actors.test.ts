@@ -17,8 +17,8 @@ function failureOf(expectation: Promise<unknown>): Promise<unknown> {
   )
 }
 
-describe('a test that times out after an actor has thrown', () => {
-  it('gets a probe failure that names the failed actor and has its error as the cause', async () => {
+describe('the timeout error of a test in which an actor has thrown', () => {
+  it("names the failed actor, and has the actor's error as its cause, when a probe times out", async () => {
     await using kit = ActorTestKit.create({ waitMs: 20 })
     const probe = kit.createProbe<string>()
     kit.spawn(buggy, 'buggy').tell({ type: 'Question', replyTo: probe.ref })
@@ -29,7 +29,7 @@ describe('a test that times out after an actor has thrown', () => {
     expect(String(error)).toContain('actors that have failed:\n  /user/buggy: a bug of mine')
   })
 
-  it('gets a clock.until failure that names the failed actor and its node, and has its error as the cause', async () => {
+  it("names the failed actor and its node, and has the actor's error as its cause, when clock.until times out", async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const { system } = cluster.nodes[0]
     system.systemActorOf(buggy, 'buggy').tell({ type: 'Question' })
@@ -40,7 +40,7 @@ describe('a test that times out after an actor has thrown', () => {
     expect(String(error)).toContain('actors that have failed:\n  a/system/buggy: a bug of mine')
   })
 
-  it("gets ASK_TIMED_OUT with the actor's error as the cause if supervision resumed the actor", async () => {
+  it("has the actor's error as its cause when an ask times out, even if supervision resumed the actor", async () => {
     await using cluster = await TestCluster.start({ nodes: 1 })
     const { system } = cluster.nodes[0]
     const stubborn = Behaviors.supervise(buggy).onFailure(SupervisorStrategy.resume)

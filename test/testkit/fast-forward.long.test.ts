@@ -45,7 +45,7 @@ async function started() {
 
 describe('TestCluster.fastForward', () => {
   it.each([1, 2_016])(
-    'skips an idle week in %i calls, with few simulation steps, no warnings and no lost state',
+    'skips an idle week with few simulation steps, no warnings and no lost state (number of calls: %i)',
     async (calls) => {
       const { cluster, countAll, warnings } = await started()
       const [a, b] = cluster.nodes
@@ -95,7 +95,7 @@ describe('TestCluster.fastForward', () => {
   })
 
   it.each(['crash', 'partition', 'restart'])(
-    'lets the cluster recover from a %s that occurs just before the call',
+    'lets the cluster recover from a fault that occurs just before fastForward is called: %s',
     async (fault) => {
       const { cluster, countAll } = await started()
       const [a, b, c] = cluster.nodes

@@ -16,7 +16,7 @@ it.each([
   ['fetch', (url: string) => void fetch(url).catch(() => {})],
   ['node:http', (url: string) => void http.get(url).on('error', () => {})],
 ])(
-  'the simulation fails if the HTTP response to a request made with %s never ends',
+  'a simulation fails if an HTTP response never ends (request made with %s)',
   async (_, request) => {
     const server = http.createServer((__, response) => response.write('first part'))
     await once(server.listen(0, '127.0.0.1'), 'listening')

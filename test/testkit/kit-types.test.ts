@@ -72,7 +72,7 @@ describe('the types of BehaviorTestKit', () => {
 })
 
 describe('the types of the Vitest integration', () => {
-  it("let toReceive accept only a probe and a message of that probe's type", () => {
+  it("allow toReceive only on a probe, and only with a message of that probe's type", () => {
     compiles(async (probe: TestProbe<Reply>) => {
       await expect(probe).toReceive({ type: 'Full' })
       // @ts-expect-error: cannot come

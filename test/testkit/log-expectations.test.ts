@@ -65,7 +65,7 @@ describe('ActorTestKit.expectLogs', () => {
     ).toContain('but there were 0')
   })
 
-  it('fails with the expected line and all lines logged during the callback', async () => {
+  it('reports the expected line and all lines logged during the callback when it fails', async () => {
     await using f = fixture()
     await f.kit.expectLogs({ phrase: 'before' }, () =>
       f.actor.tell({ level: 'info', phrase: 'before' }),

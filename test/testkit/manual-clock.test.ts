@@ -119,7 +119,7 @@ describe('ManualClock', () => {
     expect(clock.monotonicMs()).toBe(1_500)
   })
 
-  it('reports wall time in whole milliseconds, and lets it jump back without affecting monotonic time', async () => {
+  it('reports wall time in whole milliseconds, and jumpWall() can set it back without affecting monotonic time', async () => {
     const clock = new ManualClock(1_000)
     await clock.advance(0.5)
     expect(clock.wallMs()).toBe(1_000)
@@ -204,7 +204,7 @@ describe('ManualClock', () => {
     expect(kit.clock.monotonicMs()).toBe(0)
   })
 
-  it('does not time out an ask whose reply is pending in I/O after the event loop was blocked beyond waitMs', async () => {
+  it('does not time out an ask whose reply is already on its way, even if the event loop was blocked for longer than waitMs', async () => {
     await using kit = ActorTestKit.create({ waitMs: 10 })
     const answering = kit.spawn<{ readonly replyTo: ActorRef<string> }>(
       Behaviors.receive(({ replyTo }) => {
@@ -221,7 +221,7 @@ describe('ManualClock', () => {
     expect(await asked).toBe('here')
   })
 
-  it('times out an ask only at its deadline in manual time while the test keeps advancing the clock', async () => {
+  it('times out an ask at its deadline on the manual clock, not after waitMs of real time, while the test advances the clock', async () => {
     await using kit = ActorTestKit.create({ waitMs: 1 })
     const silent = kit.spawn<{ readonly type: 'Ask' }>(Behaviors.ignore)
     let endedAtMs = 0

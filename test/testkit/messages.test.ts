@@ -45,7 +45,7 @@ function pinger(target: ReturnType<typeof echo>, way: string): Behavior<unknown>
 
 describe('message recording in TestCluster', () => {
   it.each(['self', 'adapter', 'ask'])(
-    'records senders across nodes, and lets intercept hold a reply addressed to %s',
+    'records the sender of a message across nodes, and lets intercept hold the reply (reply target: %s)',
     async (way) => {
       await using t = await TestCluster.start({ start })
       for (const node of t.nodes) {
@@ -80,7 +80,7 @@ describe('message recording in TestCluster', () => {
     expect(t.messages().filter((each) => 'from' in each)).toEqual([])
   })
 
-  it('records a stashed message to a singleton once, and a timer message as sent by the actor itself', async () => {
+  it('records a stashed message only once, and records a timer message as sent by the actor to itself', async () => {
     await using t = await TestCluster.start({ nodes: 1 })
     const { system } = t.nodes[0]
     const slow = Behaviors.setup<Command | 'Ready'>((context) => {
@@ -112,7 +112,7 @@ describe('message recording in TestCluster', () => {
     expect(() => t.messages({ too: 'sink' } as never)).toThrow('too')
   })
 
-  it('counts the bytes inside class instances toward its limit, and tolerates huge or unreadable messages', async () => {
+  it('counts bytes inside class instances toward its memory limit, and tolerates huge or unreadable messages', async () => {
     await using t = await TestCluster.start({ nodes: 1 })
     const sink = t.nodes[0].system.systemActorOf<unknown>(Behaviors.ignore, 'sink')
     const { proxy, revoke } = Proxy.revocable({}, {})
@@ -130,7 +130,7 @@ describe('message recording in TestCluster', () => {
     expect(t.messages()).toHaveLength(63)
   })
 
-  it('marks the reply to context.ask as Failed if its handler throws', async () => {
+  it('records the reply to context.ask with the outcome Failed if the asking actor throws while handling it', async () => {
     await using t = await TestCluster.start({ nodes: 1 })
     const shop = t.createProbe<ActorRef<object>>('shop')
     const buyer = Behaviors.setup<object>((context) => {
@@ -176,7 +176,7 @@ describe('message recording in TestCluster', () => {
 })
 
 describe('TestCluster.intercept', () => {
-  it('holds one message while later messages pass, and can deliver it repeatedly, even after the entity passivates', async () => {
+  it('holds one message while later messages pass, and can deliver it more than once, even after the entity is passivated', async () => {
     await using t = await TestCluster.start({ start })
     const probe = t.createProbe<string>('probe')
     const startedAt = t.clock.now
@@ -225,7 +225,7 @@ it.each<[string, (t: TestCluster) => Promise<unknown>]>([
   ['until', (t) => t.clock.until(() => false, '5s')],
   ['intercept', (t) => t.intercept({ type: 'Ping' })],
 ])(
-  "a failed wait in TestCluster reports the actor's exception and the most recent messages: %s",
+  "a wait that times out in TestCluster reports an actor's exception and the most recent messages (waiting on %s)",
   async (_, wait) => {
     await using t = await TestCluster.start({ nodes: 1, start })
     echo(t.nodes[0]).tell({ type: 'Throw' })
@@ -295,12 +295,12 @@ describe('message recording in testApp', () => {
   }
   it('records entity calls, entity sends and the messages of plain behaviors', () => records(false))
   it(
-    'records entity calls, entity sends and the messages of plain behaviors in real time',
+    'records entity calls, entity sends and the messages of plain behaviors when the app runs in real time',
     { tags: 'long', timeout: 60_000 },
     () => records(true),
   )
 
-  it('lets the retry of an intercepted call overtake the original, and applies the call only once', async () => {
+  it('lets the retry of a call overtake its intercepted first attempt, and applies the call only once', async () => {
     await using t = await testApp(app)
     const next = t.intercept({ to: 'account', type: 'add' })
     const call = t.client.account('a').add(5)

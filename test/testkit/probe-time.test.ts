@@ -31,7 +31,7 @@ const failureOf = async (work: Promise<unknown>): Promise<string> => {
 }
 
 describe('TestProbe with a manual clock', () => {
-  it('does not advance the clock if no duration is given', async () => {
+  it('does not advance the clock if an expectation is given no duration', async () => {
     await using f = fixture()
     later(f.kit, f.probe.ref, number(1), 1)
 
@@ -40,7 +40,7 @@ describe('TestProbe with a manual clock', () => {
     expect(f.kit.clock.monotonicMs()).toBe(0)
   })
 
-  it('advances the clock by up to the given duration, and stops when the message arrives', async () => {
+  it('advances the clock while it waits for a message, until the message arrives or the given duration has passed', async () => {
     await using f = fixture()
     later(f.kit, f.probe.ref, number(1), 30_000)
 
@@ -53,7 +53,7 @@ describe('TestProbe with a manual clock', () => {
     expect(f.kit.clock.monotonicMs()).toBe(90_000)
   })
 
-  it('shares one duration among all messages of receiveMessages', async () => {
+  it('applies the duration of receiveMessages to all messages together, not to each message', async () => {
     await using f = fixture()
     for (const at of [40, 80, 120]) later(f.kit, f.probe.ref, number(at), at)
 
@@ -72,7 +72,7 @@ describe('TestProbe with a manual clock', () => {
     expect(f.kit.clock.monotonicMs()).toBe(100)
   })
 
-  it('makes clock.expectNoMessageFor fail with its name if it receives a message', async () => {
+  it('clock.expectNoMessageFor fails, and names the probe, if a probe receives a message', async () => {
     await using f = fixture()
     const other = f.kit.createProbe<Message>()
     later(f.kit, other.ref, number(1), 10)
@@ -83,7 +83,7 @@ describe('TestProbe with a manual clock', () => {
     )
   })
 
-  it('fails expectTerminated while the actor runs, and advances the clock until it stops if given a duration', async () => {
+  it('expectTerminated fails if the actor is still running, but with a duration it advances the clock until the actor stops', async () => {
     await using f = fixture()
     const mortal = f.kit.spawn(
       Behaviors.setup<'stop'>((context) => {
@@ -103,7 +103,7 @@ describe('TestProbe with a manual clock', () => {
 })
 
 describe('TestProbe.within', () => {
-  it('lets the expectations inside advance the clock by at most its duration in total', async () => {
+  it('lets the expectations in its block advance the clock by at most its duration in total', async () => {
     await using f = fixture()
     for (const at of [40, 80, 120]) later(f.kit, f.probe.ref, number(at), at)
 
@@ -161,7 +161,7 @@ describe('TestProbe.within', () => {
     expect(f.probe.remaining).toBe(Infinity)
   })
 
-  it('cuts a final expectNoMessage short at the end of its duration, and passes', async () => {
+  it('passes if its block ends with a longer expectNoMessage, which it cuts short at its own time limit', async () => {
     await using f = fixture()
 
     await f.probe.within({ atLeast: '1s', atMost: '1s' }, () => f.probe.expectNoMessage('1h'))
@@ -259,7 +259,7 @@ describe('TestProbe in real time', () => {
     )
   })
 
-  it('lets a within block overrun its limit only if the block ends with expectNoMessage', async () => {
+  it('lets a within() block exceed its time limit only if the block ends with expectNoMessage', async () => {
     await using kit = ActorTestKit.create({ platform: nodePlatform() })
     const probe = kit.createProbe<string>()
     const late = () => new Promise<void>((resolve) => void setTimeout(resolve, 5))

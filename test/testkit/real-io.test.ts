@@ -148,7 +148,7 @@ it.each([
   ['never replies', 30, 1],
   ['streams without end', 30_000, 0],
 ])(
-  'a simulation stops waiting for a call through a saved reference to fetch if the server %s',
+  'a simulation does not wait forever for a request made through a previously saved reference to fetch (the server %s)',
   async (_, waitMs, warnings) => {
     using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     const { port } = await listen(

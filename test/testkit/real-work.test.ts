@@ -80,13 +80,17 @@ it.each<[string, () => Promise<unknown>]>([
   ['a missing file', () => readFile('/no/such/file').catch(() => 'missing')],
   ['import() of a source file', () => import('../processes/support/test-certificates.ts')],
   ['import() of a package', () => import('yaml')],
-])('real work in a simulation takes no virtual time: %s', { tags: 'long' }, async (_, work) => {
-  using warning = vi.spyOn(process, 'emitWarning')
-  const { outcome, tookMs } = await onNode(work)
-  expect(outcome).not.toBeInstanceOf(Error)
-  expect(tookMs).toBe(0)
-  expect(warning).not.toHaveBeenCalled()
-})
+])(
+  'real computation or I/O in a simulation takes no virtual time: %s',
+  { tags: 'long' },
+  async (_, work) => {
+    using warning = vi.spyOn(process, 'emitWarning')
+    const { outcome, tookMs } = await onNode(work)
+    expect(outcome).not.toBeInstanceOf(Error)
+    expect(tookMs).toBe(0)
+    expect(warning).not.toHaveBeenCalled()
+  },
+)
 
 it('a simulation waits for the reply of a worker thread without advancing virtual time', async () => {
   const source = `const { parentPort } = require('node:worker_threads')

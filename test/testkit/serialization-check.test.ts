@@ -129,7 +129,7 @@ describe('checkSerialization', () => {
     },
   )
 
-  it('names the message type and lists up to ten invalid fields', () => {
+  it('names the message type in its error, and lists at most ten unserializable fields', () => {
     const fields = Object.fromEntries(Array.from({ length: 12 }, (_, i) => [`f${i}`, Symbol('s')]))
 
     const lines = text({ type: 'Order', ...fields }).split('\n')

@@ -111,7 +111,7 @@ describe('TestCluster', () => {
     expect(await cluster.run(greeters.ask(a, b))).toBe('hello from b')
   })
 
-  it('downs the minority side of a partition, and readmits the node after a restart', async () => {
+  it('downs the minority node in a partition, and readmits that node after it restarts', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const { clock, network } = cluster
     const [a, b, c] = cluster.nodes
@@ -168,7 +168,7 @@ describe('TestCluster', () => {
     expect([...outcomes].toSorted()).toEqual(['', '1', '1,2', '1,2,3'])
   })
 
-  it('never settles the asks of a crashed node, not even with a timeout', async () => {
+  it('never settles an ask that a node started before it crashed, not even with a timeout error', async () => {
     const greeters = new Greeters()
     await using cluster = await TestCluster.start({ nodes: 2, start: greeters.start })
     const [a, b] = cluster.nodes
@@ -265,7 +265,7 @@ describe('error reporting of TestCluster', () => {
     )
   })
 
-  it('summarizes the member views when clock.until times out in a large cluster', async () => {
+  it('lists the membership views of only ten nodes when clock.until times out in a larger cluster', async () => {
     const cluster = await TestCluster.start({ nodes: 12 })
 
     const waiting = cluster.clock.until(() => false, '1s', 'the end of the world')
@@ -285,7 +285,7 @@ describe('error reporting of TestCluster', () => {
     expect(() => b.cluster).toThrow('node b is not running')
   })
 
-  it('rejects whileRunning with NODE_IS_DOWN if the node crashes during the wait', async () => {
+  it("rejects a node's whileRunning() promise with NODE_IS_DOWN if the node crashes during the wait", async () => {
     const greeters = new Greeters()
     await using cluster = await TestCluster.start({ nodes: 3, start: greeters.start })
     const [a, b, c] = cluster.nodes

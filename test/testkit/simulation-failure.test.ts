@@ -75,7 +75,7 @@ describe('failure handling of a simulation', () => {
     expect(message).toContain('b sees a:2551 Up, b:2551 Up')
   })
 
-  it('reports the messages that application actors received, without changing the trace hash', async () => {
+  it("reports the messages that application actors received, and tracing them does not change the run's trace hash", async () => {
     const story: SimulationBody = async ({ nodes: [a, b], clock }) => {
       const counter = Behaviors.receive<Add>(({ replyTo }) => {
         replyTo.tell('Added')
@@ -100,7 +100,7 @@ describe('failure handling of a simulation', () => {
     expect(failed.traceHash).toBe(traceHash)
   })
 
-  it('still reports a fault that was followed by 100 messages, and shows only 20 of the messages', async () => {
+  it('still reports a fault that was followed by 100 messages, and shows only 20 of those messages', async () => {
     const failed = await runSimulation(
       17,
       { nodes: 2 },
@@ -217,7 +217,7 @@ describe('the scenario of a failed simulation', () => {
   }
 
   it(
-    'shrinks to one fault and one operation, and replays from its file with the same steps',
+    'is shrunk to the one fault and one operation that cause the failure, and replays identically from its file',
     { tags: 'long' },
     async () => {
       const options = { nodes: 3 }

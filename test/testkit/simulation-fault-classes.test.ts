@@ -129,7 +129,7 @@ describe('simulated network faults', () => {
 })
 
 describe('simulated machine faults', () => {
-  it('slow() delays the scheduled tasks of that node only, until it is undone', async () => {
+  it('slow() delays the scheduled tasks of only the slowed node, until the fault is undone', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     const [a, b] = cluster.nodes
     const turn = async (node: typeof a): Promise<number> => {
@@ -239,7 +239,7 @@ describe('simulated disk faults', () => {
   })
 })
 
-describe('fault plans beyond the default fault kinds', () => {
+describe('fault plans with the non-default kinds of faults', () => {
   const nodes = ['a', 'b', 'c', 'd', 'e']
 
   it('faults.plan includes each kind of fault for some seeds and omits it for others', () => {
@@ -295,7 +295,7 @@ describe('fault plans beyond the default fault kinds', () => {
     expect(seen).toEqual([true, false, true, false, true, false, true, false, false])
   })
 
-  it('a Swizzle fault isolates nodes one after another, and reconnects them in the order given by mends', async () => {
+  it('a Swizzle fault isolates nodes one after another, and reconnects them in the order of its `mends` list', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const { clock, network } = cluster
     const plan: FaultPlan = {
@@ -314,7 +314,7 @@ describe('fault plans beyond the default fault kinds', () => {
     expect(seen).toEqual(['a', 'ab', 'a', '', ''])
   })
 
-  it('a plan with healsCoreOnly ends with only a core majority running, which forms a cluster', async () => {
+  it('a plan with healsCoreOnly leaves only a chosen majority of the nodes running, and they form a cluster', async () => {
     await using cluster = await TestCluster.start({ nodes: 5 })
     const plan = faults.plan(new KeyedRandom(2), { nodes, duration: '5s', healsCoreOnly: true })
     const { core = [] } = plan

@@ -71,25 +71,28 @@ describe('faults.plan', () => {
     expect(new Set(groups.map(({ length }) => length))).toEqual(new Set([2, 3]))
   })
 
-  it('keeps the existing faults when count is increased by one', () => {
+  it('keeps the same first ten faults when its `count` option is raised from 10 to 11', () => {
     const ten = faults.plan(new KeyedRandom(3), { nodes, kinds: ['Slow', 'OneWayCut'], count: 10 })
     const more = faults.plan(new KeyedRandom(3), { nodes, kinds: ['Slow', 'OneWayCut'], count: 11 })
 
     expect(more.faults).toEqual(expect.arrayContaining([...ten.faults]))
   })
 
-  it.each([[['a']], [['a', 'b']]])('crashes one node at a time in the small cluster %j', (few) => {
-    const { faults: crashes } = faults.plan(new KeyedRandom(1), {
-      nodes: few,
-      kinds: ['Crash'],
-      count: 10,
-    })
+  it.each([[['a']], [['a', 'b']]])(
+    'crashes only one node at a time in a cluster of one or two nodes: %j',
+    (few) => {
+      const { faults: crashes } = faults.plan(new KeyedRandom(1), {
+        nodes: few,
+        kinds: ['Crash'],
+        count: 10,
+      })
 
-    expect(crashes.length).toBeGreaterThan(0)
-    for (const { atMs } of crashes) {
-      expect(crashes.filter((each) => each.atMs <= atMs && atMs <= endOf(each))).toHaveLength(1)
-    }
-  })
+      expect(crashes.length).toBeGreaterThan(0)
+      for (const { atMs } of crashes) {
+        expect(crashes.filter((each) => each.atMs <= atMs && atMs <= endOf(each))).toHaveLength(1)
+      }
+    },
+  )
 })
 
 describe('faults.play', () => {
@@ -156,7 +159,7 @@ describe('faults.play', () => {
     await cluster.clock.until(() => cluster.isFormed())
   })
 
-  it('ends with the network healed and all nodes running, even after faults from outside the plan', async () => {
+  it('ends with the network healed and all nodes running, even if the test injected faults outside the plan', async () => {
     await using cluster = await TestCluster.start({ nodes: 2 })
     cluster.network.cutOneWay('b', 'a')
     cluster.nodes[0].crash()

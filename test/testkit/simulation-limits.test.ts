@@ -11,7 +11,7 @@ it('a simulation that exceeds virtualTimeMax fails with NEVER_SETTLES and names 
   })
 })
 
-it('an ask in a simulation can defer starting its timer, as in production, and still times out', async () => {
+it('an ask in a simulation still times out when the start of its timer is deferred, as it is in production', async () => {
   const { error } = await runSimulation(1, { nodes: 1 }, async ({ nodes: [{ system }], clock }) => {
     const silent = system.systemActorOf(
       Behaviors.receive(() => Behaviors.same),

@@ -154,7 +154,7 @@ describe('a simulated link', () => {
     expect([during, ends.drains]).toEqual([0, 1])
   })
 
-  it('delivers nothing to a node that has crashed, and resets the other end', async () => {
+  it('delivers nothing to a node that has crashed, and reports a connection reset to the sender', async () => {
     const ends = await new Ends().opened()
 
     ends.send(1)
@@ -189,7 +189,7 @@ describe('faults of a simulated network', () => {
     expect(network.isCut('d', 'c')).toBe(true)
   })
 
-  it('are all removed by heal(), after which their own undo functions have no effect', () => {
+  it("are all removed by heal(), and calling a removed fault's undo function later has no effect", () => {
     const { network } = new World(1)
     const before = network.cutOneWay('a', 'b')
     network.heal()

@@ -25,7 +25,7 @@ describe('the scheduling of several ready actors in a simulation', () => {
     expect(await order(1, false)).toBe('x1 x2 y1 y2 z1 z2')
   })
 
-  it('varies by seed with drawsTurns, but keeps the message order of each actor', async () => {
+  it('varies by seed when the drawsTurns option is set, while each actor still gets its messages in order', async () => {
     const orders = new Set<string>()
     for (let seed = 1; seed <= 30; seed++) orders.add(await order(seed, true))
 
@@ -37,7 +37,7 @@ describe('the scheduling of several ready actors in a simulation', () => {
     }
   })
 
-  it('is deterministic for a given seed with drawsTurns', async () => {
+  it('is the same for a given seed when the drawsTurns option is set', async () => {
     const play = () =>
       runSimulation(7, { nodes: 3, drawsTurns: true }, ({ clock }) => clock.advance('10s'))
     const [first, second] = [await play(), await play()]

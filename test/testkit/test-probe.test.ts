@@ -54,7 +54,7 @@ describe('TestProbe', () => {
     expect(f.probe.received).toEqual([0, 1, 2, 3, 4, 5].map(number))
   })
 
-  it('reports the expected and actual message, their differences, and the earlier and waiting messages on failure', async () => {
+  it('reports on failure the expected and actual message, their differences, and the messages received before and after', async () => {
     await using f = fixture()
     f.probe.ref.tell(number(1))
     f.probe.ref.tell(number(2))
@@ -109,7 +109,7 @@ describe('TestProbe', () => {
     ])
   })
 
-  it('lists at most ten earlier and ten waiting messages on failure', async () => {
+  it('lists on failure at most ten of the earlier messages and ten of the messages still queued', async () => {
     await using f = fixture()
     for (let i = 0; i < 30; i++) f.probe.ref.tell(number(i))
     await f.probe.receiveMessages(15)
@@ -133,7 +133,7 @@ describe('TestProbe', () => {
     await f.probe.expectMessage(number(5))
   })
 
-  it('fails after waitMs of real time if no message arrives while the clock is stopped', async () => {
+  it('fails after waitMs of real time if no message arrives and the manual clock is not advanced', async () => {
     await using f = fixture()
 
     expect(await failureOf(f.probe.expectMessage())).toBe(
@@ -294,7 +294,7 @@ describe('TestProbe.fishForMessage', () => {
     ['59m', 10_000, 'found'],
     ['2h', 7_200, 'only others arrived for an hour or more, 7200 in all'],
   ] as const)(
-    'gives up only after both an hour and 7,200 ignored messages: %s and %i messages give "%s"',
+    'gives up only once an hour has passed and 7,200 messages were ignored (elapsed: %s; messages: %i; outcome: %s)',
     async (time, others, outcome) => {
       await using kit = ActorTestKit.create({ waitMs: 30_000 })
       const probe = kit.createProbe<number>()
@@ -311,7 +311,7 @@ describe('TestProbe.fishForMessage', () => {
     },
   )
 
-  it('shares one timeout among all the messages that it inspects', async () => {
+  it('applies its timeout to all inspected messages together, not to each message', async () => {
     await using f = fixture()
     for (const at of [40, 80, 120]) later(f.kit, f.probe.ref, number(at), at)
 

@@ -61,7 +61,7 @@ it('virtualGlobals gives a handler the wall clock of its node, and cancels its t
     expect(years).toEqual([2025, 2025])
   }))
 
-it('checkSimulation reports the failing seed with a replay hint that names no test runner', async () => {
+it('checkSimulation reports the failing seed with a replay hint that does not depend on a particular test runner', async () => {
   const check = checkSimulation('fails', { nodes: 1, shrinkRunsMax: 0 }, async ({ seed }) => {
     if (seed === 2) throw new Error('wrong total')
   })

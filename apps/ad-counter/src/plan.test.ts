@@ -17,7 +17,7 @@ describe("the ad counter's request plan", () => {
     expect(new Set(plan.map(({ client }) => client))).toEqual(new Set(options.clients))
   })
 
-  it('in the offline round, takes two clients offline at the start, and reconnects one midway and one after the last request', () => {
+  it('for the offline round starts with two clients offline; one reconnects midway, and the other after the last request', () => {
     const plan = offlinePlan(options)
     const [first, second] = plan
     const back = plan.flatMap((step, at) => (step.type === 'GoOnline' ? [[step.client, at]] : []))
@@ -31,7 +31,7 @@ describe("the ad counter's request plan", () => {
   })
 
   it.each([1, 2, 3])(
-    'with %d clients, reconnects every offline client and leaves at least one client online, even with few requests',
+    'reconnects every client that it takes offline, and always leaves one client online (client count: %d)',
     (count) => {
       const clients = options.clients.slice(0, count)
       for (const requests of [0, 1, 2, 10]) {

@@ -64,7 +64,7 @@ const counted = (...counts: number[]): Played => ({
 })
 
 describe("the ad counter's round report", () => {
-  it('totals the views that were shown, counted and over the limit', () => {
+  it("totals the ad views that were shown, counted, and shown beyond an ad's view limit", () => {
     expect(roundReport(round, played)).toMatchObject({
       requests: 5,
       shown: 4,
@@ -95,7 +95,7 @@ describe("the ad counter's round report", () => {
       { lost: 0, replicasAgree: false },
     ],
     ['a client that goes on', { ...played, allStopped: false }, { allStopped: false }],
-  ])('marks the round as FAILED for a violated guarantee: %s', (_what, broken, expected) => {
+  ])('is marked FAILED when a guarantee is violated: %s', (_what, broken, expected) => {
     expect(roundReport(round, broken)).toMatchObject(expected)
     expect(isAsPromised(whole(broken))).toBe(false)
     expect(roundAccount(roundReport(round, broken), 2)).toContain('FAILED')

@@ -6,7 +6,7 @@ describe('fnv1a32', () => {
     ['', 0x811c9dc5],
     ['a', 0xe40c292c],
     ['foobar', 0xbf9cf968],
-  ])('returns the published hash of %j', (text, hash) => {
+  ])('matches the published test vector for %j', (text, hash) => {
     expect(fnv1a32(text)).toBe(hash)
   })
 

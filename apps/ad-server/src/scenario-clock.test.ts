@@ -7,7 +7,7 @@ it('ScenarioClock advances `speed` times as fast as real time from its start', (
   expect([clock.at(1_000), clock.at(2_000), clock.at(0)]).toEqual([500_000, 560_000, 440_000])
 })
 
-it('ScenarioClock.realDurationOf divides a duration by the speed, but not below the given minimum', () => {
+it("ScenarioClock.realDurationOf divides a duration by the clock's speed, and returns at least the given minimum", () => {
   const clock = new ScenarioClock({ ...realTime, speed: 600 })
 
   expect(clock.realDurationOf(300_000)).toBe(500)

@@ -8,10 +8,13 @@ it.each([
   ['', true],
   ['true', true],
   ['false', false],
-])('readyWhenCutOff reads AD_READY_WHEN_CUT_OFF=%s as %s', (text, isReady) => {
-  vi.stubEnv('AD_READY_WHEN_CUT_OFF', text)
-  expect(readyWhenCutOff()).toBe(isReady)
-})
+])(
+  'readyWhenCutOff() parses the environment variable AD_READY_WHEN_CUT_OFF=%s as %s',
+  (text, isReady) => {
+    vi.stubEnv('AD_READY_WHEN_CUT_OFF', text)
+    expect(readyWhenCutOff()).toBe(isReady)
+  },
+)
 
 it('readyWhenCutOff throws an error that names AD_READY_WHEN_CUT_OFF if its value is not true or false', () => {
   vi.stubEnv('AD_READY_WHEN_CUT_OFF', 'no')

@@ -50,7 +50,7 @@ describe('eventsBetween', () => {
     ])
   })
 
-  it('sets previousStatus on MemberRemoved, and isReplaced if a new incarnation has the same address', () => {
+  it("gives a MemberRemoved event the member's previousStatus, and sets isReplaced if a new incarnation has its address", () => {
     const before = view([member('a', 'Up'), member('b', 'Exiting'), member('c', 'Down')])
     const after = view([member('a', 'Up'), member('c', 'Joining', 'again')])
 

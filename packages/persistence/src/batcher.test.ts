@@ -2,7 +2,7 @@ import { setImmediate as turn } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import { Batcher } from './batcher.ts'
 
-it('Batcher groups items that arrive during a batch, and rejects a waiting item that has timed out without sending it', async () => {
+it('Batcher rejects an item that times out while waiting for the running batch, and does not send that item', async () => {
   const batches: (readonly string[])[] = []
   let now = 0
   let resume: (() => void) | undefined
@@ -27,7 +27,7 @@ it('Batcher groups items that arrive during a batch, and rejects a waiting item 
   expect(await Promise.all([first, ...rest])).toEqual(batches.flat())
 })
 
-it('Batcher sends an item whose timeout passed only because the process was paused', async () => {
+it('Batcher still sends an item whose timeout expired only because the process was paused', async () => {
   let now = 0
   const batcher = new Batcher<string, string>({
     run: async (items) => items,
@@ -69,7 +69,7 @@ it('Batcher sends the first item immediately, and collects later items until the
   expect(timers.size).toBe(0)
 })
 
-it('Batcher stops waiting for a slow batch when the linger timer fires, the next batch is full, or drain() is called', async () => {
+it('Batcher sends the next batch before a slow batch ends if the linger timer fires, the batch is full or drain() is called', async () => {
   const { batcher, batches, timers, add } = lingering()
   for (const item of [1, 2, 3]) await add(item)
   expect(timers.size).toBe(1)
@@ -82,7 +82,7 @@ it('Batcher stops waiting for a slow batch when the linger timer fires, the next
   expect(timers.size).toBe(0)
 })
 
-it('Batcher, when idle, sends the first 32 items of a burst as their own batch and the rest afterward', async () => {
+it('an idle Batcher sends the first 32 items of a burst as one batch, and the remaining items as the next batch', async () => {
   const { batches, ends, add } = lingering()
   await add(...Array.from({ length: 100 }, () => 0))
   ends[0]?.()

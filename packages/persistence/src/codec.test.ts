@@ -50,14 +50,14 @@ describe('jsonCodec options and errors', () => {
     })
   })
 
-  it('with `writes: 1`, still decodes version 2, so that the next release can be rolled back', () => {
+  it('with `writes: 1`, still decodes a version 2 value, so that a release that writes version 2 can be rolled back', () => {
     const after = jsonCodec<Seat>({ upcasters }).encode({ customer: 'ann', channel: 'till' })
 
     expect(after.version).toBe(2)
     expect(jsonCodec<Seat>({ upcasters, writes: 1 }).decode(after).channel).toBe('till')
   })
 
-  it('with `writes: 1`, refuses to encode a value that the upcasters would change when it is decoded', () => {
+  it('with `writes: 1`, refuses to encode a value that would come back changed after decoding and upcasting', () => {
     const forgetful = [(older: Seat) => ({ ...older, channel: 'web' })]
     const codec = jsonCodec<Seat>({ upcasters: forgetful, writes: 1 })
 
@@ -78,7 +78,7 @@ describe('jsonCodec options and errors', () => {
     )
   })
 
-  it('with `writes: 1`, converts a value to the older shape with `downcast`, and throws if that changes the value', () => {
+  it('with `writes: 1`, stores the result of `downcast`, and throws if upcasting that result does not restore the value', () => {
     const options: JsonCodecOptions<{ readonly names: readonly string[] }> = {
       upcasters: [(older: { name: string }) => ({ names: older.name.split(' ') })],
       downcast: ({ names }) => ({ name: names.join(' ') }),

@@ -14,7 +14,7 @@ describe('KeyedRandom', () => {
     expect(all(5)).not.toEqual(all(6))
   })
 
-  it('gives a fork the same sequence regardless of draws from its parent or from other forks', () => {
+  it('gives a forked generator the same sequence, however many numbers its parent or other forks have drawn', () => {
     const plain = new KeyedRandom(1)
     const busy = new KeyedRandom(1)
     busy.next()
@@ -26,7 +26,7 @@ describe('KeyedRandom', () => {
     expect(draws(busy.fork('losses'))).toEqual(draws(plain.fork('losses')))
   })
 
-  it('gives a new sequence to each further fork with the same purpose', () => {
+  it('gives a different sequence to each generator that is forked with the same name', () => {
     const random = new KeyedRandom(1)
 
     const first = draws(random.fork('x'))
@@ -36,7 +36,7 @@ describe('KeyedRandom', () => {
     expect(first).not.toEqual(draws(random))
   })
 
-  it('does not confuse nested forks with a single fork whose name imitates their path', () => {
+  it("gives fork('a').fork('b') a different sequence from a single fork whose name imitates that path", () => {
     const a = new KeyedRandom(1).fork('a').fork('b')
     const b = new KeyedRandom(1).fork('a:0/1:b')
 

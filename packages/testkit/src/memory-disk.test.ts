@@ -65,7 +65,7 @@ describe('MemoryDisk', () => {
     expect(textOf(await disk.read('a'))).toBe('kept')
   })
 
-  it('after a seeded crash, holds the old or new content of a pending replace, and any prefix of a pending append', async () => {
+  it('after a crash, holds the old or new content for an unfinished replace(), and any prefix for an unfinished append()', async () => {
     const replaced = new Set<string | undefined>()
     const appended = new Set<string | undefined>()
     for (let seed = 0; seed < 60; seed++) {

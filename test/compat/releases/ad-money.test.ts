@@ -121,7 +121,7 @@ function crashesOf(killed: Side, other: Side) {
 
 // The tests mostly wait.
 describe.concurrent(
-  "the ad server's spend across the latest release and the current code",
+  "the ad server's spend when nodes switch between the latest release and the current code",
   { timeout: 400_000 },
   () => {
     afterAll(close)
@@ -141,7 +141,7 @@ describe.concurrent(
     })
 
     for (const { killed, other, isIdle, state } of crashesOf('current', 'released'))
-      it(`is charged by a surviving ${other} node after a ${killed} node crashes while ${state}`, async ({
+      it(`is recovered by a surviving ${other} node, to within about a second of traffic, after a ${killed} node crashes while ${state}`, async ({
         expect,
       }) => {
         const cluster = await openCluster(expect)
@@ -152,7 +152,7 @@ describe.concurrent(
       })
 
     for (const { killed, other, isIdle, state } of crashesOf('released', 'current'))
-      it(`is charged by a new ${other} node after all ${killed} nodes crash while ${state}`, async ({
+      it(`is recovered by a new ${other} node, to within about a second of traffic, after all ${killed} nodes crash while ${state}`, async ({
         expect,
       }) => {
         const cluster = await openCluster(expect)

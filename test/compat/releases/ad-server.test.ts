@@ -90,7 +90,7 @@ describe.each(COMPARED_APPS)('the ad server of release %s', (release) => {
   const { released, current } = sidesOf(release)
 
   it(
-    'keeps its routes, errors, metrics, catalog and spend in an upgrade, and its catalog and spend in a rollback',
+    'keeps its HTTP API, metrics, catalog and spend when it is upgraded to the current code',
     { timeout: 400_000 },
     async () => {
       const store = await newStore('folder')
@@ -127,7 +127,7 @@ describe.each(COMPARED_APPS)('the ad server of release %s', (release) => {
   )
 
   it(
-    'forms one cluster with a current node, which keeps the spend and serves ads after the old node stops',
+    'forms one cluster with a node on the current code, which keeps the spend and serves ads after the old node stops',
     { timeout: 400_000 },
     async () => {
       const store = await newStore('PostgreSQL')
@@ -161,7 +161,7 @@ describe.each(COMPARED_APPS)('the ad server of release %s', (release) => {
   )
 
   it(
-    'has no --json field that the current version lacks, and the current version keeps the exit codes 1 and 2',
+    'prints only --json fields that the current version also prints',
     { timeout: 400_000 },
     async () => {
       async function run({ checkout, project }: Side, flags: string) {

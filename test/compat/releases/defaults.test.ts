@@ -5,10 +5,10 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { troupeStart } from '../../processes/support/troupe-command.ts'
 import { newStore, patienceOf, sidesOf } from './sides.ts'
 
-describe('three nodes of release 0.8.0 on PostgreSQL', () => {
+describe("a three-node cluster on PostgreSQL that is upgraded from release 0.8.0 to `defaults: '0.9'`", () => {
   const { released, current } = sidesOf('0.8.0')
 
-  it("are upgraded to `defaults: '0.9'` under traffic, and a further deploy loses no job of a router pool", async () => {
+  it('serves requests throughout, and loses no message queued in a router pool during its next rolling deploy', async () => {
     const variables = { TROUPE_STORE: await newStore('PostgreSQL'), ...patienceOf('0.8.0') }
     async function start(side: typeof current) {
       copyFileSync(join(import.meta.dirname, 'defaults-app.ts'), join(side.project, 'app.ts'))

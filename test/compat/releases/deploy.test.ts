@@ -37,7 +37,7 @@ describe.each(COMPARED_APPS)('an app on release %s', (release) => {
   const { released, current } = sidesOf(release)
 
   it(
-    'loses and repeats no message in a rolling upgrade that is rolled back once',
+    'loses no message and handles none twice in a rolling upgrade that is rolled back once and then repeated',
     { timeout: 400_000 },
     async () => {
       const store = await newStore('PostgreSQL')
@@ -92,7 +92,7 @@ describe.each(COMPARED_APPS)('an app on release %s', (release) => {
   )
 
   it.each(['folder', 'PostgreSQL'] as const)(
-    "keeps its data and pending work when the released and current versions take over from each other's crashes: %s",
+    'keeps its data and pending work when it crashes, restarts on the current code, crashes again and is rolled back: %s',
     { timeout: 400_000 },
     async (kind) => {
       const store = await newStore(kind)

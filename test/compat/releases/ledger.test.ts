@@ -11,10 +11,10 @@ import { troupeStart } from '../../processes/support/troupe-command.ts'
 import type app from './ledger-app.ts'
 import { newStore, patienceOf, sidesOf } from './sides.ts'
 
-describe('three nodes of release 0.9.0 on PostgreSQL', () => {
+describe("a three-node cluster on PostgreSQL that is upgraded from release 0.9.0 to `defaults: '0.10'`", () => {
   const { released, current } = sidesOf('0.9.0')
 
-  it("are upgraded to `defaults: '0.10'` under traffic, and a further deploy repeats no work and logs how many jobs it drops", async () => {
+  it('handles no request twice in its next rolling deploy, and logs exactly how many queued actor messages it drops', async () => {
     const [store, token] = [await newStore('PostgreSQL'), 'token-of-the-ledger-test']
     const pool = postgresPool(store)
     onTestFinished(() => pool.end())

@@ -123,7 +123,7 @@ describe.each(COMPARED_APPS)('the HTTP gateway compared with release %s', (relea
   afterAll(() => Promise.all([old?.stop('SIGKILL'), next?.stop('SIGKILL')]))
 
   it.each(ROUTES.filter(({ since = '0.2.0' }) => isAtLeast(release, since)))(
-    'still responds with $reply to $request, and includes every field and header of the release',
+    'responds to $request with $reply, and still includes every field and header that the release returned',
     async (route) => {
       const compare = async () => {
         const [before, now] = await Promise.all([send(old, route), send(next, route)])
@@ -149,7 +149,7 @@ describe.each(COMPARED_APPS)('the HTTP gateway compared with release %s', (relea
     expectKept(before, await metrics(next), 'metrics')
   })
 
-  it("returns errors that the release's client turns into UserError and TroupeError", async () => {
+  it('returns errors that the released client converts to UserError and TroupeError', async () => {
     const box = next.client.box('a')
     await expect(box.refuse('sold out')).rejects.toMatchObject({
       name: 'UserError',
@@ -166,7 +166,7 @@ describe.each(COMPARED_APPS)('the HTTP gateway compared with release %s', (relea
     'status --json',
     ...(hasRows(release) ? ['work --type clerk --json', 'inspect box a --raw'] : []),
   ])(
-    'the released and the current CLI both print all released fields for `troupe %s`',
+    '`troupe %s` still prints every field that it printed in the release, with both the released and the current CLI',
     async (line) => {
       async function printed({ project, checkout }: Side, { url }: AppNode) {
         const args = [...line.split(' '), '--url', url, '--token', TOKEN]

@@ -127,7 +127,7 @@ describe.each(Object.values(sidesOf('0.7.0')))(
       expect(calls).toEqual([['POST', 'Bearer key', '[2]']])
     })
 
-    it('troupe call, inspect and data print the same output and exit codes against troupe dev', async () => {
+    it('troupe call, troupe inspect and troupe data keep their output and exit codes when used with troupe dev', async () => {
       write('.env', 'MAIL=file\nREGION=file')
       const remote = await dev(['--nodes', '2'], { REGION: 'shell' })
       const call = (...args: string[]) => remote('call', 'shop', 'a', ...args)
@@ -143,7 +143,7 @@ describe.each(Object.values(sidesOf('0.7.0')))(
         .toEqual(success('The replicas agree.'))
     })
 
-    it('launch() runs a preloaded agent only once per node, and an env file that the app loads wins over envFile', async () => {
+    it('launch() runs a script preloaded through NODE_OPTIONS once per node, and an env file loaded by the app overrides envFile', async () => {
       const [port] = await freePorts(1)
       write('.env', 'MAIL=live')
       write('.env.local', 'MAIL=sandbox')
@@ -168,7 +168,7 @@ describe.each(Object.values(sidesOf('0.7.0')))(
       expect(readFileSync(join(folder, 'seen'), 'utf8')).toBe('undefined;')
     })
 
-    it('troupe dev runs with an inspector port and V8 coverage, and then writes no compile cache', async () => {
+    it('troupe dev works with an inspector port and NODE_V8_COVERAGE, and writes no compile cache in that case', async () => {
       const [port] = await freePorts(1)
       const TMPDIR = join(folder, 'tmp')
       mkdirSync(TMPDIR)

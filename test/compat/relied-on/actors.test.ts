@@ -12,7 +12,7 @@ function compute(ms: number): void {
   for (const end = performance.now() + ms; performance.now() < end;);
 }
 
-it('an actor handles 20 messages sent just before system.terminate(), even after earlier slow messages', async () => {
+it('an actor handles all 20 messages sent just before system.terminate(), even if its earlier messages were slow', async () => {
   const written: number[] = []
   const writer = Behaviors.receive<number | { replyTo: ActorRef<'Done'> }>((message) => {
     compute(typeof message === 'number' ? 0.3 : 60)
@@ -30,7 +30,7 @@ it('an actor handles 20 messages sent just before system.terminate(), even after
 })
 
 it(
-  "a watcher gets each of 4,500 remote actors' last message before that actor's Terminated signal",
+  "a watcher of 4,500 remote actors gets each actor's last message before that actor's Terminated signal",
   { tags: 'long' },
   async () => {
     await using t = await TestCluster.start({ nodes: 2 })
@@ -80,7 +80,7 @@ it('a topic delivers each message in order to a subscriber on another node, and 
   })
 })
 
-it('nodes connect when tls.ca holds a whole chain and their certificates come from different authorities in it', async () => {
+it('nodes connect when tls.ca holds a certificate chain and their certificates come from different authorities in that chain', async () => {
   const root = certificateAuthority('root')
   const division = root.delegate('division')
   const own = division.delegate('cluster')

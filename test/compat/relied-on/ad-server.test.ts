@@ -12,7 +12,7 @@ import {
 const SHOES = scenarioOf(campaignOf('shoes'))
 const MIDNIGHT_MS = Date.UTC(2026, 0, 2)
 
-it("a served ad appears in the campaign's spend within two seconds, and its click in the report within eleven", async () => {
+it("a served ad appears in the campaign's spend within two seconds, and its click appears in the report within 11 seconds", async () => {
   const { admin, get, serve, wait } = await startAds(SHOES)
   get(serve().clickUrl)
 
@@ -55,7 +55,7 @@ it.each([
   ['a landing page', 1_000, { landingUrl: 'https://new.example/' }],
   ['a floor', 0, { floorMicros: 2e6 }],
 ])(
-  'an edit of %s reaches all ad slots within two seconds, even %i ms after all bids have changed',
+  'a change to %s reaches all ad slots within two seconds, even if all bids changed %i ms earlier',
   { tags: 'long' },
   async (_, afterMs, edit) => {
     const catalogOf = (

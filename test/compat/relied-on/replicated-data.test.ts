@@ -57,7 +57,7 @@ async function cluster(
   return { t, disks, data: (i: number) => DistributedData.get(t.nodes[i]!.system) }
 }
 
-it('an expired ORSet can be restored by merging its saved state, and keeps the elements added with it', async () => {
+it('an expired ORSet can be restored by merging its saved state, and also keeps an element added in the same update', async () => {
   const Cart = ORSetKey.create<string>('cart')
   const { t, data } = await cluster({ expireAfterMs: { cart: 10_000 } })
   let saved: Uint8Array = new Uint8Array()
@@ -114,7 +114,7 @@ it('subscribing before the durable store has loaded does not bring an expired ke
   expect([...data(0).keys()]).toEqual([])
 })
 
-it('grantOnDemand works through a Proxy around DistributedData', async () => {
+it('grantOnDemand works when it is passed a Proxy that wraps DistributedData', async () => {
   const calls = new Set<string | symbol>()
   const traced = (data: DistributedData) =>
     new Proxy(data, {
@@ -133,7 +133,7 @@ it('grantOnDemand works through a Proxy around DistributedData', async () => {
   end()
 })
 
-it("a leaving node's BoundedCounter rights pass to the youngest node when all nodes use grantOnDemand", async () => {
+it("a leaving node's share of a BoundedCounter (its rights) passes to the youngest node if all nodes use grantOnDemand", async () => {
   const t = await TestCluster.start({
     start: ({ system }) => void grantOnDemand(DistributedData.get(system), Stock),
   })
@@ -149,7 +149,7 @@ it.each([
   ['the default supervision', undefined],
   ['a backoff of its own', SupervisorStrategy.restartWithBackoff({ minMs: 50, maxMs: 500 })],
 ])(
-  'a subscriber that throws during an outage gets the current value soon after the outage, with %s',
+  'a subscriber to replicated data that throws during an outage gets the current value soon afterward (supervision: %s)',
   async (_, strategy) => {
     let [isDown, applied] = [true, '']
     const Pricer = actor<{ value: { value?: string } }>('pricer', ({ data }) => {
@@ -176,7 +176,7 @@ it.each([
 )
 
 it(
-  'a BoundedCounter restored from a backup sells nothing twice if a node with newer data starts within pruneAfterMs',
+  'a BoundedCounter restored from a backup is not overspent if a node with newer data starts within pruneAfterMs',
   { tags: 'long' },
   async () => {
     const { t, disks, data } = await cluster()

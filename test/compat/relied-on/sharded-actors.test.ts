@@ -66,7 +66,7 @@ it("after a sharded actor throws, its resource's close() can flush the stash, an
   expect({ charged, written }).toEqual({ charged: [1, 2], written: [1, 2] })
 })
 
-it('a sharded actor under SupervisorStrategy.stop drops the messages queued behind the failed one', async () => {
+it('a sharded actor under SupervisorStrategy.stop drops the messages that are queued behind the message on which it throws', async () => {
   const done: string[] = []
   const steps = Behaviors.receive<string>((step) => {
     if (step === 'charge') throw new Error('declined')
@@ -81,7 +81,7 @@ it('a sharded actor under SupervisorStrategy.stop drops the messages queued behi
   expect(done).toEqual(['reserve'])
 })
 
-it("a sharded actor's tick loop through context.self is not duplicated after the actor throws", async () => {
+it('a sharded actor that schedules ticks to itself has only one tick loop after it throws and starts again', async () => {
   let ticks = 0
   await using app = await started(() =>
     Behaviors.setup<'Tick' | 'Fail' | 'Start'>((context) => {

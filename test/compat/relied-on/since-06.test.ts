@@ -45,7 +45,7 @@ it('generic helper functions over App, Client and RequiredDeps compile and run',
   expect(await local(t.client)('a').add(2)).toBe(2)
 })
 
-it('code can read the name of both a plain entity and a `{ type }` entry in App.entities', () => {
+it("code can read an entity's name from App.entities, whether the entry is a plain entity or a `{ type }` object", () => {
   const namesOf = ({ entities }: App): string[] =>
     Object.values(entities).map((entry) => ('type' in entry ? entry.type.name : entry.name))
   const entities = { counter, echo: { type: Echo, role: 'worker' } }
@@ -66,7 +66,7 @@ it('a testApp node has only the roles in its settings, even if a role contains a
   })
 })
 
-it('the parameter and return types of defineApp can be used as those of a general App', () => {
+it('Parameters<typeof defineApp> and ReturnType<typeof defineApp> work in helpers that handle any App', () => {
   const untyped = JSON.parse('{ "name": "loaded", "entities": {} }')
   const appWith = (options: Partial<Parameters<typeof defineApp>[0]>): App =>
     defineApp({ name: 'made', entities: {}, ...options })
@@ -77,7 +77,7 @@ it('the parameter and return types of defineApp can be used as those of a genera
 })
 
 it.each(['encodeState', 'writeChanges', 'an edge client'])(
-  'merging an old copy of an ORSet after a deploy brings no removed element back (copy made by %s)',
+  'merging an old copy of an ORSet after a deploy does not bring back a removed element (copy made by %s)',
   { tags: 'long' },
   async (source) => {
     const [Room, Banned] = [ORSetKey.create<string>('room'), ORSetKey.create<string>('banned')]

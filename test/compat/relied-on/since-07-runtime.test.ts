@@ -62,9 +62,9 @@ async function withSpawned(
   return result
 }
 
-describe('a request with several attempts, as in release 0.7.0', () => {
+describe('a request with `attempts` above 1, as in release 0.7.0', () => {
   it.each([StatusReply.error('unavailable'), new Error('unavailable')])(
-    'is handled again if the late reply to its first attempt is an error: %o',
+    "is handled a second time if the first attempt's late reply is an error: %o",
     async (failure) => {
       let calls = 0
       await using t = await sharded(worker(() => (++calls === 1 ? failure : 'rate')))
@@ -84,7 +84,7 @@ describe('a request with several attempts, as in release 0.7.0', () => {
       expect(await request(ref, { type: 'Get' }, TWICE)).toEqual(['type', 'replyTo'])
   })
 
-  it('is handled again if askAgain changes a field between attempts', async () => {
+  it('is handled a second time if askAgain builds the second attempt with a different field value', async () => {
     await using t = await sharded(worker((message) => Reflect.get(message, 'number')))
     let number = 0
     t.refs[0]!.tell({ type: 'Work', ms: 1_500 })
@@ -136,7 +136,7 @@ describe('a request with several attempts, as in release 0.7.0', () => {
     expect(await reply).toBe('rate')
   })
 
-  it('takes the same virtual time as in that release, as do majority writes and reads', async () => {
+  it('takes the same virtual time as in release 0.7.0, and so do majority writes and reads', async () => {
     const Visits = GCounterKey.create('visits')
     const desk = EntityType.create('desk', () => worker(() => 1))
     await using t = await testApp(defineApp({ name: 'shop', entities: { desk } }), { seed: 7 })
@@ -175,7 +175,7 @@ it('a reply can contain the same remote actor ref twice, and both copies equal t
 })
 
 describe('a CRDT', () => {
-  it('ignores an assignment to `value` outside strict mode, and throws a TypeError for Object.assign', () => {
+  it('ignores an assignment to `value` in sloppy mode, and throws a TypeError if Object.assign sets `value`', () => {
     const register = LWWRegister.create<number>(clock('a'))
     runInThisContext('(register) => register.set(register.value = 2)')(register)
     expect(register.value).toBe(2)
@@ -250,7 +250,7 @@ describe('exploreApp with randomRuns', () => {
   }
   const app = defineApp({ name: 'shop', entities: { stock }, deps: { db } })
 
-  it('passes when a dependency returns a thenable, such as a query builder, that it cannot delay', async () => {
+  it('passes when a dependency returns a thenable that is not a Promise, such as a query builder', async () => {
     using _ = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     const result = await exploreApp(
       app,
@@ -262,7 +262,7 @@ describe('exploreApp with randomRuns', () => {
     expect(result).toEqual({ runs: 2 })
   })
 
-  it('finds a race in the same numbered run as release 0.7.0', async () => {
+  it('finds a race condition in the same run ("random-4") as release 0.7.0 did', async () => {
     const search = exploreApp(
       app,
       { nodes: 1, faults: [], randomRuns: 50 },
@@ -278,10 +278,10 @@ describe('exploreApp with randomRuns', () => {
   })
 })
 
-describe('expectSteady with deploys', { tags: 'long' }, () => {
+describe('the leak check of expectSteady, with deploys enabled', { tags: 'long' }, () => {
   const options = { nodes: 1, roundsPerDay: 1, deploy: true, allow: ['heap'] }
 
-  it('does not report child actors that stop after 90 days as a leak', async () => {
+  it('does not report a leak for child actors that live for 90 days and then stop', async () => {
     const trial = Behaviors.setup<string>(({ timers }) => {
       timers.startSingleTimer('end', 'End', 90 * DAY_MS)
       return Behaviors.receive(() => Behaviors.stopped)
@@ -297,7 +297,7 @@ describe('expectSteady with deploys', { tags: 'long' }, () => {
     expect(figures).toMatchObject({ 'running actors trials/*': 1 })
   })
 
-  it('does not report sharded actors that are passivated after 60 days as a leak', async () => {
+  it('does not report a leak for sharded actors that are passivated after 60 idle days', async () => {
     const trial = EntityType.create<number>('trial', () => Behaviors.ignore)
     const figures = await expectSteady(
       defineApp({

@@ -7,7 +7,7 @@ import { crdtTypes, GCounter, HybridClock } from 'troupe/crdt'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 
-it('a strict test still passes with a partition that has no effect and an awaitAssert callback that returns false', async () => {
+it('a test in strict mode is not failed by a partition that has no effect, or by an awaitAssert callback that returns false', async () => {
   await using t = await testApp(defineApp({ name: 'shop' }), { nodes: 1, strict: 'warnings' })
   t.network.partition(['a'])
   expect(await t.createProbe().awaitAssert(() => false)).toBe(false)
@@ -22,7 +22,7 @@ it("testApp does not dispose of an app's dependency when the test stops", async 
   expect(closed).toBe(0)
 })
 
-it('BehaviorTestKit records a partial unstash as an Unstashed effect with the plain messages', () => {
+it('BehaviorTestKit records a partial unstash as an Unstashed effect that lists the unstashed messages', () => {
   const kit = BehaviorTestKit.create(
     Behaviors.receive<string>((message, context) => {
       const stash = context.stash(10)
@@ -35,14 +35,14 @@ it('BehaviorTestKit records a partial unstash as an Unstashed effect with the pl
   expect(kit.retrieveEffects()).toContainEqual({ type: 'Unstashed', messages: ['a'] })
 })
 
-it('a GCounter matches its getters in toMatchObject, and prints as its value in a snapshot', () => {
+it('a GCounter matches `{ value }` in toMatchObject, and prints as its value in a snapshot', () => {
   const counter = GCounter.create(new HybridClock('a', { wallMs: () => 1 }))
   counter.increment(2)
   expect(counter).toMatchObject({ value: 2 })
   expect(counter).toMatchInlineSnapshot(`2`)
 })
 
-it("a fake VirtualClock.until can use its condition's result as a synchronous boolean", async () => {
+it("a hand-written fake of VirtualClock.until can treat its condition's result as a plain boolean", async () => {
   const results: boolean[] = []
   const clock: Pick<VirtualClock, 'until'> = {
     until: async (condition) => void results.push(condition()),

@@ -124,7 +124,7 @@ describe('an actor', () => {
     expect(await t.add(1)).toEqual([-1])
   })
 
-  it('can handle all stashed requests in order by unstashing one at a time', async () => {
+  it('handles all stashed requests in order when it unstashes them one at a time', async () => {
     let served = -1
     await using t = await sharded(
       Behaviors.receive((command, context) => {
@@ -138,7 +138,7 @@ describe('an actor', () => {
     expect(await t.add(3)).toEqual([1, 2, 3])
   })
 
-  it('handles a request once, although its repeated attempts queue up behind a slow message', async () => {
+  it('handles a request only once, even if several attempts of that request queue up behind a slow message', async () => {
     let runs = 0
     await using t = await sharded(
       Behaviors.receive(async ({ replyTo }) => {
@@ -154,7 +154,7 @@ describe('an actor', () => {
   })
 })
 
-it('flags and an MVRegister can be serialized as JSON through a deep reactive Proxy', () => {
+it('the flag CRDTs and MVRegister can be serialized with JSON.stringify through a deep reactive Proxy', () => {
   const reactive = <T>(value: T): T =>
     typeof value === 'object' && value !== null
       ? new Proxy(value, { get: (...args) => reactive(Reflect.get(...args)) })

@@ -21,7 +21,7 @@ async function started<M>(behavior: () => Behavior<M>, more: Partial<SingletonOp
 }
 
 it.each(['a handover', 'a throw'])(
-  "a singleton's PostStop handler can flush its stash after %s, and no stashed message is handled twice",
+  "a singleton's PostStop handler can flush its stash, and no stashed message is handled twice (stop caused by %s)",
   async (event) => {
     const [charged, written]: [number[], number[]] = [[], []]
     await using office = await started(() =>
@@ -77,7 +77,7 @@ it.each([
   ['a handover', 12_000, 200],
   ['a throw', 0, 200],
 ])(
-  "a singleton's resource flushes the stash on close after %s (child stops in %i ms, flush takes %i ms)",
+  "a singleton's resource can flush the stash in close() (stop caused by %s; a child stops in %i ms; the flush takes %i ms)",
   async (event, childMs, flushMs) => {
     const [charged, written]: [number[], number[]] = [[], []]
     await using office = await started(() =>
@@ -96,7 +96,7 @@ it.each([
   },
 )
 
-it('a singleton can flush its stash in stoppedWith during a handover, and its successor gets none of those messages', async () => {
+it('a singleton can flush its stash in Behaviors.stoppedWith during a handover, and its successor gets none of those messages', async () => {
   const [charged, written]: [number[], number[]] = [[], []]
   await using office = await started(() =>
     Behaviors.setup<number | 'Close'>((context) => {
@@ -118,7 +118,7 @@ it('a singleton can flush its stash in stoppedWith during a handover, and its su
   expect({ charged, written }).toEqual({ charged: [1, 2], written: [1, 2] })
 })
 
-it('a singleton that only polls with pipeToSelf stops within about half of stopTimeoutMs when its node leaves', async () => {
+it('a singleton that polls endlessly with pipeToSelf stops within about half of stopTimeoutMs when its node leaves', async () => {
   let hasStopped = false
   await using office = await started(() =>
     Behaviors.setup<'Batch'>((context) => {
@@ -136,7 +136,7 @@ it('a singleton that only polls with pipeToSelf stops within about half of stopT
   expect(isInTime).toBe(true)
 })
 
-it('a node buffers 1,000 messages for a singleton while no member has its role, and counts the excess as dead letters', async () => {
+it('a node buffers 1,000 messages for a singleton while no member has the required role, and the rest become dead letters', async () => {
   await using office = await started(() => Behaviors.empty as Behavior<number>, { role: 'clerk' })
   const { counts } = office.t.nodes[1].system.deadLetters
   for (let n = 0; n < 1_500; n++) {
@@ -157,7 +157,7 @@ it('an ask fails with TARGET_TERMINATED when the singleton throws while handling
   expect(code).toBe('TARGET_TERMINATED')
 })
 
-it('a singleton can reject its stashed requests on its stopMessage, and its successor gets none of them', async () => {
+it('a singleton can reject its stashed requests when it gets its stopMessage, and its successor gets none of them', async () => {
   type Command = { type: 'Acquire'; replyTo: ActorRef<string> } | { type: 'Stop' }
   let requests = 0
   const lock = () =>

@@ -42,7 +42,7 @@ const app = defineApp({
   actors: [News, Reader],
 })
 
-it('the exploreApp run id "lose-4" selects the same lost request as in release 0.5.0, even with an idle topic in the app', async () => {
+it('exploreApp\'s run "lose-4" drops the same request as it did in release 0.5.0, even if the app has an idle topic', async () => {
   const faults: Record<ExploredFault, boolean> = {
     lose: true,
     delay: true,
@@ -90,7 +90,7 @@ it(
   },
 )
 
-it('t.errors gets exactly one error for each tell to a sharded actor that throws in setup', async () => {
+it("testApp's `errors` list gets exactly one entry for each tell to a sharded actor that throws in setup", async () => {
   const mailer = EntityType.create<Bid>('mailer', () =>
     Behaviors.setup(() => {
       throw new Error('SMTP_URL is not set')

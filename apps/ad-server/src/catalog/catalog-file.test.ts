@@ -13,7 +13,7 @@ sites:
     slots: [{ slotId: top, width: 300, height: 250 }]
 `
 
-it("parseCatalog converts YAML scalars to the field's type, and reads the same catalog from JSON", () => {
+it('parseCatalog converts each YAML scalar to the type of its catalog field, and parses equivalent JSON to the same catalog', () => {
   const catalog = parseCatalog('c.yaml', YAML)
   expect(catalog).toMatchObject({
     campaigns: [
@@ -54,7 +54,7 @@ it.each([
   'Green\u00A0tea',
   'Tea, // Coffee',
 ])(
-  'parseCatalog strips // comments without changing a name that contains // or a no-break space: %s',
+  'parseCatalog strips // comments, but leaves a catalog name that contains // or a no-break space unchanged: %s',
   (name) => {
     expect(parseCatalog('c', `// Ads\nname: ${name}\n${YAML}`).name).toBe(name.replaceAll('"', ''))
   },
@@ -87,7 +87,7 @@ it.each([
   },
 )
 
-it('parseCatalog does not strip // from a block string in valid YAML inside a Markdown fence', () => {
+it('parseCatalog keeps // inside a YAML block scalar, even if the YAML is wrapped in a Markdown fence', () => {
   expect(parseCatalog('c', fenced(`name: >-\n  a\n  // b\n${YAML}`)).name).toBe('a // b')
 })
 

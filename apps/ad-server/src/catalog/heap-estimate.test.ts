@@ -10,12 +10,15 @@ describe('mayFitAsYaml', () => {
     ['a block map with one pair', '  - url: /1000\n', 2_110],
     ['a pair of a long block map', '  key1000: 1\n', 1_130],
     ['an item of a flow list', 'c1000,', 880],
-  ])('estimates %s at 90 to 102 %% of its size', (_, item, bytes) => {
-    const text = `list:${item.endsWith(',') ? ' [' : '\n'}${item.repeat(10_000)}`
-    const heapFor = (share: number): number => ((20_000_000 + share * 10_000 * bytes) * 25) / 24
-    expect(mayFitAsYaml(text, heapFor(0.9))).toBe(false)
-    expect(mayFitAsYaml(text, heapFor(1.02))).toBe(true)
-  })
+  ])(
+    "estimates the parser's heap usage for %s at 90 to 102 %% of the measured value",
+    (_, item, bytes) => {
+      const text = `list:${item.endsWith(',') ? ' [' : '\n'}${item.repeat(10_000)}`
+      const heapFor = (share: number): number => ((20_000_000 + share * 10_000 * bytes) * 25) / 24
+      expect(mayFitAsYaml(text, heapFor(0.9))).toBe(false)
+      expect(mayFitAsYaml(text, heapFor(1.02))).toBe(true)
+    },
+  )
 
   it.each([
     ['a comment', `# ${WORDS}`],
@@ -23,21 +26,27 @@ describe('mayFitAsYaml', () => {
     ['a single-quoted string', `name: '${WORDS}'`],
     ['an unquoted string', `name: ${'x'.repeat(100_000)}`],
     ['escapes', `name: "${'\\u00e9'.repeat(16_000)}"`],
-  ])('accepts, even for a small heap, 100 kB of YAML that is cheap to parse: %s', (_, text) => {
-    expect(mayFitAsYaml(text, HEAP_BYTES)).toBe(true)
-  })
+  ])(
+    'returns true, even for a small heap, for 100 kB of YAML that needs little memory to parse: %s',
+    (_, text) => {
+      expect(mayFitAsYaml(text, HEAP_BYTES)).toBe(true)
+    },
+  )
 
   it.each([
     ['values', `- ${WORDS}`],
     ['a double-quoted string', `name: "${'x'.repeat(100_000)}"`],
-  ])('requires a larger heap for 100 kB of YAML that is costly to parse: %s', (_, text) => {
-    expect(mayFitAsYaml(text, HEAP_BYTES)).toBe(false)
-    expect(mayFitAsYaml(text, 10 * HEAP_BYTES)).toBe(true)
-  })
+  ])(
+    'returns false for a small heap if 100 kB of YAML needs much memory to parse: %s',
+    (_, text) => {
+      expect(mayFitAsYaml(text, HEAP_BYTES)).toBe(false)
+      expect(mayFitAsYaml(text, 10 * HEAP_BYTES)).toBe(true)
+    },
+  )
 })
 
 describe('mayFitAsJson', () => {
-  it('rejects 20,000 objects for a 21 MB heap, and accepts them for a heap ten times as large', () => {
+  it('returns false for 20,000 objects and a 22 MB heap, and true for a heap ten times as large', () => {
     const text = JSON.stringify(Array.from({ length: 20_000 }, () => ({ url: '/' })))
     expect(mayFitAsJson(text, HEAP_BYTES)).toBe(false)
     expect(mayFitAsJson(text, 10 * HEAP_BYTES)).toBe(true)
@@ -51,7 +60,7 @@ describe('mayFitAsJson', () => {
 describe('mayFitImported', () => {
   const heapBytes = 28_000_000
 
-  it('counts a shared list once for each reference to it', () => {
+  it('counts the memory of a list once for each reference to it', () => {
     const pages = Array.from({ length: 100 }, () => ({ url: '/' }))
     const sites = (length: number): object[] => Array.from({ length }, () => ({ pages }))
     expect(mayFitImported(sites(5), 0, heapBytes)).toBe(true)
@@ -63,7 +72,7 @@ describe('mayFitImported', () => {
     expect(mayFitImported({ url: 'x'.repeat(300_000) }, 0, heapBytes)).toBe(false)
   })
 
-  it('counts an ad slot once if both its page and its site list it', () => {
+  it('counts the memory of an ad slot once, even if both its page and its site list that slot', () => {
     const slots = Array.from({ length: 100 }, (_, i) => ({ slotId: `s${i}` }))
     expect(importBytes({ pages: [{ slots }], slots })).toBe(importBytes({ pages: [{ slots }] }))
     expect(importBytes({ pages: [null], slots })).toBeGreaterThan(importBytes({ slots }))

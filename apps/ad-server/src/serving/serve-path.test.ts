@@ -156,7 +156,7 @@ function shown(decision: Decision): (string | undefined)[] | string {
 }
 
 it(
-  'NodeServing does not let a new campaign spend the lease of a removed campaign whose table index it reuses',
+  "NodeServing does not let a new campaign that reuses a removed campaign's table index spend that campaign's lease",
   { tags: 'long' },
   () => {
     const node = new Fixture(false).show('top', view('a')).pay('adv|a', 100_000)
@@ -210,7 +210,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
       expect(shown(node.decide(slots, NOW, site))).toBe('noCandidates')
     })
 
-    it('applies a lowered bid before the serve index has been updated', () => {
+    it("caps the price at a campaign's lowered bid, even before the serve index has the new bid", () => {
       const node = fixture()
         .show('top', view('a'), view('b', { cpmMicros: 1_600_000 }))
         .pay('adv|a', 100_000)
@@ -242,7 +242,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
   })
 
   describe('campaign takedown', () => {
-    it("stops serving the campaign's ads, although they are still in the index", () => {
+    it("stops the campaign's ads from being served, although they are still in the serve index", () => {
       const node = fixture()
         .show('top', view('a'), view('b'))
         .pay('adv|a', 100_000)
@@ -272,7 +272,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
       expect(shown(node.decide())).toEqual(['rich'])
     })
 
-    it('returns the reason "warmup" while the first lease is pending, and "budget" after it is refused', () => {
+    it('returns no ad, with the reason "warmup" while the first budget lease is pending and "budget" after it is refused', () => {
       const node = fixture().show('top', view('a'))
       expect(shown(node.decide())).toBe('warmup')
 
@@ -361,7 +361,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
     ['paced', { spentMicros: 500_000_000 }],
     ['budget', { isExhausted: true }],
   ])(
-    'excludes a paced or exhausted campaign from both winning and setting the price (reason: %s)',
+    'neither serves a campaign that is paced or out of budget nor lets it set the price (reason: %s)',
     (reason, state) => {
       const node = fixture()
         .show('top', view('a', { cpmMicros: 90_000_000 }))
@@ -374,13 +374,13 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
     },
   )
 
-  it("does not pace a campaign by a record that still has yesterday's spend", () => {
+  it('does not throttle a campaign for pacing when the spend in its record is from yesterday', () => {
     const node = fixture().show('top', view('a')).pay('adv|a', 100_000)
     node.directory.observe(record('adv|a', { day: -1, spentMicros: 900_000_000, revision: 2 }))
     expect(shown(node.decide())).toEqual(['a'])
   })
 
-  it("computes the price from the auction's click counts until the node has its own counts", () => {
+  it('computes the price from the click counts in the index entry until the node has click counts of its own', () => {
     const rival = view('b', { ctrStats: { impressions: 999_998, clicks: 9_999 } })
     const node = fixture()
       .show('top', view('a', { floorMicros: 0 }), rival)
@@ -391,7 +391,7 @@ describe.each(['main', 'serving'])('ad serving on the %s thread', (thread) => {
     expect([price(node.decide()), price(node.decide())]).toEqual([2_000, 4_500])
   })
 
-  it('paces a campaign by including what the node has spent since the last campaign record', () => {
+  it("counts the node's own spend since the last campaign record when it decides whether to pace a campaign", () => {
     const node = fixture().show('top', view('a')).pay('adv|a', 100_000)
     node.directory.observe(record('adv|a', { budgetMicros: 10_000, revision: 2 }))
     // The plan allows 11.6 % of the budget by now, and an ad costs 10 %.

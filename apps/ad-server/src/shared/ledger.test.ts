@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { Ledger } from './ledger.ts'
 
-it('Ledger holds lines beyond the batch limit of 1,000 for the next batch, and adds later counts to them', () => {
+it('Ledger puts at most 1,000 lines in a batch, and merges later counts into the lines that wait for the next batch', () => {
   const ledger = new Ledger({ batch: undefined, lines: [] })
   const line = (site: number, impressions: number, clicks: number) => {
     const counts = { impressions, clicks, spentMicros: 7 * impressions }

@@ -58,12 +58,12 @@ it.each<[string, (pair: Pair) => void, number, boolean]>([
   },
 )
 
-it('Arbitration.isCutOff ignores the silence of members that are Joining, WeaklyUp, Exiting or Down', () => {
+it('Arbitration.isCutOff returns false if the only silent peer is Joining, WeaklyUp, Exiting or Down', () => {
   for (const status of ['Joining', 'WeaklyUp', 'Exiting', 'Down'] as const)
     expect(pair().machine.isCutOff([member('a'), member('b', status)], 5_000)).toBe(false)
 })
 
-it('Arbitration.isCutOff treats a member that is missing from the stored roster as silent', () => {
+it('Arbitration.isCutOff treats a member as silent if the node list in the store does not include it', () => {
   expect(pair().machine.isCutOff([member('a'), member('c')], 5_000)).toBe(true)
 })
 

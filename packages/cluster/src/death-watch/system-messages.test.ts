@@ -63,16 +63,16 @@ describe('SystemOutbox', () => {
     expect(outbox.add(watch('fits'), now)?.number).toBe(max + 1)
   }
 
-  it('rejects messages beyond UNACKNOWLEDGED_MAX once the oldest has waited longer than BURST_MS', () =>
+  it('rejects messages beyond the UNACKNOWLEDGED_MAX limit once its oldest message has waited longer than BURST_MS', () =>
     expectBound(BURST_MS + 1, UNACKNOWLEDGED_MAX))
 
   it(
-    'accepts up to BURST_MAX messages while the oldest has waited at most BURST_MS',
+    'accepts up to BURST_MAX messages as long as its oldest message has waited at most BURST_MS',
     { tags: 'long' },
     () => expectBound(BURST_MS, BURST_MAX),
   )
 
-  it('sends and resends only messages within the window, which an acknowledgment advances', () => {
+  it('has at most WINDOW messages in flight, and sends further messages as acknowledgments arrive', () => {
     const outbox = new SystemOutbox()
     for (let i = 0; i < WINDOW + 3; i++) outbox.add(watch('a'), 0)
 
@@ -83,7 +83,7 @@ describe('SystemOutbox', () => {
     expect(numbers(outbox.takeSendable())).toEqual([WINDOW + 1, WINDOW + 2])
   })
 
-  it('reports in oldestAt when the oldest unacknowledged message was added', () => {
+  it('sets oldestAt to the time when its oldest unacknowledged message was added', () => {
     const outbox = new SystemOutbox()
     expect(outbox.oldestAt).toBeUndefined()
     outbox.add(watch('a'), 100)
@@ -96,7 +96,7 @@ describe('SystemOutbox', () => {
     expect(outbox.oldestAt).toBe(200)
   })
 
-  it('returns only the unacknowledged messages below a given number', () => {
+  it('unacknowledged(n) returns only the messages with a sequence number below n', () => {
     const outbox = new SystemOutbox()
     for (const path of 'abcd') outbox.add(watch(path), 0)
     outbox.takeSendable()

@@ -28,7 +28,7 @@ describe('WatchChannel', () => {
     expect(channel.unacknowledged).toBe(5)
   })
 
-  it('restarts numbering at 1 in both directions for a new incarnation of the peer (akka #24847)', () => {
+  it('restarts its sequence numbers at 1 in both directions for a new incarnation of the peer (akka #24847)', () => {
     const channel = new WatchChannel('ordinary')
     channel.met(node('first'))
     expect(channel.add(watch('a'), 'first', 0)?.number).toBe(1)
@@ -41,7 +41,7 @@ describe('WatchChannel', () => {
     expect(channel.accept({ ...watch('d'), number: 1 })).toEqual({ isNext: true, upTo: 1 })
   })
 
-  it('buffers messages for an incarnation of the peer that has not connected yet, and sends them when it does', () => {
+  it('buffers messages for a peer incarnation that has not connected yet, and sends them once it connects', () => {
     const channel = new WatchChannel('large')
     channel.add(watch('a'), 'meant', 5)
     channel.add(watch('b'), 'another', 3)
@@ -53,7 +53,7 @@ describe('WatchChannel', () => {
     expect([channel.overdue(5), channel.overdue(6)]).toEqual([[], ['meant']])
   })
 
-  it('sends watch messages on the stream that it was created for, and acknowledgments on the control stream', () => {
+  it('uses the stream passed to its constructor for watch messages, and the control stream for acknowledgments', () => {
     expect(new WatchChannel('ordinary').protocol.stream).toBe('ordinary')
     expect(new WatchChannel('large').protocol.stream).toBe('large')
     expect(new WatchChannel('large').acknowledgeProtocol.stream).toBe('control')

@@ -66,7 +66,7 @@ it('DNS discovery tries the search domains for address and SRV records', async (
   expect(await dnsDiscovery({ name: 'shop.', port: 1, servers }).lookup()).toEqual([])
 })
 
-it('searchList orders candidate names by ndots and the last search line of resolv.conf', () => {
+it('searchList expands a host name with the search domains of resolv.conf, in the order that the ndots option requires', () => {
   const file = 'domain old.test\nsearch a.test . b.test # comment\noptions timeout:1 ndots:2\n'
 
   expect(searchList('x.y', file, {})).toEqual(['x.y.a.test', 'x.y.b.test', 'x.y'])

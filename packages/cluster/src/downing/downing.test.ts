@@ -93,7 +93,7 @@ describe('Downing.tick', () => {
     }
   })
 
-  it('returns a decision only to the first Up member of the reachable side', () => {
+  it('returns a downing decision only on one node: the first Up member of the reachable side', () => {
     const deciders = 'abcde'
       .split('')
       .filter(
@@ -114,7 +114,7 @@ describe('Downing.tick', () => {
     expect(decided('c', split('abc', 'de', weak))?.decider).toBe('c:1')
   })
 
-  it('makes one decision for members that become unreachable in quick succession (actor-ts #839, #1343)', () => {
+  it('makes a single downing decision when several members become unreachable in quick succession (actor-ts #839, #1343)', () => {
     const downing = newDowning('c')
     for (const [at, gone] of [
       [0, 'a'],
@@ -154,7 +154,7 @@ describe('Downing.tick', () => {
     }
   })
 
-  it('reports the reason for downing its own side, and lists this node last', () => {
+  it('gives a reason when it downs its own side of a partition, and lists this node last among the nodes to down', () => {
     const report = decided('a', split('ab', 'cde'))
 
     expect(report?.nodes.map(({ address }) => address)).toEqual(['b:1', 'a:1'])
@@ -176,18 +176,18 @@ describe('Downing with a Leaving member that is unreachable', () => {
   // b has crashed. c wanted to leave, could not be let go meanwhile, said so, and went.
   const gossip = split('a', 'bc', { c: 'Leaving' })
 
-  it("does not count the member's vote for the other side if its exit was confirmed", () => {
+  it('does not count that member as a vote for the unreachable side if its exit was confirmed', () => {
     const report = decided('a', gossip, {}, new Set([keyOf('c')]))
 
     expect(letters(report?.nodes ?? [])).toBe('b')
     expect(report?.votes).toEqual({ here: 1, there: 1 })
   })
 
-  it("counts the member's vote for the other side if its exit was not confirmed", () => {
+  it('counts that member as a vote for the unreachable side if its exit was not confirmed', () => {
     expect(letters(decided('a', gossip)?.nodes ?? [])).toBe('a')
   })
 
-  it("keeps the side with the lowest address when the member's exit leaves a tie of one against one", () => {
+  it("keeps the side with the lowest address when that member's exit leaves one voting member on each side", () => {
     const last = split('c', 'ab', { b: 'Leaving' })
     const first = split('a', 'bc', { b: 'Exiting' })
 
@@ -203,7 +203,7 @@ describe('Downing with a Leaving member that is unreachable', () => {
 })
 
 describe('Downing with a broken link between two members', () => {
-  it('selects both ends of the link for downing, in the view of every member', () => {
+  it('selects the members at both ends of the link for downing, whichever member evaluates the view', () => {
     const gossip = view('abc', '', ['ab', 'ba'])
 
     for (const self of ['a', 'b', 'c']) {
@@ -216,36 +216,36 @@ describe('Downing with a broken link between two members', () => {
     )
   })
 
-  it('lets a member that is not an end of the link make the decision', () => {
+  it('leaves the downing decision to a third member that is not on the broken link', () => {
     expect(decided('c', view('abc', '', ['ab', 'ba']))?.decider).toBe('c:1')
   })
 
-  it('downs both ends even if only one end reports the other as unreachable', () => {
+  it('downs both members even if only one of them reports the other as unreachable', () => {
     expect(letters(decided('c', view('abc', '', ['ab']))?.nodes ?? [])).toBe('ab')
   })
 
-  it('downs only the Joining member if the other end is Up', () => {
+  it('downs only the Joining member if the link is between a Joining member and an Up member', () => {
     for (const complaint of ['aj', 'ja']) {
       const report = decided('a', view('abcj', '', [complaint], { j: 'Joining' }))
       expect(letters(report?.nodes ?? [])).toBe('j')
     }
   })
 
-  it('counts the votes of both ends for their side of a simultaneous partition, and still downs them', () => {
+  it("downs both members during a simultaneous partition, but still counts them toward their side's majority", () => {
     const report = decided('a', view('abc', 'de', ['ad', 'be', 'bc', 'cb']))
 
     expect(report?.verdict).toBe('Stay')
     expect(letters(report?.nodes ?? [])).toBe('bcde')
   })
 
-  it('does not infer a broken link from stale unreachability reports by the other side of a partition', () => {
+  it('does not mistake stale unreachability reports from the far side of a partition for a broken link', () => {
     const report = decided('a', view('ab', 'cde', ['ac', 'bd', 'ae', 'de', 'da']))
 
     expect(letters(report?.indirect ?? [])).toBe('')
     expect(letters(report?.nodes ?? [])).toBe('ab')
   })
 
-  it('downs both ends even if no other member has seen the latest gossip yet', () => {
+  it('downs both members even if only the deciding node has seen the latest gossip', () => {
     const downing = newDowning('c')
     downing.tick(view('abc', '', ['ab', 'ba']), 0)
     // A newcomer: a new view, which nobody but c has seen so far.
@@ -254,7 +254,7 @@ describe('Downing with a broken link between two members', () => {
     expect(letters(downing.tick(later, STABLE_MS)?.nodes ?? [])).toBe('ab')
   })
 
-  it('treats the link as part of a partition if one end is later cut off entirely', () => {
+  it('downs only the minority side if the broken link later grows into a full partition', () => {
     const downing = newDowning('a')
     downing.tick(view('abcde', '', ['ae']), 0)
     const later = split('abc', 'de')
@@ -295,7 +295,7 @@ describe('Downing with reachability that keeps changing', () => {
     expect(flapping('a', 600_000, { downAllWhenUnstableMs: 0 })).toBeUndefined()
   })
 
-  it('restarts the instability timer whenever all members are reachable again', () => {
+  it('does not down any member as long as all members become reachable again between the failures', () => {
     const downing = newDowning('a')
     for (let now = 0; now < 600_000; now += 500) {
       const gossip = now % 1_000 === 0 ? split('abc', 'de') : split('abcde', '')
@@ -303,7 +303,7 @@ describe('Downing with reachability that keeps changing', () => {
     }
   })
 
-  it('does not down all members because of a single further failure just before the decision is due', () => {
+  it('downs only the unreachable members if just one more member fails shortly before the decision is due', () => {
     const downing = newDowning('a', { downAllWhenUnstableMs: 750 })
     downing.tick(split('abcd', 'e'), 0)
     downing.tick(split('abc', 'de'), 900)
@@ -314,7 +314,7 @@ describe('Downing with reachability that keeps changing', () => {
 })
 
 describe('Downing.explain', () => {
-  it('reports the verdict, both sides, the votes and the remaining time before the decision is due', () => {
+  it('reports the pending verdict, the members and votes on each side of the partition, and the time until the decision', () => {
     const downing = newDowning('d')
     const gossip = split('cde', 'ab', { e: 'Leaving' })
     downing.viewed(gossip, 0)
@@ -378,7 +378,7 @@ describe('Downing.explain', () => {
     })
   })
 
-  it('does not affect the decision of a later tick', () => {
+  it('has no side effect on the decision of a later tick()', () => {
     const downing = newDowning('a')
     downing.tick(split('abc', 'de'), 0)
     downing.explain(split('ab', 'cde'), 500)

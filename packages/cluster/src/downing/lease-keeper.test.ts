@@ -45,7 +45,7 @@ describe('LeaseKeeper', () => {
     expect(keeper.wanted(TIMEOUT_MS, 0, yes)).toBe('Refused')
   })
 
-  it('requests the lease again if it was lost after being acquired', () => {
+  it('requests the lease again if it acquired the lease and then lost it', () => {
     const keeper = newKeeper()
     keeper.wanted(0, 0, yes)
     keeper.answered(keeper.question, true)
@@ -62,7 +62,7 @@ describe('LeaseKeeper', () => {
     expect(keeper.wanted(2_000, 0, yes)).toBe('Acquire')
   })
 
-  it('releases a lease granted to an earlier request, and keeps waiting for the current request', () => {
+  it('releases a lease that is granted late to an abandoned request, and keeps waiting for the current request', () => {
     const keeper = newKeeper()
     keeper.wanted(0, 0, yes)
     const first = keeper.question

@@ -8,7 +8,7 @@ import {
 } from './settings.ts'
 
 describe('downing settings', () => {
-  it('default to KeepMajority and to the stableAfterMs of the cluster', () => {
+  it("default to the KeepMajority strategy and to the cluster's stableAfterMs", () => {
     expect(downingRules({}, 20_000)).toMatchObject({
       strategy: 'KeepMajority',
       stableAfterMs: 20_000,
@@ -18,7 +18,7 @@ describe('downing settings', () => {
     expect(downingRules({}, 3_000).downAllWhenUnstableMs).toBe(4_000)
   })
 
-  it('set the stableAfterMs of the cluster if they specify a value', () => {
+  it("provide the cluster's stableAfterMs when downing.stableAfterMs is set", () => {
     expect(clusterSettings({ downing: { stableAfterMs: 7_000 } }).stableAfterMs).toBe(7_000)
     expect(clusterSettings({ stableAfterMs: 9_000, downing: {} }).stableAfterMs).toBe(9_000)
   })
@@ -38,7 +38,7 @@ describe('downing settings', () => {
     )
   })
 
-  it('give a removal margin of stableAfterMs, or 0 with the Manual strategy', () => {
+  it('make removalMarginMs() return stableAfterMs, or 0 for the Manual strategy', () => {
     expect(removalMarginMs(downingRules({}, 20_000))).toBe(20_000)
     expect(removalMarginMs(downingRules({ strategy: 'Manual' }, 20_000))).toBe(0)
   })

@@ -47,7 +47,7 @@ describe('the KeepMajority strategy', () => {
     ['a< b', 'c d', 'DownAll EdgeCheck'],
     ['a b', 'c d<', 'Stay LowestAddress'],
   ])(
-    'decides a partition with "%s" reachable and "%s" unreachable as %s',
+    'returns the expected verdict and rule for a partition (reachable: %s; unreachable: %s; expected: %s)',
     (here, there, expected) => {
       expect(outcome(here, there)).toBe(expected)
     },
@@ -61,7 +61,7 @@ describe('the KeepMajority strategy', () => {
     ['d e f', 'a | b c', 'DownAll EdgeCheck'],
     ['b c', 'd | a', 'DownAll EdgeCheck'],
   ])(
-    'counts downed members that are not yet removed: "%s" against "%s" gives %s',
+    'still counts members that are downed but not yet removed (reachable: %s; unreachable | downed: %s; expected: %s)',
     (here, there, expected) => {
       expect(outcome(here, there)).toBe(expected)
     },
@@ -73,7 +73,7 @@ describe('the KeepMajority strategy', () => {
     ['a b', 'c d', 'DownAll NoVoters'],
     ['b@ x', 'a c@', 'Stay LowestAddress'],
   ])(
-    'counts only members with the configured role: "%s" against "%s" gives %s',
+    'counts only members with the configured role (reachable: %s; unreachable: %s; expected: %s)',
     (here, there, expected) => {
       expect(outcome(here, there, { role: 'voter' })).toBe(expected)
     },
@@ -95,13 +95,13 @@ describe('the StaticQuorum strategy', () => {
     ['a b<', 'c', 'DownAll EdgeCheck'],
     ['a b', 'c<', 'Stay Quorum'],
   ])(
-    'with quorumSize 2, decides a partition with "%s" reachable and "%s" unreachable as %s',
+    'returns the expected verdict and rule for a quorumSize of 2 (reachable: %s; unreachable: %s; expected: %s)',
     (here, there, expected) => {
       expect(outcome(here, there, two)).toBe(expected)
     },
   )
 
-  it('explains in its reason that with too many members both sides could reach the quorum', () => {
+  it('reports that both sides could reach the quorum when the cluster has too many members for its quorumSize', () => {
     expect(ruled('a b', 'c d', two).reason).toBe(
       '4 members vote, and with more than 3 two sides could have 2',
     )
@@ -129,14 +129,14 @@ describe('the KeepOldest strategy', () => {
     // The oldest was downed, and who is cut off may be with it and not know it.
     ['b c', 'd | a', 'DownAll EdgeCheck'],
   ])(
-    'decides a partition with "%s" reachable and "%s" unreachable as %s',
+    'returns the expected verdict and rule for a partition (reachable: %s; unreachable: %s; expected: %s)',
     (here, there, expected) => {
       expect(outcome(here, there, oldest)).toBe(expected)
     },
   )
 
   it.each(['b c', 'b c d', 'b c d e'])(
-    'keeps the other members (%s) when only the oldest is unreachable (actor-ts #932)',
+    'keeps the side of the younger members (%s) when only the oldest member is unreachable (actor-ts #932)',
     (others) => {
       expect(outcome(others, 'a', oldest)).toBe('Stay OldestAlone')
     },
@@ -146,7 +146,7 @@ describe('the KeepOldest strategy', () => {
     ['a', 'b c', 'Stay Oldest'],
     ['b c', 'a', 'Go Oldest'],
   ])(
-    'keeps an isolated oldest member if downIfAlone is false: "%s" against "%s" gives %s',
+    'keeps an isolated oldest member if downIfAlone is false (reachable: %s; unreachable: %s; expected: %s)',
     (here, there, expected) => {
       expect(outcome(here, there, { ...oldest, downIfAlone: false })).toBe(expected)
     },
@@ -178,7 +178,7 @@ describe('the DownAll and LeaseMajority strategies', () => {
     ['a', 'b', 0],
     ['b', 'a', 700],
   ])(
-    'LeaseMajority delays the lease request of the minority side: "%s" against "%s" waits %i ms',
+    'LeaseMajority delays the lease request only on the minority side (reachable: %s; unreachable: %s; delay: %i ms)',
     (here, there, delay) => {
       expect(ruled(here, there, lease)).toMatchObject({
         verdict: 'Stay',
@@ -188,7 +188,7 @@ describe('the DownAll and LeaseMajority strategies', () => {
     },
   )
 
-  it('LeaseMajority downs all members if none has the configured role', () => {
+  it('LeaseMajority downs all members if no member has the configured role', () => {
     expect(outcome('a b', 'c', { ...lease, role: 'voter' })).toBe('DownAll NoVoters')
   })
 })

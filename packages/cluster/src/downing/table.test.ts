@@ -327,7 +327,7 @@ function sideOf(view: Statuses, cut: readonly number[], isOn: (side: number) => 
 }
 
 describe('KeepMajority on every two-way partition of up to seven Up members', () => {
-  it('makes one member on each side decide, and both down the same losing side', () => {
+  it('has exactly one deciding member on each side, and both deciders down the same side', () => {
     const failures: string[] = []
     for (let size = 2; size <= 7; size++) {
       for (const cut of cutsOf(size, 2)) {

@@ -50,7 +50,7 @@ describe('FailureDetector', () => {
     expect(detector.isAvailable(110_001)).toBe(true)
   })
 
-  it('does not lengthen its detection time after pauses that made it suspect the peer', () => {
+  it('detects a silent peer just as quickly after earlier heartbeat gaps that were long enough to cause suspicion', () => {
     const detector = steady()
     const before = reactsAfter(detector, 100_000)
 
@@ -67,7 +67,7 @@ describe('FailureDetector', () => {
     expect(reactsAfter(detector, now)).toBeGreaterThan(reactsAfter(steady(), 100_000) + 1_000)
   })
 
-  it('suspects even a slow peer after acceptablePauseMs plus three heartbeat intervals', () => {
+  it('suspects a silent peer after acceptablePauseMs plus three heartbeat intervals, even if its heartbeats were always slow', () => {
     const detector = new FailureDetector(SETTINGS, 0)
     let now = 0
     for (let i = 0; i < 20; i++) detector.heartbeat((now += 3_900))
@@ -92,7 +92,7 @@ describe('FailureDetector', () => {
     expect(reactsAfter(detector, now)).toBeLessThan(4_000)
   })
 
-  it("subtracts a pause of the local process from the peer's silence, without going below zero", () => {
+  it('does not count a pause of the local process as time that the peer was silent', () => {
     const detector = steady()
     expect(detector.isAvailable(106_000)).toBe(false)
 

@@ -21,7 +21,7 @@ const addresses = (heartbeats: Heartbeats): readonly string[] =>
   heartbeats.watched.map(({ address }) => address).sort()
 
 describe('Heartbeats.hasHeardAll', () => {
-  it('returns true only if every unsuspected peer has replied recently', () => {
+  it('returns true only if every peer that is not suspected of failure has recently replied to a heartbeat', () => {
     const heartbeats = monitor(['a', 'b'])
     heartbeats.answered(node('a'), 1_000)
     expect(heartbeats.hasHeardAll(1_400)).toBe(true)
@@ -41,7 +41,7 @@ describe('the monitoring ring of Heartbeats', () => {
     expect(addresses(monitor([]))).toEqual([])
   })
 
-  it('gives each node of a large cluster exactly monitoredBy monitors', () => {
+  it('has each node of a 50-node cluster monitored by exactly the number of peers set in monitoredBy', () => {
     const nodes = Array.from({ length: 50 }, (_, i) => node(`n${i}`))
     const watchers = new Map<string, number>()
     for (const self of nodes) {
@@ -69,7 +69,7 @@ describe('the monitoring ring of Heartbeats', () => {
     }
   })
 
-  it('monitors unreachable peers in addition to monitoredBy reachable peers', () => {
+  it('keeps monitoring unreachable peers, but does not count them toward the monitoredBy limit', () => {
     const heartbeats = monitor(['a', 'b', 'c', 'd', 'e', 'f'], 2)
     const before = heartbeats.watched
 
@@ -158,7 +158,7 @@ describe('Heartbeats.check', () => {
     expect(reports).toEqual([{ node: node('a'), isReachable: false }])
   })
 
-  it('suspects no peer because of a pause of the local process', () => {
+  it('does not report any peer as unreachable just because the local process was paused', () => {
     const heartbeats = monitor(['a', 'b'])
     play(heartbeats, 10_000)
 

@@ -35,7 +35,7 @@ function actor(): {
 const message = (value: string): Special => new Special('Observed', undefined, value)
 
 describe('Fence', () => {
-  it('closes on the first turn() after its guard reports that the node is fenced', () => {
+  it('closes at the next turn() call once its guard reports that the node is fenced', () => {
     const { fence: each, close } = fence()
     each.turn()
     expect(each.isClosed).toBe(false)
@@ -46,7 +46,7 @@ describe('Fence', () => {
     expect(each.isClosed).toBe(true)
   })
 
-  it('runs held deliveries once and in order when it opens', () => {
+  it('runs each delivery that was deferred with hold() once, in order, when it opens', () => {
     const { fence: each } = fence()
     const done: string[] = []
     for (const name of ['first', 'second']) {
@@ -63,7 +63,7 @@ describe('Fence', () => {
     expect(each.isClosed).toBe(false)
   })
 
-  it('drops deliveries beyond its capacity, and all held deliveries on discard()', () => {
+  it('drops a deferred delivery that exceeds its capacity, and drops the remaining deferred deliveries on discard()', () => {
     const { fence: each } = fence(1)
     const done: string[] = []
     for (const name of ['first', 'second']) {
@@ -79,7 +79,7 @@ describe('Fence', () => {
     expect(done).toEqual(['second dropped', 'first dropped'])
   })
 
-  it('holds messages taken from a mailbox while closed, and returns them ahead of later arrivals when it opens', () => {
+  it("withholds an actor's mailbox messages while closed, and returns them ahead of newer messages when it opens", () => {
     const { fence: each, close } = fence()
     const { cell, rounds, given } = actor()
     expect(each.keeps(message('free'), cell)).toBe(false)
@@ -102,7 +102,7 @@ describe('Fence', () => {
     ['up to 15 short messages', 0.000_1, 15],
     ['none that take a while', 0.1, 0],
   ])(
-    'limits the messages that still pass if the node is fenced during a dispatcher round: %s',
+    'limits how many messages are still handled when the node becomes fenced in the middle of a dispatcher round: %s',
     (_, tookMs, most) => {
       const { fence: each, close, clock } = fence()
       const { cell } = actor()
@@ -135,7 +135,7 @@ describe('Fence', () => {
     expect(each.isClosedIn(cell.dispatcher)).toBe(true)
   })
 
-  it('drops held mailbox messages on discard(), and also messages that arrive afterward', () => {
+  it('drops the mailbox messages that it has withheld when discard() is called, and also any that arrive afterward', () => {
     const { fence: each, close, dropped } = fence()
     const { cell } = actor()
     close(true)

@@ -12,7 +12,7 @@ const [a, b] = ['a', 'b'].map((uid): Member => ({
 })) as [Member, Member]
 
 describe('RemovalMargin.stoppedAt', () => {
-  it('returns the removal time plus the margin for a member that was unreachable for at least the margin', () => {
+  it('returns the removal time plus the margin if the member had been unreachable for at least the margin when removed', () => {
     const margin = new RemovalMargin(MARGIN)
     margin.viewed([a, b], [b], 1_000)
     margin.viewed([a, b], [b], 9_000)
@@ -22,7 +22,7 @@ describe('RemovalMargin.stoppedAt', () => {
     expect(margin.stoppedAt(a.node, 1_000)).toBe(1_000 + MARGIN)
   })
 
-  it('returns the time the member became unreachable plus twice the margin if it was removed soon afterward', () => {
+  it('returns twice the margin after the member became unreachable if the member was removed sooner than one margin', () => {
     const margin = new RemovalMargin(MARGIN)
     margin.viewed([a, b], [b], 0)
     margin.viewed([a, b], [], 14_000)

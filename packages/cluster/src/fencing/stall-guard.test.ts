@@ -17,7 +17,7 @@ describe('StallGuard', () => {
     expect(guard.stalls).toBe(0)
   })
 
-  it('fences the node after a longer pause until a majority, including itself, confirms its membership', () => {
+  it('fences the node after a process pause beyond the limit, until a majority confirms that it is still a member', () => {
     const { town, a, b, c } = three()
     const guard = new StallGuard(a, LIMIT_MS, 0)
     const { gossip } = town.at(a)
@@ -33,7 +33,7 @@ describe('StallGuard', () => {
     expect(guard.stalls).toBe(1)
   })
 
-  it('ignores confirmations from non-members and confirmations requested before the latest pause', () => {
+  it('ignores membership confirmations that come from non-members or were requested before the latest process pause', () => {
     const { town, a, b } = three()
     const { gossip } = town.at(a)
     const guard = new StallGuard(a, LIMIT_MS, 0)
@@ -48,7 +48,7 @@ describe('StallGuard', () => {
     expect(guard.isFenced(20_001)).toBe(true)
   })
 
-  it('lifts the fence without confirmations once all other members are removed', () => {
+  it('unfences a paused node without any membership confirmation once all other members are removed', () => {
     const { town, a, b, c } = three()
     const guard = new StallGuard(a, LIMIT_MS, 0)
     guard.isFenced(10_000)
@@ -62,7 +62,7 @@ describe('StallGuard', () => {
     expect(guard.settle(town.at(a).gossip)).toBe(true)
   })
 
-  it('ignores process pauses in a single-node cluster, and fences again once another member has joined', () => {
+  it('ignores a process pause in a single-node cluster, but fences the node after a pause once a second member has joined', () => {
     const { town: world, nodes } = town('a')
     const [a = nobody] = nodes
     const b = world.add('b')

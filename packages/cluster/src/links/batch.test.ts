@@ -38,7 +38,7 @@ describe('BatchWriter and BatchReader', () => {
     expect(writer.bytes).toBe(0)
   })
 
-  it('keep pending messages and known targets when rest() is called around a large frame', () => {
+  it('keep pending messages and known targets when rest() is called to free an oversized buffer', () => {
     const writer = new BatchWriter()
     const { delivered, resolved, read } = reader()
     writer.add('x', new Uint8Array(100_000))
@@ -68,7 +68,7 @@ describe('BatchWriter and BatchReader', () => {
     expect(delivered).toHaveLength(2)
   })
 
-  it('resolve a target added with addOnce on every use instead of caching it', () => {
+  it('resolve a single-use target (addOnce) for every message instead of caching it', () => {
     const writer = new BatchWriter()
     const { resolved, read } = reader()
     for (let i = 0; i < 3; i++) {
@@ -79,7 +79,7 @@ describe('BatchWriter and BatchReader', () => {
     expect(resolved).toHaveLength(3)
   })
 
-  it('deliver serialization records in order with the surrounding messages', () => {
+  it("deliver the serializer's record definitions in order with the messages before and after them", () => {
     const writer = new BatchWriter()
     const seen: string[] = []
     const batch = new BatchReader(
@@ -114,7 +114,7 @@ describe('BatchWriter and BatchReader', () => {
     expect(contexts).toEqual([undefined, [7, 7], undefined, [8], undefined])
   })
 
-  it('keep delivering to the right targets after the table of target numbers overflows', () => {
+  it('keep delivering to the right targets after more targets are used than the target table can hold', () => {
     const writer = new BatchWriter()
     const { delivered, read } = reader()
     for (let i = 0; i < 70_000; i++) {

@@ -24,7 +24,7 @@ describe('LinkPulse', () => {
     expect(looks(pulse)).toBe(10)
   })
 
-  it('considers a link with a large backlog alive as long as confirmations make progress', () => {
+  it('considers a link with a large backlog alive as long as the peer keeps confirming more messages', () => {
     const pulse = pulseOf()
     pulse.sent(1_000)
 

@@ -24,7 +24,7 @@ describe('message context encoding', () => {
     expect(encodeContext(carried)).toBeUndefined()
   })
 
-  it('keeps the trace headers when the baggage is too long', () => {
+  it('omits a baggage header that is too long, and keeps the other trace headers', () => {
     const bytes = encodeHeaders({ ...trace, baggage: 'x'.repeat(513) }) ?? new Uint8Array()
 
     expect({ ...decodeContext(bytes) }).toEqual(trace)

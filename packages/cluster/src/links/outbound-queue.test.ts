@@ -25,7 +25,7 @@ describe('the send queue of an outbound stream', () => {
     expect(out.snapshot.queuedBytes).toBeLessThan(1_000)
   })
 
-  it('holds a notice for each dropped reply, up to twice linkQueueMax entries', () => {
+  it('queues an Undelivered notice in place of each dropped reply, until the queue holds twice linkQueueMax entries', () => {
     const { stream: out, drops } = stream(() => [], 'ordinary', true)
     for (let i = 0; i < 3; i++) out.tell(target(), 'fills the queue')
     out.tell(target(), 'no reply')
@@ -37,7 +37,7 @@ describe('the send queue of an outbound stream', () => {
     expect(drops).toEqual(Array.from({ length: 1 + 5 + 2 }, () => 'LinkQueueFull'))
   })
 
-  it('resets its message and byte counts as messages are sent, expire or are dropped', () => {
+  it('reports zero queued messages and bytes once all messages have been sent, have expired or have been dropped', () => {
     const { stream: out, links, open, turn, advance, post } = stream()
     out.tell(target(), full)
     out.post(post(1))
@@ -99,7 +99,7 @@ describe('the send queue of an outbound stream', () => {
     expect(links[0]?.messages).toEqual([9, 'one', 'two', 'three'])
   })
 
-  it('reports the content of queued messages that are dropped because the peer restarted', () => {
+  it('includes the message content when it reports a message as dropped because the peer restarted', () => {
     const { stream: out, drops, dropped, open, post } = stream()
     out.tell(target('uid-before'), { text: 'old' })
     out.post(post(1, { uid: 'uid-before' }))
@@ -111,7 +111,7 @@ describe('the send queue of an outbound stream', () => {
     expect(dropped).toEqual([{ text: 'old' }, { n: 1 }])
   })
 
-  it('applies a higher message size limit on the large stream', () => {
+  it('accepts larger messages on the "large" stream, but still drops a message above that stream\'s size limit', () => {
     const { stream: out, drops, links, open, turn } = stream(() => [], 'large')
     const large = 'x'.repeat(2_900)
     out.tell(target(), large)
@@ -126,7 +126,7 @@ describe('the send queue of an outbound stream', () => {
 })
 
 describe('an idle link of an outbound stream', () => {
-  it('is closed after 60 seconds without a failure being recorded, and reopened for the next message', () => {
+  it('is closed after 60 seconds without recording a failure, and is reopened for the next message', () => {
     const { stream: out, links, events, open, turn, advance } = stream()
     out.tell(target(), 'one')
     open()
@@ -171,7 +171,7 @@ describe('an idle link of an outbound stream', () => {
     expect(link.closedWith).toBe('idle')
   })
 
-  it('stays open on the control stream', () => {
+  it('is not closed if it belongs to the control stream', () => {
     const { stream: out, links, open, turn, advance } = stream(() => [], 'control')
     out.tell(target(), 'one')
     open()

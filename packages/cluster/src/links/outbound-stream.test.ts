@@ -15,7 +15,7 @@ describe('OutboundStream', () => {
     expect(links).toHaveLength(1)
   })
 
-  it('keeps the content of each service message that is queued before the link opens', () => {
+  it('sends the correct content for each of two protocol messages that were posted before the link opened', () => {
     const { stream: out, links, open, turn, post } = stream()
     out.post(post(1))
     out.post(post(2))
@@ -49,7 +49,7 @@ describe('OutboundStream', () => {
     expect(links[0]?.sent.length).toBeGreaterThan(1)
   })
 
-  it('sends an isolated message immediately, and batches closely following messages until the end of the turn', () => {
+  it('sends a lone message immediately, but batches messages that follow closely until the end of the event loop turn', () => {
     const { stream: out, links, open, step, turn, advance } = stream()
     out.tell(target(), 'first')
     open()
@@ -72,7 +72,7 @@ describe('OutboundStream', () => {
     expect(links[0]?.messages).toEqual(['first', 'lonely', 'close', 'closer'])
   })
 
-  it('batches until the end of the turn under load, and sends immediately again after eight single-message frames', () => {
+  it('batches messages under load, and goes back to sending immediately after eight frames that held only one message', () => {
     const { stream: out, links, open, step, turn, advance } = stream()
     out.tell(target(), 'one')
     out.tell(target(), 'two')
@@ -90,7 +90,7 @@ describe('OutboundStream', () => {
     expect(leftAtOnce).toEqual([...Array(8).fill(false), true, true])
   })
 
-  it('sends the messages from its resend callback before queued messages when a link opens', () => {
+  it('sends the messages that its resend callback returns ahead of the queued messages when a link opens', () => {
     const again: Post[] = []
     const { stream: out, links, open, turn, post } = stream(() => again)
     again.push(post(7))
@@ -102,7 +102,7 @@ describe('OutboundStream', () => {
     expect(links[0]?.messages).toEqual([7, 'one'])
   })
 
-  it('sends a decodable message after an oversized message of the same shape was dropped', () => {
+  it('still encodes a message correctly after dropping an oversized message with the same fields', () => {
     const { stream: out, links, drops, open, turn, post } = stream()
     const envelope: Protocol<unknown> = {
       name: 'envelope',
@@ -134,7 +134,7 @@ describe('OutboundStream', () => {
     expect(links[0]?.messages).toEqual(['one', 'two', 'three', 5])
   })
 
-  it('drops messages addressed to another incarnation of the peer with NodeRestarted', () => {
+  it('drops a message with the reason NodeRestarted if it is addressed to another incarnation of the peer', () => {
     const { stream: out, drops, links, open, turn, post } = stream()
     out.tell(target('uid-before'), 'old')
     out.post(post(1, { uid: 'uid-before' }))
@@ -211,7 +211,7 @@ describe('OutboundStream after a link failure', () => {
     expect(links).toHaveLength(1)
   })
 
-  it('counts the messages of the unsent batch as dropped with LinkClosed', () => {
+  it('counts the messages that were batched but not yet sent as dropped, with the reason LinkClosed', () => {
     const { stream: out, links, open, counted } = stream()
     out.tell(target(), 'one')
     open()
@@ -248,7 +248,7 @@ describe('OutboundStream after a link failure', () => {
     expect(out.failure).toContain('another cluster')
   })
 
-  it('closes a new link to a quarantined incarnation and keeps its messages queued', () => {
+  it('closes a new link to a quarantined incarnation of the peer, and keeps the messages queued', () => {
     const { stream: out, links, world, open } = stream()
     world.quarantined = true
     out.tell(target(), 'one')
@@ -259,7 +259,7 @@ describe('OutboundStream after a link failure', () => {
     expect(out.queued).toBe(1)
   })
 
-  it('reports that the peer has removed this node only if the handshake had completed', () => {
+  it('believes a close reason of "this node was removed" only if the link had completed its handshake', () => {
     const { stream: out, links, told, open } = stream()
     out.tell(target(), 'one')
     links[0]?.handlers.onClose(REMOVED)
@@ -335,7 +335,7 @@ describe('OutboundStream.close', () => {
 })
 
 describe('OutboundStream.redial for a peer that is running but silent', () => {
-  it('closes a link that has reached the given age, and dials again without a delay', () => {
+  it('closes a link that is at least as old as the given age, and reconnects without a delay', () => {
     const { stream: out, links, open, advance } = stream()
     out.tell(target(), 'one')
     open()
@@ -364,7 +364,7 @@ describe('OutboundStream.redial for a peer that is running but silent', () => {
     expect(links.map(({ closedWith }) => closedWith)).toEqual([undefined])
   })
 
-  it('repeats a pending dial after a second, and keeps the queued messages', () => {
+  it('retries a connection attempt that is still pending after about a second, and keeps the queued messages', () => {
     const { stream: out, links, open, advance, turn } = stream()
     out.tell(target(), 'one')
     for (const count of [1, 2, 2, 3]) {

@@ -4,7 +4,7 @@ import { Quarantine } from './quarantine.ts'
 const node = (uid: string) => ({ address: 'a:1', uid })
 
 describe('Quarantine', () => {
-  it('keeps the original harmful flag of a node that is added again', () => {
+  it("does not change a node's isHarmful flag when the node is quarantined a second time", () => {
     const quarantine = new Quarantine()
 
     expect(quarantine.add(node('first'), false)).toBe(true)

@@ -24,7 +24,7 @@ describe('health checks', () => {
     expect(await health({ well: () => true }, inTime)).toEqual({ isHealthy: true, failed: [] })
   })
 
-  it('allow a node to take work while it is Up, but not while it is joining, leaving or down', () => {
+  it('mayTakeWork returns true for a node that is Up, and false for one that is joining, leaving or down', () => {
     const states = ['Joining', 'Up', 'Leaving', 'Exiting', 'Down'] as const
     expect(states.filter(mayTakeWork)).toEqual(['Up'])
     expect(mayTakeWork(undefined)).toBe(false)

@@ -131,7 +131,7 @@ describe('mergeGossip', () => {
     )
   })
 
-  it('returns a view with an empty seen set', () => {
+  it('resets the set of members that have seen the view (`seen`) to empty', () => {
     const [a, b] = [
       seenBy(gossip([member('a')]), node('a')),
       seenBy(gossip([member('a')]), node('b')),
@@ -207,7 +207,7 @@ describe('a gossip view', () => {
     expect(unreachableOf(view, node('a'))).toEqual(new Set())
   })
 
-  it('does not list a node as unreachable from its own perspective', () => {
+  it('does not list a node as unreachable to that node itself, even if another member reports it', () => {
     const reachability = Reachability.none.observed(key('b'), key('a'), false)
     const view = { ...gossip([member('a'), member('b')]), reachability }
 
@@ -215,7 +215,7 @@ describe('a gossip view', () => {
     expect(unreachableOf(view, node('b'))).toEqual(new Set([key('a')]))
   })
 
-  it('has the first Up or Leaving member by address as leader, and falls back to Joining or Exiting members', () => {
+  it('selects the Up or Leaving member with the lowest address as leader, and otherwise a Joining or Exiting member', () => {
     const leader = (...members: Member[]): string | undefined =>
       leaderOf(gossip(members), node('z'))?.address
 
@@ -226,7 +226,7 @@ describe('a gossip view', () => {
     expect(leader(member('a', 'Down'))).toBeUndefined()
   })
 
-  it("does not have a Down member as leader, even from that member's perspective (akka #21906)", () => {
+  it("does not select a Down member as leader, even on that member's own node (akka #21906)", () => {
     for (const others of [[member('b')], [member('b'), member('c', 'Leaving')]]) {
       const view = gossip([member('a', 'Down'), ...others])
       expect(leaderOf(view, node('a'))).toEqual(node('b'))
@@ -234,7 +234,7 @@ describe('a gossip view', () => {
     }
   })
 
-  it('has the next member as leader when the first is unreachable', () => {
+  it('selects the next member as leader when the member with the lowest address is unreachable', () => {
     const reachability = Reachability.none.observed(key('b'), key('a'), false)
     const view = { ...gossip([member('a'), member('b')]), reachability }
 
@@ -319,7 +319,7 @@ describe('a gossip view', () => {
     expect(merged.tombstones.has(key('old-5000'))).toBe(false)
   })
 
-  it('lists members by upNumber in byAge, omitting those that were never Up', () => {
+  it('byAge sorts the members by upNumber, and omits members that were never Up', () => {
     const members = [
       member('a', 'Up', 3),
       member('b', 'Joining', UP_NUMBER_NONE),
@@ -331,7 +331,7 @@ describe('a gossip view', () => {
 })
 
 describe('a gossip digest', () => {
-  it('differs after each of 5,000 successive changes, and identifies the newer view', () => {
+  it('changes with each of 5,000 successive changes to a view, and looksNewer identifies the newer digest', () => {
     let before = changed(gossip([member('a')]), node('a'), {})
     for (let step = 0; step < 5_000; step++) {
       const after = changed(before, node('a'), {})

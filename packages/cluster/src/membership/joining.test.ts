@@ -35,7 +35,7 @@ describe('Joining on the first seed node', () => {
     }
   })
 
-  it('starts a cluster despite a silent seed after a majority of seeds has reported no cluster for a set time', () => {
+  it('starts a cluster although one seed is silent, once a majority of seeds has reported no cluster for patienceMs', () => {
     const joining = first()
     joining.start()
     joining.tick(30_000)
@@ -47,7 +47,7 @@ describe('Joining on the first seed node', () => {
     expect(joining.tick(31_000 + PATIENCE_MS)).toEqual(startsWithoutC)
   })
 
-  it('ignores outdated replies from seeds', () => {
+  it('does not count a seed\'s outdated "no cluster" reply toward starting a cluster', () => {
     const joining = first()
     joining.start()
     joining.nacked(node('b:1'), 1_000)
@@ -56,7 +56,7 @@ describe('Joining on the first seed node', () => {
     expect(joining.tick(6_001 + PATIENCE_MS)).toMatchObject([{ type: 'AskSeeds' }])
   })
 
-  it('lists a seed as silent in StartCluster if its last reply is outdated', () => {
+  it("lists a seed as silent in its StartCluster effect if that seed's last reply is outdated", () => {
     const joining = first()
     joining.start()
     joining.nacked(node('c:1'), 1_000)
@@ -73,7 +73,7 @@ describe('Joining on the first seed node', () => {
     expect(joining.tick(PATIENCE_MS)).toMatchObject([{ type: 'AskSeeds' }])
   })
 
-  it('does not start a cluster soon after a seed reported an existing cluster, even if a majority reports none', () => {
+  it('does not start a cluster within patienceMs of one seed reporting a cluster, even if a majority reports no cluster', () => {
     const joining = first()
     joining.start()
     joining.acked(node('c:1'), 5_000)
@@ -87,7 +87,7 @@ describe('Joining on the first seed node', () => {
     expect(joining.tick(5_000 + PATIENCE_MS)).toEqual(startsWithoutC)
   })
 
-  it('starts a cluster once the seed that reported an existing cluster reports none', () => {
+  it('starts a cluster once a seed that had reported an existing cluster replies that it is in no cluster', () => {
     const joining = first()
     joining.start()
     joining.acked(node('c:1'), 10)
@@ -97,7 +97,7 @@ describe('Joining on the first seed node', () => {
     expect(joining.nacked(node('c:1'), 2_010)).toEqual(starts)
   })
 
-  it('discards earlier replies from seeds when it has to join again after a Welcome', () => {
+  it("discards the seeds' earlier replies when it starts joining again after it had received a Welcome", () => {
     const joining = first()
     joining.start()
     joining.nacked(node('b:1'), 10)

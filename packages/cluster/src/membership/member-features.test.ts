@@ -7,7 +7,7 @@ const C = { address: 'c:1', uid: '3' }
 const noHandshake = (): undefined => undefined
 
 describe('MemberFeatures.common', () => {
-  it('is 0 unless this node is a member', () => {
+  it('is 0 (no features) while this node is not a member', () => {
     const features = new MemberFeatures(A, 0b11)
     expect(features.common).toBe(0)
     features.membersChanged([A], noHandshake)
@@ -16,7 +16,7 @@ describe('MemberFeatures.common', () => {
     expect(features.common).toBe(0)
   })
 
-  it('is 0 until a handshake with every member has completed', () => {
+  it('is 0 (no features) until a handshake with every member has completed', () => {
     const features = new MemberFeatures(A, 0b11)
     features.membersChanged([A, B, C], (node) => (node === B ? 0b11 : undefined))
     expect([features.common, features.unknown]).toEqual([0, [C]])
@@ -24,7 +24,7 @@ describe('MemberFeatures.common', () => {
     expect([features.common, features.unknown]).toEqual([0b01, []])
   })
 
-  it('keeps the features of a member whose handshake data is no longer available', () => {
+  it("remembers a member's features when its handshake data is no longer available", () => {
     const features = new MemberFeatures(A, 0b11)
     features.membersChanged([A, B, C], () => 0b11)
     features.membersChanged([A, B], noHandshake)

@@ -33,7 +33,7 @@ describe('mayBecome', () => {
     ['Removed', 'Joining', false],
     ['Up', 'Up', true],
   ] as const)(
-    'checks the member status transition from %s to %s and returns %s',
+    'returns whether a member status transition is allowed: from %s to %s is %s',
     (from, to, may) => {
       expect(mayBecome(from, to)).toBe(may)
     },
@@ -53,7 +53,7 @@ describe('laterOf, given two records of the same member', () => {
     expect(laterOf(member({ status: 'Leaving' }), member({ status: 'Up' })).status).toBe('Leaving')
   })
 
-  it('breaks a status tie by preferring isReplaced, then the lower upNumber', () => {
+  it('prefers the record marked isReplaced if the statuses are equal, and then the record with the lower upNumber', () => {
     const down = member({ status: 'Down', upNumber: 5 })
     const replaced = { ...down, isReplaced: true, upNumber: 9 }
 

@@ -6,7 +6,7 @@ import type { Member } from './member.ts'
 import { three, town } from './membership-town.test-support.ts'
 
 describe('membership gossip', () => {
-  it('is ignored if it comes from a non-member or an unreachable member, or omits the receiver', () => {
+  it('is ignored if its sender is a non-member or unreachable, or if its member list omits the receiver', () => {
     const { town: world, a, b, c } = three()
     const theirs = { ...world.at(b).gossip, members: new Map() }
     const stranger = { address: 'x:1', uid: 'uid-x' }
@@ -49,7 +49,7 @@ describe('membership gossip', () => {
   })
 
   it.each(['ab', 'abc', 'abcd', 'abcde'])(
-    'is sent to the only reachable peer for any random value, in the cluster %s (memberlist #350)',
+    'always goes to the only reachable peer, whatever the random number (members: %s; memberlist #350)',
     (names) => {
       const { town: world, nodes } = town(names)
       const [self, ...others] = nodes as [UniqueAddress, ...UniqueAddress[]]
@@ -64,7 +64,7 @@ describe('membership gossip', () => {
     },
   )
 
-  it('starts with a digest, and the node with the newer view sends the full state regardless of which node started', () => {
+  it('exchanges digests first, and then the node with the newer view sends its full view, whichever node began', () => {
     const { town: world, a, b } = three()
     const [before] = world.at(b).gossipTick(0)
     const news = world.at(a).leave('c:1')
@@ -77,7 +77,7 @@ describe('membership gossip', () => {
     expect(world.at(a).receive(b, before.message)).toMatchObject([{ message: { type: 'Gossip' } }])
   })
 
-  it('that contains nothing new gets a Status reply if the sender does not know that the receiver has seen it', () => {
+  it('gets a Status reply if it has no changes but does not list the receiver as having seen the view', () => {
     const { town: world, a, b, c } = three()
     world.do(a, (machine) => machine.leave(a.address))
     const { gossip } = world.at(a)
@@ -128,7 +128,7 @@ describe('membership gossip', () => {
   })
 })
 
-describe('the compact encoding of the seen set', () => {
+describe('the compact encoding of which members have seen a view', () => {
   it('round-trips with one bit per member, and takes no bytes if all members have seen the view', () => {
     for (let count = 1; count <= 17; count++) {
       const keys = Array.from({ length: count }, (_, i) => `${String(i).padStart(2, '0')}:1#uid`)

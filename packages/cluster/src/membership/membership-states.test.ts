@@ -12,7 +12,7 @@ function founded(rules: Partial<typeof RULES>, others: string): { town: Town; a:
 }
 
 describe('the WeaklyUp status', () => {
-  it('is given to a Joining member while an unreachable member blocks the leader, and changes to Up afterward', () => {
+  it('is given to a Joining member while another member is unreachable, and changes to Up once that member is downed', () => {
     const { town, a, b, c } = three()
     town.kill(c)
     for (const node of [a, b]) town.do(node, (machine) => machine.observed(c, false))
@@ -67,8 +67,8 @@ function threeWith(rules: Partial<typeof RULES>): {
   return { town, a, c }
 }
 
-describe('a configured minimum number of members', () => {
-  it('keeps all members Joining until it is reached, and then makes the founding node the oldest', () => {
+describe('the minMembers setting', () => {
+  it('keeps all members Joining until that many have joined, and then makes them Up with the founding node as the oldest', () => {
     const { town, a } = founded({ minMembers: 3 }, 'b')
     town.rounds(5)
     expect(town.statuses(a)).toEqual({ a: 'Joining', b: 'Joining' })
@@ -91,7 +91,7 @@ describe('a configured minimum number of members', () => {
     expect(town.statuses(a)).toEqual({ a: 'Up', b: 'Up', c: 'Up' })
   })
 
-  it('does not affect Up members when the cluster later shrinks below it', () => {
+  it('does not affect Up members when the cluster later shrinks below the minimum', () => {
     const { town, a } = founded({ minMembers: 3 }, 'bc')
     town.rounds(5)
     town.do(a, (machine) => machine.down('c:1'))
@@ -100,7 +100,7 @@ describe('a configured minimum number of members', () => {
     expect(town.statuses(a)).toMatchObject({ a: 'Up', b: 'Up' })
   })
 
-  it('makes a Joining member shut down if the founding node is downed before the minimum is reached', () => {
+  it('makes a Joining member shut down if the founding node is downed before enough members have joined', () => {
     const { town, a } = founded({ minMembers: 4 }, 'bc')
     town.rounds(3)
     town.kill(a)
@@ -161,7 +161,7 @@ describe('a leader that confirms its exit while still Leaving', () => {
 })
 
 describe('the reply to InitJoin', () => {
-  it('lists the settings that differ between the joining node and the cluster, ignoring unknown settings', () => {
+  it('lists the settings that differ between the joining node and the cluster, except settings that the cluster does not know', () => {
     const { town, a } = founded({ joinConfig: new Map([['downing', 'KeepMajority']]) }, '')
     const joining = { address: 'x:1', uid: 'uid-x' }
 
@@ -184,10 +184,10 @@ describe('the reply to InitJoin', () => {
   })
 })
 
-describe('a duplicate uid', () => {
+describe('a node uid that is already taken', () => {
   const taken = (owner: string) => [{ type: 'Send', message: { type: 'UidTaken', owner } }]
 
-  it('is rejected on Join with UidTaken and the address of the owner', () => {
+  it('makes a Join fail with UidTaken and the address of the member that has the uid', () => {
     const { town, a, b } = three()
     const copy = { address: 'x:1', uid: b.uid }
 
@@ -195,7 +195,7 @@ describe('a duplicate uid', () => {
     expect(town.at(a).gossip.members.size).toBe(3)
   })
 
-  it('is rejected on Join even if its owner was recently removed', () => {
+  it('makes a Join fail even if the member that had the uid was recently removed', () => {
     const { town, a, c } = three()
     town.kill(c)
     town.do(a, (machine) => machine.observed(c, false))
@@ -206,7 +206,7 @@ describe('a duplicate uid', () => {
     expect(town.at(a).receive({ address: 'x:1', uid: c.uid }, JOIN)).toMatchObject(taken('c:1'))
   })
 
-  it('stays with the lower address if two nodes join through different members at the same time', () => {
+  it('is kept by the node with the lower address if two nodes with that uid join through different members at once', () => {
     const { town, a, b } = three()
     const [x, y] = [town.add('x', 'copied'), town.add('y', 'copied')]
     town.cut(a, b)
@@ -223,7 +223,7 @@ describe('a duplicate uid', () => {
 })
 
 describe('a node that downs itself', () => {
-  it('sends its view to the other Down members, and then shuts down', () => {
+  it('sends its membership view to the other members that are Down, and then shuts down', () => {
     const { town, a, c } = three()
     town.cut(a, c)
     town.do(a, (machine) => machine.down(c.address))

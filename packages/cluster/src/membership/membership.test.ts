@@ -55,7 +55,7 @@ describe('joining a cluster', () => {
     expect(world.statuses(b)['d']).toBe('Up')
   })
 
-  it('gets InitJoinAck from a cluster member, and InitJoinNack from a node that is not in a cluster', () => {
+  it('InitJoin gets an InitJoinAck from a cluster member, and an InitJoinNack from a node that is not in a cluster', () => {
     const world = new Town()
     const [a, b] = [world.add('a'), world.add('b')]
 
@@ -64,7 +64,7 @@ describe('joining a cluster', () => {
     expect(world.at(a).receive(b, INIT_JOIN)).toMatchObject([{ message: { type: 'InitJoinAck' } }])
   })
 
-  it('sends Welcome again if an existing member repeats its Join', () => {
+  it('a member that repeats its Join request gets Welcome again', () => {
     const { town: world, a, b } = three()
 
     expect(world.at(a).receive(b, JOIN)).toMatchObject([{ to: b, message: { type: 'Welcome' } }])
@@ -80,7 +80,7 @@ describe('joining a cluster', () => {
     expect(world.at(b).receive(d, JOIN)).toEqual([])
   })
 
-  it('succeeds through another member if the first contact crashed before gossiping the join', () => {
+  it('succeeds through another member if the first member contacted crashed before gossiping the join', () => {
     const { town: world, a, b, c } = three()
     const d = world.add('d')
     world.cut(c, a)
@@ -193,7 +193,7 @@ describe('two incarnations of a node that join through different members during 
     }
   })
 
-  it('are resolved after the partition heals: the running incarnation becomes Up and the other is removed', () => {
+  it('become a single member after the partition heals: the running incarnation becomes Up, and the other is removed', () => {
     const { world, a, b, c, first, second } = doubled()
 
     world.rounds(5)
@@ -239,7 +239,7 @@ describe('leaving a cluster', () => {
     expect(world.statuses(c)['c']).toBe('Exiting')
   })
 
-  it('works for the leader, which is then removed by the next leader', () => {
+  it('the leader can leave too, and is then removed by the next leader', () => {
     const { town: world, a, b, c } = three()
     world.do(a, (machine) => machine.leave(a.address))
     world.rounds(3)
@@ -261,7 +261,7 @@ describe('leaving a cluster', () => {
     for (const node of [b, c]) expect(world.statuses(node)['a']).toBe('Exiting')
   })
 
-  it('removes an exited leader without failure detection, even if the others missed its change to Exiting', () => {
+  it('a leader that has exited is removed without failure detection, even if the other members never saw it as Exiting', () => {
     const { town: world, a, b, c } = three()
     allKnowThatItLeaves(world, a)
     world.cut(a, b)
@@ -322,7 +322,7 @@ describe('downing a member', () => {
     expect(world.ended.get(nodeKey(c))).toBe('downed')
   })
 
-  it('removes a crashed node, which stays Up until it is downed', () => {
+  it('a crashed node stays Up until it is downed, and is then removed', () => {
     const { town: world, a, b, c } = three()
     world.kill(c)
     for (const node of [a, b]) world.do(node, (machine) => machine.observed(c, false))
@@ -348,7 +348,7 @@ describe('downing a member', () => {
     for (const node of [a, b]) expect(world.statuses(node)).toEqual({ a: 'Up', b: 'Up' })
   })
 
-  it('does not happen automatically: an unreachable member keeps new nodes Joining until it recovers (actor-ts #1187)', () => {
+  it('an unreachable member is not downed automatically, and blocks new nodes from becoming Up until it recovers (actor-ts #1187)', () => {
     const { town: world, a, b, c } = three()
     const d = world.add('d')
     for (const node of [a, b]) world.do(node, (machine) => machine.observed(c, false))
@@ -397,7 +397,7 @@ describe('downing a member', () => {
     expect(world.at(b).gossip.tombstones.size).toBe(0)
   })
 
-  it('shuts the removed node down when a member reports the removal, but not when a non-member does', () => {
+  it('a node shuts down when a member tells it that it was removed, but not when a non-member does', () => {
     const { town: world, a, b } = three()
     const stranger = { address: 'x:1', uid: 'uid-x' }
 

@@ -60,7 +60,7 @@ describe('the membership protocol codec', () => {
     expect(arrived.tombstones).toEqual(gossip.tombstones)
   })
 
-  it('decodes similar member records correctly, regardless of what it decoded before', () => {
+  it('does not confuse member records that differ in only one field when it decodes them in turn', () => {
     const twins = [
       member,
       { ...member, upNumber: 4 },

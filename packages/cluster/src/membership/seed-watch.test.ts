@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { SeedWatch } from './seed-watch.ts'
 
-it('SeedWatch reports a seed as belonging to another cluster after two consecutive acks, until it becomes a member', () => {
+it('SeedWatch reports a non-member seed as being in another cluster once it has acknowledged two consecutive join probes', () => {
   const watch = new SeedWatch(['a:1', 'b:1', 'c:1'])
   const members = new Set(['a:1'])
   const check = () => watch.check((address) => members.has(address))

@@ -71,7 +71,7 @@ describe('constant-time verification of a handshake proof', () => {
     ['wrong in its last byte', (proof: Uint8Array) => flipped(proof, 31)],
     ['made of nothing', () => new Uint8Array(32)],
   ])(
-    'takes the same HMAC and comparison steps and gives the same error for a proof that is %s',
+    'takes the same HMAC and comparison steps, and gives the same error, for every invalid proof: %s',
     (_, change) => {
       expect(answerTo(change)).toEqual({
         result: {
@@ -88,7 +88,7 @@ describe('constant-time verification of a handshake proof', () => {
     ['the current secret', CURRENT],
     ['the next one', NEXT],
   ])(
-    'takes the same HMAC and comparison steps for a valid proof of either secret: %s',
+    'takes the same HMAC and comparison steps whichever of two configured secrets a valid proof uses: %s',
     (_, secret) => {
       const { result, done } = answerTo((proof) => proof, secret)
 
@@ -104,7 +104,7 @@ describe('constant-time verification in DiallerHandshake', () => {
     ['knows one of them', [text('a guess'), NEXT]],
     ['has guessed', [text('a guess'), text('another')]],
   ])(
-    'takes the same HMAC and comparison steps regardless of the secrets of the acceptor: %s',
+    'takes the same HMAC and comparison steps whichever secrets the accepting node has: %s',
     (_, secrets) => {
       const dialling = new DiallerHandshake(
         identity(A, [CURRENT, NEXT]),
@@ -131,13 +131,16 @@ describe('constant-time verification of a sealed frame', () => {
     ['in its first byte', 0],
     ['in the first byte of its MAC', -16],
     ['in its last byte', -1],
-  ])('rejects a modified frame after one HMAC and one full comparison: changed %s', (_, at) => {
-    const frame = new FrameSealer(nonce(1)).seal(text('a frame'))
-    const opener = new FrameOpener(nonce(1))
-    steps.length = 0
+  ])(
+    'rejects a frame after one HMAC and one full comparison, wherever the frame was modified: %s',
+    (_, at) => {
+      const frame = new FrameSealer(nonce(1)).seal(text('a frame'))
+      const opener = new FrameOpener(nonce(1))
+      steps.length = 0
 
-    expect(opener.open(flipped(frame, at < 0 ? frame.length + at : at))).toBeUndefined()
+      expect(opener.open(flipped(frame, at < 0 ? frame.length + at : at))).toBeUndefined()
 
-    expect(steps).toEqual(['hmac sha256', 'compare 16 with 16'])
-  })
+      expect(steps).toEqual(['hmac sha256', 'compare 16 with 16'])
+    },
+  )
 })

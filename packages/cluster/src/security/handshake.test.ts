@@ -89,16 +89,13 @@ describe('the link handshake', () => {
     [[text('another secret!!')], SECRETS],
     [[], SECRETS],
     [SECRETS, []],
-  ])(
-    'is refused by the dialing node if the secrets differ, because the acceptor sends its proof first',
-    (mine, theirs) => {
-      const { dialled } = meet({ dialler: { secrets: mine }, acceptor: { secrets: theirs } })
+  ])('is refused by the dialing node if the two nodes do not share a secret', (mine, theirs) => {
+    const { dialled } = meet({ dialler: { secrets: mine }, acceptor: { secrets: theirs } })
 
-      expect(dialled).toMatchObject({ type: 'Refused', code: 4004 })
-    },
-  )
+    expect(dialled).toMatchObject({ type: 'Refused', code: 4004 })
+  })
 
-  it('is refused by the acceptor if the proof was made with a wrong secret', () => {
+  it("is refused by the accepting node if the dialing node's proof was made with a wrong secret", () => {
     const accepting = new AcceptorHandshake(identity(B), nonce(2))
     const thief = new DiallerHandshake(
       identity(A, { secrets: [text('a guess of mine!')] }),
@@ -135,7 +132,7 @@ describe('the link handshake', () => {
     expect(again.receive(proof.frame)).toMatchObject({ type: 'Refused', code: 4004 })
   })
 
-  it("rejects the acceptor's own proof when it is reflected back", () => {
+  it("is refused if the accepting node's own proof is sent back to it", () => {
     const accepting = new AcceptorHandshake(identity(B), nonce(2))
     const dialling = new DiallerHandshake(identity(A), B.address, 'control', nonce(1))
     const challenge = accepting.receive(dialling.start())
@@ -256,7 +253,7 @@ describe('the key that authenticates the frames of a link', () => {
     ['the dialler', SEALING, {}],
     ['the acceptor', {}, SEALING],
   ])(
-    'is mandatory unless toleratesUnsealed is set, so a link is refused if only %s supports it',
+    'is required: unless toleratesUnsealed is set, a link is refused if frame authentication is supported only by %s',
     (_, dialler, acceptor) => {
       const strict = meet({ dialler, acceptor })
       const lenient = { toleratesUnsealed: true }

@@ -22,7 +22,7 @@ describe('frames sealed with a MAC', () => {
     Uint8Array,
   ]
 
-  it('open to their original bytes', () => {
+  it('are verified and decoded to their original bytes', () => {
     expect(opened([nothing, one, two, three])).toEqual(FRAMES)
   })
 
@@ -58,7 +58,7 @@ describe('FrameSealer.openReceipt', () => {
   const sealed = new FrameOpener(key(1)).sealReceipt(receipt)
   const sealer = new FrameSealer(key(1))
 
-  it('returns a receipt that the other end of the link sealed, even if it arrives twice', () => {
+  it('accepts a delivery receipt with a valid MAC from the other end of the link, even if it arrives twice', () => {
     expect([sealer.openReceipt(sealed), sealer.openReceipt(sealed)]).toEqual([receipt, receipt])
   })
 
@@ -67,16 +67,19 @@ describe('FrameSealer.openReceipt', () => {
     ['another link has sealed', new FrameOpener(key(2)).sealReceipt(receipt)],
     ['says something else', Uint8Array.from([43, ...sealed.subarray(1)])],
     ['is a frame of the dialler', new FrameSealer(key(1)).seal(receipt)],
-  ])('rejects a receipt without a valid MAC from the other end: %s', (_, other) => {
-    expect(sealer.openReceipt(other)).toBeUndefined()
-  })
+  ])(
+    'rejects a delivery receipt without a valid MAC from the other end of the link: %s',
+    (_, other) => {
+      expect(sealer.openReceipt(other)).toBeUndefined()
+    },
+  )
 })
 
 describe('FrameSealer.isReason', () => {
   const said = new FrameOpener(key(1)).sealReason('you were removed')
   const sealer = new FrameSealer(key(1))
 
-  it('accepts a close reason that the other end sealed, which stays readable as text', () => {
+  it("accepts a link's close reason that carries the other end's MAC after the readable text", () => {
     expect(sealer.isReason(said, 'you were removed')).toBe(true)
     expect(said).toMatch(/^you were removed \[[0-9a-f]{32}\]$/)
   })
@@ -86,7 +89,7 @@ describe('FrameSealer.isReason', () => {
     ['another link has sealed', new FrameOpener(key(2)).sealReason('you were removed')],
     ['is another one', new FrameOpener(key(1)).sealReason('you have left')],
   ])(
-    'rejects a close reason that is unsealed, sealed for another link or different: %s',
+    "rejects a link's close reason unless it has the expected text and a valid MAC: %s",
     (_, other) => {
       expect(sealer.isReason(other, 'you were removed')).toBe(false)
     },

@@ -7,7 +7,7 @@ function room(total: number, perAddress: number) {
 }
 
 describe('WaitingRoom for unauthenticated connections', () => {
-  it('evicts the oldest entry when it is full', () => {
+  it('evicts the oldest connection when it is full', () => {
     const { room: strangers, gone } = room(2, 2)
 
     for (const name of ['a', 'b', 'c', 'd']) strangers.enter(name, `address of ${name}`)
@@ -16,7 +16,7 @@ describe('WaitingRoom for unauthenticated connections', () => {
     expect(strangers.count).toBe(2)
   })
 
-  it('evicts only the oldest entries of an address that exceeds perAddress', () => {
+  it("evicts an address's oldest connections when it exceeds the perAddress limit, and keeps those of other addresses", () => {
     const { room: strangers, gone } = room(100, 2)
     strangers.enter('friend', 'far away')
 
@@ -26,7 +26,7 @@ describe('WaitingRoom for unauthenticated connections', () => {
     expect(strangers.count).toBe(3)
   })
 
-  it('frees one place when an entry leaves, even if leave() is called twice', () => {
+  it('frees only one place when leave() is called twice for the same connection', () => {
     const { room: strangers, gone } = room(2, 1)
     strangers.enter('a', 'x')
     strangers.leave('a')

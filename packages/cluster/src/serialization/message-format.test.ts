@@ -32,7 +32,7 @@ function link(canShare = true) {
 const manyShapes = Array.from({ length: 4_000 }, (_, i) => ({ [`f${i % 2_000}`]: { inner: i } }))
 
 describe.each([true, false])(
-  'compatibility with msgpackr as configured in release 0.1.0 (shared records: %s)',
+  'compatibility with msgpackr as configured in release 0.1.0 (object shapes shared across messages: %s)',
   (canShare) => {
     const settings = {
       maxSharedStructures: 1_024,
@@ -126,7 +126,7 @@ describe('writeMessage', () => {
     expect(omitted).toEqual(['socket', 'self'])
   })
 
-  it('keeps the content of subclasses and of objects from another realm', () => {
+  it('keeps the content of Map and Date subclasses, and of built-in objects from another realm (vm context)', () => {
     const foreign = runInNewContext(
       '[{}, new Map([[1, 2]]), new Set([1]), new Date(5), /a/, Int16Array.of(1)]',
     )
@@ -198,7 +198,7 @@ describe('writeMessage', () => {
     ).toEqual({ a: 'before', b: 2 })
   })
 
-  it('keeps its shared records after writing an object with 20,000 keys', () => {
+  it('still remembers the object shapes shared with the reader after writing an object with 20,000 keys', () => {
     const { cross, write, records } = link()
     cross({ known: 1 })
     write(Object.fromEntries(Array.from({ length: 20_000 }, (_, i) => [`key${i}`, i])))

@@ -43,7 +43,7 @@ async function copyOfPackages() {
   }
 }
 
-it('PayloadCodec decodes refs and CRDTs with the classes of its own package copy when two copies are loaded', async () => {
+it('with two copies of the packages loaded, each PayloadCodec decodes refs and CRDTs into the classes of its own copy', async () => {
   const copies = [await copyOfPackages(), await copyOfPackages()]
 
   for (const { cross, message, RemoteRef, GCounter } of copies) {
@@ -55,7 +55,7 @@ it('PayloadCodec decodes refs and CRDTs with the classes of its own package copy
   }
 })
 
-it('PayloadCodec decodes refs and CRDTs created by another package copy as instances of its own classes', async () => {
+it("PayloadCodec decodes refs and CRDTs created by a second loaded copy of the packages into its own copy's classes", async () => {
   const { message } = await copyOfPackages()
   const { cross, RemoteRef, GCounter } = await copyOfPackages()
 

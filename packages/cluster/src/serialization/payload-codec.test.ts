@@ -71,7 +71,7 @@ describe('PayloadCodec', () => {
   })
 
   it(
-    'round-trips a sequence of random plain data, with shared and with self-contained records',
+    'round-trips random plain data, both with object shapes shared across messages and in self-contained mode',
     { tags: 'long' },
     () => {
       const { cross, receiver } = link()
@@ -138,7 +138,7 @@ describe('PayloadCodec', () => {
     expect(receiver.unpack(anywhere.pack(message))).toEqual(message)
   })
 
-  it('round-trips messages that contain the same 65-key object twice, as the link learns more shapes', () => {
+  it('round-trips 70 messages of different shapes that each contain the same 65-key object twice', () => {
     const { cross } = link()
     const words = Object.fromEntries(Array.from({ length: 65 }, (_, i) => [`word ${i}`, i]))
 
@@ -231,7 +231,7 @@ describe('PayloadCodec', () => {
 })
 
 describe('PayloadCodec after a bad message', () => {
-  it('round-trips later messages if encoding failed after new object shapes were registered', () => {
+  it('round-trips later messages after encoding failed midway through a message with new object shapes', () => {
     const { sender, cross } = link()
     cross({ known: 1 })
 
@@ -242,7 +242,7 @@ describe('PayloadCodec after a bad message', () => {
     }
   })
 
-  it('round-trips a later message that shares a shape with a message that was packed but never sent', () => {
+  it('round-trips a message whose object shape first appeared in a message that was encoded but never sent', () => {
     const { sender, cross } = link()
     sender.pack({ tooLarge: { toBeSent: true } })
 
@@ -295,11 +295,11 @@ describe('PayloadCodec.learn', () => {
   it.each([
     ['noise', Uint8Array.of(255, 255, 255)],
     ['bytes too many', Uint8Array.of(0, 0)],
-  ])('rejects malformed record definitions: %s', (_, news) => {
+  ])('rejects malformed definitions of object shapes: %s', (_, news) => {
     expect(() => link().receiver.learn(news)).toThrow()
   })
 
-  it('rejects more than 1,024 record definitions', () => {
+  it('rejects more than 1,024 definitions of object shapes', () => {
     const { receiver } = link()
     const writer = new ByteWriter()
     writer.uint(1_024)
@@ -317,7 +317,7 @@ describe('an actor ref in a message sent to another node', () => {
   const actor = (name: string): LocalRef =>
     internal(system.systemActorOf(Behaviors.empty, name)) as LocalRef
 
-  it('arrives as a RemoteRef and is marked as published if the actor is on the sending node', () => {
+  it('arrives as a RemoteRef if the actor is on the sending node, which marks its local ref as isPublished', () => {
     const { cross } = link()
     const local = actor('sender')
     expect(local.isPublished).toBe(false)
@@ -355,7 +355,7 @@ describe('an actor ref in a message sent to another node', () => {
     expect(ref[0]).toMatchObject({ node: third, localPath: '/user/x', uid: 4 })
   })
 
-  it('arrives as a ref to /user if it is the ActorSystem itself', () => {
+  it('arrives as a ref to the /user actor if the ActorSystem itself was sent as the ref', () => {
     const ref = link().cross(system as ActorRef<never>) as RemoteRef
 
     expect(ref.localPath).toBe('/user')
@@ -369,7 +369,7 @@ describe('an actor ref in a message sent to another node', () => {
     })
   })
 
-  it('may have the path of an entity with the longest allowed id, but not twice that length', () => {
+  it('is accepted with the path of the longest allowed entity id, and rejected with a path twice as long', () => {
     const path = `/system/sharding/page/${encodeURIComponent('天'.repeat(256))}`
 
     expect(link().cross(new DeadRef(system, path, 1))).toMatchObject({ node: A, localPath: path })

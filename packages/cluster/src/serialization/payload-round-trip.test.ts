@@ -64,7 +64,7 @@ describe('payloadRoundTrip', () => {
     expect(await answer).toBe(5)
   })
 
-  it('preserves the identity of CRDT values, also after a message that failed to encode', () => {
+  it('returns the same CRDT instances that were sent, even after an earlier message failed to encode', () => {
     const send = payloadRoundTrip()
     const replica = {
       id: 'r',
@@ -83,7 +83,7 @@ describe('payloadRoundTrip', () => {
     expect(back.deep[0]).toBe(one)
   })
 
-  it('throws for a function or for a ref that is missing from the given list', () => {
+  it('throws if the message contains a function, or an actor ref that was not passed in the list of refs', () => {
     const send = payloadRoundTrip()
 
     expect(() => send({ call: () => {} }, [])).toThrow('a function cannot be sent')

@@ -13,7 +13,7 @@ it.each([
   ['b replies, services arrive, c is unreachable', true],
   ['b replies, services arrive, c is removed', true],
 ])(
-  'CatchUp.isDone requires the services of every reachable peer: after "%s" it returns %s',
+  'CatchUp.isDone is true only once the services of every reachable peer have arrived (events: %s; result: %s)',
   (events, isDone) => {
     const [known, ofB] = [new KnownServices(a), new KnownServices(b)]
     for (const peer of [b, c]) known.memberChanged(peer, true)

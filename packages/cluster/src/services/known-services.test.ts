@@ -137,7 +137,7 @@ describe('KnownServices', () => {
     expect(two.digest).toEqual(one.digest)
   })
 
-  it('bounds its history of removed services, and still removes them on a peer that is far behind', () => {
+  it('limits how many removed services it remembers, yet a peer that is far behind still drops a removed service', () => {
     const [one, two] = [knownBy(a), knownBy(b)]
     one.changeLocal('early', [actor('/user/x')])
     one.changeLocal('steady', [actor('/user/x')])

@@ -43,7 +43,7 @@ describe('InstanceLease of a singleton', () => {
     expect(lease.isHeld).toBe(false)
   })
 
-  it('keeps a lease that is granted late if a new request is pending', () => {
+  it('does not release a lease that is granted after its request timed out if a new request is pending', () => {
     const { lease, open, timers, asked } = slowLease()
     const answers: boolean[] = []
     lease.acquire(() => {})

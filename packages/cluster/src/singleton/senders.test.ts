@@ -14,7 +14,7 @@ it.each([
   ['a node that was told has no proxy', 'told gone', ['a'], 5_000, true],
   ['a node that was told is removed', 'told gone', [], 1_000, true],
 ])(
-  'Senders.haveFinished reports that a singleton expects no more messages: when %s (%s; members %j), at %i ms: %s',
+  'Senders.haveFinished is true once no more messages to a singleton are expected: %s (steps: %s; members: %j; at %i ms: %s)',
   (_, steps, members, now, expected) => {
     const senders = new Senders(5_000)
     for (const step of steps.split(' ')) {

@@ -80,7 +80,7 @@ describe('SingletonManager on the second-oldest member', () => {
     expect(said(manager.receive(a, done(), 0))).toBe('Start 2.0')
   })
 
-  it('starts with an epoch above that of HandOverDone, even if its own upNumber would give a lower epoch', () => {
+  it('starts the instance with a higher epoch than the one in HandOverDone, even if its own upNumber gives a lower epoch', () => {
     const manager = managerOf(b)
     manager.viewed(members('Exiting', 'Up'), 0)
     expect(said(manager.receive(a, done(7 * 2 ** 20), 0))).toBe('Start 7.1')
@@ -92,7 +92,7 @@ describe('SingletonManager on the second-oldest member', () => {
     expect(said(manager.receive(a, { type: 'TakeOverFromMe' }, 0))).toBe('a HandOverToMe')
   })
 
-  it('waits for the removal margin if the oldest member is removed without a handover', () => {
+  it('waits for the removal margin before it starts the instance if the oldest member is removed without a handover', () => {
     const manager = managerOf(b)
     manager.viewed(members('Up', 'Up', 'Up'), 0)
     expect(said(manager.viewed(members('Down', 'Up', 'Up'), 0))).toBe('a HandOverToMe')
@@ -101,7 +101,7 @@ describe('SingletonManager on the second-oldest member', () => {
     expect(said(manager.tick(1_000 + MARGIN))).toBe('Start 2.0')
   })
 
-  it('skips the removal margin if the removed member was replaced by a new process at its address', () => {
+  it('starts the instance without waiting for the removal margin if a new process has replaced the removed oldest member', () => {
     const manager = managerOf(b)
     manager.viewed(members('Up', 'Up', 'Up'), 0)
     const again = { node: { address: a.address, uid: 'a2' }, upNumber: 4, status: 'Up' } as const
@@ -109,7 +109,7 @@ describe('SingletonManager on the second-oldest member', () => {
     expect(said(manager.viewed(view, 0))).toBe('Start 2.0')
   })
 
-  it('skips the removal margin if the oldest member is reported as ended, before or after its removal', () => {
+  it('starts the instance without waiting for the removal margin if ended() reports that the oldest member has stopped', () => {
     const [early, late] = [managerOf(b), managerOf(b)]
     for (const manager of [early, late]) manager.viewed(members('Up', 'Up', 'Up'), 0)
 
@@ -120,7 +120,7 @@ describe('SingletonManager on the second-oldest member', () => {
     expect(said(late.viewed(members('-', 'Up', 'Up'), 0))).toBe('Start 2.0')
   })
 
-  it('repeats HandOverToMe and reports Stuck, without starting the instance, while no reply arrives', () => {
+  it('repeats HandOverToMe, reports Stuck and does not start the instance while the oldest member does not reply', () => {
     const manager = managerOf(b)
     manager.viewed(members('Exiting', 'Up', 'Up'), 0)
     const ticks = Array.from({ length: 9 }, (_, i) => said(manager.tick(i)))
@@ -137,7 +137,7 @@ describe('SingletonManager on the second-oldest member', () => {
 })
 
 describe('SingletonManager after the oldest member is downed and then becomes unreachable', () => {
-  it('waits twice the removal margin from the time the member became unreachable before it starts the instance', () => {
+  it('starts the instance only when twice the removal margin has passed since the member became unreachable', () => {
     const manager = managerOf(b)
     const cutOff = members('Down', 'Up')
     manager.viewed(cutOff, 0)
@@ -159,7 +159,7 @@ describe('SingletonManager on the third-oldest member', () => {
     expect(said(manager.receive(a, done(9), 0))).toBe('Start 3.0')
   })
 
-  it('skips the removal margin for a removed member whose successor already runs the instance', () => {
+  it("does not wait for a removed member's removal margin if the second-oldest member has since run the instance", () => {
     const manager = managerOf(c)
     manager.viewed(members('Exiting', 'Up', 'Up'), 0)
     manager.viewed(members('-', 'Up', 'Up'), 0)
@@ -168,7 +168,7 @@ describe('SingletonManager on the third-oldest member', () => {
     expect(said(manager.receive(b, done(7), 1_000))).toBe('Start 3.0')
   })
 
-  it('skips the removal margin for a member that left while an older member ran the instance', () => {
+  it('does not wait for the removal margin of a member that left while an older member was running the instance', () => {
     const manager = managerOf(c)
     manager.viewed(members('Up', 'Exiting', 'Up'), 0)
     manager.viewed(members('Up', '-', 'Up'), 500)
@@ -209,20 +209,23 @@ describe('SingletonManager handing over the message backlog of a singleton', () 
     ['b asks, complete, late, none', 'PassOn b, DropBacklog, b HandOverDone'],
     ['all exit, growing', 'DropBacklog'],
     ['b asks, downed, complete', 'DropBacklog'],
-  ])('on the leaving member, turns the events "%s" into the effects "%s"', (script, expected) => {
-    const manager = managerOf(a)
-    manager.viewed(members('Up', 'Up', 'Up'), 0)
-    manager.viewed(members('Exiting', 'Up', 'Up'), 0)
-    manager.backlogIs('Open', 0)
-    manager.stopped(0)
-    const effects = script.split(', ').flatMap((step) => steps[step]?.(manager) ?? [])
+  ])(
+    'produces the expected effects on the leaving member (events: %s; effects: %s)',
+    (script, expected) => {
+      const manager = managerOf(a)
+      manager.viewed(members('Up', 'Up', 'Up'), 0)
+      manager.viewed(members('Exiting', 'Up', 'Up'), 0)
+      manager.backlogIs('Open', 0)
+      manager.stopped(0)
+      const effects = script.split(', ').flatMap((step) => steps[step]?.(manager) ?? [])
 
-    const isNudge = (each: ManagerEffect) =>
-      each.type === 'Send' && each.message.type === 'TakeOverFromMe'
-    expect(said(effects.filter((each) => !isNudge(each)))).toBe(expected)
-  })
+      const isNudge = (each: ManagerEffect) =>
+        each.type === 'Send' && each.message.type === 'TakeOverFromMe'
+      expect(said(effects.filter((each) => !isNudge(each)))).toBe(expected)
+    },
+  )
 
-  it('accepts a backlog on the next member only until that member is Exiting or starts the instance', () => {
+  it('the successor accepts the backlog only until it is Exiting itself or has started the instance', () => {
     const [leaving, starting] = [managerOf(b), managerOf(b)]
     for (const manager of [leaving, starting]) manager.viewed(members('Exiting', 'Up', 'Up'), 0)
     expect(leaving.acceptsBacklog).toBe(true)

@@ -8,7 +8,7 @@ describe.each([
   { name: 'WebSockets', over: (poll: BusyPoll) => webSocketNetwork(undefined, poll) },
   { name: 'threads', over: threadNetwork },
 ])('links over $name', ({ over }) => {
-  it('notify BusyPoll of each frame that is sent or received', async () => {
+  it('notify BusyPoll of each frame that they send or receive', async () => {
     const [dialling, listening] = [new Witness(), new Witness()]
     const listener = await over(listening).listen('127.0.0.1', 0, (link: Link) => {
       link.attach({ ...deaf, onFrame: (frame) => link.send(frame) })

@@ -68,7 +68,7 @@ function ask(port: number, text: string): Promise<string> {
 }
 
 describe('a link over WebSockets', () => {
-  it('opens through a proxy that rejects a nonstandard upgrade, and masks its frames', async () => {
+  it('works through a proxy that rejects nonstandard Upgrade headers, and masks its frames', async () => {
     const { port } = await echo()
     const way = await between(port, /Upgrade: PTTH/i)
 

@@ -2,7 +2,7 @@ import { nodePlatform } from '@troupe/actor'
 import { expect, it } from 'vitest'
 import { HostGuard } from './host-guard.ts'
 
-it('HostGuard lets a platform created earlier read the real clock, but makes performance.now() and nodePlatform() throw', async () => {
+it('HostGuard makes performance.now() and nodePlatform() throw, but a platform created earlier can still read the real clock', async () => {
   const reports: Error[] = []
   const real = nodePlatform()
   const now = new Promise<number>((resolve) => {

@@ -11,6 +11,9 @@ it.each([
   ['p\0\0\0(select hunter2\0', undefined],
   ['*2\r\n$4\r\nAUTH\r\n$14\r\nupdate hunter2\r\n', 'AUTH'],
   ['DELETE /?token=hunter2 HTTP/1.1\r\n', undefined],
-])('statementOf names a database command without revealing its arguments: %j', (bytes, name) => {
-  expect([statementOf(bytes), statementOf(Buffer.from(bytes))]).toEqual([name, name])
-})
+])(
+  "statementOf extracts a database command's name from its wire bytes, without revealing its arguments: %j",
+  (bytes, name) => {
+    expect([statementOf(bytes), statementOf(Buffer.from(bytes))]).toEqual([name, name])
+  },
+)

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { laneTrace } from './lanes.ts'
 
-it("laneTrace draws one column per node that marks the node's events and is blank while the node is down", () => {
+it("laneTrace draws a column for each node, with a dot at each of the node's events and a gap while the node is down", () => {
   const lines = laneTrace(
     ['a', 'b', 'c'],
     [

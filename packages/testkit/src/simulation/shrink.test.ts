@@ -26,7 +26,7 @@ describe('shrinking a failing scenario', () => {
     expect(runs).toBeLessThan(80)
   })
 
-  it('removes all faults in one run if the failure needs none', async () => {
+  it('removes all faults in a single run if the failure occurs without any fault', async () => {
     const { story: left, runs } = await shrink(story(10, 10), () => Promise.resolve(true), 50)
 
     expect(left.plans[0]?.faults).toEqual([])
@@ -43,7 +43,7 @@ describe('shrinking a failing scenario', () => {
     expect([runs, isMinimal]).toEqual([9, false])
   })
 
-  it('makes another pass after a removal, so it also drops faults that have become unnecessary', async () => {
+  it('drops a fault that becomes unnecessary only after another fault has been removed', async () => {
     const needed = (each: Story): boolean =>
       has(each, [3], []) && (has(each, [1], []) || !has(each, [2], []))
     const { story: left } = await shrink(story(4, 0), (each) => Promise.resolve(needed(each)), 100)

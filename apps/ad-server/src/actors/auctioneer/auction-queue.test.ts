@@ -14,7 +14,7 @@ function queueOf(names: string) {
   }
 }
 
-it('AuctionQueue starts two auctioneers at a time, and starts the next in order when one leaves', () => {
+it('AuctionQueue runs at most two auctioneers at once, and starts the next waiting auctioneer when one finishes', () => {
   const { join, leave, started } = queueOf('abcd')
   for (const name of 'abcdca') join(name)
   expect(started()).toBe('ab')
@@ -23,7 +23,7 @@ it('AuctionQueue starts two auctioneers at a time, and starts the next in order 
   expect(started()).toBe('abcd')
 })
 
-it('AuctionQueue starts an urgent auctioneer first, and only once if it was already queued', () => {
+it('AuctionQueue moves a waiting auctioneer to the front when it joins again as urgent, and starts it only once', () => {
   const { join, leave, started } = queueOf('abcd')
   for (const name of 'abcd') join(name)
   join('d', true)
@@ -32,7 +32,7 @@ it('AuctionQueue starts an urgent auctioneer first, and only once if it was alre
   expect(started()).toBe('abdc')
 })
 
-it('AuctionQueue does not start an auctioneer that left while it was waiting', () => {
+it('AuctionQueue does not start an auctioneer that left the queue before its turn', () => {
   const { join, leave, started } = queueOf('abcd')
   for (const name of 'abcd') join(name, name === 'c')
 

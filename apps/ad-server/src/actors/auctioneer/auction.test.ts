@@ -40,7 +40,7 @@ describe('runAuction', () => {
     expect(winners(bids, { floorCpmMicros: 0 })).toEqual(['at', 'below'])
   })
 
-  it("admits only creatives of the slot's size that bid on one of the page's three best categories", () => {
+  it("accepts a bid only if its creative fits the slot's size and its category is among the page's top three", () => {
     expect(
       winners([
         bid('third', 9_000, { category: 'c' }),
@@ -50,7 +50,7 @@ describe('runAuction', () => {
     ).toEqual(['third'])
   })
 
-  it('keeps a low bidder among the 50 candidates, even if a higher bidder has 60 creatives', () => {
+  it('keeps a low bidder among the 50 selected creatives, even if a higher bidder offers 60 creatives', () => {
     const found = winners([bid('high', 9_000_000, { length: 60 }), bid('low', 5_000)])
     expect(found).toHaveLength(50)
     expect(found).toContain('low')

@@ -47,7 +47,7 @@ describe('Budget leases', () => {
     return { leaseId: reply.leaseId, micros: reply.grantedMicros }
   }
 
-  it('a grant is recorded as outstanding, and must be stored before the reply', () => {
+  it('a granted lease counts as outstanding, and must be written to the store before the reply is sent', () => {
     const budget = budgetOf()
 
     const outcome = budget.grantLease(wish(), 0)
@@ -57,7 +57,7 @@ describe('Budget leases', () => {
     expect(budget.freeMicros).toBe(900_000)
   })
 
-  it('a repeated request gets the same lease, even after a crash', () => {
+  it('a repeated lease request gets the same lease, even after a crash', () => {
     const budget = budgetOf()
     const first = granted(budget, wish())
 
@@ -76,7 +76,7 @@ describe('Budget leases', () => {
     expect(sum).toBe(250_000)
   })
 
-  it('the last of the budget is shared among the nodes, in grants of at least one impression', () => {
+  it('a nearly exhausted budget is split among the nodes, in leases that each pay for at least one impression', () => {
     const budget = budgetOf(12_000)
     const blocks = ['n1', 'n2', 'n3'].map((nodeId) => {
       const { reply } = budget.grantLease(wish({ nodeId, requestId: nodeId, servingNodes: 3 }), 0)
@@ -96,7 +96,7 @@ describe('Budget leases', () => {
     expect([budget.spentMicros, budget.outstandingMicros]).toEqual([30_000, 70_000])
   })
 
-  it('a final report frees the unspent amount, and later reports for the lease are ignored', () => {
+  it("a lease's final spend report frees its unspent amount, and later reports for that lease are ignored", () => {
     const budget = budgetOf()
     const { leaseId } = granted(budget, wish())
 
@@ -124,7 +124,7 @@ describe('Budget leases', () => {
     expect(reply.leases).toBe(0)
   })
 
-  it('the lease of a dead node is recovered after its TTL and the recovery delay, minus its journaled spend', () => {
+  it("a dead node's lease is recovered after its TTL plus the recovery delay, and only its unspent amount is freed", () => {
     const budget = budgetOf()
     const { leaseId } = granted(budget, wish())
     for (const k of [1, 2, 2, 0])
@@ -152,7 +152,7 @@ describe('Budget leases', () => {
     ).toBe(1)
   })
 
-  it('reserve leases take at most half of the remaining budget, and last for reserveTtlMs', () => {
+  it('reserve leases (isReserve) together take at most half of the remaining budget, and last for reserveTtlMs', () => {
     const budget = budgetOf(600_000)
     const reserve = (nodeId: string, leastMicros = PRICE) =>
       wish({ nodeId, wantMicros: 1e6, leastMicros, servingNodes: 3, isReserve: true })
@@ -167,7 +167,7 @@ describe('Budget leases', () => {
     expect(next.recoverLeases(end, nobodyLives).reply.leases).toBe(3)
   })
 
-  it('each successive reserve lease takes only half of the free budget, so that repeated crashes cannot lock all of it', () => {
+  it('each reserve lease (isReserve) takes half of the budget that is still free, so some budget always remains', () => {
     const budget = budgetOf(800_000)
     const reserve = (nodeId: string) =>
       wish({ nodeId, wantMicros: 1e6, servingNodes: 1, isReserve: true })
@@ -177,7 +177,7 @@ describe('Budget leases', () => {
     ])
   })
 
-  it('spend is charged once per creative and site, and spend that a report does not itemize is charged as unknown', () => {
+  it('reported spend is charged to its creative and site once, and spend without itemized lines is charged to an empty id', () => {
     const charges: unknown[] = []
     const open = (state: BudgetState) =>
       new Budget(state, 0, undefined, (charge) => charges.push(Object.values(charge).slice(1)))
@@ -225,7 +225,7 @@ describe('Budget', () => {
     expect(budget.budgetMicros).toBe(105_000)
   })
 
-  it('resets its spend at the next midnight after a clock that was days ahead is corrected', () => {
+  it('resets its daily spend at the next midnight, even if the clock had been days ahead and was then corrected', () => {
     const budget = budgetOf()
     budget.rollDay(140)
     spendOne(budget)
@@ -295,7 +295,7 @@ describe('Budget', () => {
   )
 })
 
-it('Budget counts as spent the beaconedMicros that release 0.1.0 stored in an open lease', () => {
+it('Budget treats the beaconedMicros field of an open lease stored by release 0.1.0 as already spent', () => {
   const lease = {
     leaseId: 'inc~1',
     nodeId: 'n',
@@ -308,7 +308,7 @@ it('Budget counts as spent the beaconedMicros that release 0.1.0 stored in an op
   expect([budget.spentMicros, budget.outstandingMicros]).toEqual([300, 600])
 })
 
-it('Budget charges each creative and site once, even if spend reports reorder or omit their lines', () => {
+it('Budget charges the spend of each creative and site once, even if later reports reorder or omit line items', () => {
   const charges: string[] = []
   const open = (state: BudgetState): Budget =>
     new Budget(state, 0, defaultBudgetSettings, (charge) =>

@@ -24,8 +24,8 @@ function record(more: Partial<CampaignRecord> = {}): CampaignRecord {
   }
 }
 
-describe('CampaignDirectory after a takedown', () => {
-  it('ignores a campaign record from before the takedown, even if it has a higher revision', () => {
+describe('CampaignDirectory after a campaign is paused', () => {
+  it('ignores a campaign record with an older epoch, even if that record has a higher revision', () => {
     const directory = new CampaignDirectory()
     directory.observe(record({ epoch: 2, status: 'Paused', revision: 5 }))
     directory.observe(record({ epoch: 1, revision: 99 }))
@@ -51,7 +51,7 @@ describe('campaign changes', () => {
     ['another price', {}, { maxCpmMicros: 6_000_000 }, ['CpmUpdated']],
     ['spending', {}, { spentMicros: 10 }, []],
   ] as const)(
-    'changesBetween() returns the expected changes for: %s',
+    "changesBetween() derives the change events from a campaign's old and new record: %s",
     (_, before, after, expected) => {
       expect(
         types(

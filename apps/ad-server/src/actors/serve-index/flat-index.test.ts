@@ -37,13 +37,13 @@ describe('FlatIndex', () => {
     expect(index.size).toBe(2)
   })
 
-  it('replaces an entry with a later entry for the same creative', () => {
+  it("replaces a creative's entry when the same creative is set again in the same ad slot", () => {
     const index = indexWith(view('a'), view('b'), { ...view('a'), cpmMicros: 3_000_000 })
 
     expect(index.read('s', 'top')).toMatchObject([{ cpmMicros: 3_000_000 }, view('b')])
   })
 
-  it("returns the same array for an ad slot until that slot's entries change", () => {
+  it("returns the same array instance for an ad slot until that slot's entries change", () => {
     const a = view('a')
     const index = indexWith(a)
     const before = index.read('s', 'top')

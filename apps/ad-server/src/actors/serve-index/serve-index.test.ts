@@ -64,7 +64,7 @@ function after(buckets: Buckets, edits: readonly BucketEdit[]): Map<string, Serv
 const options = { now: 100, ttlMs: 500, version: 9 }
 
 describe('serve index keys', () => {
-  it('mapKey() and parseMapKey() convert between a key and its site, slot and bucket', () => {
+  it('mapKey() builds a key from a site, slot and bucket, and parseMapKey() splits the key again', () => {
     expect(mapKey(namespaceOf('site-123', 'slot-banner-top'), 7)).toBe(
       'site-123|slot-banner-top|bucket-7',
     )
@@ -123,7 +123,7 @@ describe('planPut', () => {
     expect(planPut(current, [], options)).toEqual([])
   })
 
-  it('keeps an entry that is not a candidate if it is listed in keepCreativeIds', () => {
+  it('keeps an existing entry that is missing from the new candidates if keepCreativeIds lists it', () => {
     const current = bucketsOf(view('a'), view('b'))
     const edits = planPut(current, [candidate('c')], {
       ...options,
@@ -161,7 +161,7 @@ describe('planPut', () => {
       expect(planPut(fresh, [candidate('a', change)], options)[0]?.upserts).toMatchObject([change])
   })
 
-  it('returns the same edits when it is called bucket by bucket', () => {
+  it('returns the same edits whether it is called once for all buckets or once for each bucket', () => {
     const current = bucketsOf(view('creative-1'), view('creative-9'))
     const candidates = [candidate('creative-1', { cpmMicros: 3_000_000 }), candidate('creative-2')]
     const whole = planPut(current, candidates, options)
@@ -206,7 +206,7 @@ describe('planAppend and planUpdateCpm', () => {
 })
 
 describe('planRemove', () => {
-  it('removes entries whose version is at most the version that the caller saw', () => {
+  it('removes an entry if its version is not newer than the version given in the removal request', () => {
     const current = bucketsOf(view('a', { version: 5 }), view('b'), view('c', { version: 4 }))
     const seen = new Map([
       ['a', 5],
@@ -216,7 +216,7 @@ describe('planRemove', () => {
     expect([...after(current, planRemove(current, seen)).keys()]).toEqual(['b'])
   })
 
-  it('keeps a creative that was written again later, even by a node whose clock is behind', () => {
+  it('keeps an entry that was rewritten after the version given in the request, even by a node whose clock is behind', () => {
     const versions = new VersionClock()
     versions.observe(5)
     const current = bucketsOf(view('a', { version: versions.next(1) }))

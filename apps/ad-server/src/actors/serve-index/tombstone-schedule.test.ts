@@ -11,7 +11,7 @@ function started() {
   return schedule
 }
 
-it('TombstoneSchedule returns each bucket once a minute with the same cutoff, however often takeDue() is called', () => {
+it('TombstoneSchedule.takeDue returns each bucket once a minute, with a cutoff time that does not depend on the call rate', () => {
   const [steady, stalled] = [started(), started()]
   const calls = Array.from({ length: 120 }, (_, i) => steady.takeDue(START_MS + 500 * (i + 1)))
 
@@ -25,7 +25,7 @@ it('TombstoneSchedule returns each bucket once a minute with the same cutoff, ho
   expect(Math.max(...calls.map((due) => due.length))).toBeLessThan(30)
 })
 
-it('TombstoneSchedule returns a bucket again promptly, with its last cutoff, when the bucket is added again', () => {
+it('TombstoneSchedule makes a bucket due again within two seconds, with the same cutoff time, when it is added again', () => {
   const schedule = started()
   const [name, cutoffMs] = schedule.takeDue(START_MS + 1_000)[0]!
   schedule.add(name)
@@ -42,7 +42,7 @@ it('TombstoneSchedule returns no bucket for two minutes after postpone()', () =>
   expect(schedule.takeDue(START_MS + 179_999)).toHaveLength(600)
 })
 
-it('TombstoneSchedule keeps working after clock jumps, and omits deleted buckets', () => {
+it('TombstoneSchedule still returns due buckets after the clock jumps forward or back, and omits deleted buckets', () => {
   const schedule = started()
   schedule.delete(NAMES[0]!)
 

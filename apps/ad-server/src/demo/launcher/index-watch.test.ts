@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { IndexWatch } from './index-watch.ts'
 
-it('IndexWatch reports the indexes as filled once their sizes are equal, above zero and unchanged for 700 ms', () => {
+it('IndexWatch.isFilled returns true once all nodes report the same nonzero index size for 700 ms', () => {
   const watch = new IndexWatch()
   const seen = [
     watch.isFilled([0, 0, 0], 0),

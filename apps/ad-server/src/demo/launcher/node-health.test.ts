@@ -10,7 +10,7 @@ it.each([
   ['up', false, { isFenced: true, storeProblem: 'full' }, 'no store'],
   ['starting', false, { isFenced: true }, 'starting'],
 ])(
-  "phaseOf maps a node's state (%s), isolation (%s) and report (%j) to the displayed phase (%s)",
+  "phaseOf derives a node's displayed phase from its state (%s), its isolation (%s) and its report (%j), and returns %s",
   (state, isIsolated, report, phase) => {
     expect(phaseOf(state, { name: 'node-1', isIsolated, answer: { types: [], ...report } })).toBe(
       phase,

@@ -31,6 +31,9 @@ it.each([
   [durationText(7_900), '0:07'],
   [durationText(3_723_000), '1:02:03'],
   [momentText(Date.UTC(2015, 2, 2, 8, 15)), 'Mon 2 Mar 2015 08:15'],
-])('the figure formatters produce human-readable text: %s', (text, expected) => {
-  expect(text).toBe(expected)
-})
+])(
+  "the report's formatters render counts, durations, dollars, percentages, bytes and dates as readable text: %s",
+  (text, expected) => {
+    expect(text).toBe(expected)
+  },
+)

@@ -83,7 +83,7 @@ describe("the demo's summary of all nodes", () => {
     expect(summary.decisionMs.p99 / 100).toBeCloseTo(1, 1)
   })
 
-  it('uses the campaign figures with the highest revision among the running nodes', () => {
+  it("takes each campaign's spend and budget from the running node that has the highest revision", () => {
     const summary = summaryOf(
       node('node-1', {
         stats: stats({
@@ -158,7 +158,7 @@ it('Summaries computes latency percentiles over the last ten seconds', () => {
   expect(p50At(11_000)).toBe(9)
 })
 
-describe('a summary of a whole run', () => {
+describe('Summaries in "whole run" mode', () => {
   it('computes requests per second since the first observation', () => {
     const summaries = new Summaries('whole run')
     const observe = (nowMs: number, requests: number) =>
@@ -253,7 +253,7 @@ describe("node errors in the demo's summary", () => {
     node('node-3', { phase: 'isolated' }),
   ]
 
-  it('appear in the one-line summary, with the failing and isolated nodes and the latest error', () => {
+  it('appear in the one-line summary, which also names the failing nodes, the isolated nodes and the latest error', () => {
     expect(summaryLine(summaryOf(...nodes), 0)).toMatch(
       /errors 4 .*node-2 failing {2}node-3 isolated {2}4 on node-2: actor failed: No space/,
     )
@@ -265,7 +265,7 @@ describe("node errors in the demo's summary", () => {
     expect([later.nodes[1]?.phase, later.nodeErrors]).toEqual(['up', 4])
   })
 
-  it('fit on an 80x24 terminal together with the sign-in link, the latest notice and the hint', () => {
+  it('are shown on an 80x24 terminal without pushing out the sign-in link, the latest notice or the Ctrl-C hint', () => {
     let screen = ''
     const link = `Sign in: http://127.0.0.1:65535/#token=${'a'.repeat(32)}`
     const display = consoleDisplay({
@@ -299,7 +299,7 @@ describe("node errors in the demo's summary", () => {
   })
 })
 
-describe('the final report', () => {
+describe("the demo's final report", () => {
   const facts = { scenario: 's', elapsedMs: 20_000, rate: 1, speed: 300, kills: 1, rows: [] }
 
   it('keeps all of its machine-readable figures through a JSON round trip', () => {
@@ -324,7 +324,7 @@ describe('the final report', () => {
     })
   })
 
-  it('lists the rows that were read, used and refused for each replayed file', () => {
+  it('lists, for each replayed file, how many rows were read, used and refused', () => {
     const rows = [
       { file: 'weblog/requests.tsv', read: 12, used: 9, refused: { 'not a GET': 2, 'no path': 1 } },
       { file: 'a.csv', read: 1_000, used: 1_000, refused: {} },

@@ -9,7 +9,7 @@ describe('the built-in scenario', () => {
     expect(catalogSchema.safeParse(drive.scenario)).toEqual({ success: true, data: drive.scenario })
   })
 
-  it('names the source of its figures', () => {
+  it('names the data sets that its numbers come from', () => {
     expect(drive.scenario.source).toContain('Numenta Anomaly Benchmark')
     expect(drive.scenario.source).toContain('Apache access log')
   })
@@ -39,7 +39,7 @@ describe('the built-in scenario', () => {
       expect(new Set(creatives.map(({ width, height }) => `${width}x${height}`))).toEqual(sizes)
   })
 
-  it("has budgets that together pay for only 45% of a day's ad slots", () => {
+  it("has daily campaign budgets that together pay for 45% of a day's impressions", () => {
     const paid = drive.scenario.campaigns.map(
       ({ dailyBudgetMicros, maxCpmMicros }) => dailyBudgetMicros / (maxCpmMicros / 1_000),
     )
@@ -62,7 +62,7 @@ describe('the built-in scenario', () => {
     expect(Object.fromEntries(drawn)).toEqual(Object.fromEntries(expected))
   })
 
-  it('has hourly volume and click factors that average 1 over the week', () => {
+  it('has hourly multipliers for traffic volume and click rate that each average 1 over a week', () => {
     const { startMs, volumeAt, clickFactorAt } = drive.traffic
     const hours = Array.from({ length: 7 * 24 }, (_, hour) => startMs + hour * 3_600_000)
     const volumes = hours.map(volumeAt)

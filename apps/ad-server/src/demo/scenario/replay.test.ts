@@ -134,7 +134,7 @@ describe('replayDrive', () => {
     expect(budgetsOn(Date.UTC(2015, 1, 28))).toEqual(budgetsOn(Date.UTC(2015, 1, 27)))
   })
 
-  it('derives the click rates of creatives from the recorded CPM and CPC', () => {
+  it('derives the click rates of creatives from the recorded cost per thousand impressions (CPM) and cost per click (CPC)', () => {
     const [plain, bold] = drive.scenario.campaigns[0]?.creatives ?? []
 
     expect(plain?.clickRate).toBeCloseTo(0.004 * 0.6, 9)
@@ -152,7 +152,7 @@ describe('replayDrive', () => {
 })
 
 describe('recorded traffic volume', () => {
-  it('is normalized to a mean of 1, and extreme bursts are capped', () => {
+  it('is normalized to a mean of 1, with extreme bursts capped', () => {
     const quiet = Array.from({ length: 2_015 }, (_, i) => `${isoOf(i)},10`)
     const text = ['timestamp,value', ...quiet, `${isoOf(2_015)},100000`].join('\n')
     const { traffic, remarks } = replayDrive(

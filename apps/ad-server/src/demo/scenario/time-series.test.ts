@@ -27,7 +27,7 @@ describe('TimeSeries', () => {
     expect(series.at(START + 20 * HOUR)).toBe(5)
   })
 
-  it('repeats in whole weeks, both forward and backward in time', () => {
+  it('repeats its samples with a period of whole weeks, both before and after the recorded range', () => {
     expect(series.at(START + WEEK + 3 * HOUR)).toBe(3)
     expect(series.at(START + 200 * WEEK + 3 * HOUR)).toBe(3)
     expect(series.at(START - WEEK)).toBe(1)
@@ -45,7 +45,7 @@ describe('TimeSeries', () => {
     expect(long.at(START + 2 * WEEK + 24 * HOUR)).toBe(1)
   })
 
-  it('firstMidnightMs is the first midnight at or after the start of its first hour', () => {
+  it('sets firstMidnightMs to the first midnight at or after the hour of its first sample', () => {
     expect(series.firstMidnightMs).toBe(START)
     expect(new TimeSeries([{ at: START + HOUR, value: 1 }], HOUR).firstMidnightMs).toBe(
       START + 24 * HOUR,

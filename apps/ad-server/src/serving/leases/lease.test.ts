@@ -110,7 +110,7 @@ describe("a node's budget lease requests", () => {
     expect(asked(leases.tick(5 + settings.retryAfterMs))).toBe('n1#2')
   })
 
-  it('the requested amount doubles when a lease lasts less than five seconds', () => {
+  it('the next lease request asks for twice the amount when a lease is used up in less than five seconds', () => {
     const leases = purseWith(4)
     for (let i = 0; i < 3; i++) leases.spend(PRICE, 20)
     const requestId = asked(leases.tick(20))
@@ -138,7 +138,7 @@ describe('spending from a budget lease', () => {
     expect(leases.spend(PRICE, TTL - settings.marginMs)).toBeUndefined()
   })
 
-  it('is limited by a TTL that starts at the first request, not at the grant', () => {
+  it("stops when the lease's TTL runs out, counted from the first request for the lease and not from the grant", () => {
     const leases = new OneCampaign()
     leases.prepare('c', PRICE, 0)
     const requestId = asked(leases.tick(0))
@@ -148,7 +148,7 @@ describe('spending from a budget lease', () => {
     expect(leases.spend(PRICE, 29_000)).toBeUndefined()
   })
 
-  it('gains no extra money when the same grant is delivered twice', () => {
+  it('does not get extra money when the same lease grant is delivered twice', () => {
     const leases = purseWith(2)
     leases.granted(
       'c',
@@ -161,7 +161,7 @@ describe('spending from a budget lease', () => {
 })
 
 describe('returning and reporting budget leases', () => {
-  it('a lease that is granted after the campaign was recalled is returned unspent', () => {
+  it('a lease that is granted after recall() was called for its campaign is returned unspent', () => {
     const leases = new OneCampaign()
     leases.prepare('c', PRICE, 0)
     const requestId = asked(leases.tick(0))
@@ -182,7 +182,7 @@ describe('returning and reporting budget leases', () => {
     expect(leases.spend(PRICE, 3)).toBeUndefined()
   })
 
-  it('returnAll() returns an open lease with its spend, and stops further spending', () => {
+  it('returnAll() sends a final spend report for an open lease, and stops further spending', () => {
     const leases = purseWith(4)
     leases.spend(PRICE, 20)
 
@@ -199,7 +199,7 @@ describe('returning and reporting budget leases', () => {
     expect(leases.spend(PRICE, 31)).toBeUndefined()
   })
 
-  it('a final report is repeated until the campaign confirms it', () => {
+  it("a lease's final spend report is repeated until the campaign confirms it", () => {
     const leases = purseWith(4)
     const report = leases.recall('c', 20)
 
@@ -210,7 +210,7 @@ describe('returning and reporting budget leases', () => {
     expect(leases.tick(20 + 5 * settings.repeatAfterMs)).toEqual([])
   })
 
-  it('an open lease sends an interim report after reportIntervalMs only if it has new spend', () => {
+  it('an interim spend report is sent after reportIntervalMs only if the open lease has new spend', () => {
     const leases = purseWith(10)
     leases.spend(PRICE, 20)
 
@@ -273,7 +273,7 @@ describe('Leases with a campaign that is slow to reply', () => {
     return times
   }
 
-  it('stops sending interim reports while a request is pending, and lists the lease in unanswered()', () => {
+  it('stops sending interim spend reports while a lease request is unanswered, and lists the open lease in unanswered()', () => {
     const leases = purseWith(100)
     leases.spend(60 * PRICE, 100)
 
@@ -281,7 +281,7 @@ describe('Leases with a campaign that is slow to reply', () => {
     expect([...leases.unanswered(10_000)]).toEqual(['L1'])
   })
 
-  it('repeats a final report with a backoff that grows to 16 s, until it is confirmed', () => {
+  it('repeats a final spend report with a backoff that grows to 16 s, until the campaign confirms it', () => {
     const leases = purseWith(100)
     leases.recall('c', 0)
 

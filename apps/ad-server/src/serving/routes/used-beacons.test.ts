@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { isFirstUse, usedBeacons } from './used-beacons.ts'
 
-it('isFirstUse accepts each of 30,000 beacons once, and detects repeats through another view of the shared memory', () => {
+it('isFirstUse returns true once for each of 30,000 beacon ids, and false for repeats checked through the same shared buffer', () => {
   const { impression, click } = usedBeacons()
   const ids = Array.from({ length: 30_000 }, (_, i) => `node.${i}.0`)
   const otherThread = new Int32Array(impression.buffer)
@@ -11,7 +11,7 @@ it('isFirstUse accepts each of 30,000 beacons once, and detects repeats through 
   expect(isFirstUse(click, 'node.1.0')).toBe(true)
 })
 
-it('isFirstUse accepts a new beacon once, even when its hash bucket is full', () => {
+it("isFirstUse returns true once for a new beacon id, even when the id's hash bucket is full", () => {
   const { click } = usedBeacons()
   click.fill(7)
 

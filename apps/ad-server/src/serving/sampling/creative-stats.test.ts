@@ -19,7 +19,7 @@ describe('CreativeStats', () => {
     expect(counts(stats, 90 * MINUTE)).toEqual([0, 0])
   })
 
-  it('counts a late click in the minute of the click, so that it outlasts its impression', () => {
+  it('records a click under the minute when it arrives, so the click is still counted after its impression has expired', () => {
     const stats = new CreativeStats()
     stats.impression('a', 0)
     stats.click('a', 50 * MINUTE)
@@ -27,7 +27,7 @@ describe('CreativeStats', () => {
     expect(counts(stats, 70 * MINUTE)).toEqual([0, 1])
   })
 
-  it('adds the counts of other nodes, and replaces their earlier counts for the same minute', () => {
+  it("adds other nodes' counts to its own, and replaceOthers() overwrites their earlier counts for the same minute", () => {
     const stats = new CreativeStats()
     stats.impression('a', 0)
     stats.replaceOthers('a', 0, { impressions: 10, clicks: 2 }, 0)
@@ -53,7 +53,7 @@ describe('CreativeStats', () => {
     expect(counts(stats, 10 * MINUTE)).toEqual([1, 0])
   })
 
-  it("takeChanges() returns each change once, as a total of this node's own counts", () => {
+  it("takeChanges() returns this node's own totals for a changed creative once, without the counts of other nodes", () => {
     const stats = new CreativeStats()
     stats.impression('a', 0)
     stats.impression('a', 10)

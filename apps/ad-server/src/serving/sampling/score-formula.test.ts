@@ -26,11 +26,11 @@ describe('clearingPrice', () => {
       9_000_000,
     ],
     ['nonsense', { runnerUpMeanScore: NaN }, 500_000],
-  ])('is clamped to the floor or the bid in an edge case: %s', (_, change, price) => {
+  ])("returns the floor price or the winner's bid in an edge case: %s", (_, change, price) => {
     expect(clearingPrice({ ...input, ...change })).toBe(price)
   })
 
-  it('relies on cpmMicrosAt() being the inverse of weightOf() for each score formula', () => {
+  it('uses score formulas whose cpmMicrosAt() is the inverse of their weightOf()', () => {
     for (const formula of [powerScore(0.3), powerScore(0.5), powerScore(0.7)])
       expect(formula.cpmMicrosAt(formula.weightOf(3_000_000))).toBeCloseTo(3_000_000, 3)
   })

@@ -83,7 +83,7 @@ describe('ThompsonSampling', () => {
     expect(bad).toBe(0)
   })
 
-  it('sometimes picks a creative with few impressions over a well-known creative', () => {
+  it('sometimes picks a creative with 10 impressions and no clicks over one with 10,000 impressions and a 6% click rate', () => {
     const [known = 0, fresh = 0] = wins(
       [view('known'), view('fresh')],
       { known: [10_000, 600], fresh: [10, 0] },
@@ -105,7 +105,7 @@ describe('ThompsonSampling', () => {
     expect(cheap).toBe(0)
   })
 
-  it('estimates engagement from the category score while a creative has no impressions', () => {
+  it("uses a creative's categoryScore as its expected engagement while the creative has no impressions", () => {
     const sampling = new ThompsonSampling(new SeededRandom(1))
     const views = [
       view('hit', 1_000_000, { categoryScore: 0.9 }),
@@ -118,7 +118,7 @@ describe('ThompsonSampling', () => {
     expect(sampling.meanEngagement(0)).toBe(0.9)
   })
 
-  it('returns each candidate once when best() and exclude() are called in turn', () => {
+  it('returns every candidate from best() when each result is passed to exclude() before the next call', () => {
     const sampling = new ThompsonSampling(new SeededRandom(1))
     const views = Array.from({ length: 100 }, (_, i) => view(`c${i}`))
     draw(sampling, views, countsOf({}))
@@ -131,7 +131,7 @@ describe('ThompsonSampling', () => {
     expect(seen.size).toBe(100)
   })
 
-  it('gives an excluded candidate a mean score of 0, so that it cannot set the price', () => {
+  it('gives a candidate a mean score of 0 after exclude(), and no longer returns it from best()', () => {
     const sampling = new ThompsonSampling(new SeededRandom(1))
     draw(sampling, [view('a')], countsOf({ a: [98, 1] }))
     expect(sampling.meanScore(0)).toBeCloseTo(0.02)

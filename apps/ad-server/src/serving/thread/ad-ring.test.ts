@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { AdRing } from './ad-ring.ts'
 
 it.each([1, 2])(
-  'AdRing runs an afterDecisions() callback only after the running decision has ended (%i begun without ending)',
+  'AdRing runs an afterDecisions() callback only after the current ad decision has ended (beginDecision() calls: %i)',
   (begun) => {
     const ring = new AdRing(4)
     const events: unknown[] = []
