@@ -63,7 +63,7 @@ actorTest(
 )
 
 actorTest(
-  'askAgain retries a router that has no routees once per timeout, until a routee registers or the attempts run out',
+  'askAgain retries a router without routees, one attempt per timeout period, until a routee registers or the attempts run out',
   async ({ kit }) => {
     const key = ServiceKey.create<Question>('hearing')
     const group = kit.spawn(Routers.group(key))

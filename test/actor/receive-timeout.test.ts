@@ -170,7 +170,7 @@ describe('a receive timeout', () => {
 
   it.each([
     ['for the first time', (): void => {}],
-    ['anew', after100],
+    ['replacing an earlier timeout', after100],
   ])('is reset by each message and signal after a handler has set it (%s)', async (_, prepare) => {
     let target: ActorRef<never> | undefined
     await using f = fixture(

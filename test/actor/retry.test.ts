@@ -18,7 +18,7 @@ function service(kit: ActorTestKit, failures: number) {
 }
 
 actorTest(
-  "retry repeats failed work with growing delays, measured on the system's clock",
+  "retry() calls a failing function again with growing delays, measured on the system's clock",
   async ({ kit }) => {
     const { call, calledAt } = service(kit, 3)
 
@@ -31,7 +31,7 @@ actorTest(
 )
 
 actorTest(
-  'retry rejects with the last error, or with the first error for which shouldRetry returns false',
+  'retry() rejects with the last error, or with the first error for which shouldRetry returns false',
   async ({ kit }) => {
     const messageOf = (error: Error) => error.message
     const often = retry(kit.system, service(kit, 9).call, options).catch(messageOf)
@@ -46,7 +46,7 @@ actorTest(
 )
 
 actorTest(
-  'retry adds jitter, so that concurrent callers do not all retry at the same time',
+  'retry() adds jitter, so that concurrent callers do not all retry at the same time',
   async ({ kit }) => {
     const { call, calledAt } = service(kit, 1)
     const tries = Array.from({ length: 20 }, () =>
@@ -61,7 +61,7 @@ actorTest(
   },
 )
 
-actorTest('retry makes no further attempt once the system has terminated', async () => {
+actorTest('retry() makes no further attempt once the system has terminated', async () => {
   const kit = ActorTestKit.create()
   const { call, calledAt } = service(kit, 9)
   const patient = { ...options, minMs: 60_000, maxMs: 60_000 }
@@ -77,7 +77,7 @@ actorTest('retry makes no further attempt once the system has terminated', async
 })
 
 actorTest(
-  'retry rejects at once with the abort reason when its signal is aborted',
+  'retry() rejects at once with the abort reason when its signal is aborted',
   async ({ kit }) => {
     const { call, calledAt } = service(kit, 9)
     const abort = new AbortController()
@@ -97,7 +97,7 @@ actorTest(
 )
 
 actorTest(
-  'retry rejects with the abort reason if its signal is aborted during an attempt that then fails',
+  'retry() rejects with the abort reason if its signal is aborted during an attempt that then fails',
   async ({ kit }) => {
     const abort = new AbortController()
     const work = async (attempt: number): Promise<never> => {
@@ -114,7 +114,7 @@ actorTest(
   },
 )
 
-actorTest('retry rejects invalid options without running the work', async ({ kit }) => {
+actorTest('retry() rejects invalid options without calling the function', async ({ kit }) => {
   const { call, calledAt } = service(kit, 0)
   const refused = (more: object) => retry(kit.system, call, { ...options, ...more })
 

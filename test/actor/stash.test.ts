@@ -159,7 +159,7 @@ describe('the stash of an actor that fails', () => {
 
   it.each([
     ['restarts', SupervisorStrategy.restart()],
-    ['backs off', SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 1_000 })],
+    ['restarts with backoff', SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 1_000 })],
   ])(
     'is delivered first to the new behavior when the actor %s, even after two failures',
     async (_, strategy) => {

@@ -122,8 +122,8 @@ describe('the timers of a supervised actor that fails', () => {
 
 describe('the timers of an actor that stops', () => {
   it.each([
-    ['because it wants to', 'stop' as const],
-    ['because it failed', fail],
+    ['it stops itself', 'stop' as const],
+    ['it fails', fail],
   ])(
     'are cancelled without dead letters, whatever the reason for the stop: %s',
     async (_, message) => {

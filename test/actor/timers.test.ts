@@ -144,8 +144,11 @@ describe('a timer', () => {
 
   it.each([
     ['a negative delay', (c: ActorContext<Message>) => c.timers.startSingleTimer('k', 'x', -1)],
-    ['no number', (c: ActorContext<Message>) => c.timers.startSingleTimer('k', 'x', Number.NaN)],
-    ['no interval', (c: ActorContext<Message>) => c.timers.startTimerAtFixedRate('k', 'x', 0)],
+    [
+      'a delay of NaN',
+      (c: ActorContext<Message>) => c.timers.startSingleTimer('k', 'x', Number.NaN),
+    ],
+    ['an interval of 0', (c: ActorContext<Message>) => c.timers.startTimerAtFixedRate('k', 'x', 0)],
     [
       'a negative initial delay',
       (c: ActorContext<Message>) => c.timers.startTimerWithFixedDelay('k', 'x', 10, -5),

@@ -40,7 +40,7 @@ describe('an unknown message that a handler returns with `default: return messag
   it.each([
     ['a handler', counter()],
     ['an async handler', patient()],
-    ['both halves of an orElse', Behaviors.orElse(counter(), patient())],
+    ['both behaviors of an orElse', Behaviors.orElse(counter(), patient())],
   ])(
     'is reported as unhandled, and the actor keeps its state, when it is returned by %s',
     async (_, behavior) => {

@@ -196,10 +196,10 @@ describe('CampaignEntity', () => {
   })
 
   it.each([
-    ['leaves the journal unread while the node reports', 'reports', 1_000],
-    ['charges from the journal when the reports stop', 'silent', 3_000],
-    ['charges from the journal at once when the node is lost', 'lost', 3_000],
-    ['charges from the journal before the day ends', 'midnight', 3_000],
+    ['not while the node keeps reporting', 'reports', 1_000],
+    ["when the node's reports stop", 'silent', 3_000],
+    ['immediately when the node leaves the cluster', 'lost', 3_000],
+    ['before the day ends', 'midnight', 3_000],
   ])(
     "charges a lease from the spend journal only if the node's spend reports are insufficient: %s",
     async (_, event, expectedMicros) => {

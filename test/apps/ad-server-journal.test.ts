@@ -54,9 +54,9 @@ it('SpendJournal rewrites only the changed entries of a lease with many line ite
 const HEALTHY = { members: [{ node: MIXED.self }], unreachable: [] }
 
 it.each([
-  ['a member is on an earlier release', MIXED.state, undefined],
+  ['a member runs an earlier release', MIXED.state, undefined],
   ['a member is unreachable', { ...HEALTHY, unreachable: ['new'] }, undefined],
-  ['its campaign does not reply', HEALTHY, new Set([LEASE_ID])],
+  ["the lease's campaign does not reply", HEALTHY, new Set([LEASE_ID])],
 ])(
   "SpendJournal normally writes only a lease's total, and also writes its spend per creative and site when %s",
   async (_, state, unanswered) => {

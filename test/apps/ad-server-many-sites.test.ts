@@ -61,8 +61,8 @@ it('after a campaign changes, a node runs a new auction for every site, two auct
 })
 
 it.each([
-  ['has the new prices', 4e6, Array(250).fill(4e6)],
-  ['is empty if they are below the floor', 1_000, []],
+  ['the index ends up with the new prices', 4e6, Array(250).fill(4e6)],
+  ['the index ends up empty if the bids are below the floor price', 1_000, []],
 ])(
   'when all bids change at once, the serve index is updated gradually: %s',
   async (_, maxCpmMicros, expected) => {

@@ -24,10 +24,13 @@ async function visit({ serve, wait }: Ads, most = Infinity): Promise<number> {
 }
 
 it.each<[string, (ads: Ads) => Promise<unknown>]>([
-  ['an import', (ads) => rename(ads, 'new')],
-  ['two imports', (ads) => rename(ads, 'typo').then(() => rename(ads, 'new'))],
+  ['importing one catalog file', (ads) => rename(ads, 'new')],
   [
-    'a removal and a creation',
+    'importing two catalog files in turn',
+    (ads) => rename(ads, 'typo').then(() => rename(ads, 'new')),
+  ],
+  [
+    'deleting and recreating the campaign',
     ({ admin }) =>
       admin('DELETE /campaigns/shoes').then(() => admin('POST /campaigns', shoesOf('new'))),
   ],

@@ -7,8 +7,8 @@ import { speakerOn, watcherOn } from './watcher.ts'
 /** A connection that one end has lost and the other still believes in, for as long as the test runs. */
 describe('a half-open link', () => {
   it.each([
-    ['', {}],
-    [' (frames are sealed)', { secret: 'a secret that all nodes of this cluster know' }],
+    ['without a cluster secret', {}],
+    ['with a cluster secret', { secret: 'a secret that all nodes of this cluster know' }],
   ])(
     'is closed and reopened on both the control and ordinary streams, and no member is removed (%s)',
     async (_, settings) => {

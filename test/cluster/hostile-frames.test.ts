@@ -206,22 +206,22 @@ describe('a declared length that exceeds the frame (memberlist #357, #361, #363;
   }
 
   it.each([
-    ['a target', [0, ...huge, 0x61]],
-    ['the names of fields', [2, ...huge, 0x61]],
-    ['context', [4, ...huge, 0x61]],
+    ['a target name', [0, ...huge, 0x61]],
+    ['an object shape definition', [2, ...huge, 0x61]],
+    ['a message context', [4, ...huge, 0x61]],
     ['a message', [...actor, 16, ...huge, 1]],
-    ['a message to a target in place', [3, 1, 0x61, ...huge, 1]],
+    ['a message to a single-use target', [3, 1, 0x61, ...huge, 1]],
   ])('closes the link if it is the length of an item in the frame itself: %s', async (_, frame) => {
     expect(await outcome(frame)).toEqual({ isClosed: true, undecodable: undefined })
   })
 
   it.each([
-    ['a list', [...actor, 16, 5, 0xdd, 0xff, 0xff, 0xff, 0xff]],
+    ['an array', [...actor, 16, 5, 0xdd, 0xff, 0xff, 0xff, 0xff]],
     ['a map', [...actor, 16, 5, 0xdf, 0xff, 0xff, 0xff, 0xff]],
-    ['a text', [...actor, 16, 5, 0xdb, 0x7f, 0xff, 0xff, 0xff]],
-    ['bytes', [...actor, 16, 5, 0xc6, 0x7f, 0xff, 0xff, 0xff]],
-    ['an extension', [...actor, 16, 6, 0xc9, 0x7f, 0xff, 0xff, 0xff, 0x52]],
-    ['the settings of one who wants to join', [...membership, 16, 6, 0, ...huge]],
+    ['a string', [...actor, 16, 5, 0xdb, 0x7f, 0xff, 0xff, 0xff]],
+    ['a byte array', [...actor, 16, 5, 0xc6, 0x7f, 0xff, 0xff, 0xff]],
+    ['a MessagePack extension', [...actor, 16, 6, 0xc9, 0x7f, 0xff, 0xff, 0xff, 0x52]],
+    ['the settings in a join request', [...membership, 16, 6, 0, ...huge]],
   ])(
     'drops only the affected message if it is the length of a value inside a message: %s',
     async (_, frame) => {

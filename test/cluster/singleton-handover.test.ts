@@ -404,7 +404,7 @@ describe('singleton handover when the host node leaves', LONG, () => {
   it.each([
     ['the last node stops', { nodes: 1 }],
     [
-      'the successor has an earlier release',
+      'the successor runs an earlier release',
       { settings: ({ name }) => ({ disabledFeatures: name === 'a' ? [] : ['SingletonBacklog'] }) },
     ],
   ] satisfies [string, Options][])(

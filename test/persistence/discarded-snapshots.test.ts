@@ -25,9 +25,9 @@ const snapshots = events({ snapshotEvery: 1 })
 const MISSING = /account\|1[^]*events that it covers are missing/
 
 it.each<[string, [Behavior<Command>, Command['cents']][], RegExp]>([
-  ['DurableState', [[state, 100]], MISSING],
+  ['written by DurableState', [[state, 100]], MISSING],
   [
-    'DurableState and then events',
+    'written by DurableState, then by events',
     [
       [state, 100],
       [events(), 5],
@@ -35,7 +35,7 @@ it.each<[string, [Behavior<Command>, Command['cents']][], RegExp]>([
     MISSING,
   ],
   [
-    'DurableState between events',
+    'written by events, DurableState and events again',
     [
       [snapshots, 5],
       [state, 100],
@@ -44,7 +44,7 @@ it.each<[string, [Behavior<Command>, Command['cents']][], RegExp]>([
     MISSING,
   ],
   [
-    'an earlier eventsKept',
+    'old events were deleted under eventsKept',
     [
       [events({ snapshotEvery: 1, eventsKept: 0 }), 100],
       [events(), 5],
@@ -52,7 +52,7 @@ it.each<[string, [Behavior<Command>, Command['cents']][], RegExp]>([
     MISSING,
   ],
   [
-    'all events',
+    'all events are stored',
     [
       [snapshots, 100],
       [events(), 5],
@@ -60,7 +60,7 @@ it.each<[string, [Behavior<Command>, Command['cents']][], RegExp]>([
     /^106$/,
   ],
   [
-    'a deletion',
+    'all events since a deletion are stored',
     [
       [snapshots, 100],
       [snapshots, 'Delete'],

@@ -243,8 +243,8 @@ describe('a DurableState actor', () => {
   })
 
   it.each([
-    ['before its first turn', false],
-    ['while it loads', true],
+    ['before the actor has started', false],
+    ['while the state is loading', true],
   ])(
     'queues commands up to the commandsMax limit, and counts the excess as MailboxFull dead letters: %s',
     async (_, hasBegun) => {

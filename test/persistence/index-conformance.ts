@@ -39,7 +39,7 @@ export function aStoreWithIndexes(current: () => PersistenceStore): void {
       for (const each of writes) expect(await store.write(each)).toEqual({ type: 'Written' })
     }
 
-    it('find() returns entries with their states, ordered by key and id, within the range, count and byte limits', async () => {
+    it('find() returns index entries with their states, ordered by key and id, and respects the range, count and byte limits', async () => {
       const state = { bytes: Buffer.from('four'), version: 7 }
       const keys = { '😀': '02', '\uFFFF': '02', a: '03', b: '0100', none: undefined }
       for (const [id, key] of Object.entries(keys))
@@ -100,7 +100,7 @@ export function aStoreWithIndexes(current: () => PersistenceStore): void {
       expect((await store.peek?.('d|a'))?.indexes).toBeUndefined()
     })
 
-    it('missing() lists, page by page, the entities of the type that were written without the index', async () => {
+    it("missing() lists, page by page, the entities of the index's type that were written without that index", async () => {
       const other = [{ index: 'm|ii', key: '01' }]
       await write(indexed('m|a', 0, null), indexed('m|b', 0, '01'), indexed('m|c', 0, undefined))
       await write(indexed('m|d', 0, null, { indexes: other }), indexed('m|😀', 0, null))
@@ -132,7 +132,7 @@ export function aStoreWithIndexes(current: () => PersistenceStore): void {
       },
     )
 
-    it('finish() completes only the current build round, which continues when an entity that is not yet indexed is updated', async () => {
+    it('finish() completes an index build only when it is called with the current build round', async () => {
       await write(indexed('r|missing', 0, null))
       const first = await begun(indexes, 'r|i')
       await write(indexed('r|missing', 1, null, { tags: ['r', 'more'] }))

@@ -129,7 +129,7 @@ export function aStoreWithRows(current: () => PersistenceStore, modelSeeds: numb
       expect(values.map((each) => each.map(textOf))).toEqual(ids.map((id) => [undefined, id, id]))
     })
 
-    it('expiring() lists entities by expiry time, page by page, and due() does not list them', async () => {
+    it('expiring() lists entities with an expiry time in that order, page by page, while due() omits them', async () => {
       const times = { 'expires-b': -20, 'expires-a': -20, 'expires-c': -30, 'expires-d': -10 }
       for (const [id, expiresAt] of Object.entries(times))
         await store.write(change(id, 0, { expiresAt }))
@@ -141,7 +141,7 @@ export function aStoreWithRows(current: () => PersistenceStore, modelSeeds: numb
       expect(await store.due?.({ until: -10, limit: 9 })).toEqual([])
     })
 
-    it('a load fences older epochs for its whole group, and creates a record for the id only with claimsId', async () => {
+    it('a load fences older epochs for all ids in its group, and creates a record for its own id only if claimsId is set', async () => {
       await store.load('only-read', 5, { group: 'readers', claimsId: false })
       await store.load('claimed', 5, { group: 'readers', claimsId: true })
       const fence = { group: 'readers', generation: 0 }

@@ -95,12 +95,15 @@ describe.each(
   }
 
   it.each<[string, Scenario]>([
-    ['a stash', { commands: ['Lock', 1, 2, 'Unlock', 3] }],
-    ['a stash that fills again', { commands: ['Lock', 'Unlock', 1, 'Lock', 2, 'Unlock', 3] }],
-    ['a passivation', { commands: ['Passivate', 'Lock', 1, 2, 3, 'Unlock'] }],
-    ['a leave', { commands: ['Lock', 1, 2, 3, 'Unlock'], leaves: true }],
-    ['its own stop', { commands: [1, 'Lock', 2, 3, 'Unlock', 'Stop', 4] }],
-    ['failed starts', { commands: [1, 2, 3], onRecovered: failThrice }],
+    ['commands are stashed and unstashed', { commands: ['Lock', 1, 2, 'Unlock', 3] }],
+    [
+      'commands are stashed a second time',
+      { commands: ['Lock', 'Unlock', 1, 'Lock', 2, 'Unlock', 3] },
+    ],
+    ['passivation is requested', { commands: ['Passivate', 'Lock', 1, 2, 3, 'Unlock'] }],
+    ['the node leaves', { commands: ['Lock', 1, 2, 3, 'Unlock'], leaves: true }],
+    ['the actor stops itself', { commands: [1, 'Lock', 2, 3, 'Unlock', 'Stop', 4] }],
+    ['the first starts fail', { commands: [1, 2, 3], onRecovered: failThrice }],
   ])('stores its commands in the order sent (scenario: %s)', async (_, scenario) => {
     expect((await run(scenario)).stored).toEqual([1, 2, 3])
   })

@@ -46,12 +46,12 @@ export function aPersistenceStore(
     const eventsOf = async (id: string, after = 0, limit = 100) =>
       (await store.events(id, after, limit)).map((event) => [event.revision, textOf(event)])
 
-    it('returns revision 0 and no state or events for an entity that was never written', async () => {
+    it('the store returns revision 0 and no state or events for an entity that was never written', async () => {
       expect(await stateOf('nobody')).toEqual([0, undefined])
       expect(await eventsOf('nobody')).toEqual([])
     })
 
-    it('returns the latest state with its revision and version after the store is opened again', async () => {
+    it('the store returns the latest state with its revision and version after it is reopened', async () => {
       await store.write(write('newest', 0, 'one'))
       await store.write(write('newest', 1, 'two', { state: encoded('two', 3) }))
       const again = open()
@@ -62,7 +62,7 @@ export function aPersistenceStore(
     })
 
     it.each([`${'ü|/:*%\\\'"'.repeat(40)}`, 'heads', 'states', '__proto__'])(
-      'stores arbitrary bytes under an unusual id: %s',
+      'the store keeps arbitrary bytes under an unusual entity id: %s',
       async (id) => {
         const bytes = Uint8Array.from({ length: 10_000 }, (_, i) => i % 256)
         await store.write(write(id, 0, '', { state: { bytes, version: 1 } }))
@@ -74,7 +74,7 @@ export function aPersistenceStore(
       },
     )
 
-    it('rejects a write based on a wrong revision with a Conflict that has the current revision', async () => {
+    it('the store rejects a write based on a wrong revision with a Conflict that reports the current revision', async () => {
       await store.write(write('contested', 0, 'first'))
 
       expect(await store.write(write('contested', 0, 'second'))).toEqual({
@@ -85,7 +85,7 @@ export function aPersistenceStore(
       expect(await stateOf('contested')).toEqual([1, 'first v1'])
     })
 
-    it('stores exactly one of several concurrent writes to the same revision', async () => {
+    it('the store accepts exactly one of several concurrent writes to the same revision', async () => {
       const outcomes = await Promise.all(
         ['a', 'b', 'c', 'd'].map((state) => store.write(write('raced', 0, state))),
       )
@@ -101,10 +101,10 @@ export function aPersistenceStore(
     })
 
     it.each([
-      ['that was written', 'fenced', 1],
-      ['of which there is nothing yet', 'fenced-early', 0],
+      ['that already has state', 'fenced', 1],
+      ['that was never written', 'fenced-early', 0],
     ])(
-      'fences an older epoch once a newer epoch has loaded the entity (an entity %s)',
+      'the store rejects an older epoch as Fenced once a newer epoch has loaded an entity %s',
       async (_, id, n) => {
         if (n > 0) await store.write(write(id, 0, 'old', { epoch: 3 }))
         expect(await store.load(id, 4)).toMatchObject({ type: 'Loaded', revision: n })
@@ -118,7 +118,7 @@ export function aPersistenceStore(
       },
     )
 
-    it('peek() reads an entity regardless of its epoch, and does not change its fence', async () => {
+    it('peek() reads an entity whatever its epoch, and does not change which epochs are fenced', async () => {
       await store.write(write('peeked', 0, 'one', { epoch: 5, state: encoded('one', 2) }))
       await store.write(
         write('peeked', 1, '', { epoch: 5, state: undefined, tags: ['a, "b"', 'NULL'] }),
@@ -151,7 +151,7 @@ export function aPersistenceStore(
       expect(await store.peek?.('reborn')).toMatchObject({ revision: 1, generation: 1 })
     })
 
-    it('accepts a write of a newer epoch without a prior load, and then fences the older epoch', async () => {
+    it('the store accepts a write from a newer epoch without a prior load, and then fences the older epoch', async () => {
       await store.write(write('unloaded', 0, 'one', { epoch: 1 }))
       await store.write(write('unloaded', 1, 'two', { epoch: 2 }))
 
@@ -160,7 +160,7 @@ export function aPersistenceStore(
       })
     })
 
-    it('returns events in order, and keeps the last snapshot when later writes add only events', async () => {
+    it('the store returns events in order, and keeps the last snapshot when later writes add only events', async () => {
       const events = (...texts: string[]) => ({
         state: undefined,
         events: texts.map((text) => encoded(text)),
@@ -184,7 +184,7 @@ export function aPersistenceStore(
       })
     })
 
-    it('deletes events up to the revision given by forgetUpTo', async () => {
+    it('the store deletes events up to the revision given by forgetUpTo', async () => {
       const events = ['one', 'two', 'three'].map((text) => encoded(text))
       await store.write(write('forgetful', 0, '', { events, state: undefined }))
       await store.write(write('forgetful', 3, 'all', { events: [encoded('four')], forgetUpTo: 2 }))
@@ -195,7 +195,7 @@ export function aPersistenceStore(
       ])
     })
 
-    it('deletes a state and its events but keeps the revision, so that a stale write still conflicts', async () => {
+    it('the store keeps the revision when it deletes a state and its events, so that a stale write still conflicts', async () => {
       await store.write(write('deleted', 0, 'one', { events: [encoded('event')], tags: ['gone'] }))
       await store.write(write('deleted', 1, '', { state: null, forgetUpTo: 1 }))
 
@@ -226,7 +226,7 @@ export function aPersistenceStore(
       ])
     })
 
-    it('due() lists entities by the dueAt of their latest write and then by id, page by page', async () => {
+    it('due() lists entities page by page, ordered by the dueAt of their latest write and then by id', async () => {
       const late = 1_798_000_000_001
       const times = { b: 20, a: 20, c: 0, d: late, e: -5, moved: 1, cleared: 2 }
       await Promise.all(
@@ -245,7 +245,7 @@ export function aPersistenceStore(
       expect(await due(Infinity, 9, { dueAt: 50, id: '' })).toEqual(['moved 100', `d ${late}`])
     })
 
-    it('applies forgetUpTo to events of the same write, and stores a state of zero bytes', async () => {
+    it('the store applies forgetUpTo to events in the same write, and accepts a state of zero bytes', async () => {
       const events = ['one', 'two', 'three'].map((text) => encoded(text))
       await store.write(write('brief', 0, '', { events, forgetUpTo: 2 }))
 
@@ -253,7 +253,7 @@ export function aPersistenceStore(
       expect(await stateOf('brief')).toEqual([3, ' v1'])
     })
 
-    it('returns a separate outcome for each of several concurrent writes', async () => {
+    it('the store returns a separate outcome for each of several concurrent writes', async () => {
       await store.load('mixed-fenced', 2)
       const outcomes = await Promise.all([
         store.write(write('mixed-z', 0, 'z')),
@@ -284,7 +284,7 @@ export function aPersistenceStore(
       }
     })
 
-    it('stores all of 1,000 concurrent writes to different entities', async () => {
+    it('the store keeps all of 1,000 concurrent writes to different entities', async () => {
       const ids = Array.from({ length: 1_000 }, (_, i) => `many-${i}`)
       const outcomes = await Promise.all(ids.map((id) => store.write(write(id, 0, id))))
 
@@ -293,7 +293,7 @@ export function aPersistenceStore(
       expect(states).toEqual(ids.map((id) => [1, `${id} v1`]))
     })
 
-    it("replaces 1,000 of an entity's 40,000 tags, and keeps the rest", async () => {
+    it("the store replaces 1,000 of an entity's 40,000 tags, and keeps the rest", async () => {
       const tags = Array.from({ length: 41_000 }, (_, i) => `label-${i}`)
       await store.write(write('labelled', 0, '', { tags: tags.slice(0, 40_000) }))
       await store.write(write('labelled', 1, '', { tags: tags.slice(0, 40_000) }))

@@ -381,12 +381,27 @@ describe('the decrement rights of a bounded counter', () => {
   }
 
   it.each<[string, Role, Role, number[]]>([
-    ['the youngest member if none grants', restocks, reads, [1, 100]],
-    ['the youngest of the members that grant', grants, grants, [0, 100]],
-    ['a member that grants, before one that has written', grants, restocks, [100, 1]],
-    ['a member that grants this counter', grants, grantsSeats, [100, 0]],
-    ['a member that still grants', endsOneOfTwo, hasGranted, [100, 0]],
-    ['a member with its own policy, before one that reads', hasPolicy, reads, [100, 0]],
+    ['the youngest member if none calls grantOnDemand', restocks, reads, [1, 100]],
+    ['the youngest of the members that call grantOnDemand', grants, grants, [0, 100]],
+    [
+      'a member that calls grantOnDemand, rather than one that has only written',
+      grants,
+      restocks,
+      [100, 1],
+    ],
+    [
+      'a member that calls grantOnDemand for this counter, not for another',
+      grants,
+      grantsSeats,
+      [100, 0],
+    ],
+    ['a member whose grantOnDemand is still active', endsOneOfTwo, hasGranted, [100, 0]],
+    [
+      'a member that calls grant() itself, rather than one that only reads',
+      hasPolicy,
+      reads,
+      [100, 0],
+    ],
   ])(
     'pass from a leaving node to the preferred heir: %s',
     async (_, oldest, youngest, expected) => {
@@ -483,8 +498,8 @@ describe('the decrement rights of a bounded counter', () => {
   })
 
   it.each([
-    ['its own', 0],
-    ["another member's", 1],
+    ['its own node', 0],
+    ['another member', 1],
   ] as const)(
     'are not reclaimed from a stale store after another node has taken them over (holder in that store: %s)',
     { tags: 'long' },

@@ -48,8 +48,8 @@ it('a delta rewritten for nodes on release 0.1.0 has the same bytes as in that r
 })
 
 it.each([
-  ['Buffers, as release 0.1.0 did, from its records', undefined, Buffer.from('hi')],
-  ['Uint8Arrays from a record whose layout names no Buffer', new Uint8Array(), canonical.z],
+  ['a Buffer from a record of release 0.1.0', undefined, Buffer.from('hi')],
+  ["a Uint8Array if the record's layout metadata lists no Buffer", new Uint8Array(), canonical.z],
 ])(
   'a binary value in a stored record is decoded with the right class: %s',
   (_, layout, expected) => {

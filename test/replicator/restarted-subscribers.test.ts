@@ -140,8 +140,8 @@ it('an actor that subscribes to a key twice receives the current value once, and
 })
 
 it.each([
-  ['is corrected', true, ['second']],
-  ['fails only for a while', false, ['first']],
+  ['the value is corrected', true, ['second']],
+  ['the failures stop', false, ['first']],
 ])(
   "a supervised subscriber that keeps failing on a key's value is not stopped, and receives the current value once %s",
   async (_, isCorrected, expected) => {

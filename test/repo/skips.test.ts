@@ -6,8 +6,8 @@ const NAMESPACES = 'test/processes/cluster/private-net.long.test.ts > three proc
 const POSTGRES = 'test/processes/stores/postgres-store.test.ts > PostgreSQL > opens'
 
 it.each([
-  ['has everything', true, [NAMESPACES, POSTGRES]],
-  ['lacks what cannot be installed', false, [POSTGRES]],
+  ['meets all requirements', true, [NAMESPACES, POSTGRES]],
+  ['lacks the requirements that cannot be installed', false, [POSTGRES]],
 ])(
   'CI accepts a skipped test only if it needs something that cannot be installed on the host (the host %s)',
   (_, isMet, expected) => {

@@ -56,23 +56,23 @@ describe('the repository rules in tidy-rules.ts', () => {
 
   it.each([
     [
-      'a package below importing one above',
+      'an import of a higher-level package',
       "import { Cluster } from '@troupe/cluster'",
       'may not import @troupe/cluster',
     ],
-    ['an unlisted dependency', "import lodash from 'lodash'", 'may not import lodash'],
+    ['an import of an unlisted dependency', "import lodash from 'lodash'", 'may not import lodash'],
     [
-      'a dynamic import of one',
+      'a dynamic import of an unlisted dependency',
       "export const load = () => import('lodash')",
       'may not import lodash',
     ],
     [
-      'a re-export from one',
+      'a re-export from a forbidden package',
       "export { x } from '@troupe/testkit'",
       'may not import @troupe/testkit',
     ],
     [
-      'a path into another package',
+      'a relative import from another package',
       "import { x } from '../../crdt/src/index.ts'",
       'leaves packages/actor',
     ],
@@ -84,18 +84,30 @@ describe('the repository rules in tidy-rules.ts', () => {
     ['Math.random', 'export const draw = () => Math.random()', 'Math.random'],
     ['performance.now', 'export const now = () => performance.now()', 'performance.now'],
     ['setTimeout', 'setTimeout(() => {}, 1)', 'setTimeout'],
-    ['setImmediate handed on', 'export const later = setImmediate', 'setImmediate'],
-    ['setTimeout of globalThis', 'globalThis.setTimeout(() => {}, 1)', 'globalThis.setTimeout'],
+    ['setImmediate used as a value', 'export const later = setImmediate', 'setImmediate'],
+    ['globalThis.setTimeout', 'globalThis.setTimeout(() => {}, 1)', 'globalThis.setTimeout'],
     ['queueMicrotask', 'queueMicrotask(() => {})', 'queueMicrotask'],
-    ['taking Math apart', 'export const { random } = Math', 'parts of Math'],
-    ['random bytes', "import { randomBytes } from 'node:crypto'", 'randomBytes is chance'],
-    ['the network', "import { connect } from 'node:net'", 'node:net is the outside world'],
+    ['destructuring Math', 'export const { random } = Math', 'parts of Math'],
     [
-      'the disk',
+      'randomBytes from node:crypto',
+      "import { randomBytes } from 'node:crypto'",
+      'randomBytes is chance',
+    ],
+    [
+      'an import of node:net',
+      "import { connect } from 'node:net'",
+      'node:net is the outside world',
+    ],
+    [
+      'an import of node:fs/promises',
       "import { readFile } from 'node:fs/promises'",
       'node:fs/promises is the outside world',
     ],
-    ['the disk without its scheme', "import { readFile } from 'fs'", 'fs is the outside world'],
+    [
+      'an import of fs without the node: prefix',
+      "import { readFile } from 'fs'",
+      'fs is the outside world',
+    ],
   ])('report a forbidden construct: %s', (_, text, sentence) => {
     const found = at('packages/actor/src/planted.ts', `${text}\n`)
     expect(found).toHaveLength(1)

@@ -814,9 +814,14 @@ it('the last node drops a message sent during its shutdown instead of waiting fo
 })
 
 it.each([
-  ['for a slow result while no message waits', 3_000, false, ['Saved at 3000']],
-  ['for a quick result before its successor starts', 900, true, ['Saved at 900', 'Next at 900']],
-  ['only a second for a result while a message waits', 3_000, true, ['Next at 1000']],
+  ['for a slow result if no new message is waiting', 3_000, false, ['Saved at 3000']],
+  [
+    'for a quick result before its next incarnation starts',
+    900,
+    true,
+    ['Saved at 900', 'Next at 900'],
+  ],
+  ['at most a second if a new message is waiting', 3_000, true, ['Next at 1000']],
 ])(
   'an entity that passivates itself while a pipeToSelf result is pending waits before it stops: %s',
   async (_, saveMs, hasNext, expected) => {

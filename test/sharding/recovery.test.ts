@@ -293,7 +293,7 @@ describe('a coordinator whose wall clock is an hour ahead', { timeout: 30_000 },
 
   it.each([
     ['from the start', 0, HOUR_MS],
-    ['since a moment ago', HOUR_MS, 0],
+    ['since just before the requests', HOUR_MS, 0],
   ])(
     'allocates shards without delay (the clock has been ahead %s)',
     async (_, laterMs, earlierMs) => {

@@ -239,7 +239,7 @@ describe('an entity that receives reliable deliveries', { timeout: 30_000 }, () 
   it.each([
     ['stops', SupervisorStrategy.stop],
     ['restarts', SupervisorStrategy.restart()],
-    ['goes on', SupervisorStrategy.resume],
+    ['resumes', SupervisorStrategy.resume],
   ])(
     'receives a message again after a delay if it throws on that message (the entity then %s)',
     async (_, strategy) => {

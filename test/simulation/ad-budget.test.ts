@@ -19,7 +19,7 @@ simulation(
 )
 
 simulation(
-  "a campaign's budget is never overspent while an isolated node and its successor both run the campaign",
+  "a campaign's budget is never overspent, even while the campaign runs on both an isolated node and its replacement",
   { ...DOWNING, arbiter, seeds: seeds(30) },
   (world) => budgetHoldsThroughIsolation(world),
 )

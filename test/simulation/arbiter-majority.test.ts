@@ -87,7 +87,7 @@ simulation(
 )
 
 simulation(
-  'a majority read sees the last writes of nodes that were evicted together',
+  'a majority read sees the last writes of several nodes that were evicted at the same time',
   { ...FIVE, seeds: seeds(8) },
   async (world) => {
     const { t, names, load, check } = await started(world)

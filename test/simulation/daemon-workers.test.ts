@@ -4,7 +4,7 @@ import { dividedWork } from './daemon-workers.ts'
 import { seeds } from './seeds.ts'
 
 simulation(
-  'under faults and rescaling, no daemon worker runs twice or beside a worker of the previous scale, and all run in the end',
+  'under faults and rescaling, no ShardedDaemonProcess worker runs twice or alongside a worker from before the rescale',
   { nodes: 5, settings: localClusterSettings(), seeds: seeds(30) },
   dividedWork,
 )

@@ -28,8 +28,8 @@ simulation(
 )
 
 it.each<[string, DeliveryOptions]>([
-  ['asks for nothing again', { settings: { onlyFlowControl: true } }],
-  ['takes whatever comes for the next message', { inFrontOf: renumbering }],
+  ['it never requests a resend', { settings: { onlyFlowControl: true } }],
+  ['it accepts any message as the next in sequence', { inFrontOf: renumbering }],
 ])('the delivery simulation detects a faulty consumer: %s', async (_bug, options) => {
   expect(await firstFailure((world) => everyParcelArrives(world, options))).toMatch(/^consumed at/)
 })
@@ -55,7 +55,7 @@ it('the delivery simulation detects a durable queue that loses unconfirmed messa
 })
 
 simulation(
-  'every job is done, and is confirmed to the producer exactly once, although workers crash repeatedly',
+  'every job sent to workers is done and is confirmed to its producer exactly once, even if workers crash repeatedly',
   { ...WORLD, nodes: 3, seeds: seeds(100) },
   (world) => allWorkIsDone(world),
 )

@@ -8,7 +8,7 @@ import { seeds } from './seeds.ts'
 const WORLD = { nodes: 3, settings: localClusterSettings() }
 
 simulation(
-  'every deposit to a durable account counts exactly once despite node and store failures, and survives the loss of all nodes',
+  'every deposit to a durable account counts exactly once, despite store failures and crashes of all nodes',
   { ...WORLD, seeds: seeds(10, 3) },
   (world) => {
     const draws = world.random('store')

@@ -9,7 +9,7 @@ simulation(
 )
 
 simulation(
-  'with write-behind, a power cut loses only the updates of about the last write-behind interval',
+  'with writeBehindMs set, a power cut loses only the updates from about the last write-behind interval',
   { nodes: 1, seeds: seeds(10, 3) },
   powerCuts(10, { writeBehindMs: 20, safeAfterMs: 30 }),
 )

@@ -110,7 +110,7 @@ scenario(
 )
 
 scenario(
-  'RestartNode2Spec: the first of two seed nodes restarts and joins the second',
+  "RestartNode2Spec: the first of two seed nodes rejoins the second seed node's cluster after each restart",
   2,
   async ({ cluster, clock, nodes }) => {
     const [a] = nodes
@@ -146,7 +146,7 @@ scenario(
 )
 
 scenario(
-  'ClusterDeathWatchSpec: a remote watch fires once the node is removed, at once if started later, and does not block shutdown',
+  'ClusterDeathWatchSpec: a watcher gets Terminated once the remote node is removed, or immediately if it watches afterward',
   5,
   async ({ clock, nodes }) => {
     const [a, , , , e] = nodes
@@ -175,7 +175,7 @@ scenario(
 )
 
 scenario(
-  'AttemptSysMsgRedeliverySpec: a watch requested during a long partition takes effect after the partition heals',
+  'AttemptSysMsgRedeliverySpec: a remote watch that is requested during a long partition takes effect after the partition heals',
   3,
   async ({ clock, network, nodes }) => {
     const [a, , c] = nodes

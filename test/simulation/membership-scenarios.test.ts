@@ -15,7 +15,7 @@ scenario(
 )
 
 scenario(
-  'LeaderElectionSpec: each time the leader crashes, the node with the next address becomes leader',
+  'LeaderElectionSpec: each time the leader crashes, the node with the next-lowest address becomes leader',
   5,
   async (world) => {
     const { clock, nodes } = world

@@ -7,7 +7,7 @@ import { heardOn, scenario, sees, statuses } from './membership-scenario.ts'
 const manual = { downing: { strategy: 'Manual' } } as const
 
 scenario(
-  'ClusterAccrualFailureDetectorSpec: a node is unreachable in a partition, reachable after it, and unreachable after a crash',
+  'ClusterAccrualFailureDetectorSpec: a node is unreachable during a partition, reachable after it heals, and unreachable after a crash',
   3,
   async ({ clock, network, nodes }) => {
     const [a, b, c] = nodes

@@ -14,19 +14,19 @@ import {
 import { seeds } from './seeds.ts'
 
 simulation(
-  'after a minute of faults all nodes agree on one membership again (StressSpec)',
+  'after a minute of faults, all nodes agree on the membership again (StressSpec)',
   { nodes: 5, seeds: seeds(100) },
   reunion,
 )
 
 simulation(
-  'all nodes agree on one membership again after faults of every kind, with actors scheduled in random order',
+  'all nodes agree on the membership again after faults of every kind, even if actors are scheduled in random order',
   { nodes: 5, seeds: seeds(100), drawsTurns: true },
   (world) => reunion(world, faults.kinds),
 )
 
 simulation(
-  'when only a majority recovers from faults, it continues as one cluster without the remaining nodes',
+  'when only a majority of the nodes recovers from faults, those nodes continue as one cluster without the others',
   { nodes: 5, seeds: seeds(50), drawsTurns: true },
   healedCore,
 )
@@ -64,7 +64,7 @@ simulation(
 )
 
 simulation(
-  'a node whose process pauses for less than the acceptable pause is not marked unreachable',
+  'a node whose process pauses for less than acceptablePauseMs is not marked unreachable',
   { nodes: 5, seeds: seeds(100) },
   shortStandstill,
 )

@@ -25,7 +25,7 @@ const Likes = PNCounterMapKey.create<string>('likes')
 const Prices = LWWMapKey.create<string, number>('prices')
 
 simulation(
-  "the replicator's pruning, expiry and tombstone cleanup keep their invariants under restarts, pauses and partitions",
+  "the replicator's pruning, key expiry and tombstone cleanup stay correct under restarts, process pauses and partitions",
   // No node is downed, so every running node is a member.
   { nodes: 3, seeds: seeds(8, 2), settings: { stableAfterMs: 3_600_000 } },
   forgetUnderFaults,

@@ -9,7 +9,7 @@ const Prices = LWWMapKey.create<string, number>('prices')
 const Views = GCounterKey.create('views')
 
 simulation(
-  'sustained local writes are merged into few deltas and all arrive, and a later single write is sent without delay',
+  'the replicator merges sustained local writes into few deltas, and still sends a later single write without delay',
   { nodes: 3, settings: localClusterSettings(), seeds: seeds(6, 2) },
   async ({ nodes, clock, cluster, network, onStart, random }) => {
     await onStart(({ system }) => DistributedData.start(system))

@@ -19,7 +19,7 @@ simulation(
 )
 
 simulation(
-  'a removal acknowledged by a majority is never undone with clocks seconds apart, if a majority read precedes it',
+  'a map removal that follows a majority read and is acknowledged by a majority is never undone, even with skewed clocks',
   { ...WORLD, seeds: seeds(50) },
   (world) => removalsLast(world, { areClocksOff: true }),
 )

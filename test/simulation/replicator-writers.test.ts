@@ -9,7 +9,7 @@ import { seeds } from './seeds.ts'
 const WORLD = { nodes: 3, settings: localClusterSettings() }
 
 simulation(
-  "a write acknowledged by a majority survives the loss of its writer, even if all the writer's links broke just before",
+  'a write acknowledged by a majority survives the loss of the writing node, even if all its links broke just before',
   { ...WORLD, seeds: seeds(20) },
   (world) => ordersOutliveTheirWriter(world),
 )

@@ -60,7 +60,7 @@ for (const [where, allocation] of strategies) {
 }
 
 simulation(
-  "entities on a minority side stop before the majority restarts them, even if the minority's deciding node crashes first",
+  "entities on a partition's minority side stop before the majority restarts them, even if a minority node crashes meanwhile",
   { ...WORLD, seeds: seeds(20) },
   async (world) => {
     await oneInstanceEach(world, { plan: minorityWithoutDecider(world) })
@@ -91,7 +91,7 @@ it.each(
 )
 
 simulation(
-  'leases keep each entity at one live instance, even if nodes wrongly assume that a removed node has stopped',
+  'with leases, an entity never has two live instances, even if nodes wrongly assume that a removed node has stopped',
   { ...WORLD, seeds: seeds(20), drawsTurns: true },
   async (world) => {
     await oneInstanceEach(world, { plant: trustsRemoval, kinds: SPLITS, needsLeases: true })

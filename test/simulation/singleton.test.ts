@@ -24,7 +24,7 @@ simulation(
 )
 
 simulation(
-  'a singleton on a minority side stops before its successor starts, even if the other minority node crashes before downing',
+  "a singleton on a partition's minority side stops before its successor starts, even if the other minority node crashes",
   { ...WORLD, nodes: 5, startWithin: 0, seeds: seeds(20) },
   (world) => oneSingleton(world, { plan: minorityWithoutDecider(world, world.nodes[0]) }),
 )

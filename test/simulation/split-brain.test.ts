@@ -78,7 +78,7 @@ simulation(
 )
 
 simulation(
-  'when a partition changes just before the downing decision, the new larger side survives with all its members',
+  "when a partition's sides change just before the downing decision, the new larger side survives with all its members",
   { nodes: 5, seeds: seeds(10, 4) },
   movingCut,
 )
@@ -96,7 +96,7 @@ simulation(
 )
 
 simulation(
-  'IndirectlyConnected5NodeSpec: with a broken link and a partition, only the majority node with no broken link survives',
+  "IndirectlyConnected5NodeSpec: with a partition and a broken link on the majority side, only that side's third node survives",
   { nodes: 5, seeds: 2 },
   brokenLinks(['bc', 'da', 'db', 'dc', 'ea', 'eb', 'ec'], 'a'),
 )

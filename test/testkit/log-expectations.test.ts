@@ -28,11 +28,11 @@ describe('ActorTestKit.expectLogs', () => {
     ['its phrase', { phrase: 'disk is full' }],
     ['a pattern in its phrase', { pattern: /full$/ }],
     ['some of its fields', { fields: { actor: '/user/chatty', count: 1 } }],
-    ['a matcher for a field', { fields: { count: expect.any(Number) as number } }],
+    ['an asymmetric matcher for a field', { fields: { count: expect.any(Number) as number } }],
     ['the class of its cause', { cause: RangeError }],
-    ['a part of the text of its cause', { cause: 'of range' }],
-    ['a pattern in the text of its cause', { cause: /^out/ }],
-    ['anything else', { where: ({ phrase }: { phrase: string }) => phrase.length === 12 }],
+    ["a substring of its cause's message", { cause: 'of range' }],
+    ["a pattern in its cause's message", { cause: /^out/ }],
+    ['a `where` predicate', { where: ({ phrase }: { phrase: string }) => phrase.length === 12 }],
   ] as const)('matches a log line by %s', async (_, expected) => {
     await using f = fixture()
     f.actor.tell({ level: 'info', phrase: 'before' })
@@ -51,10 +51,10 @@ describe('ActorTestKit.expectLogs', () => {
   it.each([
     ['its level', { level: 'error' }],
     ['its phrase', { phrase: 'disk' }],
-    ['a pattern', { pattern: /^full/ }],
+    ['the pattern of its phrase', { pattern: /^full/ }],
     ['a field', { fields: { count: 2 } }],
     ['the class of its cause', { cause: SyntaxError }],
-    ['the text of its cause', { cause: 'syntax' }],
+    ['the message of its cause', { cause: 'syntax' }],
   ] as const)('fails if the log line differs in %s', async (_, expected) => {
     await using f = fixture()
 

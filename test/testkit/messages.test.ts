@@ -215,14 +215,14 @@ describe('TestCluster.intercept', () => {
 
 it.each<[string, (t: TestCluster) => Promise<unknown>]>([
   [
-    'ask',
+    'an ask',
     (t) =>
       t.run(
         echo(t.nodes[0], '2').ask((replyTo) => ({ type: 'Throw', replyTo }), { timeoutMs: 5_000 }),
       ),
   ],
-  ['probe', (t) => t.createProbe().receiveMessage('5s')],
-  ['until', (t) => t.clock.until(() => false, '5s')],
+  ['a probe', (t) => t.createProbe().receiveMessage('5s')],
+  ['clock.until', (t) => t.clock.until(() => false, '5s')],
   ['intercept', (t) => t.intercept({ type: 'Ping' })],
 ])(
   "a wait that times out in TestCluster reports an actor's exception and the most recent messages (waiting on %s)",

@@ -33,21 +33,24 @@ describe('checkSerialization', () => {
   it.each([
     ['plain data', { type: 'A', n: 1.5, b: true, s: 'ä𝄞', list: [1, [2]], nothing: null }],
     ['undefined', { a: undefined, list: [undefined] }],
-    ['numbers that are none', [Number.NaN, Infinity, -Infinity]],
+    ['NaN and infinities', [Number.NaN, Infinity, -Infinity]],
     ['bigints', 2n ** 70n],
-    ['dates, also invalid ones', [new Date(5), new Date(Number.NaN)]],
+    ['valid and invalid dates', [new Date(5), new Date(Number.NaN)]],
     ['maps and sets', new Map<unknown, unknown>([['a', new Set([1, { deep: [1] }])]])],
     [
-      'bytes',
+      'typed arrays and ArrayBuffers',
       { bytes: Uint8Array.of(1, 2), floats: Float64Array.of(1.5), buffer: new ArrayBuffer(2) },
     ],
     ['negative zero', { zero: -0 }],
     ['a lone surrogate', { s: 'a\uD800' }],
     ['a Buffer', Buffer.from('a')],
-    ['fields of errors', Object.assign(new AggregateError([new Error('a')], 'no'), { code: 'E' })],
-    ['patterns', /a+/gi],
+    [
+      'an error with extra fields',
+      Object.assign(new AggregateError([new Error('a')], 'no'), { code: 'E' }),
+    ],
+    ['a regular expression', /a+/gi],
     ['errors', { err: new TypeError('no', { cause: 'because' }) }],
-    ['one thing in two places', ((shared) => ({ a: shared, b: shared }))({ n: 1 })],
+    ['the same object in two places', ((shared) => ({ a: shared, b: shared }))({ n: 1 })],
     ['records without a prototype', Object.assign(Object.create(null) as object, { a: 1 })],
   ])('returns an equal copy of a serializable message: %s', (_, message) => {
     const arrived = checkSerialization(message)
@@ -90,23 +93,23 @@ describe('checkSerialization', () => {
     ['a function', { done: () => 1 }, ['done: is a function']],
     ['a symbol', { tag: Symbol('x') }, ['tag: is a symbol']],
     [
-      'a field named by a symbol',
+      'a field with a symbol key',
       { at: { [Symbol('x')]: 1 } },
       ['at: has fields named by symbols, which would not arrive'],
     ],
     [
-      'an instance',
+      'a class instance',
       { order: { total: new Money(5) } },
       ['order.total: an instance of Money would arrive without its class'],
     ],
     [
-      'an error of an own class',
+      'an instance of a custom Error subclass',
       [new Overdrawn('no')],
       ['[0]: an instance of Overdrawn would arrive without its class'],
     ],
-    ['a circle', circle, ['self: is a circular reference']],
+    ['a circular reference', circle, ['self: is a circular reference']],
     [
-      'an address',
+      'a URL',
       { url: new URL('http://a/') },
       ['url: an instance of URL would arrive without its class'],
     ],
@@ -116,12 +119,16 @@ describe('checkSerialization', () => {
       ['later: an instance of Promise would arrive without its class'],
     ],
     [
-      'an object as a key',
+      'an object as a Map key',
       { m: new Map([[{ a: 1 }, 1]]) },
       ['m.keys(): { a: 1 } would arrive as another object, and find nothing'],
     ],
-    ['a field of a list', Object.assign([1], { sum: 1 }), ['[sum]: 1 would not arrive']],
-    ['a function as the whole', () => 1, ['the message: is a function']],
+    [
+      'an extra property on an array',
+      Object.assign([1], { sum: 1 }),
+      ['[sum]: 1 would not arrive'],
+    ],
+    ['a function as the whole message', () => 1, ['the message: is a function']],
   ])(
     'reports the path and the reason for a value that would not arrive intact: %s',
     (_, message, expected) => {

@@ -103,7 +103,7 @@ describe("a method that does not change its entity's state", () => {
     ['takes 12 s on another node', false, 0, 12_000],
     ['takes 1 s on the leaving node', true, 0, 1_000],
     ['takes 1 s on another node', false, 0, 1_000],
-    ['moves to the next owner from behind a slow call', true, 12_000, 0],
+    ['is queued behind a slow call and moves to the next owner', true, 12_000, 0],
   ])(
     'runs only once when a client retries it through another node while a node leaves (the call %s)',
     async (_, isOnA, aheadMs, ms) => {

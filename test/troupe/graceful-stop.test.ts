@@ -228,10 +228,10 @@ describe.each(STOPS)('the graceful stop of a %s actor (cause: %s)', (kind, stop)
   )
 
   it.each([
-    ["any child's pipes", below(onlyPiping)],
-    ["a grandchild's pipes", below(below(piping(3_000, 100)))],
-    ['a new child for each job', childPerJob],
-    ['an exchange with a child', exchanging],
+    ['pipeToSelf calls of any child', below(onlyPiping)],
+    ['pipeToSelf calls of a grandchild', below(below(piping(3_000, 100)))],
+    ['a new child for each message', childPerJob],
+    ['a message exchange with a child', exchanging],
   ])(
     "also finishes the follow-up messages of child actors under defaults: '0.9' (%s)",
     async (_, place) => {

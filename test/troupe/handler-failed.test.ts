@@ -85,8 +85,8 @@ describe('the HANDLER_FAILED error', () => {
   })
 
   it.each([
-    ['starts no further attempt', 0, 'HANDLER_FAILED', 1],
-    ['lets an attempt that is on its way decide', 1_500, 'second', 2],
+    ['no further attempt is made', 0, 'HANDLER_FAILED', 1],
+    ['the retry in flight decides the result', 1_500, 'second', 2],
   ])(
     'ends the retries of a request, unless a retry is already in flight: %s',
     async (_, throwsAfterMs, result, expectedRuns) => {
@@ -169,7 +169,7 @@ describe('the restart of an actor()', () => {
   describe.each([false, true])('with singleton: %s', (singleton) => {
     it.each<[string, Setup]>([
       ['does nothing', () => {}],
-      ['sends a good message', ({ self }) => self.tell({ type: 'Noop' })],
+      ['sends itself a valid message', ({ self }) => self.tell({ type: 'Noop' })],
     ])(
       "is immediate for each of 200 queued messages whose handler throws, if the actor's setup %s",
       async (_, setup) => {
@@ -215,12 +215,21 @@ describe('the restart of an actor()', () => {
 
   it.each<[string, Setup, Behavior<Command>?]>([
     ['throws', fail],
-    ['sends a bad message', ({ self }) => self.tell(bad())],
-    ['sends three bad messages', ({ self }) => range(3).forEach(() => self.tell(bad()))],
-    ['sends a message that fails slowly', ({ self }) => self.tell(bad()), slowly],
-    ['pipes a slow failure', (context) => context.pipeToSelf(sleep(150), bad, bad)],
-    ['schedules a bad message', ({ timers }) => timers.startSingleTimer('t', bad(), 150)],
-    ['uses scheduleOnce', (context) => context.scheduleOnce(150, context.self, bad())],
+    ['sends itself a failing message', ({ self }) => self.tell(bad())],
+    ['sends itself three failing messages', ({ self }) => range(3).forEach(() => self.tell(bad()))],
+    ['sends itself a message that fails slowly', ({ self }) => self.tell(bad()), slowly],
+    [
+      'pipes a slow result to itself as a failing message',
+      (context) => context.pipeToSelf(sleep(150), bad, bad),
+    ],
+    [
+      'schedules a failing message with a timer',
+      ({ timers }) => timers.startSingleTimer('t', bad(), 150),
+    ],
+    [
+      'schedules a failing message with scheduleOnce',
+      (context) => context.scheduleOnce(150, context.self, bad()),
+    ],
     ['watches a child that fails', (context) => context.watch(context.spawn(child(fail)))],
   ])("uses exponential backoff if the actor's setup %s", async (_, setup, behavior) => {
     await using t = await startWith(setup, behavior)
@@ -231,9 +240,9 @@ describe('the restart of an actor()', () => {
   })
 
   it.each<[string, number, (self: ActorRef<Command>) => void]>([
-    ['a bad tell', 50, (self) => self.tell(bad())],
-    ['two bad tells', 400, (self) => range(2).forEach(() => self.tell(bad()))],
-    ['a bad ask', 1_100, (self) => void codeOf(request(self, { type: 'Bad' }))],
+    ['one failing tell', 50, (self) => self.tell(bad())],
+    ['two failing tells', 400, (self) => range(2).forEach(() => self.tell(bad()))],
+    ['a failing ask', 1_100, (self) => void codeOf(request(self, { type: 'Bad' }))],
   ])(
     'is rate-limited if, on each start, a child sends the actor a message that makes it throw (%s)',
     async (_, startsMax, send) => {
@@ -262,28 +271,35 @@ describe('the restart of an actor()', () => {
 
   it.each<[string, Setup, Behavior<Command>?]>([
     [
-      'a message of its setup pipes a slow failure',
+      "a message from the actor's setup starts a slow pipeToSelf that fails",
       ({ self }) => self.tell({ type: 'Noop' }),
       loading,
     ],
     [
-      'the converter of a slow pipe throws',
+      'the mapping function of a slow pipeToSelf throws',
       (context) => context.pipeToSelf(sleep(150), fail, fail),
     ],
-    ['its receive timeout throws', (context) => context.setReceiveTimeout(150, bad())],
     [
-      "an adapter's first message fails slowly",
+      "the handler of the actor's receive timeout throws",
+      (context) => context.setReceiveTimeout(150, bad()),
+    ],
+    [
+      'the first message through a message adapter fails slowly',
       (context) => context.messageAdapter(bad).tell(1),
       slowly,
     ],
-    ["an adapter's first message fails after a slow open", () => {}, slowToOpen],
     [
-      'no routee of its restarted pool can start',
+      'the first message through a message adapter fails after a resource opens slowly',
+      () => {},
+      slowToOpen,
+    ],
+    [
+      'no routee can start in a pool that is supervised with restart',
       () => {},
       unsupervisedRoutees(SupervisorStrategy.restart()),
     ],
     [
-      'no routee of its resumed pool can start',
+      'no routee can start in a pool that is supervised with resume',
       () => {},
       unsupervisedRoutees(SupervisorStrategy.resume),
     ],
@@ -350,10 +366,10 @@ describe('an actor() that has stopped permanently', () => {
     Behaviors.receive<Command>(() => (count++ === 0 ? fail() : Behaviors.stopped))
 
   it.each<[string, '0.9' | '0.10', Behavior<Command>, number]>([
-    ['whose limit is spent', '0.9', limited, 1],
+    ['that has exceeded its restart limit', '0.9', limited, 1],
     ['whose routees have failed', '0.9', Routers.pool(2, picky), 1],
     [
-      'with the strategy stop',
+      'supervised with the stop strategy',
       '0.10',
       Behaviors.supervise(picky).onFailure(SupervisorStrategy.stop),
       1,

@@ -15,7 +15,7 @@ describe.each<[string, (context: ActorContext<unknown>) => void]>([
     (context) =>
       context.ask(context.self, (replyTo) => ({ replyTo }), { timeoutMs: 1 }, broken, broken),
   ],
-  ['an adapter', (context) => context.messageAdapter(broken).tell(1)],
+  ['a message adapter', (context) => context.messageAdapter(broken).tell(1)],
 ])(
   "an exception in the mapping function of %s, when the actor's signal handler ignores the failure",
   (_, convert) => {

@@ -64,7 +64,7 @@ it.each([
   ['an actor()', (node: Node) => refOf(node, Local)],
   ['a singleton', (node: Node) => refOf(node, Single)],
   ['a sharded actor', (node: Node) => refOf(node, sharded, 'a')],
-  ['a stored actor', (node: Node) => refOf(node, stored, 'a')],
+  ['a persistent actor', (node: Node) => refOf(node, stored, 'a')],
 ])(
   'an actor skips duplicate retries of a request, and requests whose startWithinMs has passed: %s',
   async (_, refOn) => {
@@ -92,8 +92,8 @@ it.each([
 )
 
 it.each([
-  ['its state is loaded', '1s', stored],
-  ['its node is fenced', '1m', sharded],
+  ['for its state to load', '1s', stored],
+  ['for its fenced node to recover', '1m', sharded],
 ] as const)(
   'a request fails with NOT_DELIVERED and does not run if its startWithinMs passes while the target waits %s',
   async (_, delay, type) => {

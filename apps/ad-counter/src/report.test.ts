@@ -84,17 +84,17 @@ describe("the ad counter's round report", () => {
 
   it.each([
     ['a view that one replica has not counted', counted(3, 2), { lost: 1, replicasAgree: false }],
-    ['a view that nobody has counted', counted(2, 2), { lost: 1, replicasAgree: true }],
+    ['a view that no replica has counted', counted(2, 2), { lost: 1, replicasAgree: true }],
     ['a view that was counted twice', counted(3, 4), { countedTwice: 1, replicasAgree: false }],
     [
-      'replicas that differ in something else',
+      'replicas with equal counts but different digests',
       {
         ...played,
         nodes: played.nodes.map((node, index) => ({ ...node, digest: String(index) })),
       },
       { lost: 0, replicasAgree: false },
     ],
-    ['a client that goes on', { ...played, allStopped: false }, { allStopped: false }],
+    ['a client that has not stopped', { ...played, allStopped: false }, { allStopped: false }],
   ])('is marked FAILED when a guarantee is violated: %s', (_what, broken, expected) => {
     expect(roundReport(round, broken)).toMatchObject(expected)
     expect(isAsPromised(whole(broken))).toBe(false)

@@ -39,9 +39,9 @@ describe('CausalContext', () => {
   it.each([
     ['replicas out of order', [2, 1, 98, 2, 1, 0, 1, 97, 2, 1, 0], 'out of order'],
     ['a replica without changes', [1, 1, 97, 0], 'half a range'],
-    ['half a range', [1, 1, 97, 1, 1], 'half a range'],
-    ['a change before the first', [1, 1, 97, 2, 0, 1], 'touch'],
-    ['ranges that touch', [1, 1, 97, 4, 1, 0, 1, 0], 'touch'],
+    ['a range without an end', [1, 1, 97, 1, 1], 'half a range'],
+    ['a range that starts at change number 0', [1, 1, 97, 2, 0, 1], 'touch'],
+    ['adjacent ranges that are not joined', [1, 1, 97, 4, 1, 0, 1, 0], 'touch'],
   ])('throws when decoding malformed bytes: %s', (_, bytes, reason) => {
     expect(() => decode(CausalContext.codec, Uint8Array.from(bytes))).toThrow(reason)
   })

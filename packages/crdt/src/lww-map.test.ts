@@ -149,7 +149,7 @@ describe('LWWMap', () => {
   it.each<[string, unknown]>([
     ['an empty key', ''],
     ['a long key', 'x'.repeat(1_001)],
-    ['half a surrogate pair', '\udc00'],
+    ['a lone surrogate', '\udc00'],
     ['a number', 5],
   ])('throws CrdtError for an invalid key: %s', (_name, key) => {
     const { a } = fixture()

@@ -55,7 +55,7 @@ describe('VersionVector', () => {
 
   it.each([
     ['writers out of order', [2, 1, 98, 1, 1, 97, 1]],
-    ['a writer without steps', [1, 1, 97, 0]],
+    ['a writer with version 0', [1, 1, 97, 0]],
   ])('throws when decoding malformed bytes: %s', (_, bytes) => {
     expect(() => decode(VersionVector.codec, Uint8Array.from(bytes))).toThrow('out of order')
   })

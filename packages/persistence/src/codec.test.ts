@@ -110,7 +110,7 @@ describe('jsonCodec encode()', () => {
     ['a date', { at: new Date(0) }, 'value.at is a Date'],
     ['infinity', [Infinity], 'value[0] is Infinity'],
     ['a function', { f: () => 1 }, 'value.f is of type function'],
-    ['a circle', circle, 'contains itself'],
+    ['a circular reference', circle, 'contains itself'],
   ])('throws on a value that JSON cannot represent: %s', (_, value, sentence) => {
     expect(() => jsonCodec<unknown>().encode(value)).toThrow(sentence)
   })

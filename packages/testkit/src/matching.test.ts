@@ -26,7 +26,7 @@ const secret = new Secret(1)
 describe('the matches function that probes use to compare messages', () => {
   it.each([
     ['the same primitive', 3, 3],
-    ['not a number', Number.NaN, Number.NaN],
+    ['NaN', Number.NaN, Number.NaN],
     ['null', null, null],
     ['equal records', { a: [1, { b: 'x' }] }, { a: [1, { b: 'x' }] }],
     ['fields in another order', { a: 1, b: 2 }, { b: 2, a: 1 }],
@@ -36,30 +36,30 @@ describe('the matches function that probes use to compare messages', () => {
     ['equal sets', new Set([1, 2]), new Set([2, 1])],
     ['equal bytes', Uint8Array.of(1, 2), Uint8Array.of(1, 2)],
     ['equal dates', new Date(5), new Date(5)],
-    ['values that say they are equal', new Comparable(1), new Comparable(1)],
-    ['the same opaque instance', { secret }, { secret }],
+    ['instances whose equals() returns true', new Comparable(1), new Comparable(1)],
+    ['the same instance of a class with private fields', { secret }, { secret }],
   ])('returns true for equal values: %s', (_, actual, expected) => {
     expect(matches(actual, expected)).toBe(true)
   })
 
   it.each([
-    ['another primitive', 3, 4],
-    ['zero with another sign', 0, -0],
-    ['null for a record', null, {}],
-    ['a record for null', {}, null],
+    ['different primitives', 3, 4],
+    ['0 and -0', 0, -0],
+    ['null instead of a record', null, {}],
+    ['a record instead of null', {}, null],
     ['a missing field', { a: 1 }, { a: 1, b: 2 }],
-    ['one field too many', { a: 1, b: 2 }, { a: 1 }],
-    ['undefined for a missing field', { a: undefined }, {}],
-    ['a deeper difference', { a: [{ b: 1 }] }, { a: [{ b: 2 }] }],
+    ['an extra field', { a: 1, b: 2 }, { a: 1 }],
+    ['an undefined field instead of a missing field', { a: undefined }, {}],
+    ['a difference in a nested value', { a: [{ b: 1 }] }, { a: [{ b: 2 }] }],
     ['a longer array', [1, 2], [1]],
-    ['an array for a record', [], {}],
-    ['another kind of object', new Set([1]), new Map([[1, 1]])],
-    ['maps with another value', new Map([['k', 1]]), new Map([['k', 2]])],
-    ['an empty map for a full one', new Map([['k', 1]]), new Map()],
-    ['another date', new Date(1), new Date(2)],
-    ['other bytes', Uint8Array.of(1), Uint8Array.of(2)],
-    ['values that say they differ', new Comparable(1), new Comparable(2)],
-    ['instances that hide what they hold', new Secret(1), new Secret(1)],
+    ['an array instead of a record', [], {}],
+    ['a Set instead of a Map', new Set([1]), new Map([[1, 1]])],
+    ['maps with different values', new Map([['k', 1]]), new Map([['k', 2]])],
+    ['a non-empty map instead of an empty map', new Map([['k', 1]]), new Map()],
+    ['different dates', new Date(1), new Date(2)],
+    ['different bytes', Uint8Array.of(1), Uint8Array.of(2)],
+    ['instances whose equals() returns false', new Comparable(1), new Comparable(2)],
+    ['two instances with only private fields', new Secret(1), new Secret(1)],
   ])('returns false for different values: %s', (_, actual, expected) => {
     expect(matches(actual, expected)).toBe(false)
   })

@@ -51,9 +51,9 @@ it('a campaign that was removed yesterday keeps its spend history, and is served
 })
 
 it.each([
-  ['a landing page', 0, { landingUrl: 'https://new.example/' }],
-  ['a landing page', 1_000, { landingUrl: 'https://new.example/' }],
-  ['a floor', 0, { floorMicros: 2e6 }],
+  ['a landing URL', 0, { landingUrl: 'https://new.example/' }],
+  ['a landing URL', 1_000, { landingUrl: 'https://new.example/' }],
+  ['a floor price', 0, { floorMicros: 2e6 }],
 ])(
   'a change to %s reaches all ad slots within two seconds, even if all bids changed %i ms earlier',
   { tags: 'long' },

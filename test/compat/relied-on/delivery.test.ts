@@ -11,8 +11,8 @@ import { ActorTestKit, MemoryDisk } from 'troupe/testkit'
 import { expect, it, onTestFinished, vi } from 'vitest'
 
 it.each([
-  ['returns text', { encode: JSON.stringify, decode: JSON.parse }],
-  ['is from the persistence package', jsonCodec()],
+  ['encodes to a string', { encode: JSON.stringify, decode: JSON.parse }],
+  ['comes from the persistence package', jsonCodec()],
 ])('reliable delivery works when its durable queue is given a codec that %s', async (_, codec) => {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warn.mockRestore())

@@ -146,8 +146,8 @@ it("a leaving node's share of a BoundedCounter (its rights) passes to the younge
 })
 
 it.each([
-  ['the default supervision', undefined],
-  ['a backoff of its own', SupervisorStrategy.restartWithBackoff({ minMs: 50, maxMs: 500 })],
+  ['the default', undefined],
+  ['a custom backoff', SupervisorStrategy.restartWithBackoff({ minMs: 50, maxMs: 500 })],
 ])(
   'a subscriber to replicated data that throws during an outage gets the current value soon afterward (supervision: %s)',
   async (_, strategy) => {

@@ -170,7 +170,7 @@ describe('an ad server with a 64 MB heap', { timeout: 116_000 }, () => {
   it.each([
     ['mostly comments', yaml(2_000, ` # ${'a note, '.repeat(2_500)}`)],
     [
-      'JSON with numbers as text',
+      'JSON with numbers written as strings',
       json(2_000, (i) => ({ ...page(i), weight: '2', slots: null }), 2),
     ],
   ])(

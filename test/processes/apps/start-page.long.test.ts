@@ -67,8 +67,8 @@ it("the demo page's server proxies an ad request and its impression beacon, and 
 })
 
 it.each([
-  ['a path that is no beacon', 'beacon?path=%2Fmembers', 400],
-  ['a beacon with a line end', 'beacon?path=%2Fv1%2Fimp%3F%0D%0AHost%3A', 400],
+  ['a beacon URL with a path that is not a beacon', 'beacon?path=%2Fmembers', 400],
+  ['a beacon URL with a line break', 'beacon?path=%2Fv1%2Fimp%3F%0D%0AHost%3A', 400],
   ['an unknown file', '..%2fpackage.json', 404],
   ['an unknown creative', 'creatives/x.svg', 404],
 ])("the demo page's server rejects a request for %s", async (_, path, status) => {

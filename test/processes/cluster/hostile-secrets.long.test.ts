@@ -73,8 +73,8 @@ describe('a node with a cluster secret', () => {
   it.each<readonly [string, (frame: Uint8Array) => readonly Uint8Array[]]>([
     ['changed', (frame) => [flipped(frame)]],
     ['repeated', (frame) => [frame, frame]],
-    ['left out', () => []],
-    ['added', (frame) => [Uint8Array.of(0, 1, 0x61, 16, 0), frame]],
+    ['dropped', () => []],
+    ['inserted', (frame) => [Uint8Array.of(0, 1, 0x61, 16, 0), frame]],
   ])('closes a link with an HMAC failure when a frame is %s in transit', async (_, change) => {
     await using a = await first({ secret: OLD })
     let changes = 0
@@ -175,8 +175,8 @@ describe('the security checks at node startup', () => {
   })
 
   it.each([
-    ['too short', 'short', 'WEAK_SECRET'],
-    ['one of two too short', [OLD, 'short'] as const, 'WEAK_SECRET'],
+    ['a secret that is too short', 'short', 'WEAK_SECRET'],
+    ['two secrets, one of them too short', [OLD, 'short'] as const, 'WEAK_SECRET'],
     ['three secrets', [OLD, NEW, OLD] as never, 'INVALID_SETTING'],
   ])(
     'reject an invalid secret setting without revealing the secret in the error: %s',

@@ -51,7 +51,7 @@ describe('the HTTP server on the cluster port', () => {
     ['without an upgrade', 'GET /troupe HTTP/1.1\r\nHost: x\r\n\r\n', 426],
     ['to another path', upgrade({ path: '/' }), 404],
     ['to the link path with a query', upgrade({ path: '/troupe?x' }), 404],
-    ['to another path, with the roles reversed', reversal('/'), 404],
+    ['to another path, for a reversed handshake', reversal('/'), 404],
     ['from a browser', upgrade({ more: 'Origin: https://evil.example\r\n' }), 403],
     ['from a page with a null origin', upgrade({ more: 'Origin: null\r\n' }), 403],
     ['without a subprotocol', upgrade({ protocol: '' }), 400],
@@ -64,8 +64,8 @@ describe('the HTTP server on the cluster port', () => {
     ],
     ['without a key', upgrade({ key: '' }), 400],
     ['with a short key', upgrade({ key: 'c2hvcnQ=' }), 400],
-    ['of another version of WebSocket', upgrade({ version: '8' }), 400],
-    ['by another method', upgrade({ method: 'POST' }), 405],
+    ['for another WebSocket version', upgrade({ version: '8' }), 400],
+    ['with the POST method', upgrade({ method: 'POST' }), 405],
     ['with 64 KiB of header', upgrade({ more: `X: ${'x'.repeat(65_536)}\r\n` }), 431],
     ['with 5,000 headers', upgrade({ more: 'X: 1\r\n'.repeat(5_000) }), 431],
     ['that is not HTTP', 'hello\r\n\r\n', 400],
@@ -85,7 +85,7 @@ describe('the HTTP server on the cluster port', () => {
 
   it.each([
     [
-      'behind other requests',
+      'pipelined behind other requests',
       `${'GET / HTTP/1.1\r\nHost: x\r\nExpect: x\r\n\r\n'.repeat(5)}${reversal()}`,
     ],
     ['with a late body', reversal().replace('\r\n', '\r\nContent-Length: 2\r\n')],
@@ -153,7 +153,7 @@ describe('a link from an untrusted client', () => {
       () => [frame(Uint8Array.of(3, 237), { opcode: CLOSE })],
       1002,
     ],
-    ['text', () => [frame('hello', { opcode: TEXT })], 1003],
+    ['a text frame', () => [frame('hello', { opcode: TEXT })], 1003],
     [
       'a text frame with invalid UTF-8',
       () => [frame(Uint8Array.of(0xff, 0xfe), { opcode: TEXT })],
@@ -183,9 +183,9 @@ describe('a link from an untrusted client', () => {
       1009,
     ],
     ['an empty frame', () => [frame(empty)], 4002],
-    ['noise', () => [frame(Buffer.alloc(300, 0xff))], 4002],
+    ['garbage bytes', () => [frame(Buffer.alloc(300, 0xff))], 4002],
     ['another protocol', () => [frame('GET / HTTP/1.1\r\n\r\n')], 4002],
-    ['a proof before a hello', () => [frame(Uint8Array.of(2, 0))], 4002],
+    ['an authentication proof before the Hello', () => [frame(Uint8Array.of(2, 0))], 4002],
     ['a hello of another version (actor-ts #823)', () => [frame(hello({ version: 2 }))], 4002],
     ['a hello with a huge version', () => [frame(hello({ version: 2 ** 53 - 1 }))], 4002],
     ['a hello with an invalid port', () => [frame(hello({ from: '127.0.0.1:0' }))], 4002],
@@ -201,15 +201,15 @@ describe('a link from an untrusted client', () => {
       () => [frame(hello({ cluster: '\u4e2d'.repeat(33) }))],
       4003,
     ],
-    ['a hello in place of a proof', () => [frame(hello()), frame(hello())], 4002],
-    ['an empty proof', () => [frame(hello()), frame(Uint8Array.of(2, 0))], 4004],
+    ['a Hello in place of the authentication proof', () => [frame(hello()), frame(hello())], 4002],
+    ['an empty authentication proof', () => [frame(hello()), frame(Uint8Array.of(2, 0))], 4004],
     [
-      'a wrong proof',
+      'a wrong authentication proof',
       () => [frame(hello()), frame(Uint8Array.of(2, 32, ...Buffer.alloc(32, 7)))],
       4004,
     ],
     [
-      'an oversized proof',
+      'an oversized authentication proof',
       () => [frame(hello()), frame(Uint8Array.of(2, 100, ...Buffer.alloc(100)))],
       4002,
     ],
@@ -219,7 +219,7 @@ describe('a link from an untrusted client', () => {
       () => [frame(hello({ from: 'own address' }))],
       4005,
     ],
-    ['a hello without sealed frames', () => [frame(hello({ features: 0 }))], 4004],
+    ['a Hello without frame authentication', () => [frame(hello({ features: 0 }))], 4004],
   ])(
     'is closed with the appropriate WebSocket close code after invalid input: %s',
     async (_, frames, code) => {

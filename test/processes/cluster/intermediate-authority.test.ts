@@ -34,8 +34,8 @@ async function outcomeOf(listener: Certified, dialer: Certified, reloaded?: Cert
 
 describe('TLS links with an intermediate CA in tls.ca', () => {
   it.each([
-    ['only their own certificate', () => own.issue(['127.0.0.1'])],
-    ['their whole chain', () => nodeOf(own)],
+    ['only their own certificates', () => own.issue(['127.0.0.1'])],
+    ['their whole certificate chains', () => nodeOf(own)],
   ])('are established between nodes that present %s', async (_, node) => {
     expect(await outcomeOf(node(), node())).toBe('linked')
   })
@@ -47,9 +47,9 @@ describe('TLS links with an intermediate CA in tls.ca', () => {
   })
 
   describe.each([
-    ['the root', root],
-    ['a sibling', root.delegate('billing')],
-    ['a sibling of the same name', root.delegate('cluster')],
+    ['the root CA', root],
+    ['a sibling CA', root.delegate('billing')],
+    ['a sibling CA with the same name', root.delegate('cluster')],
   ])('a peer certificate that is signed by a CA other than the intermediate (%s)', (_, issuer) => {
     it('is rejected by the listening node', async () => {
       expect(await outcomeOf(nodeOf(own), nodeOf(issuer))).toMatch(/certificate was rejected/)

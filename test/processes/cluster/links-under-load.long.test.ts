@@ -214,7 +214,7 @@ describe('the trace context that an Observer attaches to a message', () => {
 
   it.each([
     ['a traceparent is sent', TRACE, TRACE],
-    ['a record with a number is not sent', { span: 5 }, { here: 'b' }],
+    ['an object with a number is not sent', { span: 5 }, { here: 'b' }],
   ])(
     'is sent to a remote node only if it is an object whose values are all strings: %s',
     async (_, carried, expected) => {

@@ -234,7 +234,7 @@ it.each([
   ['a mistyped URL', '', ['--store', 'postgress://u:hunter2@127.0.0.1/db']],
   ['a mistyped flag', '', ['--store', 's', '--stor=postgres://u:hunter2@127.0.0.1/db']],
   ['a URL in place of the app', '', ['postgres://u:hunter2@127.0.0.1/db', '--store', 's']],
-  ['an app that exits', 'state: process.exit(1)', ['--store', 's']],
+  ['an app that exits while it loads', 'state: process.exit(1)', ['--store', 's']],
 ])(
   'troupe check exits with code 2 without printing the store password when it is given %s',
   { timeout: 30_000 },

@@ -100,8 +100,8 @@ it('a call whose timer callback crashes nodes of troupe dev is rejected with CAL
 })
 
 it.each([
-  ['whose nested call has ended their common node', 'delegate', {}],
-  ['whose tags function has ended a node', 'reset', { 'troupe-retry': '1' }],
+  ['its nested call', 'delegate', {}],
+  ["its entity's tags function", 'reset', { 'troupe-retry': '1' }],
 ])(
   'the retry of a call is rejected with CALL_ENDS_NODE if the first attempt crashed a node in %s',
   async (_, method, firstHeaders) => {

@@ -97,7 +97,7 @@ describe('OpenTelemetry tracing of an entity call', () => {
   it.each<[string, OpenTelemetryOptions]>([
     ['spans are off', {}],
     [
-      'a filter omits it',
+      'a filter omits the call',
       { spans: 'Traced', filter: (m) => Reflect.get(m as object, 'type') !== 'Call' },
     ],
   ])(

@@ -40,9 +40,9 @@ function who(url: string, id: string, options = {}) {
 
 describe.skipIf(!hasNginx)('the gateway behind nginx', () => {
   it.each([
-    ['a prefix', 'location /shop/ { proxy_pass URL/; }'],
-    ['a rewrite', 'location /shop/ { rewrite ^/shop(.*) $1 break; proxy_pass URL; }'],
-    ['a capture', 'location ~ ^/shop(.*) { proxy_pass URL$1$is_args$args; }'],
+    ['a prefix location', 'location /shop/ { proxy_pass URL/; }'],
+    ['a rewrite rule', 'location /shop/ { rewrite ^/shop(.*) $1 break; proxy_pass URL; }'],
+    ['a regex capture', 'location ~ ^/shop(.*) { proxy_pass URL$1$is_args$args; }'],
   ])(
     'receives entity IDs unchanged and keeps the path prefix in redirects when nginx uses %s',
     async (_, location) => {

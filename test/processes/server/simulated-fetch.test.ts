@@ -38,9 +38,9 @@ it('runSimulation stops virtual time during real fetch calls, and completes them
 })
 
 it.each([
-  ['lets a mock server use real timers', () => {}, undefined],
+  ['a mock server may use real timers', () => {}, undefined],
   [
-    'refuses the real clock to a caller',
+    'simulated code may not call Date.now()',
     () => Date.now(),
     expect.stringContaining('Date.now() was called'),
   ],

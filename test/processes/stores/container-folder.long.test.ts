@@ -84,9 +84,9 @@ describe('a store folder that cannot be written', () => {
   )
 
   it.each([
-    ['its parent', 'locked'],
-    ['the folder', 'locked/data'],
-    ['its records', 'locked/data/coordination'],
+    ['the parent folder', 'locked'],
+    ['the folder itself', 'locked/data'],
+    ['its coordination subfolder', 'locked/data/coordination'],
   ])(
     'makes start() fail with advice if the user has no write permission for %s',
     async (_, readOnly) => {

@@ -27,7 +27,7 @@ describe('docs/recipes.md', async () => {
   const keys = new Set<string>()
   const charge = async (_cents: number, key: string) => `charge-${keys.add(key).size}`
   survives(
-    'the payment recipe charges with a single idempotency key',
+    'the payment recipe uses the same idempotency key for every attempt of a charge',
     payment.app,
     { deps: { charge } },
     async (t: Untyped, faults) => {
@@ -60,7 +60,7 @@ describe('docs/recipes.md', async () => {
 
   const purchase = await manualApp('recipes', 'async buy(self, item: string)')
   survives(
-    'the purchase recipe charges only the buyer that got the item',
+    'the purchase recipe charges only the buyer that gets the last item',
     purchase.app,
     {},
     async (t: Untyped, faults) => {
@@ -137,7 +137,7 @@ describe('docs/recipes.md', async () => {
 
   const sink = await manualApp('recipes', "entity('searchSink'")
   survives(
-    'the search sink recipe delivers the latest edit',
+    'the search sink recipe delivers the latest edit to the search index',
     sink.app,
     {},
     async (t: Untyped, faults) => {
@@ -280,7 +280,7 @@ describe('docs/recipes.md', async () => {
   const workers = await manualApp('recipes', "role: 'worker'")
   const roles = { api: ['a', 'b'], worker: ['c'] }
   survives(
-    'the roles recipe renders the report on the worker node',
+    'the roles recipe renders the report on the node with the worker role',
     workers.app,
     { roles },
     async (t: Untyped, faults) => {
@@ -293,7 +293,7 @@ describe('docs/recipes.md', async () => {
 
   const deadline = await manualApp('recipes', "entity('deadline'")
   survives(
-    'the deadline recipe expires the cart',
+    'the deadline recipe expires a cart once its deadline has passed',
     deadline.app,
     { needsAllFaults: true },
     async (t: Untyped, faults) => {
@@ -376,7 +376,7 @@ describe('the code in the guides', async () => {
 
   const mail = await manualApp('failing-work', "entity('invoice'")
   survives(
-    'the invoice in failing-work.md is mailed with a single idempotency key',
+    'the invoice in failing-work.md uses the same idempotency key for every attempt to mail it',
     mail.app,
     {},
     async (t: Untyped, faults) => {
@@ -465,7 +465,7 @@ describe('the code in the guides', async () => {
 
   const counter = await manualApp('persistence', 'DurableState.behavior({')
   survives(
-    'the counter in persistence.md keeps its stored count',
+    'the counter in persistence.md never loses a confirmed increment',
     counter.app,
     {},
     async (t: Untyped, faults) => {
@@ -484,19 +484,24 @@ describe('the code in the guides', async () => {
 })
 
 describe('the template and example projects', () => {
-  survives('the template cancels only the unpaid order', template, {}, async (t, faults) => {
-    const order = (id: string) => t.client.order(id, PATIENT)
-    await order('unpaid').place(500)
-    await t.clock.advance(30 * 60_000 - 10_000)
-    await faults.pause()
-    await order('paid').place(500)
-    await order('paid').pay()
-    await t.clock.advance('20s')
-    await faults.end()
-    await t.clock.advance('31m')
-    expect(await order('unpaid').get()).toMatchObject({ status: 'cancelled' })
-    expect(await order('paid').get()).toMatchObject({ status: 'paid' })
-  })
+  survives(
+    'the project template cancels an unpaid order, but not a paid order',
+    template,
+    {},
+    async (t, faults) => {
+      const order = (id: string) => t.client.order(id, PATIENT)
+      await order('unpaid').place(500)
+      await t.clock.advance(30 * 60_000 - 10_000)
+      await faults.pause()
+      await order('paid').place(500)
+      await order('paid').pay()
+      await t.clock.advance('20s')
+      await faults.end()
+      await t.clock.advance('31m')
+      expect(await order('unpaid').get()).toMatchObject({ status: 'cancelled' })
+      expect(await order('paid').get()).toMatchObject({ status: 'paid' })
+    },
+  )
 
   const model: Model = async function* () {
     for (const word of ['Just ', 'because.']) {
@@ -505,7 +510,7 @@ describe('the template and example projects', () => {
     }
   }
   survives(
-    'the agent example stores the whole response once',
+    "the agent example stores the model's whole response once",
     agent,
     { deps: { model } },
     async (t, faults) => {
@@ -520,7 +525,7 @@ describe('the template and example projects', () => {
   )
 
   survives(
-    'the auction example charges at most once and removes a paused ad',
+    'the auction example charges an ad at most once, and removes the ad of a paused campaign',
     auction,
     { isExplored: true },
     async (t, faults) => {
@@ -563,7 +568,7 @@ describe('the template and example projects', () => {
   )
 
   survives(
-    'the chat example shows each message once to a follower',
+    'the chat example shows each message to a subscriber once',
     chat,
     {},
     async (t, faults) => {
@@ -595,7 +600,7 @@ describe('the template and example projects', () => {
     refund: async (_id, { idempotencyKey }) => void refunds.add(idempotencyKey),
   }
   survives(
-    'the checkout example returns the stock and refunds a late payment once',
+    'the checkout example releases the stock of an unpaid order, and refunds its late payment once',
     checkout,
     { deps: { payments } },
     async (t, faults) => {

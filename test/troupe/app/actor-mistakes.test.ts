@@ -79,7 +79,7 @@ describe('testApp', () => {
 
   it.each([
     ['a function', () => 1],
-    ['5 MB', 'x'.repeat(5e6)],
+    ['a 5 MB string', 'x'.repeat(5e6)],
   ])(
     'reports an unserializable message even if it is delivered on the same node: a message that contains %s',
     async (_, extra) => {
@@ -98,15 +98,18 @@ describe('testApp', () => {
     throw new Error('no unit')
   }
   it.each<[string, Behavior<Command>]>([
-    ['a routee', Routers.pool(2, Behaviors.receive(fail))],
+    ['a routee of a pool router', Routers.pool(2, Behaviors.receive(fail))],
     [
       'a supervisor that gives up',
       Behaviors.supervise(Behaviors.setup(fail)).onFailure(SupervisorStrategy.restart()),
     ],
-    ['PostStop', Behaviors.receive(() => Behaviors.stopped, fail)],
-    ['close', Behaviors.withResource({ open: () => 1, close: fail }, () => Behaviors.stopped)],
+    ['a PostStop handler', Behaviors.receive(() => Behaviors.stopped, fail)],
     [
-      'a reply with a function',
+      'the close function of a resource',
+      Behaviors.withResource({ open: () => 1, close: fail }, () => Behaviors.stopped),
+    ],
+    [
+      'a reply that contains a function',
       Behaviors.receive(
         (message) => (
           'replyTo' in message && message.replyTo.tell({ fail } as never),

@@ -66,7 +66,7 @@ async function jobs(options: TestAppOptions = {}, methodTimeout?: number) {
 
 describe('a node that leaves the cluster', () => {
   it.each([
-    ['the coordinator', 0],
+    ["the shard coordinator's node", 0],
     ['another node', 1],
   ] as const)(
     'finishes a slow method that starts just before the remaining queued calls move to another node (leaving node: %s)',

@@ -182,10 +182,18 @@ const bake = (read: 'look' | 'peek') => async (t: Kitchen, isWrong: boolean) => 
 }
 
 it.each<[string, RegExp, (t: Kitchen, isWrong: boolean) => unknown]>([
-  ['a late change of state before a method', /after its method.*entity: oven/s, bake('look')],
-  ['a late change of state before a query', /after its method.*entity: oven/s, bake('peek')],
   [
-    'a loop of messages',
+    'state changed after its method returned, detected by the next method',
+    /after its method.*entity: oven/s,
+    bake('look'),
+  ],
+  [
+    'state changed after its method returned, detected by a query',
+    /after its method.*entity: oven/s,
+    bake('peek'),
+  ],
+  [
+    'a long loop of messages to self',
     /in a loop.*to: loop.*message: Again/s,
     (t, isWrong) =>
       refOf(t.nodes[0], Loop).tell({ type: 'Again', left: isWrong ? 100_000 : 5_000 }),
@@ -207,7 +215,7 @@ it.each<[string, RegExp, (t: Kitchen, isWrong: boolean) => unknown]>([
     },
   ],
   [
-    "an assignment to an update's parameter",
+    'reassigning the parameter of an update function',
     /Assigning to the parameter.*key: labels/s,
     async (t, isWrong) => {
       await t.nodes[0].data.update(Labels, () => {})

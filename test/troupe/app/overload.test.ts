@@ -121,8 +121,8 @@ describe("a node's entity memory management", () => {
   })
 
   it.each([
-    ['until they have stopped', true, 1],
-    ['for a second at most', false, 1_000],
+    ['until those entities have stopped', true, 1],
+    ['for at most one second', false, 1_000],
   ])(
     'delays loading an entity while evicted entities that are still stopping use too much memory: %s',
     async (_, stop, ms) => {

@@ -103,8 +103,8 @@ function toolsOf(app: Pick<TestApp, 'run'>) {
 const keptStore = (): PersistenceStore => withMethods(memoryStore(), { close: async () => {} })
 
 describe.each([
-  ['in the record', 3],
-  ['in rows', 66],
+  ["in the entity's record", 3],
+  ['in separate rows', 66],
 ])("an operator's repair of sends and reminders that are stored %s", (_, count) => {
   it(
     'drops the selected sends, after which the remaining sends are delivered in order',

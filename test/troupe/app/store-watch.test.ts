@@ -151,7 +151,7 @@ describe('StoreWatch (the detection of a store restored from backup)', () => {
 
   it.each([
     ['a removed entity', WRITE, 0],
-    ['a higher revision', WRITE, 6],
+    ['a higher stored revision', WRITE, 6],
     ['a pipelined write whose predecessor has failed', { ...WRITE, fence: undefined }, 3],
   ])('does not report a restore for a write conflict caused by %s', async (_, write, revision) => {
     const { shared, database, store } = await watched()

@@ -262,9 +262,9 @@ describe('task.commit', () => {
   })
 
   it.each([
-    ['cancels', (self: Self<number[]>) => self.cancelTask('main', { key: '0' }), 1],
-    ['restarts', (self: Self<number[]>) => self.start('main', { key: '0' }), 2],
-    ['deletes', (self: Self<number[]>) => self.delete(), 1],
+    ['cancels the task', (self: Self<number[]>) => self.cancelTask('main', { key: '0' }), 1],
+    ['restarts the task', (self: Self<number[]>) => self.start('main', { key: '0' }), 2],
+    ['deletes the entity', (self: Self<number[]>) => self.delete(), 1],
   ])(
     'fails with CALL_ENDED if an earlier commit of the same attempt %s',
     async (_, change, runs) => {
@@ -393,8 +393,8 @@ describe('task.commit', () => {
   })
 
   it.each([
-    ['more than 1,000 wait', 1_001, push(1), '1000 commits waiting'],
-    ['one throws after run has returned', 1, () => Promise.reject(new UserError('NO')), 'NO'],
+    ['more than 1,000 are waiting', 1_001, push(1), '1000 commits waiting'],
+    ['one throws after run() has returned', 1, () => Promise.reject(new UserError('NO')), 'NO'],
   ])(
     "fails the task's attempt and changes nothing when commits are not awaited and %s",
     async (_, count, change, lastError) => {

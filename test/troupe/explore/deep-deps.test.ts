@@ -113,9 +113,9 @@ describe("exploreApp's warnings about dependency calls that its random runs cann
   )
 
   it.each([
-    ['a client', createClient()],
-    ['a bundle', { pool: createClient() }],
-    ['a template tag', Object.assign(() => {}, { unsafe() {} })],
+    ['a database client', createClient()],
+    ['an object that holds a client', { pool: createClient() }],
+    ['a template tag function', Object.assign(() => {}, { unsafe() {} })],
   ])(
     'name a database that is reached through two other dependencies, but not one that only supplies configuration (database: %s)',
     async (_, driver) => {

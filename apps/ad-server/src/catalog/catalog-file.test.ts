@@ -35,12 +35,18 @@ const fenced = (text: string): string => ['```yaml', text, '```', ''].join('\n')
 
 it.each([
   ['a no-break space after a key', YAML.replace('campaigns:', 'campaigns:\u00A0')],
-  ['only no-break spaces', YAML.replaceAll(' ', '\u00A0')],
+  ['no-break spaces in place of all spaces', YAML.replaceAll(' ', '\u00A0')],
   ['no-break spaces in JSON', JSON_TEXT.replaceAll('  ', '\u00A0\u202F')],
-  ['comments in YAML', `// Ann's ads\n${YAML.replace('5_000_000', '5_000_000 // $5')}`],
-  ['comments in JSON', `/* Our\nads */\n${JSON_TEXT.replaceAll('\n', ' // a "note"\n')}`],
+  [
+    'JavaScript-style comments in YAML',
+    `// Ann's ads\n${YAML.replace('5_000_000', '5_000_000 // $5')}`,
+  ],
+  [
+    'JavaScript-style comments in JSON',
+    `/* Our\nads */\n${JSON_TEXT.replaceAll('\n', ' // a "note"\n')}`,
+  ],
   ['a Markdown fence', fenced(YAML)],
-  ['a fence and CRLF', fenced(YAML).replaceAll('\n', '\r\n')],
+  ['a Markdown fence with CRLF line endings', fenced(YAML).replaceAll('\n', '\r\n')],
 ])('parseCatalog tolerates copy-and-paste artifacts: %s', (_, text) => {
   expect(parseCatalog('c', text)).toEqual(parseCatalog('c', YAML))
 })

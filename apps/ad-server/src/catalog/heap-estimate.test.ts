@@ -7,8 +7,8 @@ const WORDS = 'a: [b, c] '.repeat(10_000)
 describe('mayFitAsYaml', () => {
   // The sizes are those that the parser keeps for one item, on Node.js 20 and 26.
   it.each([
-    ['a block map with one pair', '  - url: /1000\n', 2_110],
-    ['a pair of a long block map', '  key1000: 1\n', 1_130],
+    ['a block map with one key-value pair', '  - url: /1000\n', 2_110],
+    ['a key-value pair of a long block map', '  key1000: 1\n', 1_130],
     ['an item of a flow list', 'c1000,', 880],
   ])(
     "estimates the parser's heap usage for %s at 90 to 102 %% of the measured value",
@@ -22,10 +22,10 @@ describe('mayFitAsYaml', () => {
 
   it.each([
     ['a comment', `# ${WORDS}`],
-    ['a block of text', `name: >\n  ${WORDS}`],
+    ['a block scalar', `name: >\n  ${WORDS}`],
     ['a single-quoted string', `name: '${WORDS}'`],
     ['an unquoted string', `name: ${'x'.repeat(100_000)}`],
-    ['escapes', `name: "${'\\u00e9'.repeat(16_000)}"`],
+    ['a string of Unicode escapes', `name: "${'\\u00e9'.repeat(16_000)}"`],
   ])(
     'returns true, even for a small heap, for 100 kB of YAML that needs little memory to parse: %s',
     (_, text) => {
@@ -34,7 +34,7 @@ describe('mayFitAsYaml', () => {
   )
 
   it.each([
-    ['values', `- ${WORDS}`],
+    ['many small values', `- ${WORDS}`],
     ['a double-quoted string', `name: "${'x'.repeat(100_000)}"`],
   ])(
     'returns false for a small heap if 100 kB of YAML needs much memory to parse: %s',

@@ -2,11 +2,15 @@ import { expect, it } from 'vitest'
 import { PublicationFilter } from './publication-filter.ts'
 
 it.each([
-  ['one node', [1, 2, 3], [1, 2, 3]],
-  ['two nodes in step', [1, 1, 2, 2], [1, 2]],
-  ['two nodes, one behind', [1, 2, 3, 1, 2, 3, 4], [1, 2, 3, 4]],
-  ['a new subscription that is ahead', [1, 4, 5, 2, 3, 4, 5, 6], [1, 4, 5, 2, 3, 6]],
-  ['two nodes behind a new subscription', [1, 4, 2, 2, 3, 3, 4], [1, 4, 2, 3]],
+  ['reported by one node', [1, 2, 3], [1, 2, 3]],
+  ['reported by two nodes in step', [1, 1, 2, 2], [1, 2]],
+  ['reported by two nodes, one of which lags', [1, 2, 3, 1, 2, 3, 4], [1, 2, 3, 4]],
+  [
+    'a new subscription reports later publications first',
+    [1, 4, 5, 2, 3, 4, 5, 6],
+    [1, 4, 5, 2, 3, 6],
+  ],
+  ['two nodes lag behind a new subscription', [1, 4, 2, 2, 3, 3, 4], [1, 4, 2, 3]],
 ])(
   'PublicationFilter passes each publication to a subscriber only once: %s',
   (_, reported, passed) => {

@@ -107,9 +107,9 @@ describe('Dispatcher', () => {
   })
 
   it.each([
-    ['runs in the same event loop iteration', {}, 0, 0],
-    ['waits for I/O again after slow runs', { messageMs: 3 }, 6, 1],
-    ['waits for I/O again on virtual time', { isVirtual: true }, 0, 1],
+    ['at once, in the same event loop iteration', {}, 0, 0],
+    ['after another I/O pass if recent handlers were slow', { messageMs: 3 }, 6, 1],
+    ['after another I/O pass if the clock is virtual', { isVirtual: true }, 0, 1],
   ])(
     'runs an actor that is woken just after noteIo has reported I/O: %s',
     (_, settings, earlier, ioPasses) => {
@@ -147,8 +147,8 @@ describe('Dispatcher', () => {
   })
 
   it.each([
-    ['as long as the I/O that it has waited for', 100, 10],
-    ['no longer because the system was idle', 0, 2],
+    ['longer if queued actors had to wait for I/O', 100, 10],
+    ['not longer if the system was merely idle', 0, 2],
   ])(
     'adapts how long it runs slow handlers before it yields to I/O again: %s',
     (_, waiting, expectedMs) => {

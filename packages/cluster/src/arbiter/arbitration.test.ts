@@ -41,14 +41,39 @@ function pair() {
 type Pair = ReturnType<typeof pair>
 
 it.each<[string, (pair: Pair) => void, number, boolean]>([
-  ['a second has not passed', () => {}, 1_000, false],
-  ['the peer and the store are silent', () => {}, 1_001, true],
-  ['only the peer is silent', ({ round }) => round(2_500), 3_000, false],
-  ['only the store is silent', ({ beat }) => beat(1_000, 2_000, 3_000, 4_000, 5_000), 5_000, false],
-  ['reads succeed within the lease', ({ round }) => round(3_500, { commits: false }), 3_999, false],
-  ['reads renew no lease', ({ round }) => round(3_500, { commits: false }), 4_000, true],
-  ['a healed link delivers old beats', ({ beat }) => beat(9_000, 9_001, 9_002), 9_100, true],
-  ['beats go on after those', ({ beat }) => beat(9_000, 9_001, 9_500), 9_600, false],
+  ['false after one second without contact', () => {}, 1_000, false],
+  ['true once both have been silent for over a second', () => {}, 1_001, true],
+  ['false if only the peer is silent', ({ round }) => round(2_500), 3_000, false],
+  [
+    'false if only the store is silent',
+    ({ beat }) => beat(1_000, 2_000, 3_000, 4_000, 5_000),
+    5_000,
+    false,
+  ],
+  [
+    'false if the store is read-only but the node lease is still valid',
+    ({ round }) => round(3_500, { commits: false }),
+    3_999,
+    false,
+  ],
+  [
+    'true if the store is read-only and the node lease has expired',
+    ({ round }) => round(3_500, { commits: false }),
+    4_000,
+    true,
+  ],
+  [
+    'true if a healed link has delivered only delayed heartbeats',
+    ({ beat }) => beat(9_000, 9_001, 9_002),
+    9_100,
+    true,
+  ],
+  [
+    'false once a healed link delivers a fresh heartbeat',
+    ({ beat }) => beat(9_000, 9_001, 9_500),
+    9_600,
+    false,
+  ],
 ])(
   'Arbitration.isCutOff reports whether this node has lost contact with its peer and the store: %s',
   (_, prepare, now, isCutOff) => {
@@ -68,10 +93,10 @@ it('Arbitration.isCutOff treats a member as silent if the node list in the store
 })
 
 it.each<[string, number, Partial<Entry>, string[]]>([
-  ['running and silent for less than the lease', 4_000, { refutations: 1 }, []],
-  ['running and silent for longer', 4_001, { refutations: 1 }, ['b']],
-  ['silent, and clears no mark', 4_001, {}, []],
-  ['heard, and reports this node as silent', 100, { cutFrom: ['a'] }, ['b']],
+  ['running, and silent for no longer than the node lease', 4_000, { refutations: 1 }, []],
+  ['running, and silent for longer than the node lease', 4_001, { refutations: 1 }, ['b']],
+  ['silent, with no sign in the store that it is running', 4_001, {}, []],
+  ['sending heartbeats, but missing those of this node', 100, { cutFrom: ['a'] }, ['b']],
 ])(
   'Arbitration.toRedial decides whether to reconnect to a peer that is %s',
   (_, now, changes, uids) => {

@@ -33,11 +33,16 @@ async function serving(zone: Record<string, Buffer | 'SERVFAIL'>) {
 }
 
 it.each([
-  ['a dual-stack node once', { 'A shop': V4, 'AAAA shop': V6 }, {}, '127.0.0.1:1'],
-  ['the chosen family', { 'A shop': V4, 'AAAA shop': V6 }, { family: 6 }, '[::1]:1'],
-  ['an IPv6-only node', { 'AAAA shop': V6 }, {}, '[::1]:1'],
+  ['the IPv4 address of a dual-stack node', { 'A shop': V4, 'AAAA shop': V6 }, {}, '127.0.0.1:1'],
   [
-    'IPv4 nodes when AAAA queries fail',
+    'the IPv6 address of a dual-stack node if family is 6',
+    { 'A shop': V4, 'AAAA shop': V6 },
+    { family: 6 },
+    '[::1]:1',
+  ],
+  ['the address of an IPv6-only node', { 'AAAA shop': V6 }, {}, '[::1]:1'],
+  [
+    'the IPv4 address when AAAA queries fail',
     { 'A shop': V4, 'AAAA shop': 'SERVFAIL' },
     {},
     '127.0.0.1:1',

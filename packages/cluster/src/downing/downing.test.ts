@@ -43,11 +43,14 @@ describe('Downing.tick', () => {
   })
 
   it.each<[string, Gossip]>([
-    ['somebody else becomes unreachable', split('ab', 'cde')],
-    ['one more says so of the same', view('abc', 'de', ['ad', 'ae', 'bd'])],
-    ['somebody is reachable again', split('abcd', 'e')],
-    ['a member comes Up', split('abcf', 'de')],
-    ['a member is Exiting', split('abc', 'de', { b: 'Exiting' })],
+    ['another member becomes unreachable', split('ab', 'cde')],
+    [
+      'a second observer reports the same unreachable member',
+      view('abc', 'de', ['ad', 'ae', 'bd']),
+    ],
+    ['a member becomes reachable again', split('abcd', 'e')],
+    ['a member becomes Up', split('abcf', 'de')],
+    ['a member becomes Exiting', split('abc', 'de', { b: 'Exiting' })],
     ['a member is downed', split('abc', 'de', { e: 'Down' })],
   ])('restarts the stableAfterMs wait after a change: %s', (_, after) => {
     const downing = newDowning('a', { strategy: 'DownAll' })
@@ -65,7 +68,7 @@ describe('Downing.tick', () => {
 
   it.each<[string, Gossip]>([
     ['joins', view('abcfg', 'de', ['ad', 'be'], { f: 'Joining', g: 'Exiting' })],
-    ['leaves', view('abcg', 'de', ['ad', 'be'], { b: 'Leaving', g: 'Exiting' })],
+    ['starts Leaving', view('abcg', 'de', ['ad', 'be'], { b: 'Leaving', g: 'Exiting' })],
     ['that was Exiting is removed', view('abc', 'de', ['ad', 'be'])],
   ])('does not restart the stableAfterMs wait when a member %s', (_, after) => {
     const downing = newDowning('a')

@@ -25,13 +25,13 @@ describe('downing settings', () => {
 
   it.each<[string, DowningSettings]>([
     ['an unknown strategy', { strategy: 'KeepAll' as never }],
-    ['no quorum', { strategy: 'StaticQuorum' }],
-    ['half a quorum', { strategy: 'StaticQuorum', quorumSize: 1.5 }],
-    ['no lease', { strategy: 'LeaseMajority' }],
+    ['StaticQuorum without a quorumSize', { strategy: 'StaticQuorum' }],
+    ['a fractional quorumSize', { strategy: 'StaticQuorum', quorumSize: 1.5 }],
+    ['LeaseMajority without a lease', { strategy: 'LeaseMajority' }],
     ['an empty role', { role: '' }],
-    ['no time', { stableAfterMs: 0 }],
-    ['a negative margin', { downAllWhenUnstableMs: -1 }],
-    ['a time that is no number', { leaseTimeoutMs: NaN }],
+    ['a stableAfterMs of 0', { stableAfterMs: 0 }],
+    ['a negative downAllWhenUnstableMs', { downAllWhenUnstableMs: -1 }],
+    ['a leaseTimeoutMs of NaN', { leaseTimeoutMs: NaN }],
   ])('are rejected with INVALID_SETTING if invalid: %s', (_, downing) => {
     expect(() => clusterSettings({ downing })).toThrow(
       expect.objectContaining({ code: 'INVALID_SETTING' }),

@@ -99,8 +99,8 @@ describe('Fence', () => {
   })
 
   it.each([
-    ['up to 15 short messages', 0.000_1, 15],
-    ['none that take a while', 0.1, 0],
+    ['at most 15 if messages are handled quickly', 0.000_1, 15],
+    ['none if each message takes 0.1 ms', 0.1, 0],
   ])(
     'limits how many messages are still handled when the node becomes fenced in the middle of a dispatcher round: %s',
     (_, tookMs, most) => {

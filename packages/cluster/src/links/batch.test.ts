@@ -142,13 +142,16 @@ describe('BatchWriter and BatchReader', () => {
   })
 
   it.each([
-    ['an unknown number', bytes(50, 0)],
-    ['a message cut off', bytes(0, 1, 0x78, 16, 9, 1)],
-    ['a context cut off', bytes(4, 9, 1)],
-    ['a number that is kept for later versions', bytes(0, 1, 0x78, 5, 1, 1)],
-    ['a name cut off', bytes(0, 5, 0x78)],
-    ['a number without end', bytes(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff)],
-    ['a name that is no text', bytes(0, 2, 0xc3, 0x28)],
+    ['an unknown target number', bytes(50, 0)],
+    ['a truncated message', bytes(0, 1, 0x78, 16, 9, 1)],
+    ['a truncated context', bytes(4, 9, 1)],
+    ['a number that is reserved for later protocol versions', bytes(0, 1, 0x78, 5, 1, 1)],
+    ['a truncated target name', bytes(0, 5, 0x78)],
+    [
+      'an unterminated variable-length integer',
+      bytes(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff),
+    ],
+    ['a target name that is not valid UTF-8', bytes(0, 2, 0xc3, 0x28)],
   ])('throw and deliver nothing if a frame is malformed: %s', (_, frame) => {
     const { delivered, read } = reader()
 

@@ -33,9 +33,9 @@ describe('LinkPulse', () => {
   })
 
   it.each([
-    ['the same again', 5],
-    ['less than before', 4],
-    ['more than was sent', 11],
+    ['the same count as before', 5],
+    ['a lower count than before', 4],
+    ['a higher count than the messages sent', 11],
   ])('ignores a stale or impossible count of confirmed messages: %s', (_, messages) => {
     const pulse = pulseOf()
     pulse.sent(10)

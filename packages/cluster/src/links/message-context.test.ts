@@ -11,15 +11,18 @@ describe('message context encoding', () => {
   })
 
   it.each([
-    ['nothing', undefined],
+    ['undefined', undefined],
     ['an empty record', {}],
-    ['a text', 'trace'],
-    ['a number in it', { ...trace, span: 5 }],
+    ['a string', 'trace'],
+    ['a record that contains a number', { ...trace, span: 5 }],
     ['an instance of a class', new Date(0)],
-    ['a list', ['a']],
-    ['too many texts', Object.fromEntries(Array.from({ length: 9 }, (_, i) => [`k${i}`, 'v']))],
-    ['too long a text', { traceparent: 'x'.repeat(513) }],
-    ['half a surrogate pair', { traceparent: '\ud800' }],
+    ['an array', ['a']],
+    [
+      'a record with too many entries',
+      Object.fromEntries(Array.from({ length: 9 }, (_, i) => [`k${i}`, 'v'])),
+    ],
+    ['a value that is too long', { traceparent: 'x'.repeat(513) }],
+    ['a value with an unpaired surrogate', { traceparent: '\ud800' }],
   ])('returns undefined for an empty or unsupported context: %s', (_, carried) => {
     expect(encodeContext(carried)).toBeUndefined()
   })

@@ -69,7 +69,7 @@ describe('constant-time verification of a handshake proof', () => {
   it.each([
     ['wrong in its first byte', (proof: Uint8Array) => flipped(proof, 0)],
     ['wrong in its last byte', (proof: Uint8Array) => flipped(proof, 31)],
-    ['made of nothing', () => new Uint8Array(32)],
+    ['all zeros', () => new Uint8Array(32)],
   ])(
     'takes the same HMAC and comparison steps, and gives the same error, for every invalid proof: %s',
     (_, change) => {
@@ -86,7 +86,7 @@ describe('constant-time verification of a handshake proof', () => {
 
   it.each([
     ['the current secret', CURRENT],
-    ['the next one', NEXT],
+    ['the next secret', NEXT],
   ])(
     'takes the same HMAC and comparison steps whichever of two configured secrets a valid proof uses: %s',
     (_, secret) => {
@@ -100,9 +100,9 @@ describe('constant-time verification of a handshake proof', () => {
 
 describe('constant-time verification in DiallerHandshake', () => {
   it.each([
-    ['knows both secrets', [CURRENT, NEXT]],
-    ['knows one of them', [text('a guess'), NEXT]],
-    ['has guessed', [text('a guess'), text('another')]],
+    ['it has both secrets', [CURRENT, NEXT]],
+    ['it has one of the two secrets', [text('a guess'), NEXT]],
+    ['it has neither secret', [text('a guess'), text('another')]],
   ])(
     'takes the same HMAC and comparison steps whichever secrets the accepting node has: %s',
     (_, secrets) => {

@@ -161,11 +161,11 @@ describe('the link handshake', () => {
   })
 
   it.each([
-    ['nothing', new Uint8Array(0)],
-    ['noise', new Uint8Array(100).fill(0xff)],
-    ['a proof before the hello', Uint8Array.of(2, 0)],
-    ['another protocol', text('GET / HTTP/1.1\r\n\r\n')],
-    ['a kilobyte too much', new Uint8Array(1_025)],
+    ['an empty frame', new Uint8Array(0)],
+    ['garbage bytes', new Uint8Array(100).fill(0xff)],
+    ['a proof', Uint8Array.of(2, 0)],
+    ['an HTTP request', text('GET / HTTP/1.1\r\n\r\n')],
+    ['a frame of more than 1,024 bytes', new Uint8Array(1_025)],
   ])('is refused if the first frame is not a valid Hello: %s', (_, frame) => {
     expect(new AcceptorHandshake(identity(B), nonce(2)).receive(frame)).toMatchObject({
       type: 'Refused',
@@ -206,10 +206,10 @@ describe('the link handshake during secret rotation', () => {
   const NEW = text('the new secret!!')
 
   it.each([
-    ['knows the new one too', [OLD], [OLD, NEW]],
-    ['uses the new one already', [OLD, NEW], [NEW, OLD]],
-    ['has forgotten the old one', [NEW, OLD], [NEW]],
-    ['still knows only the old one', [NEW, OLD], [OLD]],
+    ['has added the new secret', [OLD], [OLD, NEW]],
+    ['already uses the new secret', [OLD, NEW], [NEW, OLD]],
+    ['has dropped the old secret', [NEW, OLD], [NEW]],
+    ['still has only the old secret', [NEW, OLD], [OLD]],
   ])('succeeds in both directions if the nodes share a secret: one node %s', (_, some, others) => {
     expect(meet({ dialler: { secrets: some }, acceptor: { secrets: others } }).accepted.type).toBe(
       'Accepted',
@@ -250,8 +250,8 @@ describe('the key that authenticates the frames of a link', () => {
   })
 
   it.each([
-    ['the dialler', SEALING, {}],
-    ['the acceptor', {}, SEALING],
+    ['the dialing node', SEALING, {}],
+    ['the accepting node', {}, SEALING],
   ])(
     'is required: unless toleratesUnsealed is set, a link is refused if frame authentication is supported only by %s',
     (_, dialler, acceptor) => {

@@ -31,11 +31,11 @@ describe('frames sealed with a MAC', () => {
   })
 
   it.each([
-    ['repeated', [nothing, nothing]],
-    ['left out', [one]],
-    ['out of order', [nothing, two]],
-    ['cut short', [nothing.subarray(0, 15)]],
-    ['without a MAC', [new Uint8Array(0)]],
+    ['a repeated frame', [nothing, nothing]],
+    ['a missing first frame', [one]],
+    ['a skipped frame', [nothing, two]],
+    ['a truncated frame', [nothing.subarray(0, 15)]],
+    ['a frame without a MAC', [new Uint8Array(0)]],
   ])('are rejected if out of sequence or incomplete: %s', (_, sealed) => {
     expect(opened(sealed).at(-1)).toBeUndefined()
   })
@@ -63,10 +63,10 @@ describe('FrameSealer.openReceipt', () => {
   })
 
   it.each([
-    ['nobody has sealed', receipt],
-    ['another link has sealed', new FrameOpener(key(2)).sealReceipt(receipt)],
-    ['says something else', Uint8Array.from([43, ...sealed.subarray(1)])],
-    ['is a frame of the dialler', new FrameSealer(key(1)).seal(receipt)],
+    ['no MAC', receipt],
+    ['a MAC from another link', new FrameOpener(key(2)).sealReceipt(receipt)],
+    ['modified content', Uint8Array.from([43, ...sealed.subarray(1)])],
+    ['the MAC of a frame from the dialing node', new FrameSealer(key(1)).seal(receipt)],
   ])(
     'rejects a delivery receipt without a valid MAC from the other end of the link: %s',
     (_, other) => {
@@ -85,9 +85,9 @@ describe('FrameSealer.isReason', () => {
   })
 
   it.each([
-    ['nobody has sealed', 'you were removed'],
-    ['another link has sealed', new FrameOpener(key(2)).sealReason('you were removed')],
-    ['is another one', new FrameOpener(key(1)).sealReason('you have left')],
+    ['no MAC', 'you were removed'],
+    ['a MAC from another link', new FrameOpener(key(2)).sealReason('you were removed')],
+    ['a different reason', new FrameOpener(key(1)).sealReason('you have left')],
   ])(
     "rejects a link's close reason unless it has the expected text and a valid MAC: %s",
     (_, other) => {

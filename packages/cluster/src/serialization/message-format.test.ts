@@ -219,11 +219,11 @@ describe('writeMessage', () => {
 describe('MessageReader', () => {
   it.each([
     ['trailing bytes', [1, 1]],
-    ['a count beyond the message', [0xdd, 255, 255, 255, 255, 1]],
-    ['an unknown record', [0x42, 1]],
+    ['an element count that exceeds the message', [0xdd, 255, 255, 255, 255, 1]],
+    ['an unknown record id', [0x42, 1]],
     ['a redefinition of a shared record', [0xd5, 0x72, 0x60, 0, 0x91, 0xa1, 0x78, 1]],
     ['a back reference', [0xd6, 0x70, 0, 0, 0, 1]],
-    ['a typed array without a kind', [0xc7, 0, 0x74, 1]],
+    ['a typed array without an element type', [0xc7, 0, 0x74, 1]],
   ])('rejects a malformed message: %s', (_, bytes) => {
     expect(() => link().read(Uint8Array.from(bytes))).toThrow('malformed message')
   })

@@ -293,8 +293,8 @@ describe('PayloadCodec after a bad message', () => {
 
 describe('PayloadCodec.learn', () => {
   it.each([
-    ['noise', Uint8Array.of(255, 255, 255)],
-    ['bytes too many', Uint8Array.of(0, 0)],
+    ['garbage bytes', Uint8Array.of(255, 255, 255)],
+    ['trailing bytes', Uint8Array.of(0, 0)],
   ])('rejects malformed definitions of object shapes: %s', (_, news) => {
     expect(() => link().receiver.learn(news)).toThrow()
   })

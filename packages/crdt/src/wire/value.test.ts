@@ -102,13 +102,13 @@ describe('the value codec', () => {
     ['a symbol', Symbol('s')],
     ['an instance of a class', new Point()],
     ['an invalid Date', new Date(Number.NaN)],
-    ['half a surrogate pair', 'a\ud800'],
-    ['half a surrogate pair as a name', { 'a\ud800': 1 }],
+    ['a lone surrogate', 'a\ud800'],
+    ['a lone surrogate in a property name', { 'a\ud800': 1 }],
     ['undefined in a list', [undefined]],
     ['too deep nesting', deep(40)],
-    ['something that contains itself', circular],
-    ['too many bytes', 'x'.repeat(10_001)],
-    ['too many bytes after all', { a: 'é'.repeat(5_001) }],
+    ['a circular array', circular],
+    ['a string longer than bytesMax', 'x'.repeat(10_001)],
+    ['a string that exceeds bytesMax only in UTF-8', { a: 'é'.repeat(5_001) }],
     [
       'a Map with equal keys',
       new Map([

@@ -274,7 +274,10 @@ describe('Peer.behindSince', () => {
     ['a refused change', (b) => (b.needs('k', 0, 1), b.refused(b.sent('k', 0, 1, 10, 0)))],
     ['a dropped key', (b) => (b.needs('k', 0, 1), b.sent('k', 0, 1, 10, 0), b.forget('k'))],
     ['a lost quorum write outside the backlog', (b) => (b.sent('k', 0, 1, 10, 0), b.overdue(500))],
-    ['a repair', (b) => (b.lacks('k', 0, 9), b.acknowledged(b.sent('k', 0, 9, 10, 0), 1))],
+    [
+      'an acknowledged anti-entropy repair',
+      (b) => (b.lacks('k', 0, 9), b.acknowledged(b.sent('k', 0, 9, 10, 0), 1)),
+    ],
   ])(
     'is Infinity while no change is outstanding, and then becomes the time of the next change (after %s)',
     (_, act) => {

@@ -42,7 +42,11 @@ const ofEarlierRelease = { writer: 'a', survivors: [], departed: [], active: [] 
 it.each<[string, Partial<Succession>, string | undefined]>([
   ['after a crash', { own: crashed }, undefined],
   ['after a kill by the launcher', { own: crashed, isPredecessorGone: true }, 'a'],
-  ['from an earlier release', { own: ofEarlierRelease, isPredecessorGone: true }, undefined],
+  [
+    'with a store from an earlier release',
+    { own: ofEarlierRelease, isPredecessorGone: true },
+    undefined,
+  ],
   ['while the store has the old header', { isHeaderReplaced: false }, undefined],
 ])(
   'Succession reclaims bounded counter rights only once the old process has surely ended and its header is overwritten (%s, %j: %s)',

@@ -5,10 +5,10 @@ describe('Restarts', () => {
   // Each failed start is [time, waiting tells].
   // prettier-ignore
   it.each<[string, [number, number][], number[]]>([
-    ['drops them at their fifth failed start', [[0, 3], [250, 3], [500, 3], [750, 3], [1_000, 3]], [0, 0, 0, 0, 3]],
-    ['counts starts separately for later messages', [[0, 3], [250, 5], [500, 5], [750, 6], [1_000, 6], [1_250, 3]], [0, 0, 0, 0, 3, 2]],
-    ['waits a second if the starts fail in quick succession', [[0, 1], [1, 1], [2, 1], [3, 1], [4, 1], [999, 1], [1_000, 1]], [0, 0, 0, 0, 0, 0, 1]],
-    ['waits for five starts if each is slow', [[0, 1], [5_000, 1], [10_000, 1], [15_000, 1], [20_000, 1]], [0, 0, 0, 0, 1]],
+    ["at their fifth failed start", [[0, 3], [250, 3], [500, 3], [750, 3], [1_000, 3]], [0, 0, 0, 0, 3]],
+    ["counting failed starts separately for later messages", [[0, 3], [250, 5], [500, 5], [750, 6], [1_000, 6], [1_250, 3]], [0, 0, 0, 0, 3, 2]],
+    ["only after a second if the starts fail in quick succession", [[0, 1], [1, 1], [2, 1], [3, 1], [4, 1], [999, 1], [1_000, 1]], [0, 0, 0, 0, 0, 0, 1]],
+    ["only after five starts even if each start is slow", [[0, 1], [5_000, 1], [10_000, 1], [15_000, 1], [20_000, 1]], [0, 0, 0, 0, 1]],
   ])("decides when to drop the messages that wait for an entity that fails to start: %s", (_, starts, givenUp) => {
     const restarts = new Restarts()
     expect(starts.map(([now, tells]) => restarts.failedToStart(tells, now))).toEqual(givenUp)

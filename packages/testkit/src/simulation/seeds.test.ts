@@ -3,11 +3,15 @@ import { seedsOf } from './seeds.ts'
 
 describe('seedsOf', () => {
   it.each([
-    ['as many as the test says', {}, [1, 2, 3]],
-    ['the one that TROUPE_SEED names', { TROUPE_SEED: '17' }, [17]],
-    ['as many as TROUPE_SEEDS says', { TROUPE_SEEDS: '2' }, [1, 2]],
-    ['so many from one on', { TROUPE_SEED: '17', TROUPE_SEEDS: '2' }, [17, 18]],
-    ['as many as the test says when a variable is empty', { TROUPE_SEED: '' }, [1, 2, 3]],
+    ["seeds 1 to the test's count if no variable is set", {}, [1, 2, 3]],
+    ['only the seed in TROUPE_SEED', { TROUPE_SEED: '17' }, [17]],
+    ['seeds 1 to TROUPE_SEEDS', { TROUPE_SEEDS: '2' }, [1, 2]],
+    [
+      'TROUPE_SEEDS consecutive seeds, starting at TROUPE_SEED',
+      { TROUPE_SEED: '17', TROUPE_SEEDS: '2' },
+      [17, 18],
+    ],
+    ["seeds 1 to the test's count if TROUPE_SEED is empty", { TROUPE_SEED: '' }, [1, 2, 3]],
   ])('selects the simulation seeds from the environment: %s', (_, env, seeds) => {
     expect(seedsOf(env, 3).seeds).toEqual(seeds)
   })

@@ -56,12 +56,12 @@ it('BackfillRun skips no entity when it resumes, and visits no entity twice if i
 
 it.each([
   [
-    'stops in front of an outage of the store',
+    'it stops at the first entity of an outage',
     (id: number) => id >= 5,
     { after: '4', failed: 0, stop: { type: 'Failed' } },
   ],
   [
-    'passes single entities that time out',
+    'it continues past single entities that time out',
     (id: number) => id % 10 === 9,
     { after: '19', failed: 2, stop: undefined },
   ],

@@ -35,8 +35,8 @@ it('SocketPool spreads the calls of a busy client over all nodes, including node
 })
 
 it.each([
-  ['one node', 1, 10],
-  ['few calls', 3, 100],
+  ['the cluster has only one node', 1, 10],
+  ['the client makes few calls', 3, 100],
 ])('SocketPool opens only one connection if %s', async (_, nodes, pauseMs) => {
   const { world, nodesOf } = balanced(nodes)
   await nodesOf(2_000, pauseMs)

@@ -62,9 +62,14 @@ describe('blockDetector', () => {
   })
 
   it.each<[string, ...Phase[]]>([
-    ['other code blocks', { ms: 600 }, { ms: 20_000, token: 0 }, { ms: 200 }],
-    ['executions follow each other', { ms: 20_000, token: [1, 1, 1, 2, 2, 2] }],
-    ['the event loop turns', { ms: 20_000, isTurning: true }],
+    [
+      'code outside any execution blocks the event loop',
+      { ms: 600 },
+      { ms: 20_000, token: 0 },
+      { ms: 200 },
+    ],
+    ['several short executions run back to back', { ms: 20_000, token: [1, 1, 1, 2, 2, 2] }],
+    ['the event loop keeps running', { ms: 20_000, isTurning: true }],
     [
       'the process is paused',
       { ms: 400, state: 'Waiting' },

@@ -24,8 +24,8 @@ it('Backlog reports sustained overload once calls have queued for two seconds, a
 })
 
 it.each([
-  ['calls that it keeps up with', every(100, 100), 100],
-  ['one burst, however long it takes', every(0, 100), 100],
+  ['calls that arrive no faster than they run', every(100, 100), 100],
+  ['a single burst that takes ten seconds to drain', every(0, 100), 100],
   ['pairs of calls with pauses between them', every(1_000, 9).flatMap((at) => [at, at]), 100],
 ])('Backlog does not report sustained overload for %s', (_, arrivals, runMs) => {
   expect(standingStarts(arrivals, runMs)).toEqual([])

@@ -16,19 +16,19 @@ const OTHER_FILES = `for (const file of ['.env.example', '.env.dev', 'db/.env'])
   process.loadEnvFile('db/.env'); process.stdout.write(process.env.MAIL + ' ')`
 
 it.each([
-  ['no loader', '', {}, 'live'],
-  ['loadEnvFile', LOAD, {}, 'sandbox'],
-  ['a loader like dotenv', OWN_LOADER, {}, 'sandbox'],
-  ['a loader of .env only', 'process.loadEnvFile()', {}, 'live'],
-  ['a reader that sets nothing', READER, {}, 'live live'],
+  ['the app has no loader', '', {}, 'live'],
+  ['the app calls process.loadEnvFile', LOAD, {}, 'sandbox'],
+  ['the app uses a loader like dotenv', OWN_LOADER, {}, 'sandbox'],
+  ['the app loads only .env', 'process.loadEnvFile()', {}, 'live'],
+  ['the app reads an env file but sets nothing', READER, {}, 'live live'],
   [
-    'a loader that is given a URL',
+    'the app passes a URL to process.loadEnvFile',
     "process.loadEnvFile(new URL('.env.local', import.meta.url))",
     {},
     'sandbox',
   ],
-  ['a reader of files that do not override it', OTHER_FILES, {}, 'live live'],
-  ['a variable of the real environment', LOAD, { MAIL: 'live' }, 'live'],
+  ['the app reads only unrelated env files', OTHER_FILES, {}, 'live live'],
+  ['the real environment sets the variable', LOAD, { MAIL: 'live' }, 'live'],
 ])(
   "yieldToEnvLoaders lets an app's own env loader override values from .env, but not real environment variables: %s",
   (_, loader, given, expected) => {

@@ -8,8 +8,8 @@ it("hasParent returns true for the id of the running parent process, and false f
 })
 
 it.each([
-  ['has ended while process.ppid stays, as on Windows', 'ESRCH', false],
-  ['belongs to another user', 'EPERM', true],
+  ['ESRCH means no, even if process.ppid is unchanged', 'ESRCH', false],
+  ['EPERM means yes', 'EPERM', true],
 ])(
   'hasParent decides from the error code of process.kill whether the parent process is running: %s',
   (_, code, isRunning) => {

@@ -23,8 +23,8 @@ function compiler(onChange: (() => void) | undefined): () => Promise<string> {
 }
 
 describe.each([
-  ['with watching', (): void => {}],
-  ['without watching', undefined],
+  ['with a file watcher', (): void => {}],
+  ['without a file watcher', undefined],
 ])('the app compiler (Versions) after its temporary folder was deleted (%s)', (_, onChange) => {
   it('still compiles the next version of the app', async () => {
     const next = compiler(onChange)

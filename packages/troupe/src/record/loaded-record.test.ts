@@ -242,11 +242,15 @@ describe('LoadedRecord.apply', () => {
     ['an invalid index entry', { state: '{"color":"unindexable"}' }, 'INVALID_KEY'],
     ['too many reminders', { reminders: scheduled('more', START, 10_000) }, 'VALUE_TOO_LARGE'],
     [
-      'too many runs',
+      'too many task runs',
       { tasks: new Map([['t', scheduled('t', START, 10_001)]]) },
       'VALUE_TOO_LARGE',
     ],
-    ['too many sends', { sends: Array.from({ length: 10_001 }, () => SEND) }, 'OUTBOX_FULL'],
+    [
+      'too many outgoing messages',
+      { sends: Array.from({ length: 10_001 }, () => SEND) },
+      'OUTBOX_FULL',
+    ],
   ])('throws and applies no part of a change that has %s', (_, fault, code) => {
     const stored = { state: RED, reminders: [work('r', START + HOUR)] }
     const { apply, write } = load(stored)

@@ -164,14 +164,14 @@ it('StateCache parses and serializes only the changed part of a large state', ()
 })
 
 it.each<[string, unknown, (state: State, i: number) => unknown]>([
-  ['a queue', { items: itemsOf(100) }, ({ items }) => items.push(items.shift()!)],
+  ['a rotating queue', { items: itemsOf(100) }, ({ items }) => items.push(items.shift()!)],
   [
-    'a dictionary',
+    'a dictionary with changing values',
     Object.fromEntries(Array.from({ length: 300 }, (_, i) => [`key ${i}`.padEnd(60), 0])),
     (state, i) => (state[`key ${i}`.padEnd(60)] = 1),
   ],
   [
-    'a dictionary that does not change',
+    'an unchanging dictionary beside a counter',
     {
       count: 0,
       byKey: Object.fromEntries(Array.from({ length: 300 }, (_, i) => [`key ${i}`.padEnd(60), 0])),

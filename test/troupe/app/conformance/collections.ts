@@ -125,7 +125,7 @@ export function collections(backend: Backend, slow: TestOptions) {
   })
 
   it(
-    'a loop over a collection reads thousands of entries, and does not see the changes that it makes',
+    'a loop over a collection reads thousands of entries, and does not visit the entries that it adds itself',
     slow,
     async () => {
       await using t = await testApp(app, await backend())

@@ -123,7 +123,7 @@ export function indexes(backend: Backend, slow: TestOptions) {
     expect(await ids(t.client.tuple.find('byCustomer', ['a'], { to: 'z' }))).toEqual([])
   })
 
-  it('an index accepts the longest id with the longest tuple, and rejects an invalid tuple without changing the state', async () => {
+  it('an index accepts an entity id and an index key of maximum length, and an invalid key fails the call without a change', async () => {
     await using t = await testApp(shop, await backend())
     const noise = (length: number) =>
       String.fromCodePoint(...range(length).map((i) => 0x800 + ((i * i * 7_919) % 0xc000)))
@@ -174,7 +174,7 @@ export function indexes(backend: Backend, slow: TestOptions) {
     },
   )
 
-  it('an index is backfilled when first declared, and again after a release without the index has changed entities', async () => {
+  it('an index is backfilled when first declared, and again after entities were changed by a release that lacks the index', async () => {
     const options = await backend()
     const without = async (changes: Record<string, string | undefined>) => {
       await using t = await testApp(shopWithoutIndexes, options)

@@ -64,7 +64,7 @@ export function streams(backend: Backend) {
     expect(await seqs(t.client.room.stream('r', 'other'))).toEqual([1])
   })
 
-  it('a stream returns the same entries or the same error to a client and to an entity method for the same options', async () => {
+  it('reading a stream gives a client and an entity method the same entries or error for the same options', async () => {
     await using t = await testApp(app, await backend())
     await t.client.room('r').fill(8)
     for (const upTo of [-5, 3, 2]) await t.client.room('r').trim(upTo)

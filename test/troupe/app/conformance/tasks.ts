@@ -61,7 +61,7 @@ const app = defineApp({ name: 'jobs', entities: { job } })
 export function tasks(backend: Backend) {
   beforeEach(() => void (seen = []))
 
-  it('a task runs once per key, and only if the call that starts it commits', async () => {
+  it('a task runs once per task key, and only if the call that starts it commits', async () => {
     await using t = await testApp(app, await backend())
     const a = t.client.job('a')
     await expect(a.start('hold', [''], true)).rejects.toMatchObject({ code: 'FAILED' })
@@ -104,7 +104,7 @@ export function tasks(backend: Backend) {
     expect(seen).toContain('run 2 from 2')
   })
 
-  it('a task is retried with the same taskId, and failed() runs after the last attempt throws or times out', async () => {
+  it('a failing task is retried with the same taskId, and its failed() handler runs after the last attempt throws or times out', async () => {
     await using t = await testApp(app, await backend())
     await t.client.job('a').start('flaky')
     await t.client.job('b').start('slow')

@@ -42,14 +42,14 @@ describe('campaign changes', () => {
   it.each([
     ['a new active campaign', undefined, {}, ['CampaignStarted']],
     ['a new paused campaign', undefined, { status: 'Paused' }, []],
-    ['a pause', {}, { status: 'Paused', epoch: 2 }, ['CampaignStopped']],
-    ['a resumption', { status: 'Paused' }, {}, ['CampaignStarted']],
-    ['a takedown and resumption between two publications', {}, { epoch: 2 }, ['CampaignStarted']],
-    ['the end of the money', {}, { isExhausted: true }, ['BidsChanged']],
-    ['new money', { isExhausted: true }, {}, ['BidsChanged']],
-    ['a creative more', {}, { configHash: 2 }, ['BidsChanged']],
-    ['another price', {}, { maxCpmMicros: 6_000_000 }, ['CpmUpdated']],
-    ['spending', {}, { spentMicros: 10 }, []],
+    ['an active campaign is paused', {}, { status: 'Paused', epoch: 2 }, ['CampaignStopped']],
+    ['a paused campaign is resumed', { status: 'Paused' }, {}, ['CampaignStarted']],
+    ['a campaign is paused and resumed between two records', {}, { epoch: 2 }, ['CampaignStarted']],
+    ['the budget becomes exhausted', {}, { isExhausted: true }, ['BidsChanged']],
+    ['the budget is no longer exhausted', { isExhausted: true }, {}, ['BidsChanged']],
+    ["the campaign's catalog entry changes", {}, { configHash: 2 }, ['BidsChanged']],
+    ['the bid changes', {}, { maxCpmMicros: 6_000_000 }, ['CpmUpdated']],
+    ['only the spent amount changes', {}, { spentMicros: 10 }, []],
   ] as const)(
     "changesBetween() derives the change events from a campaign's old and new record: %s",
     (_, before, after, expected) => {

@@ -16,16 +16,12 @@ describe('clearingPrice', () => {
   })
 
   it.each([
-    ['no rival', { runnerUpMeanScore: 0 }, 500_000],
-    ['no engagement', { winnerMeanEngagement: 0 }, 500_000],
-    ['a price that does not count', { formula: powerScore(0) }, 500_000],
-    ['a rival far below', { runnerUpMeanScore: 0.001 }, 500_000],
-    [
-      'a rival above the bid: a lucky draw must not raise the price',
-      { runnerUpMeanScore: 5 },
-      9_000_000,
-    ],
-    ['nonsense', { runnerUpMeanScore: NaN }, 500_000],
+    ['no runner-up', { runnerUpMeanScore: 0 }, 500_000],
+    ['a winner with zero engagement', { winnerMeanEngagement: 0 }, 500_000],
+    ['a score formula that ignores the price', { formula: powerScore(0) }, 500_000],
+    ['a runner-up with a far lower score', { runnerUpMeanScore: 0.001 }, 500_000],
+    ["a runner-up whose mean score exceeds the winner's", { runnerUpMeanScore: 5 }, 9_000_000],
+    ['a runner-up score of NaN', { runnerUpMeanScore: NaN }, 500_000],
   ])("returns the floor price or the winner's bid in an edge case: %s", (_, change, price) => {
     expect(clearingPrice({ ...input, ...change })).toBe(price)
   })

@@ -6,9 +6,19 @@ import { expect, it, onTestFinished, vi } from 'vitest'
 import { folderStorage } from './folder-store.ts'
 
 it.each([
-  ['the same NTFS id is the original', 0x1_0000_0000_0007n, 0x1_0000_0000_0007n, false],
-  ['a reused NTFS record is a copy', 0x1_0000_0000_0007n, 0x2_0000_0000_0007n, true],
-  ['an id without a sequence number is a copy', 7n, 7n, true],
+  [
+    'the same NTFS file id means the original file',
+    0x1_0000_0000_0007n,
+    0x1_0000_0000_0007n,
+    false,
+  ],
+  [
+    'a different NTFS sequence number means a copied file',
+    0x1_0000_0000_0007n,
+    0x2_0000_0000_0007n,
+    true,
+  ],
+  ['a file id without a sequence number means a copied file', 7n, 7n, true],
 ])(
   'folderStorage on Windows decides by the file id whether a file with a changed creation time was copied: %s',
   async (_, written, read, isCopy) => {

@@ -390,8 +390,8 @@ describe('CallHistory with sequence-numbered client calls', () => {
   })
 
   it.each([
-    ['many clients', (i: number) => numberedId(1, 1, i)],
-    ['a client that acknowledges nothing', (i: number) => numberedId(i, 1)],
+    ['1,000 different clients', (i: number) => numberedId(1, 1, i)],
+    ['one client that acknowledges no results', (i: number) => numberedId(i, 1)],
   ])(
     "deduplicates 1,000 calls with under 8 KiB of session data in the entity's record, for calls from %s",
     (_, idOf) => {
@@ -406,8 +406,8 @@ describe('CallHistory with sequence-numbered client calls', () => {
   )
 
   it.each([
-    ['refuses a retry if it takes over without notice', false, { code: 'CALL_EXPIRED' }],
-    ['replies to a retry if it was a member at the last write', true, CHANGE.reply],
+    ['rejects the retry if it joined after the last write', false, { code: 'CALL_EXPIRED' }],
+    ['returns the stored reply if it was a member at the last write', true, CHANGE.reply],
   ])(
     'does not rerun a retried call after failover to a node on an older release: that node %s',
     (_, isMember, reply) => {

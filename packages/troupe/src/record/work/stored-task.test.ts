@@ -16,7 +16,7 @@ import {
 const TASK: StoredTask = { name: 'a', key: '', callId: 'id', at: START, dueAt: START }
 
 it.each([
-  ['at once', 0, [0, 0, 10, 50, 250, 1_250, 6_250, 21_600]],
+  ['immediately', 0, [0, 0, 10, 50, 250, 1_250, 6_250, 21_600]],
   ['after 30 s', 30_000, [0, 0, 10, 10, 15, 50, 95, 150]],
   ['after ten minutes', 10 * MINUTE, [0, 0, 0, 0, 0, 0, 0, 0]],
   ['after an hour', HOUR, [0, 0, 0, 0, 0, 0, 0, 0]],
@@ -46,12 +46,12 @@ function afterCrashes(...lives: number[]): StoredTask {
 const times = (count: number, ms: number) => Array<number>(count).fill(ms)
 
 it.each([
-  ['two crashes', times(2, 0), false, 0],
-  ['three late crashes', times(3, 20 * MINUTE), true, 0],
-  ['many late crashes', times(22, 20 * MINUTE), true, 800],
-  ['endless crashes', times(500, MINUTE), true, 21_540],
-  ['one early crash among later ones', [...times(7, MINUTE), 0], true, 180],
-  ['an hour without a crash', [...times(20, MINUTE), HOUR, MINUTE], false, 10],
+  ['two immediate crashes', times(2, 0), false, 0],
+  ['three crashes, each after 20 minutes', times(3, 20 * MINUTE), true, 0],
+  ['22 crashes, each after 20 minutes', times(22, 20 * MINUTE), true, 800],
+  ['500 crashes, each after a minute', times(500, MINUTE), true, 21_540],
+  ['an immediate crash after seven slower ones', [...times(7, MINUTE), 0], true, 180],
+  ['many crashes, then an hour without one', [...times(20, MINUTE), HOUR, MINUTE], false, 10],
 ])(
   "a task's crash history determines its retry delay and the result of keepsCrashing: %s",
   (_, lives, isFailing, seconds) => {
@@ -61,9 +61,9 @@ it.each([
 )
 
 it.each([
-  ['only at its start', 1_000, 30, 3_890],
-  ['as it goes', 20_000, 16, 10],
-  ['as it goes, but never ends', 20_000, 40, 290],
+  ['commits only at its start', 1_000, 30, 3_890],
+  ['commits as it runs', 20_000, 16, 10],
+  ['commits as it runs, but crashes 40 times', 20_000, 40, 290],
 ])(
   'the retry delay of a crashing task depends on how long it kept committing progress: the task %s',
   (_, afterMs, crashes, seconds) => {

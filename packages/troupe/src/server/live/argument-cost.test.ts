@@ -14,12 +14,18 @@ it('checkCost accepts arguments that are exactly at each of its limits', () => {
 })
 
 it.each([
-  ['wide', JSON.stringify(numbers(50_001))],
-  ['deep', '['.repeat(60_000)],
+  ['too many values', JSON.stringify(numbers(50_001))],
+  ['too deep nesting', '['.repeat(60_000)],
   ['a long bigint', encode([10n ** 1_000n], 'arguments')],
   ['a long bigint in an array', `[{"$type":"bigint","value":["0x${'f'.repeat(2_000)}"]}]`],
-  ['an escaped tag', `["$type",{"\\u0024type":"bigint","value":"${'9'.repeat(2_000)}"}]`],
-  ['many keys', encode([new Set(numbers(600)), new Map(numbers(600).entries())], 'arguments')],
+  [
+    'a long bigint with an escaped $type key',
+    `["$type",{"\\u0024type":"bigint","value":"${'9'.repeat(2_000)}"}]`,
+  ],
+  [
+    'too many Set and Map keys',
+    encode([new Set(numbers(600)), new Map(numbers(600).entries())], 'arguments'),
+  ],
 ])('checkCost throws VALUE_TOO_LARGE for arguments that would be slow to decode: %s', (_, text) => {
   expect(() => checkCost(text)).toThrow(expect.objectContaining({ code: 'VALUE_TOO_LARGE' }))
 })

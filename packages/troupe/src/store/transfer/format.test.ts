@@ -59,10 +59,10 @@ describe('the export file codec', () => {
   })
 
   it.each([
-    ['CRLF', TEXT.replaceAll('\n', '\r\n')],
-    ['a BOM', `\uFEFF${TEXT}`],
+    ['CRLF line ends', TEXT.replaceAll('\n', '\r\n')],
+    ['a byte order mark', `\uFEFF${TEXT}`],
     ['no final newline', TEXT.trimEnd()],
-    ['blank lines and blanks', `\n${TEXT.replaceAll('\n', ' \n\n\t')}`],
+    ['blank lines and extra whitespace', `\n${TEXT.replaceAll('\n', ' \n\n\t')}`],
   ])('still decodes a file that has %s', (_, text) => expect(decoded(text, 2)).toEqual(ITEMS))
 
   it('reports the line number of a flipped bit at any byte of the file', { tags: 'long' }, () => {
@@ -85,7 +85,7 @@ describe('the export file codec', () => {
     ['a missing line', LINES.toSpliced(2, 1), 3],
     ['a repeated line', LINES.toSpliced(2, 0, LINES[2]!), 4],
     ['swapped lines', LINES.toSpliced(4, 2, LINES[5]!, LINES[4]!), 5],
-    ['a second export', [...LINES, ...LINES], 8],
+    ['a second export appended', [...LINES, ...LINES], 8],
   ])('reports the first damaged line of a file that has %s', (_, lines, line) =>
     expect(() => decoded(lines.join('\n'))).toThrow(`line ${line}: the line is damaged`),
   )
