@@ -86,7 +86,7 @@ describe('an ask to an actor on another node', () => {
     },
   )
 
-  it.each(['crashes', 'loses all its links', 'leaves in order'])(
+  it.each(['crashes', 'loses all its links', 'leaves gracefully'])(
     'rejects with OUTCOME_UNKNOWN before its timeout if the node that received the request %s',
     async (fate) => {
       await using cluster = await TestCluster.start({ nodes: 3 })
@@ -103,13 +103,13 @@ describe('an ask to an actor on another node', () => {
 
       const startedAt = cluster.clock.now
       if (fate === 'crashes') b.crash()
-      else if (fate === 'leaves in order') await b.stop()
+      else if (fate === 'leaves gracefully') await b.stop()
       else cluster.network.breakLinks(a, b)
 
       const text = `the node of troupe://${b.address}/system/silent is down or unreachable`
       const end = 'it may or may not have handled object. Retry only if the request is idempotent'
       expect(await cluster.run(lost)).toBe(`OUTCOME_UNKNOWN: ${text}; ${end}`)
-      if (fate !== 'leaves in order') expect(cluster.clock.now - startedAt).toBeLessThan(100)
+      if (fate !== 'leaves gracefully') expect(cluster.clock.now - startedAt).toBeLessThan(100)
       await cluster.clock.advance('5m')
       expect(await Promise.race([open, Promise.resolve('open')])).toBe('open')
     },
@@ -180,7 +180,7 @@ describe('an ask to an actor on another node', () => {
     expect(cluster.clock.now).toBeLessThan(60_000)
   })
 
-  it.each(['breaks', 'is closed because nobody talks'])(
+  it.each(['breaks', 'is closed as idle'])(
     'still gets its reply if the link that carried the request closes while other links to that node remain (the link %s)',
     async (fate) => {
       const settings = { idleStreamMs: fate === 'breaks' ? 300_000 : 10_000 }

@@ -85,7 +85,7 @@ describe('shard rebalancing', { timeout: 30_000 }, () => {
     },
   )
 
-  it('moves no shards while a member is unreachable', async () => {
+  it("leaves a node's number of shards unchanged while the other member is unreachable", async () => {
     await using sharded = await ShardedCluster.start({ settings: { rebalanceMs: 500 } }, ['a', 'b'])
     await sharded.formed()
     for (const id of ids) await sharded.where('a', id)

@@ -142,7 +142,7 @@ describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? (IS_SHORT_RUN ? 1 : 2)
       expect(names(run.alive())).toEqual(names(run.byAge.slice(2)))
     })
 
-    it.each(['loses the store', 'is downed by hand'])(
+    it.each(['loses the store', 'is downed manually'])(
       'the remaining nodes take over the entities of a node that stops because it %s',
       async (how) => {
         using run = await arbitrated(3, seed)

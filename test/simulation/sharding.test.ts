@@ -35,10 +35,10 @@ simulation(
 )
 
 const strategies: readonly (readonly [string, AllocationStrategy])[] = [
-  ['hash consistently', consistentHashing],
-  ['go where somebody has written down', externalAllocation],
+  ['are placed by consistent hashing', consistentHashing],
+  ['are placed by a replicated map', externalAllocation],
   [
-    'go where somebody says who takes his time, fails or says nothing useful',
+    'are placed by an async function that hangs, throws or succeeds',
     asyncAllocation({
       timeoutMs: 500,
       allocate: async (shard, hosts) => {
