@@ -63,7 +63,7 @@ export const arbiterMutants: readonly Mutant[] = [
     search: 'until: now + REPAIR_MS',
     replacement: 'until: now',
     tests: simulated,
-    simulation: 'evicted together',
+    simulation: 'a majority read sees the last writes of several nodes that were',
   },
   {
     name: 'arbiter: a silent link is not replaced',

@@ -19,7 +19,7 @@ function simulated(...mutant: Parameters<typeof tested>): Mutant {
   return {
     ...tested(...mutant),
     tests: ['test/simulation/ad-auctions.test'],
-    simulation: "each node's ad index catches up with catalog edits despite late bids",
+    simulation: "each node's serve index catches up with catalog edits despite late bids",
   }
 }
 

@@ -221,6 +221,6 @@ export const downingMutants: readonly Mutant[] = [
     search: '    if (report !== undefined && this.#isOutdated(report)) return\n',
     replacement: '',
     tests: simulated,
-    simulation: 'when a partition changes just before the downing decision, the new larger',
+    simulation: "when a partition's sides change just before the downing decision, the new",
   },
 ]

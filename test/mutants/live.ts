@@ -2,7 +2,7 @@ import type { Mutant } from './mutant.ts'
 
 const SIMULATION = {
   tests: ['test/simulation/app-live.test'],
-  simulation: 'WebSocket clients see only committed, current and authorized data under faults',
+  simulation: 'under faults, WebSocket clients see only data that is committed, current and',
 }
 const FEED = { tests: ['packages/troupe/src/entity/subscriptions/feed.test'] }
 const SESSIONS = { tests: ['test/troupe/app/live-sessions.test'] }

@@ -2,13 +2,13 @@ import type { Mutant } from './mutant.ts'
 
 const at = (name: string): string => `packages/cluster/src/membership/${name}.ts`
 const tests = ['test/simulation/membership.test']
-const reunion = 'after a minute of faults all nodes agree'
+const reunion = 'after a minute of faults, all nodes agree on the membership again'
 const shortSplit = 'a short partition removes no member'
 const joiningInSplit = 'a node that restarts during a partition is not admitted until the'
 const twice = 'when a node restarts while joining and both incarnations are admitted, only'
 const leaving = 'nodes that leave gracefully are never downed, even while the network is'
 const ownStandstill = 'a node does not mark other nodes unreachable because of its own'
-const shortStandstill = 'a node whose process pauses for less than the acceptable pause is'
+const shortStandstill = 'a node whose process pauses for less than acceptablePauseMs is not marked'
 
 /** Who is a member, in the eyes of whom: found by playing clusters through disasters. */
 export const membershipMutants: readonly Mutant[] = [

@@ -22,7 +22,7 @@ function mutant(
   return test === SIMULATION
     ? {
         ...base,
-        simulation: 'an overloaded app loses no confirmed call, applies none twice and applies',
+        simulation: 'under bursts and faults, an overloaded app applies each confirmed call once',
       }
     : base
 }

@@ -9,7 +9,7 @@ const writers = ['test/simulation/replicator-writers.test']
 const merging = ['test/simulation/replicator-merging.test']
 const equal = 'after a partition of five nodes with writes on all sides'
 const removed = 'the removal of a map entry'
-const outlives = 'a write acknowledged by a majority survives the loss of its writer'
+const outlives = 'a write acknowledged by a majority survives the loss of the writing'
 const counted = 'impressions acknowledged by a majority are neither lost nor counted twice when'
 
 /** Replicated values and how they spread: what is lost, doubled, or comes back. */
@@ -29,7 +29,7 @@ export const replicationMutants: readonly Mutant[] = [
     search: 'const read = await this.get(key, { consistency: readFirst })',
     replacement: 'const read = await this.get(key, { consistency: readFirst && readLocal })',
     tests: removals,
-    simulation: 'a removal acknowledged by a majority is never undone with clocks seconds',
+    simulation: 'a map removal that follows a majority read and is acknowledged by',
   },
   {
     name: 'a counter adds what arrives',
@@ -100,7 +100,7 @@ export const replicationMutants: readonly Mutant[] = [
     search: 'this.#merging.written()',
     replacement: '',
     tests: merging,
-    simulation: 'sustained local writes are merged into few deltas and all arrive, and',
+    simulation: 'the replicator merges sustained local writes into few deltas, and still sends',
   },
   {
     name: 'local writes wait beside a majority write',
@@ -108,7 +108,7 @@ export const replicationMutants: readonly Mutant[] = [
     search: 'this.#writes.isEmpty && ',
     replacement: '',
     tests: merging,
-    simulation: 'sustained local writes are merged into few deltas and all arrive, and',
+    simulation: 'the replicator merges sustained local writes into few deltas, and still sends',
   },
   {
     name: 'merged writes wait for anti-entropy',
@@ -116,7 +116,7 @@ export const replicationMutants: readonly Mutant[] = [
     search: 'isMerging)) this.#flushLater()',
     replacement: 'isMerging) && !isMerging) this.#flushLater()',
     tests: merging,
-    simulation: 'sustained local writes are merged into few deltas and all arrive, and',
+    simulation: 'the replicator merges sustained local writes into few deltas, and still sends',
   },
   {
     name: 'a single burst starts merging',

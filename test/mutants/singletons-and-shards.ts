@@ -2,13 +2,14 @@ import type { Mutant } from './mutant.ts'
 
 const manager = 'packages/cluster/src/singleton/singleton-manager.ts'
 const singletons = ['test/simulation/singleton.test']
-const singletonEnds = 'a singleton on a minority side stops before its successor starts, even'
+const singletonEnds = "a singleton on a partition's minority side stops before its successor starts"
 const oneSingleton = 'a singleton never has two live instances'
 
 const at = (file: string): string => `packages/sharding/src/${file}.ts`
 const tests = ['test/simulation/sharding.test']
 const oneInstance = 'an entity never has two live instances under faults, and replies again'
-const minorityEnds = 'entities on a minority side stop before the majority restarts them, even'
+const minorityEnds =
+  "entities on a partition's minority side stop before the majority restarts them"
 const nothingLost = 'without link failures, every message is handled once and in order, or'
 
 /** What there may be only one of, and what is said to it meanwhile. */
