@@ -56,7 +56,7 @@ function Device({ name, edge }: Replica): JSX.Element {
         </p>
       </div>
       <div class="ads">
-        {/* A withdrawn ad keeps its place and the focus, so that the next click cannot hit another ad. */}
+        {/* A withdrawn ad's button keeps its position and focus, so that the next click cannot hit another ad. */}
         {ROUND.adIds.map((adId) => (
           <button key={adId} aria-disabled={!ads.has(adId)} onClick={() => view(adId)}>
             View {adId}
@@ -152,7 +152,6 @@ function applySwitches(): void {
   draw()
 }
 
-/** Opens a replica with its own IndexedDB database and WebSocket. */
 async function openReplica(name: string): Promise<Replica> {
   const edge = await openEdge(location.origin, {
     storage: name,
@@ -160,7 +159,7 @@ async function openReplica(name: string): Promise<Replica> {
     onError: showError,
   })
   edge.subscribe(activeAdsOf(ROUND), draw)
-  // A device shows no totals, but subscribing redraws it when another tab stores views.
+  // Devices do not display the view totals. They subscribe so that they redraw when another tab records a view.
   for (const adId of ROUND.adIds) edge.subscribe(viewsOf(ROUND, adId), draw, { onDeleted: draw })
   edge.onStatus(draw)
   return { name, edge }

@@ -95,7 +95,7 @@ async function runRound(run: Run): Promise<RoundReport> {
   return roundReport(round, { plan, visits, nodes, allStopped, agreedAfterMs })
 }
 
-/** Executes the plan's steps. For each view, the client shows its first active ad. */
+/** Executes the plan's steps. On each view request, the client shows its first active ad. */
 async function follow({ deployment, clients, round, plan, pauseMs }: Run): Promise<Visit[]> {
   const visits: Visit[] = []
   for (const { type, client } of plan) {

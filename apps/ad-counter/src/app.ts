@@ -1,4 +1,4 @@
-/** Serves the demo page and runs its nodes as one app, for `troupe dev`. */
+/** The ad counter and its demo page as one app, for `troupe dev`. */
 import { type App, defineApp } from 'troupe'
 import { pageRoutes } from './cli/page.ts'
 import { defaultConfig } from './config.ts'

@@ -30,10 +30,8 @@ export const defaultConfig: AdCounterConfig = {
 export type Asked =
   | { readonly type: 'Run'; readonly config: AdCounterConfig }
   | { readonly type: 'Help' }
-  /** Invalid arguments. `reason` is the error message. */
   | { readonly type: 'Refused'; readonly reason: string }
 
-/** Parses the command line. */
 export function parseArguments(args: readonly string[]): Asked {
   let config = defaultConfig
   for (let at = 0; at < args.length; at++) {

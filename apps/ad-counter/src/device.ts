@@ -18,12 +18,11 @@ export function activeAds(edge: Edge, round: Round): string[] {
   return round.adIds.filter((adId) => active?.has(adId))
 }
 
-/** Returns how many views of an ad this device has not yet synced. */
 export function unsyncedViews(edge: Edge, round: Round, adId: string): number {
   return edge.unsynced(viewsOf(round, adId))
 }
 
-/** Counts a view. Show the ad only after this resolves, when the view is stored. */
+/** Records one view of an ad. Resolves once the view is stored; show the ad only then. */
 export function countView(edge: Edge, round: Round, adId: string): Promise<void> {
   return edge.update(viewsOf(round, adId), (views) => views.increment())
 }

@@ -9,8 +9,7 @@ import { isAsPromised } from './report.ts'
 import { namesOf, roundsOf } from './round.ts'
 import { warningsOnly } from './warnings-only.ts'
 
-// The entry point of `npm run ad-counter`.
-// Ignore write errors from a closed pipe, as with `| head`.
+// Ignore write errors, which occur when the output is piped to a command such as `head`.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)
 try {
   process.exitCode = await main()

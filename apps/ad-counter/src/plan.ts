@@ -1,4 +1,3 @@
-/** One step of a round's seeded plan. */
 export type Step =
   | { readonly type: 'View'; readonly client: string }
   | { readonly type: 'GoOffline'; readonly client: string }
@@ -6,7 +5,6 @@ export type Step =
 
 export interface PlanOptions {
   readonly clients: readonly string[]
-  /** The number of view requests. */
   readonly requests: number
   readonly seed: number
 }
@@ -18,8 +16,8 @@ export function onlinePlan({ clients, requests, seed }: PlanOptions): readonly S
 }
 
 /**
- * Plans a round in which up to two clients start offline. The first reconnects after three fifths of the requests, the
- * second after all.
+ * Plans a round in which up to two clients start offline. The first reconnects after 60% of the requests, the second at
+ * the end.
  */
 export function offlinePlan({ clients, requests, seed }: PlanOptions): readonly Step[] {
   const below = lots(seed)

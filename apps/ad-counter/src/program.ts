@@ -32,7 +32,10 @@ function adsWithContracts(round: Round): Derived<ReadonlyORSet<string>> {
   return Derive.map(pairs, ([ad]) => ad.id)
 }
 
-/** Each node withdraws an ad as soon as it sees the limit reached. The removal is idempotent. */
+/**
+ * Withdraws each ad once this node sees its views reach the limit. Every node does this, which is safe because removal
+ * is idempotent.
+ */
 function enforceLimit(data: DistributedData, round: Round): void {
   for (const id of round.adIds) {
     data.invariant(
@@ -43,7 +46,6 @@ function enforceLimit(data: DistributedData, round: Round): void {
   }
 }
 
-/** Adds the round's ads and contracts. */
 export async function publish(data: DistributedData, round: Round): Promise<void> {
   await data.update(adsOf(round), (ads) => round.adIds.forEach((id) => ads.add({ id })))
   await data.update(contractsOf(round), (contracts) =>

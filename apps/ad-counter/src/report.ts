@@ -1,7 +1,6 @@
 import type { Step } from './plan.ts'
 import type { Round } from './round.ts'
 
-/** The outcome of one view request. */
 export interface Visit {
   readonly client: string
   /** The ad shown, or undefined if none was active. */
@@ -12,7 +11,6 @@ export interface Visit {
 export interface AdReport {
   readonly ad: string
   readonly shown: number
-  /** The views shown by offline clients. */
   readonly shownOffline: number
   /** The lowest view count on any node. */
   readonly counted: number
@@ -27,7 +25,6 @@ export interface RoundReport {
   readonly counted: number
   /** Views shown that some replica has not counted. */
   readonly lost: number
-  /** Views counted more than once. */
   readonly countedTwice: number
   /** All replicas have the same digest and the same counts. */
   readonly replicasAgree: boolean
@@ -44,7 +41,6 @@ export interface AdCounterReport {
   readonly clients: number
   readonly limit: number
   readonly seed: number
-  /** The views lost in both rounds together. */
   readonly lost: number
   readonly replicasAgree: boolean
   /** The total messages sent between nodes, including membership traffic. */
@@ -53,10 +49,8 @@ export interface AdCounterReport {
   readonly rounds: readonly RoundReport[]
 }
 
-/** One node's digest and view counts after a round. */
 export interface NodeCounts {
   readonly digest: string
-  /** The view counts by ad id. */
   readonly counts: ReadonlyMap<string, number>
 }
 

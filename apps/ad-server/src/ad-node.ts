@@ -75,7 +75,6 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
   readonly journal: SpendJournal
   readonly sync: CatalogSync
   readonly serving: NodeServing
-  /** The main thread's serving counters. */
   readonly counters: ServeCounters = new ServeCounters()
   readonly usedBeacons: UsedBeacons = usedBeacons()
   thread: ServingThread | undefined
@@ -164,14 +163,13 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
     return decision
   }
 
-  /** Starts a thread that also serves the public routes. Rejects with PORT_UNUSABLE. */
+  /** Starts a worker thread that also serves the public routes. Rejects with PORT_UNUSABLE if it cannot listen. */
   async serveOnThread(options: ThreadOptions): Promise<void> {
     this.thread = new ServingThread(this, options)
     this.#wakeServing()
     await this.thread.start()
   }
 
-  /** Sums the counters of the main and serving threads. */
   allCounters(): ServeCounters {
     return this.thread ? this.counters.plus(this.thread.counters) : this.counters
   }
@@ -274,7 +272,7 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
     })
     const ref = system.systemActorOf(restarted(behavior), 'serving')
     system.coordinatedShutdown.addTask('service-stop', 'return budget leases', async () => {
-      // Skip this on a downed node, which cannot reach any campaign.
+      // A downed node cannot reach any campaign, so it does not return its leases.
       if (!cluster.isShutDown)
         await ref.ask<'Returned'>((replyTo) => ({ type: 'ReturnLeases', replyTo }), {
           timeoutMs: 2_000,
@@ -287,7 +285,10 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
   }
 }
 
-/** Restarts an actor on failure. That is safe because its state is in the node or the replica. */
+/**
+ * Wraps a behavior to restart on failure. That is safe because these actors keep their state in the node or the
+ * replica.
+ */
 function restarted<M>(behavior: Behavior<M>): Behavior<M> {
   return Behaviors.supervise(behavior).onFailure(SupervisorStrategy.restart())
 }

@@ -9,7 +9,7 @@ import { AdNode } from './ad-node.ts'
 import { reportEntity } from './report/report-entity.ts'
 import { readSettings, readyWhenCutOff, type Settings } from './settings-file.ts'
 
-/** Stores a secret shared by all nodes. The first proposal wins, and survives restarts. */
+/** Stores a secret shared by all nodes. The first proposed value wins, and survives restarts. */
 const secret = entity('secret', {
   state: '',
   methods: { agree: (self, proposal: string) => (self.state ||= proposal) },
@@ -18,22 +18,23 @@ const secret = entity('secret', {
 export default defineApp({
   name: 'ads',
   entities: {
-    // These sharded actors run timers, so they must restart after a move without waiting for a message.
+    // These sharded actors run timers, so after moving to another node they must restart without waiting for a message.
     auctioneer: { type: AuctioneerEntity, rememberEntities: true },
     campaign: { type: CampaignEntity, rememberEntities: true },
-    // Entities with methods: each call is a stored transaction.
+    // Durable entities: each method call is a transaction.
     catalog: catalogEntity,
     report: reportEntity,
     secret,
   },
   actors: [ServeIndex],
-  // The ServeIndex is not durable: auctions rebuild it.
+  // The ad index's keys are not durable, because auctions rebuild them.
   durableKeys: ['shard-*', 'takedowns', 'lease-spend-durable'],
   settings: {
     readyWhenCutOff: readyWhenCutOff(),
     replicator: {
       expireAfterMs: {
-        // `*` covers the index buckets, whose names share no prefix. Each key outlives its candidates by an hour.
+        // `*` covers the ad index's buckets, whose names share no prefix. A bucket expires an hour after its entries
+        // do.
         '*': CANDIDATE_TTL_MS + 3_600_000,
         campaigns: Infinity,
         takedowns: Infinity,

@@ -1,4 +1,4 @@
-/** The ad server's error codes. Client mistakes get replies instead. */
+/** The ad server's error codes. An invalid HTTP request gets an error response instead. */
 export type AdServerErrorCode =
   | 'DATA_FOLDER_UNUSABLE'
   | 'INVALID_SCENARIO'
@@ -17,7 +17,6 @@ export class AdServerError extends Error {
   }
 }
 
-/** Builds a readable error for a port that cannot be used. */
 export function portError(port: number, flag: string, cause: unknown): AdServerError {
   const { code } = cause as NodeJS.ErrnoException
   const why =

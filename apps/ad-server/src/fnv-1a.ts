@@ -13,7 +13,6 @@ export function fnv1a32(text: string): number {
   return hash >>> 0
 }
 
-/** Hashes non-ASCII text, which is rare and needs an encoder. */
 function overBytes(text: string): number {
   let hash = 0x811c9dc5
   for (const byte of new TextEncoder().encode(text)) hash = Math.imul(hash ^ byte, 0x01000193)

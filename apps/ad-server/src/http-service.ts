@@ -13,7 +13,7 @@ export function newSecret(): string {
   return randomBytes(24).toString('hex')
 }
 
-/** All routes of a node's main port. The framework adds its own under `/_troupe/`. */
+/** Creates the request listener for a node's main port. The framework adds its own routes under `/_troupe/`. */
 export function httpService(
   node: AdNode,
   reports: ReportClient,

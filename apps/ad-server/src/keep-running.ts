@@ -1,6 +1,8 @@
 import { type ActorSystem, Behaviors } from 'troupe/actor'
 
-/** Starts `task` every 500 ms unless it is still running, until the node shuts down. Logs one error a minute. */
+/**
+ * Starts `task` every 500 ms unless it is still running, until the node shuts down. Logs at most one failure a minute.
+ */
 export function keepRunning(system: ActorSystem, name: string, task: () => Promise<unknown>): void {
   let running: Promise<unknown> | undefined
   let quietUntil = -Infinity

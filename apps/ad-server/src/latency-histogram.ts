@@ -16,7 +16,6 @@ export class LatencyHistogram {
     return this.#counts.reduce((sum, count) => sum + count)
   }
 
-  /** Counts one duration in milliseconds. */
   record(durationMs: number): void {
     this.#add(bucketOf(durationMs), 1)
   }
@@ -31,7 +30,6 @@ export class LatencyHistogram {
     return isGood
   }
 
-  /** Returns the counts of the non-empty buckets. */
   snapshot(): HistogramSnapshot {
     const filled: (readonly [number, number])[] = []
     this.#counts.forEach((count, bucket) => {
@@ -66,7 +64,7 @@ export class LatencyHistogram {
   }
 }
 
-/** Pairs of bucket and count, in bucket order. Plain data for other processes. */
+/** Pairs of bucket and count, in bucket order. It can be sent to other processes. */
 export type HistogramSnapshot = readonly (readonly [bucket: number, count: number])[]
 
 function bucketOf(durationMs: number): number {

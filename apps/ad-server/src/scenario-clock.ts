@@ -1,8 +1,8 @@
 /**
- * Converts real time to scenario time, which can run faster.
+ * Converts real time to scenario (simulated) time, which can run faster.
  *
- * Days, candidate lifetimes and reauctions use scenario time; timeouts, leases, tokens and rates use real time. All
- * nodes share one origin, so their scenario clocks agree as well as their wall clocks, even after a restart.
+ * Budget days, index entry lifetimes and periodic auctions use scenario time; timeouts, leases, tokens and rates use
+ * real time. All nodes share one origin, so their scenario clocks differ only by wall clock skew, even after a restart.
  */
 export class ScenarioClock {
   /** Scenario seconds per real second. */
@@ -34,7 +34,6 @@ export interface ScenarioOrigin {
   readonly speed: number
 }
 
-/** The origin at which scenario time equals real time. */
 export const realTime: ScenarioOrigin = { realStartMs: 0, scenarioStartMs: 0, speed: 1 }
 
 export const DAY_MS = 86_400_000

@@ -34,7 +34,6 @@ const COLLECTIONS: readonly [Kind, string][] = [
   ['slot', '/sites/:parent/slots'],
 ]
 
-/** Creates the routes under `/v1/admin`. */
 export function adminApi(node: AdNode, reports: ReportClient, token: string): Hono {
   const { sync } = node
   const api = new AdminRouter(token, node.system.log)
@@ -55,7 +54,8 @@ export function adminApi(node: AdNode, reports: ReportClient, token: string): Ho
     () => node.copies.list(),
   )
   api.hono.use(async ({ req }, next) => {
-    // Refresh the catalog only for reads and unknown ids. Changes read it themselves, and takedowns must not wait.
+    // Refresh the catalog only for GET requests and unknown campaign ids. Writes read the latest catalog themselves,
+    // and pauses and removals must not wait.
     const isUnknown = (id: string): boolean => id.includes('|') && !node.catalog.campaign(id)
     if (req.method === 'GET' || req.path.split('/').some(isUnknown)) await sync.refresh()
     await next()
@@ -245,7 +245,6 @@ export function adminApi(node: AdNode, reports: ReportClient, token: string): Ho
   return api.hono
 }
 
-/** Adds to a site a flat list of its pages' slots. */
 function withSlots(item: Item): Item {
   const pages = item['pages'] as PageData[] | undefined
   return {
@@ -277,8 +276,8 @@ function spendOf(node: AdNode, campaign: CampaignData): z.output<typeof spend> {
 }
 
 /**
- * Returns a removed campaign's spend, for billing. Reads its report, and its retired entities, which may be more
- * current.
+ * Returns a removed campaign's spend, for billing. Reads its reports, but prefers the figures of its retired entities,
+ * which may be newer.
  */
 async function removedSpend(
   node: AdNode,

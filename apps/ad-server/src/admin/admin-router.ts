@@ -19,7 +19,9 @@ interface Operation<Body, Query> {
   readonly status?: 201
 }
 
-/** A Hono app with a bearer token. One declaration gives a route its validation and its OpenAPI entry. */
+/**
+ * A Hono app that requires a bearer token. Each route's declaration provides both its validation and its OpenAPI entry.
+ */
 export class AdminRouter {
   readonly hono = new Hono()
   readonly #operations: [method: string, path: string, operation: Operation<unknown, unknown>][] =
@@ -110,7 +112,10 @@ export class AdminRouter {
   }
 }
 
-/** Reads the request body. An oversized one is drained first, or a client still sending would miss the error. */
+/**
+ * Reads the request body. It drains an oversized body before throwing, or a client that is still sending would miss the
+ * error.
+ */
 async function readBody(c: Context, bytesMax: number): Promise<string> {
   const chunks: Uint8Array[] = []
   let bytes = 0

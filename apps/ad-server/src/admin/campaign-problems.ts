@@ -1,10 +1,9 @@
-/** Finds the campaigns that can never serve with the current catalog, and explains why. */
 import { topCategories } from '../actors/auctioneer/auction.ts'
 import type { CampaignData, CatalogData } from '../catalog/catalog-data.ts'
 import { placesOf } from '../catalog/place.ts'
 import { impressionMicros, MICROS_PER_DOLLAR } from '../money.ts'
 
-/** The properties of a slot that decide which campaigns can bid. */
+/** The properties of a slot that decide which campaigns can bid for it. */
 interface Terms {
   readonly siteId: string
   readonly size: string
@@ -15,7 +14,9 @@ interface Terms {
 /** Caches the problems of each catalog version, because the dashboard polls twice a second. */
 const checked = new WeakMap<CatalogData, Map<string, string | undefined>>()
 
-/** Returns why each campaign cannot serve, by `campaignId`. Being paused does not count. */
+/**
+ * Returns the reason that each campaign cannot serve, if any, by `campaignId`. A pause is not reported as a problem.
+ */
 export function campaignProblems(catalog: CatalogData): ReadonlyMap<string, string | undefined> {
   let problems = checked.get(catalog)
   if (problems !== undefined) return problems
@@ -56,7 +57,7 @@ function sizeOf({ width, height }: { readonly width: number; readonly height: nu
   return `${width}x${height}`
 }
 
-/** Formats micros as dollars without rounding, so that bidding the displayed amount reaches the floor. */
+/** Formats micro-dollars as dollars without rounding, so that bidding the displayed amount reaches the floor price. */
 function dollars(micros: number): string {
   return `$${(micros / MICROS_PER_DOLLAR).toFixed(6).replace(/0{1,4}$/, '')}`
 }

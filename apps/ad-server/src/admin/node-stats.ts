@@ -4,7 +4,7 @@ import type { AdNode } from '../ad-node.ts'
 
 export type NodeStats = ReturnType<typeof nodeStats>
 
-/** Builds the body of `GET /v1/admin/stats`. Counters start at process start. */
+/** Builds the body of `GET /v1/admin/stats`. Counters are totals since process start. */
 export function nodeStats(node: AdNode) {
   const { cluster, data, system } = node
   const replication = data.metrics
@@ -41,7 +41,6 @@ export function nodeStats(node: AdNode) {
   }
 }
 
-/** Adds the app's series to `/_troupe/metrics`. */
 export function addMetrics(node: AdNode): void {
   series(
     'ad_requests_total',

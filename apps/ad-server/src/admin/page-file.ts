@@ -2,7 +2,6 @@ import type { Hono } from 'hono'
 import { createRequire } from 'node:module'
 import { fileRoutes, pageFile } from '../static-files.ts'
 
-/** Serves the dashboard page and its chart library. */
 export function pageRoutes(): Hono {
   const require = createRequire(import.meta.url)
   return fileRoutes({

@@ -1,7 +1,7 @@
 /** The content of a catalog: campaigns, and the sites that show them. `catalog/schema.ts` validates it. */
 export interface CatalogData {
   readonly name: string
-  /** A human-readable note on the origin of the figures. */
+  /** A human-readable note on where the catalog's data comes from. */
   readonly source: string
   readonly campaigns: readonly CampaignData[]
   readonly sites: readonly SiteData[]
@@ -30,7 +30,7 @@ export interface CreativeData {
   readonly creativeId: string
   readonly assetUrl: string
   readonly mime: string
-  /** Size in pixels; it fits a slot of the same size. */
+  /** The size in pixels. A creative fits only slots of exactly its size. */
   readonly width: number
   readonly height: number
   readonly landingUrl: string
@@ -57,6 +57,6 @@ export interface SlotData {
   readonly slotId: string
   readonly width: number
   readonly height: number
-  /** The lowest price, in micro-dollars. Default: the site's floor. */
+  /** The slot's minimum price per 1,000 impressions, in micro-dollars. Default: the site's floor. */
   readonly floorCpmMicros?: number
 }

@@ -3,27 +3,34 @@ import { refuseUntilUpgraded } from './mixed-cluster.ts'
 import type { Part } from './parts.ts'
 import type { Retired } from './retired.ts'
 
-/** One version of the catalog. */
+/** The metadata of one catalog version. */
 export interface Head {
   readonly revision: number
   /** The keys of the catalog's parts, in order. */
   readonly parts?: readonly string[]
-  /** The whole catalog as gzipped JSON, as release 0.2.0 stored it. The next change replaces it with `parts`. */
+  /**
+   * The whole catalog as gzipped JSON, as release 0.2.0 stored it. The next catalog change replaces it with `parts`.
+   */
   readonly catalog?: Uint8Array
-  /** The ids of the latest takedowns, so that each is applied once. */
+  /** The ids of the latest takedowns (pauses and removals), so that each is applied once. */
   readonly takedowns: readonly string[]
-  /** Hashes of the latest removed items. A starting node's file restores only those in `fileTakedowns`. */
+  /**
+   * Hashes of the latest removed items. Importing a file at startup restores such an item only if it is also in
+   * `fileTakedowns`.
+   */
   readonly removed?: readonly string[]
-  /** The takedowns that only a file has made. Missing in versions written by release 0.3.0 or earlier. */
+  /**
+   * The pauses and removals made by a catalog file and not by the API. Absent if written by release 0.3.0 or earlier.
+   */
   readonly fileTakedowns?: readonly FileTakedown[]
   readonly imported?: Imported
-  /** Recently removed campaign entities. Missing in versions written by release 0.8.0 or earlier. */
+  /** Recently removed campaign entities. Absent if written by release 0.8.0 or earlier. */
   readonly retired?: readonly Retired[]
 }
 
 /**
- * The hash of an item that only a file has paused or removed, which a starting node's file may undo. After a reload,
- * only the reloading `node` may, since other nodes' files may never have had the takedown.
+ * The hash of an item paused or removed by a catalog file, not by the API. A node's startup import may undo that. If a
+ * reload made the change, only the reloading `node` may undo it, since other nodes' files may never have included it.
  */
 export type FileTakedown = readonly [item: string, node: string | null]
 
@@ -31,7 +38,7 @@ export type FileTakedown = readonly [item: string, node: string | null]
 export interface Imported {
   readonly parts: readonly string[]
   readonly node: string
-  /** Hashes of the latest files, ending with this one. */
+  /** Hashes of the most recently imported files, newest last. */
   readonly files: readonly string[]
 }
 
@@ -39,26 +46,27 @@ export interface CatalogState {
   current: Head
   /** The keys of parts added for the next revision. */
   added?: string[]
-  /** The last import of release 0.2.0: gzipped JSON. */
+  /** The last imported file as gzipped JSON, as release 0.2.0 stored it. */
   imported?: Uint8Array
 }
 
 /**
- * The source of truth for campaigns and sites. A catalog can exceed one call and one transaction, so a node adds the
- * parts that it has changed, and then commits the list of all parts. If another node has committed first, it retries.
+ * The source of truth for campaigns and sites. A catalog can be too large for one call or transaction, so a node adds
+ * its changed parts one by one, and then commits the list of all parts. If another node has committed first, it
+ * retries.
  */
 export const catalogEntity = entity('catalog', {
   state: { current: { revision: 0, parts: [], takedowns: [] } } as CatalogState,
   collections: { parts: [] as Part },
   queries: {
-    /** Returns the current head if it is newer than revision `known`. */
+    /** Returns the current version's metadata if it is newer than revision `known`. */
     head: ({ state }, known: number) =>
       state.current.revision > known ? state.current : undefined,
     revision: ({ state }) => state.current.revision,
     gzippedImport: ({ state }) => state.imported,
   },
   methods: {
-    /** Returns a part, or undefined if a later revision has deleted it. */
+    /** Returns one part of the catalog, or undefined if a later revision has deleted it. */
     part: (self, key: string) => self.collection('parts').get(key),
 
     add(self, revision: number, key: string, part: Part) {
@@ -77,7 +85,8 @@ export const catalogEntity = entity('catalog', {
       return true
     },
 
-    // During an upgrade, nodes on 0.2.0 read through these two methods. Their takedowns stay pending until it ends.
+    // During an upgrade, nodes on release 0.2.0 read the catalog through `update` and `import`. Their pauses and
+    // removals stay pending until the upgrade ends.
     update: ({ state }, _takedowns: unknown, change?: unknown) =>
       change === undefined && state.current.catalog ? state.current : refuseUntilUpgraded(),
     import: ({ state }, file: Uint8Array) =>

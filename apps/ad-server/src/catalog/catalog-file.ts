@@ -10,14 +10,14 @@ import { pasteHint, withoutFence, withoutPasteMarks } from './pasted-text.ts'
 import { checkImport, describeIssue } from './schema.ts'
 
 /**
- * Reads JSON or YAML. Throws INVALID_SCENARIO with the file, line and expected form of each problem. `current` is the
- * catalog that the node holds meanwhile.
+ * Reads a JSON or YAML catalog. Throws INVALID_SCENARIO with the location of the problems. `current` is the catalog
+ * already in memory, which counts against the heap limit.
  */
 export async function readCatalog(file: string, current?: CatalogData): Promise<CatalogData> {
   const bytes = await readFile(file).catch((cause: Error) => {
     throw unreadable(file, cause)
   })
-  // A small file can fill the heap only through YAML aliases (`*`), so it needs no worker.
+  // Parse a small file without a worker, unless it may have YAML aliases (`*`), which can expand to fill the heap.
   if (bytes.length <= 100_000 && !bytes.includes('*')) return parseCatalog(file, decodeText(bytes))
   const sum = hash('sha256', bytes)
   const catalog = await parseInWorker(file, bytes, importBytes(current) / (sum === lastSum ? 2 : 1))
@@ -25,12 +25,15 @@ export async function readCatalog(file: string, current?: CatalogData): Promise<
   return catalog
 }
 
-/** The hash of the last large file that was accepted. Its reload usually changes nothing, and so needs less room. */
+/**
+ * The hash of the last file that the worker accepted. Reloading the same file usually changes nothing, so it needs less
+ * heap.
+ */
 let lastSum: string | undefined
-/** The heap limit, which only the worker can determine. It stays infinite while no large file has been read. */
+/** The heap limit as reported by the parser worker; infinite until a worker has run. */
 let heapBytes = Infinity
 
-/** Throws INVALID_SCENARIO if a starting node cannot import the catalog of `file` beside the stored one. */
+/** Throws INVALID_SCENARIO if the heap is too small to import `catalog` while the stored catalog is loaded. */
 export function checkRoom(file: string, catalog: CatalogData, stored: CatalogData): void {
   const heldBytes = importBytes(stored)
   if (!mayFitImported(catalog, heldBytes, heapBytes))
@@ -45,7 +48,8 @@ function unreadable(file: string, cause: Error): AdServerError {
 /** Parses in a thread with the same heap limit, so that a full heap ends only that thread. */
 function parseInWorker(file: string, bytes: Buffer, heldBytes: number): Promise<CatalogData> {
   const script = new URL('../../dist/catalog/catalog-worker.js', import.meta.url)
-  // The program's preloads stay out of the thread. V8's flags apply to the whole process.
+  // Clear `execArgv` and `env`, so that the worker does not load preloaded modules. V8 flags still apply, being
+  // process-wide.
   const worker = new Worker(script, {
     workerData: { file, bytes, heldBytes },
     execArgv: [],
@@ -69,7 +73,7 @@ export function parseCatalog(file: string, pasted: string, heldBytes = 0): Catal
   try {
     return parseExactly(file, text, heldBytes)
   } catch (error) {
-    // Paste marks are removed only after a failure, so that a valid file keeps its meaning.
+    // Strip JavaScript comments and no-break spaces only after parsing fails, so that a valid file keeps its meaning.
     const cleaned = withoutPasteMarks(text)
     if (cleaned === text) throw error
     return parseExactly(file, cleaned, heldBytes)
@@ -86,7 +90,7 @@ function parseExactly(file: string, text: string, heldBytes: number): CatalogDat
     })
     throw new AdServerError('INVALID_SCENARIO', lines.join('\n'))
   }
-  // A tab also causes errors in earlier lines, so its own error is reported first.
+  // Prefer a tab-indentation error, because a tab also causes misleading errors on earlier lines.
   const syntax = document.errors.find(({ code }) => code === 'TAB_AS_INDENT') ?? document.errors[0]
   const fence = syntax ? text.search(/^(```|~~~)/m) : -1
   if (fence >= 0)
@@ -110,7 +114,7 @@ function parseExactly(file: string, text: string, heldBytes: number): CatalogDat
       anchors.add(node.anchor)
       const field = String(path.findLast(isPair)?.key)
       const { value, source = '' } = node
-      // An id keeps its spelling: 007 is not 7.
+      // Keep ids and names as written, so that `007` does not become 7.
       if (role === 'key' || /Id$|^(name|categories|siteAllowlist)$/.test(field)) {
         if (typeof value === 'number' || typeof value === 'boolean') node.value = source
       } else if (/Micros/.test(field) && /^\d{1,3}\.\d+$/.test(source) && value !== 0) {

@@ -14,23 +14,22 @@ export interface Version {
   readonly catalog: CatalogData
 }
 
-/** The next version of the catalog. */
 export interface Edit {
   readonly catalog: CatalogData
-  /** The ids of the takedowns that this version includes. */
+  /** The ids of the takedowns (pauses and removals) that this version includes. */
   readonly takedowns?: readonly string[]
   readonly fileTakedowns?: Head['fileTakedowns']
   readonly retired?: Head['retired']
   readonly imported?: Omit<Imported, 'parts'> & { readonly file: CatalogData }
 }
 
-/** Returns the next version, or undefined for no change. `readImport` reads the last imported file. */
+/** Computes the catalog's next version, or undefined for no change. `readImport` reads the last imported file. */
 export type Editor = (
   from: Version,
   readImport: () => Promise<CatalogData>,
 ) => Promise<Edit | undefined> | Edit | undefined
 
-/** Reads and writes whole catalogs through the catalog entity, and keeps the latest one that it has seen. */
+/** Reads and writes whole catalogs through the catalog entity, and caches the latest version. */
 export class CatalogStore {
   latest: Version | undefined
   readonly #ref: CatalogRef
@@ -66,7 +65,7 @@ export class CatalogStore {
     return this.#read(this.#clock.monotonicMs() + timeoutMs)
   }
 
-  /** Commits the result of `edit`, and runs it again if another node has committed first. */
+  /** Commits the result of `edit`, rerunning `edit` if another node has committed first. */
   write(timeoutMs: number, edit: Editor): Promise<void> {
     const deadline = this.#clock.monotonicMs() + timeoutMs
     const attempts = async (): Promise<void> => {
@@ -77,7 +76,7 @@ export class CatalogStore {
       }
     }
     this.#writes++
-    // The writes of one node take turns, so that they do not undo each other's work.
+    // Serialize this node's writes, so that they do not conflict with each other.
     const written = this.#turn.then(attempts).catch((error: unknown) => {
       if (isOldOwner(error)) refuseUntilUpgraded()
       throw error
@@ -92,13 +91,16 @@ export class CatalogStore {
       if (head === undefined || head.revision <= this.revision) return this.latest as Version
       if (head.catalog) return this.#keep({ head, catalog: gunzipped(head.catalog) })
       const parts = await this.#fetch(head.parts ?? [], deadline)
-      // A concurrent read may have finished first, and a second copy may not fit in the heap.
+      // Skip building the catalog if a concurrent read already has, because a second copy may not fit in the heap.
       if (head.revision <= this.revision) return this.latest as Version
       if (parts !== undefined) return this.#keep({ head, catalog: fromParts(parts) })
     }
   }
 
-  /** Reads the last imported file. If a later import has replaced it, the caller's edit cannot commit. */
+  /**
+   * Reads the last imported file. Returns an empty catalog if a later import has replaced it; the caller's commit then
+   * fails anyway.
+   */
   async #readImport({ imported }: Head, deadline: number): Promise<CatalogData> {
     if (imported !== undefined)
       return fromParts((await this.#fetch(imported.parts, deadline)) ?? [])
@@ -147,7 +149,6 @@ export class CatalogStore {
       })
   }
 
-  /** Fetches the parts, or returns undefined if one has been deleted meanwhile. */
   async #fetch(keys: readonly string[], deadline: number): Promise<PackedPart[] | undefined> {
     const parts = await inGroups(keys, async (key) => {
       const part = this.#parts.get(key) ?? pack(await this.#entity(deadline).part(key))
@@ -177,8 +178,8 @@ export class CatalogStore {
 }
 
 /**
- * Splits `after` into parts and lists the removed items. As a separate function, it frees the validated copy before the
- * parts are sent.
+ * Splits `after` into parts and lists the removed items. This is a separate function so that `after` can be
+ * garbage-collected before the parts are sent.
  */
 function compared(
   before: CatalogData,

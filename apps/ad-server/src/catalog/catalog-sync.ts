@@ -19,11 +19,11 @@ interface SyncedNode {
   readonly copies: NodeCopies
   moment(): { readonly clockMs: number }
   load(data: CatalogData, retired: readonly Retired[]): void
-  /** Starts to remove the ads that the catalog no longer allows. */
+  /** Starts removing from the ad index the ads that the catalog disallows. */
   removeFromIndex(): void
 }
 
-/** Keeps this node's catalog equal to the stored one, less the pending takedowns. */
+/** Keeps this node's catalog equal to the stored one, with pending takedowns (pauses and removals) applied. */
 export class CatalogSync {
   readonly #node: SyncedNode
   readonly #store: CatalogStore
@@ -40,11 +40,10 @@ export class CatalogSync {
     )
   }
 
-  /** Starts to follow the stored catalog and the takedowns. */
   follow(client: CatalogClient): void {
     const [{ system, takedowns, copies }, store] = [this.#node, this.#store]
     takedowns.follow(() => this.#load())
-    // A watch yields the current revision and then each newer one, and lasts through failovers.
+    // `watch` yields the current revision and then each newer one, and survives failovers.
     keepRunning(system, 'follow-the-catalog', async () => {
       for await (const revision of client.watch('main').revision())
         if (revision > store.revision) await store.read(60_000)
@@ -54,13 +53,13 @@ export class CatalogSync {
     followOldOwner(system, copies, store)
   }
 
-  /** Loads the catalog when the node starts, with the changes of its file. */
+  /** Loads the stored catalog at startup, and imports the node's catalog file, if any. */
   async open(
     file: CatalogData | undefined,
     isRestart: boolean,
     checkRoom?: (file: CatalogData, stored: CatalogData) => Promise<void>,
   ): Promise<void> {
-    // Hashing needs heap, so it runs before the stored catalog is loaded.
+    // Hash the file before loading the stored catalog, to lower peak heap use.
     const id = file === undefined ? '' : fileId(file)
     const { head, catalog } = await this.#store.read(START_MS)
     if (file === undefined) return
@@ -72,7 +71,7 @@ export class CatalogSync {
       )
   }
 
-  /** Catches up with every confirmed change. A node that is cut off keeps its last copy. */
+  /** Fetches all confirmed catalog changes. If that fails, as in a partition, the node keeps its current catalog. */
   async refresh(): Promise<void> {
     await Promise.allSettled([this.#store.read(1_000), this.#node.takedowns.readConfirmed()])
   }
@@ -87,7 +86,7 @@ export class CatalogSync {
     const { name: node, system, takedowns } = this.#node
     await takedowns.readConfirmed()
     await this.#write(timeoutMs, async (from, readImport) => {
-      // Checked first, because `readImport` makes another copy of the catalog.
+      // Detect an unchanged file before calling `readImport`, which makes another copy of the catalog.
       if (isRestart && isSettled(from.head, id, node)) return undefined
       const edit = importEdit(from, await readImport(), { file, node, isRestart })
       if (edit === 'Outdated') system.log.warn({}, OUTDATED)
@@ -108,10 +107,10 @@ export class CatalogSync {
 
   /** Pauses or removes an item. Throws UNCONFIRMED unless a majority of the nodes has stopped serving it. */
   async takeDown(takedown: Change): Promise<void> {
-    // Only an item that this node does not know yet has to wait for the catalog entity.
+    // Wait for a catalog refresh only if this node does not know the item yet.
     if (!hasItem(this.#store.catalog, takedown)) await this.refresh()
     itemOf(this.#store.catalog, takedown)
-    // The takedown is the fence that stops the ads, so the reply need not wait until they have left the index.
+    // The takedown alone stops the ads from being served, so the reply need not wait for their removal from the index.
     const confirmed = this.#node.takedowns.add(takedown)
     this.#node.removeFromIndex()
     await confirmed
@@ -131,7 +130,7 @@ export class CatalogSync {
       await this.#write(timeoutMs, () => undefined)
   }
 
-  /** Writes the pending takedowns and then `edit`, so that a resume always follows its pause. */
+  /** Applies the pending takedowns and then `edit` in one write, so that a resume is never ordered before its pause. */
   #write(timeoutMs: number, edit: Editor): Promise<void> {
     return this.#store.write(timeoutMs, async ({ head, catalog: stored }, readImport) => {
       const takedowns = [...this.#node.takedowns.pending.keys()]

@@ -1,6 +1,6 @@
 /**
- * Parses a large catalog file. Its last message holds the heap limit and the outcome: the catalog, or the text of a
- * refusal. It sends a refusal before each step that may fill the heap.
+ * The worker that parses a large catalog file. Its last message holds the heap limit, and the catalog or an error
+ * message. Before each step that may exhaust the heap, it sends the error to report if it crashes.
  */
 import { parentPort, workerData } from 'node:worker_threads'
 import { AdServerError } from '../errors.ts'
@@ -23,9 +23,10 @@ const { file, bytes, heldBytes } = workerData as {
   bytes: Uint8Array
   heldBytes: number
 }
-// Node.js keeps a large decoded text outside the heap, unlike a text that is sent to a thread.
+// Decode the text in the worker: Node.js keeps a large decoded string off the heap, but not a string sent from another
+// thread.
 const text = decodeText(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))
-// A small file goes to the YAML parser, which also refuses duplicate keys and ambiguous amounts.
+// Use `JSON.parse` only for large files, because the YAML parser also rejects duplicate keys and ambiguous amounts.
 const isLargeJson = text.length > 100_000 && /^\s*[{[]/.test(text)
 // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a port has no origin
 const send = (outcome: CatalogData | string): void => parentPort?.postMessage([outcome, HEAP_BYTES])
@@ -33,7 +34,8 @@ const send = (outcome: CatalogData | string): void => parentPort?.postMessage([o
 function parse(): void {
   send(`${file}: ${importRefusal(heldBytes)}`)
   if (isLargeJson && !mayFitAsJson(text)) return
-  // The YAML parser needs far more time and memory, but it is lenient and finds the line.
+  // Try strict JSON first. The YAML fallback needs far more time and memory, but it is lenient and reports line
+  // numbers.
   const json = isLargeJson ? parseJson() : []
   if (json === 'TooLarge') return
   if (!Array.isArray(json)) return send(json)
@@ -44,7 +46,7 @@ function parse(): void {
   if (mayFitAsYaml(withoutFence(text))) send(parseCatalog(file, text, heldBytes))
 }
 
-/** Returns the catalog, or the problems of the text as strict JSON. */
+/** Parses the text as strict JSON. Returns the catalog, its error messages, or 'TooLarge'. */
 function parseJson(): CatalogData | string[] | 'TooLarge' {
   try {
     const input: unknown = JSON.parse(text)

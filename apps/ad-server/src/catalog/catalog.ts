@@ -8,11 +8,10 @@ import type { Retired } from './retired.ts'
 
 export interface CatalogCampaign {
   readonly campaign: CampaignData
-  /** A hash of the campaign's configuration. */
   readonly hash: number
 }
 
-/** Hashes of a site's auction inputs. `site` is undefined if the catalog lacks the site. */
+/** Hashes of a site's auction inputs: the site itself (undefined if not in the catalog) and all campaigns. */
 export interface CatalogHashes {
   readonly site: number | undefined
   readonly campaigns: number
@@ -75,7 +74,7 @@ export class Catalog {
     return { site: this.#sites.get(siteId)?.hash, campaigns: this.#campaignsHash }
   }
 
-  /** Replaces everything with a validated catalog, and calls the listeners. */
+  /** Replaces the catalog with `data`, which must be validated, and calls the listeners. */
   load(data: CatalogData, retired: readonly Retired[] = []): void {
     this.data = data
     for (const map of [this.#campaigns, this.#creatives, this.#sites, this.#retired]) map.clear()
@@ -108,8 +107,8 @@ export class Catalog {
   }
 
   /**
-   * Returns whether the catalog still allows a candidate in this slot. This enforces takedowns even if the index is
-   * stale.
+   * Returns whether the catalog still allows a candidate ad in this slot. This enforces pauses and removals even if the
+   * ad index is stale.
    */
   allows(siteId: string, slotId: string, view: Candidate): boolean {
     const ad = this.#creatives.get(view.creativeId)

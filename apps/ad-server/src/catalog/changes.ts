@@ -22,7 +22,6 @@ export function itemsOf(catalog: CatalogData, target: Omit<Target, 'id'>): Item[
   return listsOf(catalog, target).flat()
 }
 
-/** Finds an item, or throws NOT_FOUND. */
 export function itemOf(catalog: CatalogData, target: Target): Item {
   const item = itemsOf(catalog, target).find((each) => each[KINDS[target.kind].key] === target.id)
   if (item !== undefined) return item
@@ -40,7 +39,7 @@ export function hasItem(catalog: CatalogData, target: Target): boolean {
   }
 }
 
-/** Changes `catalog` in place. Anything but a takedown has to pass `validated` afterwards. */
+/** Applies `change` to `catalog` in place. Unless it is a pause or removal, check the result with `validated`. */
 export function applyChange(catalog: CatalogData, change: Change): void {
   const { op, kind, parent = '', value = {} } = change
   const lists = listsOf(catalog, change)
@@ -60,7 +59,8 @@ export function applyChange(catalog: CatalogData, change: Change): void {
     for (const list of lists) if (list.includes(item)) list.splice(list.indexOf(item), 1)
     return
   }
-  // The old hourly bids or MIME type would override or contradict the new value.
+  // Drop the old hourly bids on a new bid, and the old MIME type on a new asset, since they would override or
+  // contradict it.
   if ('maxCpmMicros' in value) delete item['cpmMicrosByHour']
   if ('assetUrl' in value) delete item['mime']
   for (const [field, each] of Object.entries(value)) {
@@ -69,7 +69,7 @@ export function applyChange(catalog: CatalogData, change: Change): void {
   }
 }
 
-/** Applies a takedown, unless its item is already gone. */
+/** Applies a pause or removal, unless its item is already gone. */
 export function applyTakedown(catalog: CatalogData, takedown: Change): void {
   try {
     applyChange(catalog, takedown)
@@ -85,12 +85,11 @@ export function validated(catalog: unknown): CatalogData {
   throw new UserError('CONFLICT', error.issues.slice(0, 3).map(describeIssue).join('; '))
 }
 
-/** Returns an item's name, which is unique in the catalog. */
+/** Returns a name for an item that is unique in the catalog. */
 export function nameOf({ kind, parent, id }: Target): string {
   return `${kind}|${kind === 'campaign' || kind === 'site' ? undefined : parent}|${id}`
 }
 
-/** Returns every item, by its name. */
 export function targetsOf({ campaigns, sites }: CatalogData): Map<string, Target> {
   const targets = new Map<string, Target>()
   const add = (kind: Kind, id: string, parent?: string): unknown =>
@@ -109,7 +108,10 @@ export function targetsOf({ campaigns, sites }: CatalogData): Map<string, Target
   return targets
 }
 
-/** Returns the hashed names of the items that `after` lacks, without the children of a removed parent. */
+/**
+ * Returns the hashed names of the items in `before` but not in `after`, omitting those whose campaign or site was
+ * removed too.
+ */
 export function removedItems(before: CatalogData, after: CatalogData): string[] {
   const kept = targetsOf(after)
   const hasParent = ({ kind, parent }: Target): boolean =>

@@ -1,6 +1,6 @@
 /**
- * Finds files that cannot fit in the heap, before the work that would fill it. The costs of parsing were measured on
- * Node.js 20 and 26, and those of an import on Node.js 20.
+ * Estimates whether a catalog file fits in the heap before processing it. The parsing costs were measured on Node.js 20
+ * and 26, and the import costs on Node.js 20.
  */
 import { getHeapStatistics } from 'node:v8'
 import { resourceLimits } from 'node:worker_threads'
@@ -15,11 +15,12 @@ export function mayFitAsJson(text: string, heapBytes: number = HEAP_BYTES): bool
 }
 
 /**
- * Estimates from the tokens whether the YAML parser fits in the heap. For 23 layouts, the estimate is 80 to 100 % of
- * the real size. The length of a comment or unquoted string costs nothing, since they refer to the text.
+ * Estimates from the text's tokens whether parsing it as YAML fits in the heap. On 23 measured file layouts, the
+ * estimate was 80 to 100% of the real use. The length of comments and unquoted strings is ignored, since they share the
+ * text's memory.
  */
 export function mayFitAsYaml(text: string, heapBytes: number = HEAP_BYTES): boolean {
-  // V8 gives up slightly before the heap is full.
+  // Add a margin, because V8 runs out of memory slightly before the heap is full.
   let bytes = CODE_BYTES + Math.min(heapBytes / 25, 10_000_000)
   let previous = ''
   let indicator = ''
@@ -33,7 +34,8 @@ export function mayFitAsYaml(text: string, heapBytes: number = HEAP_BYTES): bool
       if (indicator === ',' && token === ',') bytes += FLOW_ITEM_BYTES
       indicator = token
     }
-    // The parser builds a double-quoted string piece by piece, and V8 keeps the pieces from the 13th on.
+    // The parser builds a double-quoted string by appending characters, and V8 allocates a rope node for each one from
+    // the 13th on.
     if (type === 'double-quoted-scalar' && token.length > 14)
       bytes += PIECE_BYTES * (token.replaceAll(/\\[uUx]\w+|\\.|\s+/g, '.').length - 14)
     if (bytes > heapBytes) return false
@@ -41,7 +43,7 @@ export function mayFitAsYaml(text: string, heapBytes: number = HEAP_BYTES): bool
   return true
 }
 
-/** Whether a node that holds `heldBytes` of an earlier catalog may be able to import a parsed file. */
+/** Estimates whether importing a parsed file fits in the heap while the current catalog occupies `heldBytes`. */
 export function mayFitImported(
   input: unknown,
   heldBytes = 0,
@@ -51,8 +53,8 @@ export function mayFitImported(
 }
 
 /**
- * Estimates the heap that the copies of a catalog take during an import. Items and texts count once for each YAML alias
- * that leads to them, so counting ends at `bytesMax`.
+ * Estimates the heap bytes that a catalog's copies take during an import. Counting stops at `bytesMax`, because YAML
+ * aliases can repeat the same items a huge number of times.
  */
 export function importBytes(input: unknown, bytesMax: number = HEAP_BYTES): number {
   let bytes = 0
@@ -68,33 +70,39 @@ export function importBytes(input: unknown, bytesMax: number = HEAP_BYTES): numb
   return bytes
 }
 
-/** Returns whether a site's pages have slots. Its own `slots` then only repeat them, as in `GET /sites`. */
+/**
+ * Returns whether a site's pages have slots. If so, the site's own `slots` list is taken to repeat them, as in `GET
+ * /sites`.
+ */
 function hasSlotsOnPages({ pages }: Record<string, unknown>): boolean {
   return Array.isArray(pages) && pages.some((page) => page?.slots?.length > 0)
 }
 
-/** Returns the error message for a catalog that `mayFitImported` refuses. */
 export function importRefusal(heldBytes: number, heapBytes: number = HEAP_BYTES): string {
   const beside = heldBytes > heapBytes / 100 ? 'beside the current one, ' : ''
   return heapRefusal(`${beside}the catalog is too large`, 'remove items', heapBytes)
 }
 
-/** Completes an error message with the heap limit, and how to raise it. */
 export function heapRefusal(problem: string, cure: string, heapBytes: number = HEAP_BYTES): string {
   const mb = Math.round(heapBytes / 2 ** 20)
   return `${problem} for a heap of ${mb} MB; ${cure}, or raise the limit, as with NODE_OPTIONS=--max-old-space-size=${2 * mb}`
 }
 
-/** The old generation's limit. V8's limit includes the young generation, whose size only a worker knows. */
+/**
+ * V8's old-generation limit, in bytes. `heap_size_limit` includes the young generation, whose size is known only in a
+ * worker.
+ */
 export const HEAP_BYTES: number =
   getHeapStatistics().heap_size_limit - (resourceLimits.maxYoungGenerationSizeMb ?? 0) * 2 ** 20
-/** The heap that a node uses before reading its catalog. */
+/** The heap bytes that a node uses at startup, before it reads its catalog. */
 const CODE_BYTES = 20_000_000
-/** The heap of a running node without a catalog. */
+/** The heap bytes of a fully started node with an empty catalog. */
 const NODE_BYTES = 27_000_000
 const OBJECT_BYTES = 400
 const LIST_BYTES = 32
-/** Bytes for each item. They are below what release 0.9.0 needs, so every catalog that it can import passes. */
+/**
+ * Heap bytes per item. They are below what release 0.9.0 needs, so that no catalog that release can import is rejected.
+ */
 const ITEM_BYTES = new Map(Object.entries({ creatives: 985, sites: 1_280, pages: 865, slots: 545 }))
 const CHARACTER_BYTES = 4.5
 const TOKEN_BYTES = new Map<CST.TokenType | null, number>([

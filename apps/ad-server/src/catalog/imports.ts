@@ -1,4 +1,4 @@
-/** Computes the changes of a catalog import. Pure. */
+/** Pure functions that compute the changes made by importing a catalog file. */
 import { isDeepStrictEqual } from 'node:util'
 import type { CatalogData } from './catalog-data.ts'
 import type { FileTakedown, Head } from './catalog-entity.ts'
@@ -17,7 +17,6 @@ import { KINDS } from './schema.ts'
 
 export interface Import {
   readonly file: CatalogData
-  /** The name of the importing node. */
   readonly node: string
   /** Whether the node is starting, in which case its file may be outdated. */
   readonly isRestart: boolean
@@ -25,7 +24,10 @@ export interface Import {
 
 export const fileId = (file: CatalogData): string => digest(JSON.stringify(file))
 
-/** Returns true if the last import was of this file, and `node` has made no takedown through a reload. */
+/**
+ * Returns whether a startup import can be skipped: file `id` was the last one imported, and no reload on `node` has
+ * paused or removed an item.
+ */
 export function isSettled(
   { imported, fileTakedowns = [] }: Head,
   id: string,
@@ -47,7 +49,8 @@ export function importEdit(
   const hasReloaded = [...fileTakedowns.values()].includes(node)
   const isLatest = id === files.at(-1)
   if (isRestart && isLatest && !hasReloaded) return 'Unchanged'
-  // On the node that made the last import, an earlier file can only be an edit that was reverted.
+  // A previously imported file is outdated, except on the node that made the last import, where it means that the user
+  // reverted an edit.
   if (isRestart && !isLatest && files.includes(id) && head.imported?.node !== node)
     return 'Outdated'
   const paused = new Set(pausedIn(catalog))
@@ -56,7 +59,7 @@ export function importEdit(
   const next = isRestart ? keepingTakedowns(file, previous, { head, catalog }, mustStay) : file
   if (isLatest && isDeepStrictEqual(next, previous)) return 'Unchanged'
   const result = merged(previous, next, catalog) as CatalogData
-  // A campaign that was paused already keeps the origin of that pause.
+  // Record the pauses and removals that this file made. A campaign that was already paused keeps its recorded origin.
   for (const item of [...pausedIn(result), ...removedItems(catalog, result)])
     if (!paused.has(item)) fileTakedowns.set(item, isRestart ? null : node)
   return {
@@ -70,27 +73,30 @@ export function importEdit(
   }
 }
 
-/** Returns the takedowns that only a file has made, without those that the API has `pending`. */
+/** Returns the pauses and removals made by a catalog file, except those that a `pending` API takedown repeats. */
 export function fileTakedownsOf(
   head: Head,
   stored: CatalogData,
   pending: Iterable<Target>,
 ): FileTakedown[] {
   const byApi = new Set(Array.from(pending, (target) => digest(nameOf(target))))
-  // Earlier releases stored no origin of takedowns. A file is assumed only if the API has made none.
+  // Earlier releases did not record the origin of pauses and removals. Attribute them to a file only if the API has
+  // made none.
   const inferred = head.takedowns.length > 0 ? [] : [...pausedIn(stored), ...(head.removed ?? [])]
   const all = head.fileTakedowns ?? inferred.map((item): FileTakedown => [item, null])
   return all.filter(([item]) => !byApi.has(item))
 }
 
-/** Returns the hashed names of the paused campaigns. */
 function pausedIn({ campaigns }: CatalogData): string[] {
   return campaigns
     .filter(({ status }) => status === 'Paused')
     .map(({ campaignId: id }) => digest(nameOf({ kind: 'campaign', id })))
 }
 
-/** Returns `file` with the takedowns that must stay applied to it. A later reload of the original still undoes them. */
+/**
+ * Returns `file` with the pauses and removals that must survive a restart applied to it. Reloading the unmodified file
+ * still undoes them.
+ */
 function keepingTakedowns(
   file: CatalogData,
   previous: CatalogData,
@@ -101,7 +107,8 @@ function keepingTakedowns(
   const removed = new Set(head.removed)
   const known = new Set([...targetsOf(previous).keys(), ...targetsOf(catalog).keys()])
   const [wasPaused, isPaused] = [new Set(pausedIn(previous)), new Set(pausedIn(catalog))]
-  // The merge treats a slot that has moved to another page as new.
+  // `merged` treats a slot that the file moved to another page as new, which could restore a removed slot. So do not
+  // count it as known.
   const existing = targetsOf(catalog)
   for (const [name, { kind }] of targetsOf(merged(previous, file, catalog) as CatalogData))
     if (kind === 'slot' && !existing.has(name)) known.delete(name)
@@ -119,8 +126,8 @@ function keepingTakedowns(
 }
 
 /**
- * A three-way merge: applies to `current` what differs between the previous import and the next one.
- * So new bids in a file do not undo a pause, and an item that was removed stays removed.
+ * Performs a three-way merge: applies to `current` the differences between the previous imported file and the next. So
+ * changing a bid in the file does not undo a pause, and a removed item stays removed.
  */
 function merged(previous: unknown, next: unknown, current: unknown, field = ''): unknown {
   if (isDeepStrictEqual(previous, next)) return current
@@ -135,7 +142,8 @@ function merged(previous: unknown, next: unknown, current: unknown, field = ''):
         : ((value ?? []) as Item[]).map((item) => [item[key] as string, item]),
     )
   const [before, after, now] = [byName(previous), byName(next), byName(current)]
-  // `Active` is the default, so a file that lists an existing campaign for the first time must not resume it.
+  // Assume a previous status of `Active` (the default), so that a file that first lists an existing, paused campaign
+  // does not resume it.
   if (key === undefined && !before.has('status') && after.has('status'))
     before.set('status', 'Active')
   const entries = [...new Set([...now.keys(), ...after.keys()])]

@@ -26,7 +26,10 @@ export function refuseUntilUpgraded(): never {
   )
 }
 
-/** Polls the revisions that nodes announce, because a catalog entity on 0.2 cannot be watched. */
+/**
+ * Fetches the catalog when a node announces a newer revision, because a catalog entity on release 0.2 cannot be
+ * watched.
+ */
 export function followOldOwner(system: ActorSystem, copies: NodeCopies, store: Store): void {
   keepRunning(system, 'fetch-the-catalog', async () => {
     if (store.latest?.head.catalog && copies.list().some((each) => each.revision > store.revision))
@@ -34,7 +37,10 @@ export function followOldOwner(system: ActorSystem, copies: NodeCopies, store: S
   })
 }
 
-/** Imports the file now, or in the background once all nodes are upgraded, so that the node can start meanwhile. */
+/**
+ * Imports the file now if possible. Otherwise retries in the background until all nodes are upgraded, so that the node
+ * can start.
+ */
 export async function importAfterUpgrade(
   system: ActorSystem,
   store: Store,
@@ -49,7 +55,7 @@ export async function importAfterUpgrade(
   await attempt().catch((error: unknown) => {
     if (!isDue) throw error
     keepRunning(system, 'import-the-catalog-file', async () => {
-      // Any other import, finished or under way, is newer than this file.
+      // Skip this file if another import has finished or may be in progress, because that import is newer.
       if (!isDue || store.isWriting || store.latest?.head.imported) return
       isDue = false
       await attempt()

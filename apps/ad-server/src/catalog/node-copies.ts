@@ -17,14 +17,13 @@ export interface NodeCopy {
   readonly name: string
   readonly revision: number
   readonly pendingTakedowns: number
-  /** The number of its ServeIndex entries, by `advertiser|campaign`. */
+  /** The number of the node's ad index entries, by `advertiser|campaign`. */
   readonly entries: Readonly<Record<string, number>>
 }
 
-/** Each node's summary, by node uid. */
 const KEY = LWWMapKey.create<string, NodeCopy>('node-copies')
 
-/** Tells all nodes which catalog and index entries each of them has. */
+/** Shares each node's catalog revision and ad index entry counts with all nodes. */
 export class NodeCopies {
   readonly #node: CopyingNode
   #announced = ''
@@ -45,7 +44,10 @@ export class NodeCopies {
       .toSorted((a, b) => (a.name < b.name ? -1 : 1))
   }
 
-  /** Publishes this node's summary, and forgets the takedowns that every member has stored. */
+  /**
+   * Publishes this node's summary. Once all members have this catalog revision, also drops its takedowns from the
+   * replicated map.
+   */
   async announce(revision: number): Promise<void> {
     const { name, cluster, data, flat, takedowns, isReady } = this.#node
     if (!isReady) return

@@ -1,4 +1,7 @@
-/** Cuts a catalog into rows. A row's key is the hash of its content, so a change writes and fetches only its own rows. */
+/**
+ * Splits a catalog into stored parts. A part's key is the hash of its content, so a change writes and fetches only the
+ * parts that differ.
+ */
 import { hash } from 'node:crypto'
 import { UserError } from 'troupe'
 import type { CatalogData } from './catalog-data.ts'
@@ -11,7 +14,7 @@ export type Part = readonly Entry[]
 
 type Entry = readonly [list: 'catalog' | 'campaigns' | 'creatives' | 'sites' | 'pages', item: Item]
 
-/** A part as JSON in UTF-8, which stays outside the heap. */
+/** A catalog part as UTF-8 JSON. A `Buffer` keeps it off the heap. */
 export type PackedPart = Buffer
 
 export function pack(part: Part | undefined): PackedPart | undefined {
@@ -22,7 +25,7 @@ export function unpack(part: PackedPart): Part {
   return JSON.parse(part.toString()) as Part
 }
 
-/** Returns the parts in order. Throws TOO_LARGE. */
+/** Splits a catalog into ordered parts. Throws TOO_LARGE if it exceeds a size limit. */
 export function toParts(catalog: CatalogData): [key: string, part: PackedPart][] {
   const parts: [string, PackedPart][] = []
   let texts: string[] = []
@@ -36,7 +39,7 @@ export function toParts(catalog: CatalogData): [key: string, part: PackedPart][]
     const text = JSON.stringify(entry)
     const size = Buffer.byteLength(text)
     if (size > ITEM_BYTES_MAX) throw tooLarge(`"${id.slice(0, 100)}" would exceed 900 kB`)
-    // The ids decide where a part begins, so an insertion does not shift the later parts.
+    // Choose part boundaries by id hash, so that inserting an item does not change the later parts.
     if (fnv1a32(id) % ITEMS_MEAN === 0 || bytes + size > PART_BYTES) close()
     texts.push(text)
     bytes += size
@@ -92,8 +95,8 @@ const PARENTS = {
 } as const
 const ITEMS_MEAN = 64
 const PART_BYTES = 200_000
-/** An item's size limit, since its part must fit in one call. */
+/** An item's size limit, since the part that holds it must fit in one entity call. */
 const ITEM_BYTES_MAX = 900_000
-/** The limit on parts, since one transaction may delete those of both a catalog and an import. */
+/** The most parts per catalog. One transaction may have to delete all parts of both a catalog and an imported file. */
 const PARTS_MAX = 4_000
 const BYTES_MAX = 64_000_000

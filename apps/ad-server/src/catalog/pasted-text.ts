@@ -1,4 +1,4 @@
-/** Removes marks that pasting leaves in a catalog, and that JSON and YAML reject. */
+/** Removes copy-and-paste artifacts, which JSON and YAML reject, from a catalog's text. */
 
 /** Removes a surrounding Markdown fence, keeping line numbers. */
 export function withoutFence(text: string): string {
@@ -15,7 +15,7 @@ export function withoutPasteMarks(text: string): string {
   return withoutComments(bare, isJson ? JSON_COMMENTS : YAML_COMMENTS)
 }
 
-/** Returns a hint if a refused line has a JavaScript comment or no-break space. */
+/** Returns a hint to append to a parse error if its line has a JavaScript comment or no-break space. */
 export function pasteHint(line: string): string {
   if (/\s\/[/*]\s/.test(line)) return '; in YAML, start a comment with #'
   return /[^\S \t]/.test(line) ? '; replace the no-break space in this line with a space' : ''
@@ -25,7 +25,7 @@ function withoutComments(text: string, comments: RegExp): string {
   return text.replaceAll(comments, (match, quoted?: string) => quoted ?? match.replaceAll(/./g, ''))
 }
 
-/** Matches quoted strings first, as group 1, so that their content can be kept. */
+/** Wraps a regex so that quoted strings match first, as group 1, and the caller can leave them unchanged. */
 function outsideQuotes({ source }: RegExp): RegExp {
   return new RegExp(String.raw`((?<!\w)(?:"(?:[^"\\\n]|\\.)*"|'[^'\n]*'))|${source}`, 'gm')
 }

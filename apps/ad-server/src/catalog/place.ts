@@ -1,7 +1,6 @@
 import { targets } from '../shared/campaign-record.ts'
 import type { CampaignData, CreativeData, PageData, SiteData, SlotData } from './catalog-data.ts'
 
-/** A slot with its site and page. */
 export interface Place {
   readonly siteId: string
   readonly page: PageData
@@ -20,7 +19,7 @@ export function placesOf({ siteId, pages, floorCpmMicros }: SiteData): Place[] {
   )
 }
 
-/** Whether a creative may be shown in a slot, with a bid for one category. */
+/** Returns whether a creative may be shown in a slot, given its bid for `category`. */
 export function admits(
   { siteId, page, slot, floorMicros }: Place,
   { campaign, creative }: { readonly campaign: CampaignData; readonly creative: CreativeData },

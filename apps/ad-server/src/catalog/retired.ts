@@ -1,12 +1,15 @@
-/** Remembers the campaign entities that have left the catalog, since their spend still counts. Pure. */
+/** Tracks the campaign entities that have left the catalog, since their spend still counts. */
 import { DAY_MS } from '../scenario-clock.ts'
 import { campaignEntityId } from '../shared/campaign-record.ts'
 import type { CatalogData } from './catalog-data.ts'
 
-/** The entity id of a campaign that was removed or changed advertiser, and the scenario time of that. */
+/** The entity id of a campaign that was removed or changed advertiser, and the scenario time when that happened. */
 export type Retired = readonly [entityId: string, atMs: number]
 
-/** Adds the entities that `after` lacks, and drops those that are listed again or have expired. */
+/**
+ * Updates the list of retired campaigns: adds those in `before` but not `after`, and drops those that are back in the
+ * catalog or have expired.
+ */
 export function retiredAfter(
   known: readonly Retired[] = [],
   before: CatalogData,
@@ -24,7 +27,10 @@ export function retiredAfter(
     .reverse()
 }
 
-/** Entries stay for two days, because a lease open at midnight is charged to the next day. */
+/** Retired campaigns are kept for two days, because a lease open at midnight is charged to the next day. */
 const KEPT_MS = 2 * DAY_MS
-/** The list's size limit, since the catalog's head must fit in one call. The oldest entries go first. */
+/**
+ * The size limit of the retired list, since it is sent with the catalog's `Head` in one call. The oldest entries are
+ * dropped first.
+ */
 const BYTES_MAX = 250_000

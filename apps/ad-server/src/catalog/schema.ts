@@ -56,7 +56,8 @@ const campaign = z.strictObject({
   advertiserId: id.max(100, 'expected at most 100 characters').default('house'),
   name: z
     .string()
-    // A regex check would enter the OpenAPI document, and validators outside JavaScript lack these character classes.
+    // Use `refine`, because `regex` would appear in the OpenAPI document, and non-JavaScript validators lack these
+    // character classes.
     .refine(
       (text) => /^[^\p{Cc}\p{Cs}\uFFFE\uFFFF]{1,200}$/u.test(text),
       'expected one line of up to 200 characters',
@@ -110,7 +111,7 @@ const storedSite = site
   .extend({ pages: z.array(storedPage), slots: z.array(storedSlot).optional() })
   .meta({ id: 'Site' })
 
-/** For each kind of item: the name of its id, and its schemas for a POST, a PATCH and a reply. */
+/** For each kind of catalog item: its id field, and its schemas for a POST, a PATCH and a reply. */
 export const KINDS = {
   campaign: {
     key: 'campaignId',
@@ -196,7 +197,7 @@ export const catalogSchema = z
     return catalog as CatalogData
   })
 
-/** The schema of a catalog file, whose allowlists may name only its own sites. */
+/** The schema of a catalog file. A `siteAllowlist` may name only sites in the same file. */
 const importSchema = catalogSchema.transform((catalog, context) => {
   const known = new Set(catalog.sites.map(({ siteId }) => siteId))
   catalog.campaigns.forEach(({ siteAllowlist }, i) => {
@@ -213,7 +214,8 @@ const importSchema = catalogSchema.transform((catalog, context) => {
 
 /** Validates a parsed file, and returns the catalog or its first issues. */
 export function checkImport(input: unknown): { data?: CatalogData; issues: z.core.$ZodIssue[] } {
-  // Zod collects every issue, and one in each row would fill the heap. So each item is first checked alone.
+  // Check items one at a time first and stop early, because Zod collects every issue, and an issue in every item could
+  // fill the heap.
   const issues: z.core.$ZodIssue[] = []
   const check = (schema: z.ZodType, item: Record<string, unknown>, path: PropertyKey[]): void => {
     const lists = LISTS.filter(([name]) => Array.isArray(item?.[name]))
@@ -230,7 +232,6 @@ export function checkImport(input: unknown): { data?: CatalogData; issues: z.cor
   return data ? { data, issues } : { issues: error.issues.slice(0, ISSUES_MAX) }
 }
 
-/** The name of each list of items, with the schema of an item. */
 const LISTS = Object.entries(KINDS).map(([kind, { create }]) => [`${kind}s`, create] as const)
 
 /** Formats an issue as `campaigns[2].maxCpmMicros: expected …`. */
@@ -260,7 +261,8 @@ function withAsset(input: z.output<typeof creative>) {
 }
 
 function withSlotsOnPages({ slots, ...rest }: z.output<typeof site>) {
-  // `GET /sites` lists each slot in both places, and its output is valid input.
+  // Skip slots that a page already lists: `GET /sites` lists each slot under both its site and its page, and its output
+  // must be valid input.
   const listed = new Set(rest.pages.flatMap((each) => each.slots.map((one) => JSON.stringify(one))))
   for (const { pageUrl, ...added } of slots) {
     if (listed.has(JSON.stringify(added))) continue

@@ -5,15 +5,14 @@ import type { CatalogData } from './catalog-data.ts'
 import { withMajority } from '../shared/majority.ts'
 import { applyTakedown, type Change } from './changes.ts'
 
-/** The replicated takedowns. The key is durable, so they outlive a downed node. */
+/** The replicated takedowns (pauses and removals). The key is durable, so they outlive a downed node. */
 const KEY = LWWMapKey.create<string, Change>('takedowns')
 
 /**
- * The pauses and removals that this node's stored catalog does not include yet. They are replicated data, so they take
- * effect on each node that they reach, without the catalog entity.
+ * The pauses and removals that this node's copy of the stored catalog does not include yet. They are replicated data,
+ * so they take effect on each node that they reach, even if the catalog entity is unavailable.
  */
 export class Takedowns {
-  /** The pending takedowns, by id. */
   readonly pending: Map<string, Change> = new Map()
   readonly #system: ActorSystem
   readonly #data: DistributedData
@@ -31,7 +30,7 @@ export class Takedowns {
     this.#read()
   }
 
-  /** Applies a takedown on this node at once. Rejects with UNCONFIRMED unless a majority has stored it. */
+  /** Applies a pause or removal on this node at once. Rejects with UNCONFIRMED unless a majority has stored it. */
   add(takedown: Change): Promise<void> {
     if (this.pending.size >= PENDING_MAX)
       throw new UserError('BUSY', `${PENDING_MAX} takedowns are waiting for the store; retry later`)
@@ -69,7 +68,10 @@ export class Takedowns {
     for (const id of ids) this.pending.delete(id)
   }
 
-  /** Removes stored takedowns from the replicated map. Call it when every member has this node's catalog. */
+  /**
+   * Removes from the replicated map the takedowns that the stored catalog includes. Call it once every member has that
+   * catalog revision.
+   */
   forgetStored(): void {
     const ids = [...(this.#data.read(KEY)?.keys() ?? [])].filter((id) => this.#stored.has(id))
     if (ids.length > 0) void this.#data.update(KEY, (map) => ids.forEach((id) => map.remove(id)))

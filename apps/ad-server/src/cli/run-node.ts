@@ -14,7 +14,7 @@ const VARIABLES = {
   data: 'TROUPE_STORE',
 }
 
-/** Runs `troupe start` on the app, after moving the app's own flags into the environment. */
+/** Runs `troupe start` on the ad server, after turning the ad server's own flags into environment variables. */
 export async function runNode(args: string[]): Promise<void> {
   const options = Object.fromEntries(
     Object.keys(VARIABLES).map((name) => [name, { type: 'string' } as const]),

@@ -2,12 +2,11 @@ import { parseArgs } from 'node:util'
 
 /** The parsed options of `npm start`. */
 export interface Config {
-  /** The number of node processes. */
   readonly nodes: number
   /** The first of `2 * nodes` consecutive ports: HTTP, then cluster, for each node. Default: free ports. */
   readonly basePort: number | undefined
   readonly pagePort: number
-  /** Whether `--page-port` was given. If not, a busy port falls back to the next. */
+  /** Whether `--page-port` was given. If not, the next free port replaces a busy default. */
   readonly isPagePortAsked: boolean
   /** The nodes' data folder. Default: a temporary folder, removed at exit. */
   readonly dataFolder: string | undefined
@@ -16,7 +15,7 @@ export interface Config {
   /** A JSON or YAML catalog, instead of the built-in scenario. */
   readonly catalogFile: string | undefined
   readonly adminToken: string | undefined
-  /** Page views per second, averaged over a scenario day. Each requests three slots. */
+  /** Page views per second, averaged over a scenario day. Each requests up to three slots. */
   readonly rate: number
   /** The ratio of scenario time to real time. */
   readonly speed: number
@@ -26,7 +25,6 @@ export interface Config {
   readonly json: boolean
   /** Whether to kill and restart a random node every few seconds. */
   readonly kill: boolean
-  /** The random seed for simulated visitors. */
   readonly seed: number
 }
 
@@ -35,7 +33,6 @@ export type Asked =
   | { readonly type: 'Help' }
   | { readonly type: 'Refused'; readonly reason: string }
 
-/** Parses the command line. On failure, `reason` is the error message. */
 export function parseArguments(args: readonly string[]): Asked {
   const options = optionsOf(args)
   if (typeof options === 'string') return refused(options)
@@ -176,7 +173,6 @@ function duration(text: string): number | string {
   return ms >= 1 && ms <= FOR_MAX_MS ? ms : 'must be a time such as 500ms, 20s or 5m'
 }
 
-/** The longest `--for` duration. */
 const FOR_MAX_MS = 24 * 3_600_000
 
 function refused(reason: string): Asked {

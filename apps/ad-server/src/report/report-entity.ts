@@ -6,7 +6,7 @@ export interface StoredLine extends ReportLine {
   readonly advertiserId: string
 }
 
-/** The campaign that sends a batch. A campaign that is created again may have another advertiser. */
+/** Identifies the campaign entity that sends a batch of charges. A re-created campaign may have another advertiser. */
 export interface Source {
   readonly advertiserId: string
   readonly incarnation: string

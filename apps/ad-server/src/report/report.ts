@@ -1,4 +1,3 @@
-/** Reads the reports of campaigns for a range of days. */
 import { stringify } from 'csv-stringify/sync'
 import { UserError } from 'troupe'
 import * as z from 'zod'
@@ -52,7 +51,6 @@ export async function readReport(
 ): Promise<Report> {
   const kept = new Set(columnsOf(groups))
   const keep = (column: keyof ReportRow, text: string): string => (kept.has(column) ? text : '')
-  /** The summed rows, by sort key. */
   const rows = new Map<string, ReportRow>()
   const add = (id: string, name: string, line: StoredLine): void => {
     const names = {

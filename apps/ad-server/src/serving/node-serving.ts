@@ -38,20 +38,23 @@ export interface NodeServingParts {
 }
 
 /**
- * The main thread's part of serving. It mirrors the catalog, index and campaign records into the serve table and shared
- * memory, and books both threads' ads to their leases.
+ * The main thread's part of ad serving. It mirrors the catalog, ad index and campaign records into the `ServeTable` and
+ * shared memory, and charges the main and serving threads' ads to their leases.
  */
 export class NodeServing {
   readonly parts: NodeServingParts
   readonly memory: SharedMemory = sharedMemory()
   readonly table: ServeTable = new ServeTable()
   readonly leases: Leases
-  /** Called during a catalog load, so that a takedown reaches the serving thread before it is confirmed. */
+  /**
+   * Called synchronously during a catalog load, so that a pause or removal reaches the serving thread before it is
+   * confirmed.
+   */
   onUpdate: ((update: CatalogUpdate) => void) | undefined
   readonly #writer: TableWriter
   readonly #cells: LeaseCells<Block>
   readonly #path: ServePath
-  /** Caches each slot's candidates by its index array, which is replaced on change. */
+  /** Caches each slot's candidates, keyed by its `FlatIndex` array, which is replaced on every change. */
   #candidates = new WeakMap<readonly ServeView[], Candidates>()
   #at: Moment
 
@@ -92,7 +95,7 @@ export class NodeServing {
     return this.#writer.candidatesOf(siteId, slotId, this.parts.index.read(siteId, slotId))
   }
 
-  /** Books the serving thread's ads, and reports failed payments to the leases. */
+  /** Charges the serving thread's ads to their leases, and reports failed payments to `leases`. */
   collect(): void {
     this.#at = this.parts.moment()
     this.parts.ring.drain(this.#book)

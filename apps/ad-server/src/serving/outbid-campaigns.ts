@@ -5,12 +5,15 @@ import { Row, type ServeTable, type TableCampaign } from './table/serve-table.ts
 
 /**
  * Finds fallback campaigns that lost a slot's auction. The index holds only the highest bids, so when those are all
- * paced or out of money, a request searches this node's catalog. A slot that is not full can need this too: takedowns
- * and late bids leave gaps during a store outage.
+ * throttled or out of budget, a request searches this node's catalog. Even a slot with few entries can need this,
+ * because removals and late bids leave gaps during a store outage.
  */
 export class OutbidCampaigns {
   readonly #table: ServeTable
-  /** The fewest campaigns that justify a search. Half a slot's capacity, since takedowns may follow an auction. */
+  /**
+   * The fewest eligible campaigns for which to search. It is half of `candidatesMax`, since some auction winners may
+   * have been removed since.
+   */
   readonly #crowd: number
   /** Active campaigns by creative size, highest bid first. */
   #bySize = new Map<string, TableCampaign[]>()

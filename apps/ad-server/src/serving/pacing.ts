@@ -1,7 +1,7 @@
 import { DAY_MS } from '../scenario-clock.ts'
 
 export interface PacingSettings {
-  /** How far a campaign may run ahead of its plan, as a share of its budget. */
+  /** How far a campaign may run ahead of its planned spend, as a share of its budget. */
   readonly lead: number
   /** Replaces pacing with a fixed probability of skipping a request. 0 turns pacing off. */
   readonly fixedThrottle?: number
@@ -10,13 +10,13 @@ export interface PacingSettings {
 export const defaultPacingSettings: PacingSettings = { lead: 0.02 }
 
 /**
- * Spreads each campaign's budget over its day. A campaign at or behind its plan takes part in every
- * request; the probability falls linearly to 0 as it gets `lead` ahead. The input is the cluster-wide
- * spend, so a restarted node has nothing to learn.
+ * Spreads each campaign's budget over its day. A campaign at or behind its planned spend bids on every request; the
+ * probability falls linearly to 0 as it gets `lead` ahead. Only the cluster-wide spend is used, so a restarted node
+ * needs no local history.
  */
 export class Pacing {
   readonly #settings: PacingSettings
-  /** The share of a day's traffic before each full hour. */
+  /** The cumulative share of a day's traffic at the start of each hour. */
   #before: readonly number[] = []
   #trafficByHour: readonly number[] | undefined
 

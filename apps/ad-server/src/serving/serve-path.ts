@@ -18,18 +18,21 @@ import {
 import type { Book } from './thread/ad-ring.ts'
 
 /**
- * Decides what a page shows, synchronously, from one thread's table and the shared memory. For each slot: read its
- * candidates, drop what is taken down or paced, sample, price, and pay from a lease. When a campaign cannot pay, the
- * next candidate is tried. A campaign is shown once on a page.
+ * Chooses a page's ads synchronously, from one thread's `ServeTable` and the shared memory. For each slot, it drops
+ * stopped or throttled campaigns, samples a winner, prices it, and pays from a budget lease. If a campaign cannot pay,
+ * the next candidate is tried. A campaign appears at most once per page.
  */
 export class ServePath {
   readonly #parts: ServeParts
   readonly #sampling: ThompsonSampling
   readonly #outbid: OutbidCampaigns
   readonly #pacing: Pacing
-  /** The pacing decision by campaign: the current request's number if admitted, or its negative if excluded. */
+  /**
+   * By campaign: `#request` if the campaign may bid on the current request, or `-#request` if not. Other values are
+   * stale.
+   */
   readonly #gates = new Float64Array(CAMPAIGNS_MAX)
-  /** Each sampled candidate's row offset, by position. */
+  /** Each candidate's row offset, by its position in `#sampling`. */
   readonly #offsets: number[] = []
   #request = 0
   #day = 0
@@ -97,7 +100,8 @@ export class ServePath {
       this.#sampling.clear()
       for (let row = 0; row < rows.length; row += Row.fields) {
         this.#draw(rows, row, rows[row + Row.cpmMicros] as number)
-        // A campaign without a lease triggers a lease request, so afterwards try only campaigns that have money.
+        // Trying a campaign that has no lease triggers a lease request. To limit those, later groups include only
+        // campaigns that already have money.
         mayAsk &&= this.#field(rows[row + Row.campaign] as number, Campaign.isRefused) === 1
       }
       return this.#fill(slot, rows, at)
@@ -110,7 +114,7 @@ export class ServePath {
     return group.length > 0 ? fill() : undefined
   }
 
-  /** Returns whether pacing admits a campaign, decided once per request. */
+  /** Returns whether a campaign's status and pacing let it bid, decided once per request. */
   #takesPart(campaign: number): boolean {
     const gates = this.#gates
     const request = this.#request
@@ -122,7 +126,7 @@ export class ServePath {
   #admit(campaign: number): boolean {
     const status = this.#field(campaign, Campaign.status)
     if (status !== Status.active) return status === Status.exhausted && this.#note('budget')
-    // Ignore yesterday's spend, which the record keeps after midnight during a store outage.
+    // Ignore yesterday's spend, which the campaign record still shows after midnight during a store outage.
     const isToday = this.#field(campaign, Campaign.day) >= this.#day
     const spentMicros =
       (isToday ? this.#field(campaign, Campaign.spentMicros) : 0) +
@@ -133,7 +137,7 @@ export class ServePath {
     return probability >= 1 || this.#parts.random.next() < probability || this.#note('paced')
   }
 
-  /** Returns the lower of the row's bid and the campaign's current bid, since rows can lag. */
+  /** Returns the lower of the auctioned bid and the campaign's current bid, since the auction may be outdated. */
   #bidOf(rows: Float64Array, row: number, campaign: number): number {
     return Math.min(rows[row + Row.cpmMicros] as number, this.#field(campaign, Campaign.cpmMicros))
   }
@@ -141,7 +145,7 @@ export class ServePath {
   #draw(rows: Float64Array, row: number, bidMicros: number): void {
     const { counts } = this.#parts.memory
     const at = 2 * ((rows[row + Row.creative] as number) & (CREATIVES_MAX - 1))
-    // Prefer the node's counts, which are fresher than the auction's.
+    // Prefer this node's live impression and click counts to those recorded at auction time.
     const isCounted = (counts[at] as number) > 0
     const position = this.#sampling.draw(
       (isCounted ? counts[at] : rows[row + Row.impressions]) as number,
@@ -229,11 +233,10 @@ export interface Moment {
 
 export interface ServedAd {
   readonly creative: TableCreative
-  /** The site's number in the serve table. */
   readonly site: number
   /** The version of the ad's index entry. */
   readonly version: number
-  /** The impression's id, which its beacon carries. */
+  /** A unique id for the ad. The first ad's id identifies the response in beacon tokens. */
   readonly requestId: string
   readonly clearingCpmMicros: number
   readonly amountMicros: number
@@ -244,12 +247,11 @@ export type Decision =
   | { readonly type: 'Served'; readonly ads: readonly (ServedAd | undefined)[] }
   | { readonly type: 'NoContent'; readonly reason: NoContentReason }
 
-/** Why a request got no ad. When several apply, the last one is reported. */
+/** Why a request got no ad. When several apply, the latest in this list is reported. */
 export const REASONS = ['noCandidates', 'floor', 'budget', 'paced', 'warmup', 'stalled'] as const
 
 export type NoContentReason = (typeof REASONS)[number]
 
-/** The serving settings that both threads share. */
 export interface ServeSettings {
   /** The id of this incarnation of the node. */
   readonly nodeId: string
@@ -261,6 +263,6 @@ export interface ServeParts extends ServeSettings {
   readonly table: ServeTable
   readonly memory: SharedMemory
   readonly random: Random
-  /** Records each ad after payment, before it is returned. */
+  /** Records each ad's spend after payment, before the ad is returned. */
   readonly book: Book
 }

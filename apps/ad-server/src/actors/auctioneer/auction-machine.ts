@@ -4,7 +4,7 @@ type State<Bids> =
   | { readonly type: 'Writing'; readonly pass: Pass<Bids>; repricedAt?: number }
   | { readonly type: 'Pausing'; readonly pass: Pass<Bids> }
 
-/** One pass over the site's pages. It can take several turns in the `AuctionQueue`. */
+/** One pass that writes an auction's results for each of the site's pages. It can span several `AuctionQueue` turns. */
 type Pass<Bids> = { kind: 'First' | 'FirstWithDeferred' | 'Second'; bids: Bids; pagesLeft: number }
 
 export type AuctionEvent<Bids> =
@@ -22,19 +22,26 @@ export type AuctionStep<Bids> =
   | { readonly type: 'UpdateCpm'; readonly campaignIds: readonly string[] }
 
 /**
- * Runs one site's auctions. It writes one page at a time, so that ad requests are served in between.
+ * The state machine for one site's auctions. It writes results one page at a time, so that ad requests are served in
+ * between.
  *
- * Hourly prices change every index entry, and at full speed those writes would delay heartbeats and lease requests. So
- * the first pass defers a page's prices if many changed. A second pass writes those, pausing after each page.
+ * The hourly price change affects every index entry, and writing them all at full speed would delay heartbeats and
+ * lease requests. So the first pass skips a page's price changes if there are many. A second pass writes them, pausing
+ * after each page.
  */
 export class AuctionMachine<Bids> {
   #state: State<Bids> = { type: 'Idle' }
-  /** The pending auction, which absorbs further triggers. It replaces an unfinished pass at the next turn. */
+  /**
+   * Set while another auction is due; further triggers merge into it. At the next turn it replaces any unfinished pass.
+   */
   #due: { readonly isUrgent: boolean } | undefined
   /** The next page to write, round-robin, so that frequent auctions cannot starve the last pages. */
   #nextPage = 0
   #deferredPages = 0
-  /** Campaigns repriced since the first `UpdateCpm`. The auction writes their prices page by page. */
+  /**
+   * Campaigns whose price change waits for the auction, which writes it page by page. Undefined until the first change,
+   * which is written at once.
+   */
   #waitingPrices: Set<string> | undefined
 
   get state(): State<Bids>['type'] {
@@ -42,8 +49,8 @@ export class AuctionMachine<Bids> {
   }
 
   /**
-   * Returns whether to postpone a page's `repriced` price changes to the second pass, because they are many. Constant
-   * edits can prevent that pass, so at most `PAUSE_FACTOR` pages are postponed in succession.
+   * Returns whether to postpone a page's price changes to the second pass; `repriced` is their number. Frequent edits
+   * can keep that pass from running, so at most `PAUSE_FACTOR` pages are postponed in a row.
    */
   defers(repriced: number): boolean {
     const isFirst = this.#state.pass?.kind !== 'Second'
@@ -51,8 +58,8 @@ export class AuctionMachine<Bids> {
   }
 
   /**
-   * Returns the steps for an event, which may be left over from before a handoff. `pages` is undefined for an unknown
-   * site.
+   * Returns the steps to run for an event. The event may be stale, sent before a shard handoff. `pages` is the site's
+   * page count, if the site is known.
    */
   handle(event: AuctionEvent<Bids>, pages: number | undefined, now: number): AuctionStep<Bids>[] {
     const state = this.#state
@@ -90,7 +97,7 @@ export class AuctionMachine<Bids> {
         return isLast ? this.#endTurn(pass, pages) : [{ type: 'Wait', delayMs: PAGE_GAP_MS }]
       }
       case 'WaitEnded':
-        // End the turn after a pause, so that other sites wait for at most one.
+        // End the turn after a pause, so that other sites wait through at most one pause.
         if (state.type === 'Pausing') return this.#endTurn(state.pass, pages)
         if (state.type !== 'Writing') return []
         if (state.repricedAt === undefined) return this.#write(state.pass, pages)
@@ -112,7 +119,8 @@ export class AuctionMachine<Bids> {
     this.#state = this.#due || pass ? { type: 'Queued', pass } : { type: 'Idle' }
     if (this.state === 'Queued')
       return [{ type: 'EndTurn' }, { type: 'JoinQueue', isUrgent: this.#due?.isUrgent ?? false }]
-    // An auction skips entries whose campaign did not reply or whose slot got no bid, so reprice them here.
+    // Apply the waiting price changes now, because the auction skips entries whose campaign did not reply or whose slot
+    // got no bid.
     const campaignIds = [...(this.#waitingPrices ?? [])]
     this.#waitingPrices = undefined
     if (campaignIds.length === 0) return [{ type: 'EndTurn' }]
@@ -124,5 +132,5 @@ const PAGE_GAP_MS = 10
 const TURN_PAGES = 50
 const VIEWS_MIN = 20
 const PAUSE_FACTOR = 10
-/** Scales the pause with the last page's duration, so that a busy node pauses longer. */
+/** Returns a pause proportional to the last page's write time, so that a busy node pauses longer. */
 const pauseMs = (tookMs: number): number => Math.min(PAUSE_FACTOR * tookMs, 2_000)

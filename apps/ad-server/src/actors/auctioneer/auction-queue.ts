@@ -3,20 +3,22 @@ import type { ActorRef } from 'troupe/actor'
 type Auctioneer = ActorRef<{ readonly type: 'TurnStarted' }>
 
 /**
- * Limits a node to two active auctioneers. After a change every site needs an auction, and simultaneous bid requests
- * would time out in the campaigns' mailboxes.
+ * Limits a node to two active auctioneers. One campaign change can trigger an auction on every site, and that many
+ * simultaneous bid requests would time out.
  */
 export class AuctionQueue {
   readonly #running = new Set<Auctioneer>()
   readonly #urgent = new Set<Auctioneer>()
   readonly #waiting = new Set<Auctioneer>()
 
-  /** The number of active and waiting auctioneers. */
   get size(): number {
     return this.#running.size + this.#waiting.size
   }
 
-  /** Queues an auctioneer, urgent ones first. It receives `TurnStarted`, and must call `leave` when done. */
+  /**
+   * Queues an auctioneer, urgent ones first. The auctioneer receives `TurnStarted` when it may run, and must call
+   * `leave` when done.
+   */
   join(auctioneer: Auctioneer, isUrgent: boolean): void {
     if (this.#running.has(auctioneer)) return
     this.#waiting.add(auctioneer)
@@ -24,7 +26,7 @@ export class AuctionQueue {
     this.#startNext()
   }
 
-  /** Ends the auctioneer's turn, or its wait. */
+  /** Removes an auctioneer, whether active or waiting. */
   leave(auctioneer: Auctioneer): void {
     for (const set of [this.#running, this.#urgent, this.#waiting]) set.delete(auctioneer)
     this.#startNext()

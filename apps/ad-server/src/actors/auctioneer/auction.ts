@@ -3,7 +3,6 @@ import type { PageData, SiteData, SlotData } from '../../catalog/catalog-data.ts
 import { fnv1a32 } from '../../fnv-1a.ts'
 import type { Candidate, CreativeCounts } from '../../shared/serve-view.ts'
 
-/** Returns a site's page categories and its lowest floor price. */
 export function termsOf(site: SiteData): Pick<BidRequest, 'categories' | 'floorMicros'> {
   const slots = site.pages.flatMap((page) => page.slots)
   return {
@@ -19,7 +18,7 @@ export function termsOf(site: SiteData): Pick<BidRequest, 'categories' | 'floorM
 
 /**
  * Chooses a slot's candidate creatives, from which each ad request samples one. Low bids are kept, because they fill
- * the slot while higher bidders are paced or out of money.
+ * the slot while higher bidders are throttled by pacing or out of budget.
  */
 export function runAuction(
   site: SiteData,
@@ -68,7 +67,6 @@ export function runAuction(
     )
 }
 
-/** Finds a campaign's bid for the first matching category. */
 function bestBid(
   { bids }: CampaignBidResponse,
   categories: readonly (readonly [string, number])[],
@@ -78,29 +76,30 @@ function bestBid(
   return undefined
 }
 
-/** One creative that fits a slot, with its campaign's bid. */
 interface Offer {
   readonly response: CampaignBidResponse
   readonly creative: BidCreative
   readonly bid: CampaignBidResponse['bids'][number]
   readonly categoryScore: number
-  /** The creative's position among its campaign's fitting creatives. */
+  /** The creative's index among its campaign's creatives that fit the slot. */
   readonly rank: number
   tie: number | undefined
 }
 
-/** The default number of candidates for a slot. */
 export const CANDIDATES_MAX = 50
-/** The periodic auction interval, in scenario time. */
+/** The interval between periodic auctions, in scenario (simulated) time. */
 export const REAUCTION_MS = 300_000
 
 export function turnAt(scenarioMs: number): number {
   return Math.floor(scenarioMs / REAUCTION_MS)
 }
 
-/** Returns a sort key for equal bidders. It changes only with `turn`, which avoids needless index writes. */
+/**
+ * Returns a sort key that breaks ties between equal bids. It is stable within a `turn`, which avoids needless index
+ * writes.
+ */
 export function tieBreak(name: string, turn: number): number {
-  // Multiplying and shifting mix the bits. A 30-bit result stays a V8 small integer.
+  // Keep only 30 bits of the mixed hash, so that V8 stores it as a small integer.
   let hash = fnv1a32(name) ^ Math.imul(turn, 0x9e3779b1)
   for (let round = 0; round < 3; round++) hash = Math.imul(hash ^ (hash >>> 15), 0x9e3779b1)
   return hash >>> 2
@@ -135,7 +134,6 @@ export function candidateOf(
   }
 }
 
-/** Returns a page's top three categories, best first. */
 export function topCategories(page: PageData): [category: string, score: number][] {
   return Object.entries(page.categoryScores)
     .toSorted((a, b) => b[1] - a[1] || compareText(a[0], b[0]))

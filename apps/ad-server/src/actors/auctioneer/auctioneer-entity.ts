@@ -24,12 +24,11 @@ export type AuctioneerCommand =
 
 type Message =
   | AuctioneerCommand
-  // The triggers of an auction.
   | { readonly type: 'PeriodicReauction' | 'Reauction' | 'CatalogChanged' }
   | { readonly type: 'CampaignChanged'; readonly change: CampaignChange }
-  // The steps of an auction. `SettleNext` writes the next page.
+  // Messages that advance a running auction.
   | { readonly type: 'TurnStarted' }
-  // `BidsReused` means that no bid request was sent, so the dashboard's timeline can skip it.
+  // `BidsReused` means that no bid request was sent, so the dashboard's timeline can skip the message.
   | { readonly type: 'BidsCollected' | 'BidsReused'; readonly bids: Bids }
   | { readonly type: 'SettleNext' }
 
@@ -55,8 +54,8 @@ export const AuctioneerEntity = EntityType.create<AuctioneerCommand>('auctioneer
     const open = (): (() => void)[] => [
       parts.directory.onChange((change) => self.tell({ type: 'CampaignChanged', change })),
       parts.catalog.onLoad(() => self.tell({ type: 'CatalogChanged' })),
-      // If a campaign was paused briefly, this node may see its ads removed but no catalog change. Auction again to
-      // restore them.
+      // After a brief campaign pause, this node may see another node remove the ads, yet see no catalog change. Rerun
+      // the auction to restore them.
       parts.replica.onRemoteRemoval(entity.id, (slot, view) => {
         if (parts.catalog.allows(entity.id, slot, view)) self.tell({ type: 'Reauction' })
       }),
@@ -79,7 +78,6 @@ export const AuctioneerEntity = EntityType.create<AuctioneerCommand>('auctioneer
   }),
 )
 
-/** Returns a handler that feeds messages to the `AuctionMachine` and runs its steps. */
 function auctioneer(
   entity: EntityContext,
   parts: AuctioneerParts,
@@ -91,7 +89,7 @@ function auctioneer(
   const scope = { site: entity.id }
   const machine = new AuctionMachine<Bids>()
   const waitingCallers: ActorRef<number>[] = []
-  /** Rotates equal bidders. It advances with the periodic and the requested auctions. */
+  /** Seeds the tie-break between equal bids. It increases with each periodic or requested auction. */
   let rotation = turnAt(parts.clock.at(clock.wallMs()))
   let retryMs = RETRY_MS
   let seenHashes = catalog.hashesOf(entity.id)
@@ -129,7 +127,7 @@ function auctioneer(
   function collectBids(): void {
     if (catalog.data !== undefined) run({ type: 'RemoveDisallowed' })
     const site = catalog.site(entity.id)
-    // This node's catalog may be stale. Callers then wait for the auction after its next load.
+    // The site may be missing only because this node's catalog is stale, so callers keep waiting for a later auction.
     if (site === undefined) return drive({ type: 'SiteMissing' })
     const callers = waitingCallers.splice(0)
     const { hasAsked, bids: collected } = offers.collect(site, callers.length > 0)
@@ -146,7 +144,7 @@ function auctioneer(
   function rank(site: SiteData, page: PageData, slot: SlotData, { responses }: Bids): Ranked {
     const candidates = runAuction(site, page, slot, responses, countsOf, rotation, candidatesMax)
       .map((candidate) => {
-        // A campaign may have lowered its bid during the auction. Writing the earlier bid would undo `UpdateCpm`.
+        // Cap the price at the campaign's current bid, or a bid collected earlier would overwrite a price cut.
         const cpmMicros = directory.recordOf(candidate.campaignId)?.maxCpmMicros ?? Infinity
         return cpmMicros < candidate.cpmMicros ? { ...candidate, cpmMicros } : candidate
       })
@@ -159,7 +157,8 @@ function auctioneer(
     const repriced = new Set<Candidate>()
     const puts = slots.map(({ slot, candidates }) => {
       const held = replica.flat.read(entity.id, slot)
-      // A new creative is appended to its bucket. `Put` then writes only the remaining changes.
+      // The slot's current index entries. New creatives are sent with `Append`, so that `Put` writes only the remaining
+      // changes.
       const views = new Map(held.map((view) => [view.creativeId, view]))
       for (const candidate of held.length > 0 ? candidates : []) {
         const view = views.get(candidate.creativeId)
@@ -216,7 +215,7 @@ function auctioneer(
         return drive(message)
       case 'BidsCollected':
       case 'BidsReused':
-        // Back off, so that an unresponsive campaign does not keep all sites busy.
+        // Retry with backoff, so that an unresponsive campaign does not keep all sites busy.
         if (!message.bids.isFinal) reauctionIn(retryMs)
         retryMs = message.bids.isFinal ? RETRY_MS : Math.min(2 * retryMs, RETRY_MAX_MS)
         return drive({ type: 'BidsCollected', bids: message.bids })
@@ -230,7 +229,7 @@ function auctioneer(
 
 type Ranked = { readonly slot: string; readonly candidates: Candidate[] }
 
-/** The delay that batches changes into one auction. These delays are in real time. */
+/** The delay that batches changes into one auction. It and the retry delays below are in real time. */
 const DEBOUNCE_MS = 200
 const RETRY_MS = 2_000
 const RETRY_MAX_MS = 32_000

@@ -10,11 +10,11 @@ import type { BidCreative, CampaignBidResponse } from '../campaign/campaign-prot
 import { REAUCTION_MS, termsOf } from './auction.ts'
 
 export interface Bids {
-  /** The replies, highest bid first, so that an auction can skip most. */
+  /** The campaigns' replies, highest bid first, so that an auction can skip the low ones early. */
   readonly responses: readonly CampaignBidResponse[]
-  /** Campaigns that did not reply in time. Their existing candidates stay. */
+  /** Campaigns that did not reply in time. Their existing index entries are kept. */
   readonly silent: ReadonlySet<string>
-  /** False if a campaign was silent, or its reply may be outdated. The auction must then be repeated. */
+  /** False if a campaign did not reply, or its reply may be outdated. The auction must then be repeated. */
   readonly isFinal: boolean
 }
 
@@ -27,7 +27,7 @@ interface OfferParts {
 }
 
 interface Offer {
-  /** The campaign's catalog hash when the bid was requested. */
+  /** The hash of the campaign's catalog entry when the bid was requested. */
   readonly hash: number
   /** Resolves when the campaign replies or times out. */
   readonly asked: Promise<void>
@@ -41,14 +41,13 @@ interface Offer {
 /**
  * Caches each campaign's bid for all of a node's auctions.
  *
- * Invariant: an offer is reused only while the campaign's record and this node's catalog entry are unchanged. The
- * campaign's owner has its own catalog, which can be newer or older. So a reply that disagrees with them is cached only
- * briefly, as is a timeout.
+ * Invariant: a bid is reused only while the campaign's directory record and catalog entry on this node are unchanged.
+ * The campaign entity may run on a node with a newer or older catalog, so a reply that contradicts either one is cached
+ * only briefly. So is a timeout.
  */
 export class CampaignOffers {
   readonly #parts: OfferParts
   readonly #offers = new Map<string, Offer>()
-  /** Queued bid requests, oldest first. */
   readonly #waiting: (() => void)[] = []
   #inFlight = 0
 
@@ -61,7 +60,7 @@ export class CampaignOffers {
     return this.#offers.size
   }
 
-  /** Collects a site's bids, requesting missing or outdated ones. With `isFresh`, no earlier reply is reused. */
+  /** Collects a site's bids, requesting missing or outdated ones. `isFresh` bypasses cached replies. */
   collect(site: SiteData, isFresh: boolean): { hasAsked: boolean; bids: Promise<Bids> } {
     const { catalog, directory, system } = this.#parts
     const { categories, floorMicros } = termsOf(site)
@@ -73,8 +72,8 @@ export class CampaignOffers {
       const entry = catalog.campaign(record.campaignId)
       if (record.status !== 'Active' || entry?.campaign.status !== 'Active') continue
       if (!targets(record, site.siteId, categories)) continue
-      // Check the catalog too: a site that the campaign just dropped gets an empty reply, which would be cached for all
-      // sites.
+      // Check the catalog's targeting too. A campaign that just stopped targeting this site would reply with no bid,
+      // and that reply would be cached for all sites.
       if (!targets(entry.campaign, site.siteId, categories)) continue
       const known = this.#offers.get(record.campaignId)
       const isExpired = known?.expiresAt !== undefined && (isFresh || known.expiresAt <= now)
@@ -105,7 +104,8 @@ export class CampaignOffers {
   #ask(record: CampaignRecord, { campaign, hash }: CatalogCampaign, site: string): Offer {
     const { system, clock } = this.#parts
     const sizes = [...new Set(campaign.creatives.map(({ width, height }) => `${width}x${height}`))]
-    // After an edit, the campaign entity may use the directory's categories or the catalog's, so request both.
+    // Request a category from both the directory and the catalog, because after an edit the campaign entity may follow
+    // either.
     const categories = [record, campaign].map((each) => each.categories[0] ?? 'any')
     const ask = { type: 'CampaignBidRequest', site, categories, sizes, floorMicros: 0 } as const
     const settle = (reply?: CampaignBidResponse): void => {
@@ -116,7 +116,7 @@ export class CampaignOffers {
     }
     const send = async (): Promise<void> => {
       const owner = this.#parts.campaign(record.campaignId)
-      // A bid after `BID_MS` misses this auction, but is cached for its retry.
+      // A bid that arrives after `BID_MS` can miss this auction, but is cached for the next one.
       const replied = request(owner, ask, { timeoutMs: BID_MS + PAUSE_MS }).then(settle, () => {})
       await this.#within(BID_MS, replied)
       if (offer.reply === undefined) settle()
@@ -137,13 +137,15 @@ export class CampaignOffers {
     })
   }
 
-  /** Waits at most `WAIT_MS`, since many timeouts can take seconds. Pending requests serve a later auction. */
+  /**
+   * Waits for pending bids, but at most `WAIT_MS`, because queued requests can take seconds to time out. Late bids
+   * serve a later auction.
+   */
   async #waitFor(offers: readonly Offer[]): Promise<void> {
     const open = offers.filter((offer) => offer.expiresAt === undefined)
     if (open.length > 0) await this.#within(WAIT_MS, Promise.all(open.map((offer) => offer.asked)))
   }
 
-  /** Resolves when `work` has ended, or after `limitMs`. */
   #within(limitMs: number, work: Promise<unknown>): Promise<void> {
     const { timers } = this.#parts.system.platform
     return new Promise<void>((fire, fail) => {
@@ -171,5 +173,5 @@ const IN_FLIGHT_MAX = 64
 /** The bid timeout, in real time. */
 const BID_MS = 550
 const WAIT_MS = 1_000
-/** The pause between requests to an unresponsive campaign. It ends before the auction's retry. */
+/** The pause between requests to an unresponsive campaign. It is shorter than the auction's retry delay. */
 const PAUSE_MS = 1_500

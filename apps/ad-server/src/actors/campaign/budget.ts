@@ -18,10 +18,10 @@ import { defaultBudgetSettings } from '../../shared/budget-protocol.ts'
 /**
  * One campaign's budget.
  *
- * Serving nodes spend from leases (blocks of the budget), so impressions need no request. A lease is stored as
- * outstanding before it is granted, so no crash loses track of it.
+ * Serving nodes spend from leases (blocks of the budget), so an impression needs no remote call. A lease is stored
+ * before it is granted, so no crash loses track of it.
  *
- * A lost node's lease is charged from the spend journal. The rest is freed after it expires.
+ * If a node crashes, its spend is read from the spend journal, and the rest of its lease is freed after expiry.
  *
  * Invariant, at every step and in every stored state: spent + outstanding <= budget. Times are monotonic, and the
  * caller supplies day numbers.
@@ -78,7 +78,6 @@ export class Budget {
     return this.#outstandingMicros
   }
 
-  /** The money available for new leases. */
   get freeMicros(): number {
     return this.#budgetMicros - this.#spentMicros - this.#outstandingMicros
   }
@@ -87,7 +86,6 @@ export class Budget {
     return this.#history
   }
 
-  /** Returns the state to persist. */
   state(): BudgetState {
     return {
       campaignId: this.#campaignId,
@@ -111,8 +109,8 @@ export class Budget {
   }
 
   /**
-   * Grants a lease of up to the node's share of the budget, or refuses if it would be below `leastMicros`. A smaller
-   * share is raised to `leastMicros`, except for a reserve lease. A retried request gets the same lease.
+   * Grants a lease of up to the node's share of the budget, or refuses if that is below `leastMicros`. For an ordinary
+   * (non-reserve) lease, the share is first raised to `leastMicros`. A retried request gets the same lease.
    */
   grantLease(request: LeaseRequest, now: number): BudgetOutcome<LeaseReply> {
     assertAmount(request.leastMicros)
@@ -157,13 +155,13 @@ export class Budget {
     lease.isReported = true
     if (report.isFinal) this.#close(lease)
     const outcome = this.#written(reply)
-    // The write can wait: moving money from outstanding to spent leaves the free budget unchanged.
+    // A non-final report can be stored later, because it leaves the free budget unchanged.
     return report.isFinal ? outcome : { reply, write: 'Later' }
   }
 
   /**
-   * Charges the journal's spend to the open leases. Returns whether any was new. `isReported` is true if the lease's
-   * node has reported since the previous call.
+   * Charges the spend that `spendOf` finds in the spend journal to the open leases. Returns whether the spend
+   * increased. `isReported` is true if the lease's node has reported since the previous call.
    */
   chargeLeases(
     spendOf: (
@@ -208,20 +206,22 @@ export class Budget {
       this.#day = day
       this.#spentMicros = 0
     } else if (day < this.#day - 1) {
-      // The clock was corrected after jumping days ahead. Follow it, or daily resets would stop until it caught up.
+      // Go back to the earlier day: the clock had jumped ahead and was corrected. Otherwise daily resets would stop
+      // until it caught up.
       this.#day = day
     }
     return this.#day !== before
   }
 
-  /** Sets the budget. Leases cannot be revoked, so to lower it, call again as they are returned. */
+  /** Sets the budget, but not below spent plus leased money. To lower it further, call again as leases are returned. */
   setBudget(budgetMicros: number): void {
     this.#budgetMicros = Math.max(budgetMicros, this.#spentMicros + this.#outstandingMicros)
   }
 
   /**
-   * Sizes a node's reserve lease, so that all reserves take at most half of the remaining budget. A crash locks a
-   * reserve for minutes, so each locked one shrinks the share, and repeated crashes cannot lock everything.
+   * Sizes a node's reserve lease, so that all nodes' reserves total about half of the remaining budget. A crashed
+   * node's reserve stays locked for minutes, so other nodes' reserves shrink the share; repeated crashes then cannot
+   * lock the whole budget.
    */
   #reserveShare(nodeId: string, nodes: number): number {
     const leftMicros = this.#budgetMicros - this.#spentMicros
@@ -310,7 +310,7 @@ export class Budget {
   }
 }
 
-/** Creates an unspent budget. `incarnation` is a random id that changes whenever state was lost. */
+/** Creates an unspent budget. `incarnation` is a random id that keeps lease ids unique if the stored state is lost. */
 export function freshBudget(
   campaignId: string,
   incarnation: string,
@@ -330,7 +330,8 @@ export function freshBudget(
 }
 
 /**
- * Finds a spend line's index in `booked`, or the next free one. Reports keep their order, so `guess` is usually right.
+ * Returns a spend line's index in `booked`, or the next free index. `guess` is usually right, because successive
+ * reports list their lines in the same order.
  */
 function positionOf({ booked, positions }: Lease, line: Line, guess: number): number {
   const known = booked[guess]
@@ -356,7 +357,7 @@ interface Lease extends LeaseState {
   readonly isReserve: boolean
   isReported: boolean
   readonly booked: Line[]
-  /** The index in `booked`, by creative and site. */
+  /** Each spend line's index in `booked`, by creative and site. */
   readonly positions: Map<string, number>
   /** When the node must stop spending from this lease. */
   readonly expiresAt: number

@@ -1,6 +1,6 @@
 import { isNewer, type CampaignRecord } from '../../shared/campaign-record.ts'
 
-/** The latest record of each campaign that this node has seen, in whatever order they arrive. */
+/** Holds the newest record of each campaign that this node has seen, even if records arrive out of order. */
 export class CampaignDirectory {
   /** Called for each newer record, before the listeners. */
   onRecord: ((campaignId: string) => void) | undefined
@@ -29,7 +29,7 @@ export class CampaignDirectory {
       for (const listener of this.#listeners) listener(change)
   }
 
-  /** Drops a record that was removed from the replica, without notifying listeners. */
+  /** Drops a campaign's record, without notifying listeners. */
   forget(campaignId: string): void {
     this.#entries.delete(campaignId)
   }
@@ -41,7 +41,7 @@ export class CampaignDirectory {
   }
 }
 
-/** A campaign change that affects auctions. Spending alone causes none. */
+/** A campaign change that affects auctions. */
 export type CampaignChange =
   | { readonly type: 'CampaignStarted'; readonly campaignId: string }
   /** The campaign was paused, ended or deleted. */

@@ -34,12 +34,12 @@ import { campaignIdOf, type CampaignRecord } from '../../shared/campaign-record.
 import { WriteSchedule } from './write-schedule.ts'
 
 export type CampaignCommand =
-  /** An auctioneer requests a bid. The reply needs no write. */
+  /** An auctioneer requests a bid. Replying stores nothing. */
   | ({
       readonly type: 'CampaignBidRequest'
       readonly replyTo: ActorRef<CampaignBidResponse>
     } & BidRequest)
-  /** A serving node requests a lease: part of the budget to spend. The grant is stored first. */
+  /** A serving node requests a lease: part of the budget to spend. The grant is stored before the reply. */
   | {
       readonly type: 'RequestLease'
       readonly request: LeaseRequest
@@ -51,12 +51,12 @@ export type CampaignCommand =
       readonly report: LeaseReport
       readonly replyTo: ActorRef<LeaseAnswer>
     }
-  /** Counts a click once, whichever nodes receive it. */
+  /** Counts a click once, even if several nodes receive it. */
   | {
       readonly type: 'RecordClick'
       readonly requestId: string
       readonly creativeId: string
-      /** The clicked ad's site. Absent if release 0.2.0 served it. */
+      /** The clicked ad's site. Absent if a node on release 0.2.0 served the ad. */
       readonly siteId?: string | undefined
       readonly replyTo: ActorRef<'Recorded'>
     }
@@ -67,7 +67,7 @@ export type CampaignCommand =
 type Message =
   | CampaignCommand
   | { readonly type: 'Tick' }
-  /** The report entity has stored ledger batch `number`, which is undefined on failure. */
+  /** The outcome of sending a batch of charges to the report entity: the batch's number, or undefined on failure. */
   | { readonly type: 'Reported'; readonly number: number | undefined }
   /** The spend under one of the campaign's former advertisers. `info` is absent on failure. */
   | { readonly type: 'FormerReplied'; readonly retired: Retired; readonly info?: SpendInfo }
@@ -77,10 +77,10 @@ export interface CampaignEntityParts {
   readonly directory: CampaignDirectory
   readonly clock: ScenarioClock
   readonly journal: Pick<SpendJournal, 'spendOf'>
-  /** Resolves when the campaign's report has stored the batch. */
+  /** Sends a batch of charges to the campaign's report entity. Resolves when it is stored. */
   report(campaignId: string, source: Source, batch: Batch): Promise<unknown>
   spendInfo(entityId: string): Promise<SpendInfo>
-  /** Replicates the record to all nodes. */
+  /** Replicates the campaign's record to all nodes. */
   publish(record: CampaignRecord): void
   countClick(creativeId: string): void
   /** Whether the node may still be running, in which case its leases are not reclaimed. */
@@ -137,7 +137,9 @@ class CampaignOwner {
   #revision = 0
   #published: CampaignRecord | undefined
   #unlistedMs = 0
-  /** The last ledger batch persisted. Only a persisted batch may be reported. */
+  /**
+   * The last batch of charges that this entity has persisted. Only a persisted batch may be sent to the report entity.
+   */
   #storedBatch: Batch | undefined
   #isReporting = false
 
@@ -152,7 +154,7 @@ class CampaignOwner {
   handle(stored: Stored, message: Message): Next {
     const entry = this.#parts.catalog.campaign(this.#id)
     if (message.type === 'Tick') this.#passivateIfUnlisted(entry !== undefined)
-    // Without the campaign's configuration, drop the message. Senders retry.
+    // Drop the message while this node's catalog lacks the campaign; senders retry.
     const campaign = (this.#campaign ??= this.#begin(stored))
     if (campaign === undefined) return 'replyTo' in message ? Effect.unhandled : Effect.none
     campaign.former.follow(entry ? this.#parts.catalog.retired(entry.campaign.campaignId) : [])
@@ -166,7 +168,7 @@ class CampaignOwner {
       case 'ReportLease': {
         const { report, replyTo } = message
         if (!isMoney(report.spentMicros)) return Effect.unhandled
-        // Interim reports get no reply, since a late one could be mistaken for the final report's.
+        // Reply only to a final report, because a late reply to an interim one could be mistaken for that reply.
         return this.#reply(
           campaign,
           campaign.budget.settleLease(report),
@@ -202,10 +204,14 @@ class CampaignOwner {
     }
   }
 
-  /** Restores the stored campaign. Returns undefined until this node's catalog has it. */
+  /**
+   * Restores or creates the campaign. Returns undefined until the catalog is loaded, and for a new campaign, until it
+   * is listed there.
+   */
   #begin(stored: Stored): Campaign | undefined {
     const { catalog, clock } = this.#parts
-    // If the campaign changed advertiser before its first write, the old entity must still report zero spend.
+    // Start a retired entity (its campaign was removed or changed advertiser) even without stored state, so that it can
+    // report zero spend.
     const isRetired = catalog.retired(campaignIdOf(this.#id)).some(([id]) => id === this.#id)
     if (!(stored === null && !isRetired ? catalog.campaign(this.#id) : catalog.data))
       return undefined
@@ -238,7 +244,7 @@ class CampaignOwner {
     )
   }
 
-  /** Charges the journal's spend, starts a new day, recovers the leases of lost nodes, and publishes the result. */
+  /** Charges spend from the journal, rolls over the day if due, reclaims lost nodes' leases, and publishes changes. */
   #tick(campaign: Campaign): Next {
     const { budget } = campaign
     const scenarioNow = this.#scenarioNow()
@@ -248,7 +254,7 @@ class CampaignOwner {
     const day = Math.floor(scenarioNow / DAY_MS)
     const isCharged = budget.chargeLeases((leaseId, known, nodeId, isReported) => {
       const isLost = !this.#parts.isMember(nodeId)
-      // Reading the journal is costly, so wait for the node's next report, unless the day ended or the node is lost.
+      // Reading the journal is costly, so skip it for a node that is still reporting, unless the day has ended.
       if (isReported && !isLost && day === budget.day) return undefined
       return this.#parts.journal.spendOf(leaseId, known, isLost)
     })
@@ -264,8 +270,8 @@ class CampaignOwner {
     const { maxCpmMicros } = this.#published ?? {}
     const isRepriced = (maxCpmMicros ?? 0) !== campaign.cpmMicrosAt(scenarioNow)
     if (this.#writes.isDue(this.#now()) || isStale || isRepriced) return this.#store(campaign)
-    // Republish a missing record: removing a deleted campaign's record can also remove that of its re-created
-    // successor.
+    // Republish this campaign's record if it is missing: the cleanup after a deleted campaign can remove the record of
+    // a new one with the same id.
     const isMissing =
       this.#published?.status !== 'Ended' && this.#parts.directory.recordOf(this.#id) === undefined
     const { spentMicros, formerMicros = 0 } = this.#published ?? {}
@@ -274,7 +280,6 @@ class CampaignOwner {
     return Effect.none
   }
 
-  /** Sends the reply, first storing the state if the outcome requires it. */
   #reply(
     campaign: Campaign,
     { write, reply: answer }: BudgetOutcome<LeaseAnswer['answer']>,
@@ -303,7 +308,7 @@ class CampaignOwner {
     })
   }
 
-  /** Sends the persisted ledger batch to the report entity, unless a send is pending. */
+  /** Sends the persisted batch of charges to the report entity, unless a send is pending. */
   #report(campaign: Campaign): void {
     const { batch } = campaign.ledger
     if (batch === undefined || batch !== this.#storedBatch || this.#isReporting) return
@@ -349,8 +354,11 @@ function isAmount(amountMicros: number): boolean {
 }
 
 const TICK_MS = 500
-/** How long the entity of a removed campaign stays, to settle its leases. */
+/** How long a removed campaign's entity keeps running, to settle its leases. */
 const LINGER_MS = 900_000
-/** The largest lease as a budget fraction. It is small because a crash locks a lease until recovery. */
+/**
+ * Caps a non-reserve lease at this fraction of the budget, or at 20 impressions if that is more. It is small because a
+ * crashed node's lease stays locked until recovery.
+ */
 const LEASE_SHARE_MAX = 0.005
 const BACKOFF = { minMs: 200, maxMs: 5_000 }

@@ -1,17 +1,16 @@
 import type { DaySpend, LeaseReply, LeaseSettled } from '../../shared/budget-protocol.ts'
 import type { CampaignRecord } from '../../shared/campaign-record.ts'
 
-/** An auctioneer's request for a campaign's bid. */
 export interface BidRequest {
   readonly site: string
   readonly categories: readonly string[]
-  /** The lowest applicable floor price. The auction checks each slot's own. */
+  /** The lowest floor price that applies. The auction checks each slot's own floor later. */
   readonly floorMicros: number
   /** Slot sizes, such as `300x250`. Only matching creatives are returned. */
   readonly sizes: readonly string[]
 }
 
-/** A lease reply. It names its campaign, because a node receives all replies at one ref. */
+/** A lease reply. It names its campaign, because one actor per node receives all campaigns' replies. */
 export interface LeaseAnswer {
   readonly type: 'LeaseAnswer'
   readonly campaignId: string

@@ -6,8 +6,8 @@ import type { CampaignRecord } from '../../shared/campaign-record.ts'
 /**
  * Replicates all campaigns' records, a few hundred bytes each, to every node.
  *
- * Each successive owner of a campaign writes its own entry. With one shared entry, clock skew could let the previous
- * owner's last write, unseen by the new owner, override the new owner's takedown.
+ * When a campaign's entity moves, the new owner writes its own map entry. With one shared entry, clock skew could let
+ * the previous owner's last write override a pause or removal written by the new owner.
  */
 export class CampaignReplica {
   readonly #data: DistributedData
@@ -33,7 +33,10 @@ export class CampaignReplica {
     void this.#data.update(CampaignsKey, (records) => records.put(placeOf(record), record))
   }
 
-  /** Removes the records of earlier owners and deleted campaigns. Call it on one node only. */
+  /**
+   * Removes the records written by a campaign's previous owners, and those of deleted campaigns. Call it on one node
+   * only.
+   */
   forgetOutdated(isGone: (record: CampaignRecord) => boolean): void {
     const records = this.#data.read(CampaignsKey)?.entries() ?? []
     const outdated = Array.from(records).filter(([, record]) => {

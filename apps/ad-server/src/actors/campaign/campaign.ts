@@ -19,7 +19,7 @@ export interface CampaignState {
   readonly revision: number
   /** The request ids of recently clicked impressions. Absent in state from release 0.1.0. */
   readonly clicked?: readonly string[]
-  /** The charges not yet reported. Absent in state from releases 0.1.0 and 0.2.0. */
+  /** The charges not yet sent to the report entity. Absent in state from releases 0.1.0 and 0.2.0. */
   readonly ledger?: LedgerState
 }
 
@@ -32,7 +32,7 @@ export class Campaign {
   readonly budget: Budget
   readonly ledger: Ledger
   readonly former: FormerSpend = new FormerSpend()
-  /** Deduplicates clicks, for longer than a click token is valid. */
+  /** The request ids of recent clicks, for deduplication. They are kept for longer than a click token is valid. */
   readonly clicked = new RecentIds(360_000, 10_000)
   readonly #id: string
   readonly #incarnation: string
@@ -41,7 +41,6 @@ export class Campaign {
   #status: CampaignRecord['status']
   #epoch: number
 
-  /** Restores the stored state. `now` is monotonic time. */
   constructor(state: CampaignState, now: number, settings?: BudgetSettings) {
     this.#id = state.budget.campaignId
     this.#status = state.status
@@ -65,7 +64,6 @@ export class Campaign {
     }
   }
 
-  /** The arguments that identify this campaign to its report entity. */
   get source(): [campaignId: string, source: Source] {
     const source = {
       advertiserId: this.#advertiserId,
@@ -116,7 +114,7 @@ export class Campaign {
     return this.#config?.cpmMicrosByHour?.[hour] ?? this.#config?.maxCpmMicros ?? 0
   }
 
-  /** Bids the campaign's maximum for each targeted category. */
+  /** Bids the campaign's maximum price for each requested category that it targets. */
   bid(
     { site, categories, sizes, floorMicros }: BidRequest,
     scenarioMs: number,
@@ -145,7 +143,7 @@ export class Campaign {
     return { type: 'SpendInfo', status: this.#status, epoch: this.#epoch, day, ...money, history }
   }
 
-  /** Builds the record to replicate. `owner` is the entity's epoch. */
+  /** Builds the campaign record to replicate. `owner` is the sharded entity's epoch, not the campaign's. */
   record(scenarioMs: number, owner: number, revision: number): CampaignRecord {
     return {
       campaignId: this.#id,
@@ -175,7 +173,6 @@ export class Campaign {
     return this.#id.slice(0, this.#id.indexOf('|'))
   }
 
-  /** Whether the remaining budget cannot pay for one impression. */
   #isExhausted(scenarioMs: number): boolean {
     const leftMicros =
       (this.#config?.dailyBudgetMicros ?? 0) - this.budget.spentMicros - this.formerMicros
@@ -183,7 +180,6 @@ export class Campaign {
   }
 }
 
-/** Creates a new campaign's state, before `configure`. */
 export function freshCampaign(id: string, incarnation: string, day: number): CampaignState {
   return { status: 'Paused', epoch: 1, budget: freshBudget(id, incarnation, 0, day), revision: 0 }
 }

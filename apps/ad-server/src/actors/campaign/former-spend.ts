@@ -2,14 +2,14 @@ import type { Retired } from '../../catalog/retired.ts'
 import type { SpendInfo } from './campaign-protocol.ts'
 
 /**
- * Tracks a campaign's spend under its former advertisers, each of which has its own entity. Pure.
+ * Tracks a campaign's spend under its former advertisers, each of which has its own entity.
  *
  * Only replies with status `Ended` count: such an entity grants no more leases, so its budget use cannot grow.
  */
 export class FormerSpend {
   #formers: Former[] = []
 
-  /** Whether all former entities have replied. Until then, no lease may be granted. */
+  /** Whether the entities of all former advertisers have reported their spend. Until then, no lease may be granted. */
   get isKnown(): boolean {
     return this.#formers.every(({ info }) => info !== undefined)
   }
@@ -24,12 +24,15 @@ export class FormerSpend {
       .reduce((sum, each) => sum + (each.day >= day ? each.spentMicros : 0), 0)
   }
 
-  /** Updates the former entities. One that retired again is queried again, since it may have spent more. */
+  /**
+   * Sets the former advertisers' entities. One that was reactivated and retired again is queried again, since it may
+   * have spent more.
+   */
   follow(retired: readonly Retired[]): void {
     this.#formers = retired.map((each) => this.#find(each) ?? { retired: each })
   }
 
-  /** Lists the entities to ask: those that have not replied, or still have open leases. */
+  /** Lists the former advertisers' entities that have not replied or still have open leases. */
   unsettled(): Retired[] {
     return this.#formers
       .filter(({ info }) => info?.outstandingMicros !== 0)

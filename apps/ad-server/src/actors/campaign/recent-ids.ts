@@ -3,7 +3,7 @@ export class RecentIds {
   readonly #windowMs: number
   readonly #idsMax: number
   readonly #addedAt = new Map<string, number>()
-  /** The ids, oldest first from `#head`. Iterating the map would be slowed by its deleted entries. */
+  /** The ids, oldest first from `#head`. Finding the oldest in `#addedAt` would be slow after many deletions. */
   #queue: string[] = []
   #head = 0
 
@@ -27,7 +27,7 @@ export class RecentIds {
     return this.size >= this.#idsMax
   }
 
-  /** Returns false for an id that is already known. Evicts the oldest id when full. */
+  /** Adds an id, evicting the oldest if full. Returns false if the id is already present. */
   add(id: string, now: number): boolean {
     if (this.has(id, now)) return false
     if (this.isFull(now)) this.#evict()
@@ -40,7 +40,6 @@ export class RecentIds {
     while (this.size > 0 && !this.has(this.#queue[this.#head] as string, now)) this.#evict()
   }
 
-  /** Lists the ids, oldest first. */
   list(): string[] {
     return this.#queue.slice(this.#head)
   }

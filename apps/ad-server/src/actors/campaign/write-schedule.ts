@@ -1,23 +1,26 @@
 /** Decides when a campaign stores its state, and holds callbacks waiting for that write. */
 export class WriteSchedule {
   readonly #phaseMs: number
-  /** When the next write is due: initially at once, to publish the previous owner's state. */
+  /** When the next write is due. The first is due at once, so that the state restored from the store gets published. */
   #dueAt = -Infinity
   #startedAt = 0
   readonly #waiting: (() => void)[] = []
 
-  /** `phase` staggers the campaigns' writes, so that no request waits behind all of them. */
+  /** `phase` staggers different campaigns' writes, so that no request waits behind all of them. */
   constructor(phase: number) {
     this.#phaseMs = phase % REPORT_MS
   }
 
-  /** Schedules a write for the next tick, followed by `then`. */
+  /** Schedules a write for the next tick, and calls `then` after that write. */
   soon(then?: () => void): void {
     this.#dueAt = -Infinity
     if (then !== undefined) this.#waiting.push(then)
   }
 
-  /** Schedules a write within five seconds of the last. Spend can wait, because the journal also has it. */
+  /**
+   * Schedules a write within five seconds of the previous one. Spend can wait that long, because the spend journal also
+   * records it.
+   */
   later(): void {
     const waitMs = LATER_MS - ((this.#startedAt + this.#phaseMs) % LATER_MS)
     this.#dueAt = Math.min(this.#dueAt, this.#startedAt + waitMs)
@@ -42,5 +45,8 @@ export class WriteSchedule {
 }
 
 const LATER_MS = 5_000
-/** The reporting interval. A batch updates each row once, so larger batches cost the store less. */
+/**
+ * The interval between batches of charges sent to the report entity. A batch updates each row once, so larger batches
+ * cost the store less.
+ */
 const REPORT_MS = 2 * LATER_MS

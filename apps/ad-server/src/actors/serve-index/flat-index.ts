@@ -10,17 +10,16 @@ import type { ServeView } from '../../shared/serve-view.ts'
 export class FlatIndex {
   /** Called with each slot that has changed. */
   onChange: ((namespace: string) => void) | undefined
-  /** Views by site and slot, without empty maps or arrays. */
+  /** Ads by site and slot. Empty maps and arrays are removed. */
   readonly #sites = new Map<string, Map<string, readonly ServeView[]>>()
   readonly #campaigns = new Map<string, number>()
   #size = 0
 
-  /** The number of views. */
   get size(): number {
     return this.#size
   }
 
-  /** The number of views of each campaign that has any. */
+  /** The number of index entries per campaign. Campaigns with none are omitted. */
   get campaigns(): ReadonlyMap<string, number> {
     return this.#campaigns
   }
@@ -33,14 +32,14 @@ export class FlatIndex {
     return this.read(...placeOf(namespace))
   }
 
-  /** Lists the non-empty slots of one site, or of all. */
+  /** Lists the non-empty slots as `site|slot`, for one site or all. */
   namespaces(site?: string): string[] {
     return (site === undefined ? [...this.#sites.keys()] : [site]).flatMap((each) =>
       Array.from(this.#sites.get(each)?.keys() ?? [], (slot) => namespaceOf(each, slot)),
     )
   }
 
-  /** Sets the view of one creative in a slot, or removes it. */
+  /** Sets a creative's entry in a slot, or removes it if `view` is undefined. */
   set(namespace: string, creativeId: string, view: ServeView | undefined): void {
     const [site, slot] = placeOf(namespace)
     const before = this.read(site, slot)

@@ -19,11 +19,11 @@ import {
 import type { CreativeCounts, ServeView } from '../../shared/serve-view.ts'
 import { TombstoneSchedule } from './tombstone-schedule.ts'
 
-/** Decides the edits of one slot from its current buckets. With `bucket`, `current` holds only that one. */
+/** Computes one slot's edits from its current buckets. If `bucket` is given, `current` holds only that bucket. */
 export type Plan = (current: Buckets, bucket?: number) => readonly BucketEdit[]
 
 /**
- * This node's replica of the ad index. It applies plans to the buckets, and mirrors them in the `FlatIndex`.
+ * This node's replica of the ad index. It edits the replicated buckets, and mirrors them in the `FlatIndex`.
  *
  * An emptied bucket stays as an empty map, because a deleted key's name cannot be reused at once.
  */
@@ -32,7 +32,7 @@ export class IndexReplica {
   readonly versions: VersionClock = new VersionClock()
   readonly #data: DistributedData
   readonly #listeners = new Map<string, (slot: string, view: ServeView) => void>()
-  /** Shared count objects by hash, to save memory. */
+  /** `ctrStats` objects by hash, shared between entries to save memory. */
   readonly #counts = new Map<number, CreativeCounts>()
   readonly #tombstones = new TombstoneSchedule()
   #memberIds = ''
@@ -47,8 +47,8 @@ export class IndexReplica {
   }
 
   /**
-   * Calls `listener` for each of a site's views that another node removes. Allows one listener per site. Returns an
-   * unsubscribe function.
+   * Calls `listener` when another node removes one of the site's index entries. Allows one listener per site. Returns
+   * an unsubscribe function.
    */
   onRemoteRemoval(site: string, listener: (slot: string, view: ServeView) => void): () => void {
     this.#listeners.set(site, listener)
@@ -89,12 +89,13 @@ export class IndexReplica {
   }
 
   /**
-   * Prunes removed views' tombstones. Call it every second on every node. The index is not stored, so only a member can
-   * resurrect a view. The catalog would then block it, and the next auction remove it.
+   * Prunes the tombstones of removed index entries. Call it every second on every node. Early pruning is safe: the
+   * index is not stored, so only a running member can resurrect an entry, and the catalog check would block that entry
+   * until the next auction removes it.
    */
   forgetRemovals(wallMs: number, state: Cluster['state'], areAllUpgraded: boolean): void {
-    // Postpone pruning: an older release would send tombstones back, and an unreachable node may lack them. A
-    // membership change also restarts the wait, so that it ends on all nodes together.
+    // Postpone pruning while a node runs an older release (it would resend tombstones) or is unreachable (it may lack
+    // them). A membership change restarts the wait too, so that it ends on all nodes together.
     const memberIds = state.members.map(({ node }) => node.uid).join()
     if (!areAllUpgraded || state.unreachable.length > 0 || memberIds !== this.#memberIds)
       this.#tombstones.postpone(wallMs)
@@ -116,8 +117,8 @@ export class IndexReplica {
     if (key === undefined) return
     for (const creativeId of changed) {
       const view = bucket.get(creativeId)
-      // `#reportRemoval` reports only entries that are still in `flat`. That skips this node's own removals, which
-      // `write` has already applied there.
+      // This node's own removals are not reported: `write` has already removed them from `flat`, and `#reportRemoval`
+      // skips entries missing there.
       if (isNotified && view === undefined) {
         this.#reportRemoval(key.namespace, creativeId)
         this.#tombstones.add(name)
@@ -128,7 +129,7 @@ export class IndexReplica {
     }
   }
 
-  /** Saves memory by making views with equal counts share one object. The replicated content is unchanged. */
+  /** Saves memory by making entries with equal `ctrStats` share one object. The replicated content is unchanged. */
   #shareCounts(view: { ctrStats: CreativeCounts }): void {
     const { impressions, clicks } = view.ctrStats
     const hash = (impressions + 61 * clicks) % SHARED_COUNTS_MAX

@@ -34,7 +34,7 @@ export type ServeIndexCommand =
       readonly slot: string
       readonly candidate: Candidate
     }
-  /** Sets new prices by campaign. Writes locally. */
+  /** Sets new prices on the given campaigns' entries. Writes locally. */
   | {
       readonly type: 'UpdateCpm'
       readonly scope: IndexScope
@@ -49,14 +49,13 @@ export type ServeIndexCommand =
   /** Removes expired entries from up to `BATCH_SLOTS` slots, every two minutes. Writes locally. */
   | { readonly type: 'Sweep' }
 
-/** Selects the slots of one site, or of all sites. */
 export interface IndexScope {
   readonly site?: string
 }
 
 /**
- * The reply to `Remove`. After a failure, completed removals still replicate, and each site's next auction removes the
- * rest.
+ * The reply to `Remove`. After `RemoveFailed`, completed removals still replicate, and each site's next auction removes
+ * the rest.
  */
 export type RemoveReply =
   | { readonly type: 'Removed'; readonly entries: number }
@@ -66,11 +65,9 @@ type Message =
   | ServeIndexCommand
   | { readonly type: 'BatchRemoved' | 'BatchFailed'; readonly removal: Removal }
 
-/** A `Remove` in progress. */
 interface Removal {
-  /** The slots that are still to be checked. */
   readonly namespaces: readonly string[]
-  /** The views removed so far. */
+  /** The number of entries removed so far. */
   readonly entries: number
   readonly replyTo: ActorRef<RemoveReply> | undefined
 }
@@ -164,8 +161,8 @@ class IndexWriter {
   }
 
   /**
-   * Removes disallowed ads from the next batch of slots. An ad can be in thousands, and batching leaves time for
-   * requests and heartbeats.
+   * Removes disallowed ads from the next batch of slots. One ad can be in thousands of slots, so batching leaves time
+   * for requests and heartbeats.
    */
   #removeBatch({ namespaces, entries, replyTo }: Removal): void {
     const { catalog, replica } = this.#parts
@@ -215,8 +212,8 @@ class IndexWriter {
   #putOptions(): PutOptions {
     const { clock, replica } = this.#parts
     const now = this.#now()
-    // At a high simulated speed, candidates must outlive the real time between auctions. At a low one, they must expire
-    // before their replicated keys.
+    // Scale the TTL with the scenario clock. When it runs fast, entries must still outlive the real time between
+    // auctions; when slow, they must expire before their replicated keys do.
     const ttlMs = Math.max(CANDIDATE_TTL_MS * Math.min(1, clock.speed), 60_000 * clock.speed)
     return { now, ttlMs, version: replica.versions.next(now) }
   }
@@ -227,7 +224,7 @@ class IndexWriter {
 }
 
 const SWEEP_MS = 120_000
-/** The index size that triggers a warning: about 400 MB of heap. */
+/** The number of index entries that triggers a warning: about 400 MB of heap. */
 const LARGE_ENTRIES = 300_000
 /** The most slots in one sweep, or in one step of a removal. */
 const BATCH_SLOTS = 200

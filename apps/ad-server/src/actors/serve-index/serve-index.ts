@@ -5,10 +5,10 @@ import { type Candidate, type ServeView, serveView } from '../../shared/serve-vi
  * The ServeIndex: which creatives may be shown in which slot.
  *
  * A namespace is one slot of one site, split into 32 buckets by a hash of the creative id. Each bucket is a separate
- * replicated map, so changing ten creatives sends eight to ten small maps instead of the whole slot.
+ * replicated map, so changing ten creatives sends at most ten small maps instead of the whole slot.
  *
  * Every operation is a plan: a function from the buckets' contents to their edits. It runs inside the replica's update
- * function, never on an earlier read, because an expired or removable entry may have been rewritten since.
+ * function, because entries may have been rewritten since any earlier read.
  */
 export const BUCKETS = 32
 
@@ -18,7 +18,7 @@ export const CANDIDATE_TTL_MS = 7_200_000
 /** The most entries swept from one bucket, so that sweeping never stalls serving. */
 export const SWEEP_MAX = 500
 
-/** One bucket's entries by creative id, replicated or not. */
+/** One bucket's entries by creative id: a replicated map or a plain `Map`. */
 export interface BucketEntries {
   get(creativeId: string): ServeView | undefined
   values(): Iterable<ServeView>
@@ -41,7 +41,7 @@ export interface PutOptions {
   readonly version: number
   /** Restricts the plan to this bucket, which `current` must hold. Default: all. */
   readonly bucket?: number | undefined
-  /** Each candidate's bucket, precomputed to avoid rehashing for each `bucket`. */
+  /** Each candidate's bucket number, precomputed because the plan runs once per bucket. */
   readonly buckets?: readonly number[] | undefined
   /** Creatives to keep even if they are not among the candidates. */
   readonly keepCreativeIds?: ReadonlySet<string> | undefined
@@ -77,11 +77,12 @@ export function bucketOf(creativeId: string): number {
 }
 
 /**
- * Plans replacing a slot's entries with `candidates`. `current` holds all its buckets, or just `options.bucket`.
+ * Plans the replacement of a slot's entries with `candidates`. `current` holds all the slot's buckets, or just
+ * `options.bucket`.
  *
- * An empty auction changes nothing: only a removal clears a slot. A candidate with an older epoch than its entry lost a
- * race with a takedown, and is skipped. An unchanged entry with over half its lifetime left is not rewritten, or every
- * periodic auction would replicate it again.
+ * Empty `candidates` change nothing. A candidate with an older campaign epoch than its entry predates a pause or
+ * removal, and is skipped. An unchanged entry with over half its lifetime left is not rewritten, or every periodic
+ * auction would replicate it again.
  */
 export function planPut(
   current: Buckets,
@@ -123,7 +124,7 @@ export function planAppend(
   return plan.edits()
 }
 
-/** Plans new prices by campaign, skipping unchanged entries. */
+/** Plans price updates for the given campaigns' entries, skipping unchanged ones. */
 export function planUpdateCpm(
   current: Buckets,
   cpmMicrosByCampaign: ReadonlyMap<string, number>,
@@ -141,8 +142,8 @@ export function planUpdateCpm(
 }
 
 /**
- * Plans removing each creative's entry up to its version in `versionsSeen`. So a retry spares entries rewritten since,
- * regardless of the writer's clock.
+ * Plans the removal of each entry whose version is at most its version in `versionsSeen`. A retry therefore keeps
+ * entries that were rewritten since, even under clock skew.
  */
 export function planRemove(
   current: Buckets,
@@ -158,7 +159,6 @@ export function planRemove(
   return plan.edits()
 }
 
-/** Plans removing up to `max` expired entries per bucket. */
 export function planSweep(current: Buckets, now: number, max: number = SWEEP_MAX): BucketEdit[] {
   const plan = new Plan()
   for (const [bucket, entries] of current) {
@@ -174,7 +174,7 @@ export function planSweep(current: Buckets, now: number, max: number = SWEEP_MAX
 }
 
 /**
- * Issues one node's increasing versions: the time in milliseconds, or the highest version seen plus one if the clock is
+ * Issues increasing entry versions: the time in milliseconds, or the highest version seen plus one if the clock is
  * behind.
  */
 export class VersionClock {
@@ -225,7 +225,8 @@ function isConfirmed(
   options: PutOptions,
 ): boolean {
   if (entry === undefined || entry.expiresAtMs - options.now <= options.ttlMs / 2) return false
-  // A creative's first impression counts justify a write. Later counts wait until the entry is renewed.
+  // Rewrite the entry when the creative gets its first impressions. Later count changes wait until the entry is
+  // renewed.
   if (entry.ctrStats.impressions === 0 && candidate.ctrStats.impressions > 0) return false
   return entry.cpmMicros === candidate.cpmMicros && isSameButForPrice(entry, candidate)
 }

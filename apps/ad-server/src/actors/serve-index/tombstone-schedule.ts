@@ -1,20 +1,22 @@
 import { fnv1a32 } from '../../fnv-1a.ts'
 
 /**
- * Schedules the pruning of each bucket's tombstones after two to three minutes, instead of the replicator's one day.
+ * Schedules the pruning of each bucket's tombstones after two to three minutes, instead of the replicator's default of
+ * one day.
  *
- * A bucket's cutoff advances once a minute, at a second derived from its name. So all nodes change its digest together,
- * and the work is spread out.
+ * A bucket is pruned once a minute, at a second derived from its name. This spreads the work, and the bucket's digest
+ * changes on all nodes at the same time.
  */
 export class TombstoneSchedule {
-  /** The buckets with tombstones, by their second of the minute. */
+  /** The buckets with tombstones, grouped by the second of the minute at which they are pruned. */
   readonly #names: readonly Set<string>[] = Array.from({ length: SECONDS }, () => new Set())
   readonly #due = new Set<string>()
   #lastSecond = 0
   #waitUntilMs = 0
 
   /**
-   * Tracks a bucket with a new tombstone, and makes it due at once: a slower node may have resent a pruned tombstone.
+   * Tracks a bucket with a new tombstone, and schedules its pruning at once, because the tombstone may be an old one
+   * resent by a slower node.
    */
   add(name: string): void {
     this.#names[secondOf(name)]?.add(name)

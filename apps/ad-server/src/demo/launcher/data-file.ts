@@ -4,7 +4,6 @@ import { dirname, join, resolve } from 'node:path'
 import { migrateFolder } from '../../cli/migrate-folder.ts'
 import { AdServerError } from '../../errors.ts'
 
-/** The data folder of one run's nodes. */
 export interface DataFolder {
   readonly path: string
   /** Unlocks the folder, or removes it if temporary. */
@@ -38,8 +37,8 @@ export async function takeDataFolder(asked: string | undefined): Promise<DataFol
 }
 
 /**
- * Creates a folder and its parents. Node's recursive `mkdir` hangs on paths that keep failing with ENOENT, such as in
- * /proc.
+ * Creates a folder and its parents. Avoids Node's recursive `mkdir`, which hangs on paths that keep failing with
+ * ENOENT, such as in /proc.
  */
 async function makeFolder(path: string): Promise<void> {
   try {

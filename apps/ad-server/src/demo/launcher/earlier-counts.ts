@@ -1,14 +1,14 @@
 import { type HistogramSnapshot, LatencyHistogram } from '../../latency-histogram.ts'
 import type { NodeStats } from '../../admin/node-stats.ts'
 
-/** The summed statistics of a node's ended processes. */
+/** The summed statistics of a node's earlier processes, which have exited. */
 export interface EarlierCounts {
   readonly decisionMs: HistogramSnapshot
   readonly dropped: Readonly<Record<string, number>>
   readonly gossipBytes: number
 }
 
-/** Adds an ended process's statistics to the totals, in constant space. */
+/** Adds an exited process's statistics to the totals, in constant space. */
 export function withEnded(earlier: EarlierCounts | undefined, ended: NodeStats): EarlierCounts {
   const { decisionMs, dropped, gossipBytes } = ended
   if (earlier === undefined) return { decisionMs, dropped, gossipBytes }

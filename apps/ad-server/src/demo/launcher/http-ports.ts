@@ -2,7 +2,6 @@ import { randomInt } from 'node:crypto'
 import { createServer, type Server } from 'node:net'
 import { portError } from '../../errors.ts'
 
-/** The ports of one node. */
 export interface NodePorts {
   readonly httpPort: number
   readonly clusterPort: number
@@ -21,7 +20,7 @@ export async function nodePorts(
   }))
 }
 
-/** Finds ports for servers that start later, consecutive from `base` if given. Throws `PORT_UNUSABLE`. */
+/** Finds `count` free ports, consecutive from `base` if given. Throws `PORT_UNUSABLE` if one cannot be bound. */
 export async function freePorts(
   count: number,
   host: string = '127.0.0.1',
@@ -39,8 +38,8 @@ export async function freePorts(
 }
 
 /**
- * Listens on a free port, preferably below the ephemeral range (from 32768 on Linux, 49152 on macOS and Windows).
- * Another socket could take an ephemeral port while its node restarts.
+ * Listens on a free port, preferably below the ephemeral range (from 32768 on Linux, 49152 on macOS and Windows), where
+ * another socket could take it while the node restarts.
  */
 async function listeningOnAny(host: string): Promise<Server> {
   for (let attempt = 0; attempt < 20; attempt++) {

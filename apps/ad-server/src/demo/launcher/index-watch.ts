@@ -1,6 +1,6 @@
 /**
- * Detects when the first auctions have filled the ad index: all nodes have the same, stable entry count. Earlier
- * traffic would find empty slots.
+ * Detects when the first auctions have filled the ad index: all nodes have the same, stable entry count. Traffic sent
+ * before then would find empty slots.
  */
 export class IndexWatch {
   #entries = -1
@@ -16,7 +16,7 @@ export class IndexWatch {
   }
 }
 
-/** How long the count must be stable. Exceeds the polling interval. */
+/** How long the index entry count must stay unchanged. It exceeds the polling interval. */
 const STEADY_MS = 700
 
 /** The wait before accepting an empty index, since a catalog may have no ads. */

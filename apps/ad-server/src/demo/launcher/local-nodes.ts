@@ -55,7 +55,7 @@ export class LocalNodes {
     })
   }
 
-  /** The ad-serving URLs of running nodes. A node's main port is used until a poll finds its serving port. */
+  /** The ad-serving URLs of running nodes. A node's main port is used until polling finds its serving thread's port. */
   get urls(): string[] {
     return (this.cluster?.nodes ?? [])
       .filter(({ state }) => state === 'up')
@@ -68,7 +68,7 @@ export class LocalNodes {
 
   async start(scenario: CatalogData, origin: ScenarioOrigin, signal: AbortSignal): Promise<void> {
     const { ports, folder, adminToken } = this.#settings
-    // Abort only during startup. Afterwards, the nodes must stay up for the final report.
+    // Forward `signal` only during startup. Afterwards, the nodes must stay up for the final report.
     const starting = new AbortController()
     signal.addEventListener('abort', () => void (this.cluster ?? starting.abort()))
     try {
@@ -124,7 +124,7 @@ export class LocalNodes {
       }
       if (state === 'up') seen.stats = (await this.#request(`${url}/v1/admin/stats`)) as NodeStats
     })
-    // Poll the status every time during these faults, since no event reports their end.
+    // Read the status on every poll while a node is fenced or has no store, since no event reports the recovery.
     const hasFault = this.observed.some(({ phase }) => phase === 'fenced' || phase === 'no store')
     if (this.#polls++ % 6 === 0 || hasFault) polls.push(this.#pollStatus())
     await Promise.allSettled(polls)
@@ -173,7 +173,7 @@ export class LocalNodes {
         seen.errors = { count: (seen.errors?.count ?? 0) + 1, latest, atMs: performance.now() }
     }
     if (event.event !== 'node') return
-    // Makes the next poll read the status.
+    // Reset the counter so that the next poll reads the cluster status.
     this.#polls = 0
     if (event.message !== 'restart')
       this.#settings.onNotice(`${event.node} ${NOTICES[event.message] ?? event.message}`)

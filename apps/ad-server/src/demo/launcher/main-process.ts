@@ -27,8 +27,8 @@ export async function runMain(): Promise<number> {
 }
 
 /**
- * Returns a signal that aborts on the first termination signal. npm may forward duplicates, so only a Ctrl-C over a
- * second later forces an exit.
+ * Returns an `AbortSignal` that aborts on the first termination signal. Another Ctrl-C forces an exit, but only after a
+ * second, because npm may forward duplicate signals.
  */
 function signalled(): AbortSignal {
   const controller = new AbortController()
@@ -42,14 +42,17 @@ function signalled(): AbortSignal {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, stop)
   // Stop when the output pipe closes (`npm start | head`).
   process.stdout.on('error', () => controller.abort())
-  // Stop when the parent exits, because the shell that npx uses forwards no signals.
+  // Under npm, stop when the parent exits, because the shell that npx uses forwards no signals.
   const parent = process.ppid
   if (process.env['npm_command'])
     setInterval(() => hasParent(parent) || controller.abort(), 500).unref()
   return controller.signal
 }
 
-/** Returns whether the parent still runs. On Windows, `process.ppid` does not change when it exits. */
+/**
+ * Returns whether the parent still runs. It also probes the pid, because on Windows `process.ppid` does not change when
+ * the parent exits.
+ */
 function hasParent(pid: number): boolean {
   try {
     return process.ppid === pid && process.kill(pid, 0)

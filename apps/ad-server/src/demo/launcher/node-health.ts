@@ -19,11 +19,11 @@ export function phaseOf(state: string, status: NodeStatus | undefined): string {
 
 type LogLine = { level: number; msg?: string; err?: Error; reason?: string }
 
-/** Returns the text of a log line at level error or fatal, as one short line without control characters. */
+/** Returns a log line's message, shortened and without control characters, if its level is error or fatal. */
 export function errorIn(line: string): string | undefined {
   try {
     const { level, msg, err, reason } = JSON.parse(line) as LogLine
-    // Keep only the innermost cause, which comes last and which a narrow terminal would cut off.
+    // Keep only the innermost cause. It comes last in the message, so a narrow terminal would otherwise cut it off.
     const cause = String(err?.message ?? reason ?? '')
       .split(': Error: ')
       .at(-1)

@@ -24,10 +24,10 @@ import { KillPlan } from './kill-plan.ts'
 import { IMPORTED_FILE, LocalNodes } from './local-nodes.ts'
 import { ScenarioTime } from './scenario-time-file.ts'
 
-/** Displays a run's progress and result. */
 export interface Display {
   /**
-   * Called before the nodes start. `access` explains how to reach the admin API; `links` is a version for 80 columns.
+   * Called before the nodes start. `access` explains how to reach the admin API; `links` is a shorter form for an
+   * 80-column terminal.
    */
   prepared(drive: Drive, pageUrl: string, access: string, links: readonly string[]): void
   /** Shows the current figures, about twice a second. */
@@ -38,7 +38,10 @@ export interface Display {
   finished(report: Readonly<Record<string, unknown>>): void
 }
 
-/** Runs nodes, page and load until the time is up or `stop` aborts. Throws `AdServerError`. */
+/**
+ * Runs the nodes, the demo page and the simulated traffic until the time is up or `stop` aborts. Throws
+ * `AdServerError`.
+ */
 export async function runAdServer(
   config: Config,
   display: Display,
@@ -61,7 +64,7 @@ async function driveOf({
   rate,
   speed,
 }: Config): Promise<Drive> {
-  // With `--rate 0` the user sends the traffic, and the campaigns still need budgets.
+  // With `--rate 0` the user sends the traffic, so size the campaigns' budgets for the default rate.
   const demand = { slotsPerDay: (rate || 100) * 3 * (86_400 / speed) }
   if (replayFolder !== undefined)
     return replayDrive(replayFolder, await readRecordings(replayFolder), demand)
@@ -176,7 +179,7 @@ class Run {
     }
   }
 
-  /** Sends the load until the run ends. Returns the number of kills. */
+  /** Sends simulated traffic until the run ends. Returns the number of node kills. */
   async #drive(): Promise<number> {
     const { config, drive } = this.#settings
     this.#notice(
@@ -196,7 +199,7 @@ class Run {
           nodesUp === nodes.length,
           performance.now(),
         )
-      // Ignore failures, which occur only when the run ends meanwhile.
+      // Ignore a failed kill or restart, which is expected when the run ends meanwhile.
       if (victim) this.#nodes.killAndRestart(victim).catch(() => {})
       // Load the next recorded day's bids when the scenario day changes.
       if (config.replayFolder !== undefined && Math.floor(scenarioNowMs / DAY_MS) !== day) {
@@ -307,5 +310,7 @@ class Run {
 
 const COLD_RATE_MAX = 300
 const WARM_UP_MS = 6_000
-/** How long latencies are labeled as warming up: 10 s of JIT compilation plus the 10 s window. */
+/**
+ * How long the displayed latencies are labeled "warming up": 10 s of JIT compilation plus the 10 s measurement window.
+ */
 const COLD_TIMES_MS = 20_000

@@ -1,8 +1,8 @@
 /**
  * Computes how many page views are due, from the rate and the hour's volume.
  *
- * The load is open-loop: waiting for responses would reduce it when the server is slow, and hide latency. Overdue views
- * count as skipped instead of being sent in a burst.
+ * The load is open-loop, because waiting for responses would reduce it when the server is slow, and hide latency.
+ * Overdue views count as skipped instead of being sent in a burst.
  */
 export class DueViews {
   readonly #ratePerMs: number
@@ -22,7 +22,6 @@ export class DueViews {
     return this.#skipped
   }
 
-  /** Returns the number of views that became due since the last call. */
   take(nowMs: number): number {
     const volume = this.#volumeAt(nowMs)
     const passedMs = nowMs - this.#lastMs
@@ -36,5 +35,5 @@ export class DueViews {
   }
 }
 
-/** The longest pause of the load generator whose views are still sent. */
+/** The most time that the load generator catches up on after a stall. Older page views are skipped. */
 const LATE_MS = 100

@@ -13,10 +13,9 @@ export interface LoadSettings {
   readonly scenario: CatalogData
   readonly traffic: Traffic
   readonly random: Random
-  /** Page views a second at the mean volume. */
+  /** Page views per second at the mean traffic volume. */
   readonly rate: number
   readonly scenarioNow: () => number
-  /** The URLs of the nodes that are up. */
   readonly targets: () => readonly string[]
 }
 
@@ -34,7 +33,7 @@ interface Answer {
 export class HttpLoad {
   readonly tally = new LoadTally()
   readonly #settings: LoadSettings
-  /** Separate connections, so that an ad request never queues behind beacons. */
+  /** Two connections per node, so that an ad request never queues behind beacons. */
   readonly #connections = new Map<string, { ads: Connection; beacons: Connection }>()
   readonly #paths: string[][]
   readonly #clickRates: ReadonlyMap<string, number | undefined>
@@ -77,7 +76,7 @@ export class HttpLoad {
     }, TICK_MS)
   }
 
-  /** Sends no new page views, and waits for the open ones. */
+  /** Stops sending page views, and waits a limited time for those in flight. */
   async stop(): Promise<void> {
     clearInterval(this.#timer)
     const deadline = performance.now() + TIMEOUT_MS + 1_000
@@ -138,7 +137,7 @@ export class HttpLoad {
 
   #count(kind: 'impression' | 'click', answer: Answer | undefined): void {
     if (answer === undefined) return
-    // A 409 counts as success: an earlier attempt arrived before its connection broke.
+    // A 409 (duplicate beacon) counts as success: an earlier attempt arrived before its connection broke.
     if (answer.status < 400 || answer.status === 409) this.tally.counted(kind)
     else this.tally.failed(`${kind} beacon: ${answer.status}`)
   }
@@ -157,7 +156,7 @@ export class HttpLoad {
       this.#connections.set(from, connections)
     }
     const connection = path.startsWith('/v1/serve') ? connections.ads : connections.beacons
-    // `dispatch` avoids a stream per response, which saves CPU for the nodes on this machine.
+    // `dispatch` avoids creating a stream per response, which leaves more CPU for the nodes on this machine.
     return new Promise((resolve, reject) => {
       const chunks: Buffer[] = []
       let status = 0

@@ -2,7 +2,7 @@ import { type HistogramSnapshot, LatencyHistogram } from '../../latency-histogra
 
 /** The load generator's results. Each ad request ends as served, no content, failed, or unanswered. */
 export interface LoadFigures {
-  /** Ad requests, one for each page view, of three slots each. */
+  /** Ad requests sent, one per page view. */
   readonly requests: number
   readonly served: number
   /** The number of ads in the served responses. */
@@ -22,7 +22,6 @@ export interface LoadFigures {
   readonly httpMs: HistogramSnapshot
 }
 
-/** Counts the outcomes of simulated requests. */
 export class LoadTally {
   readonly #httpMs = new LatencyHistogram()
   readonly #noContent = new Counts()

@@ -23,11 +23,10 @@ export class HttpPage {
   readonly #viewers = new Set<ServerResponse>()
   #latest = ''
 
-  /** `clusterUrl` returns undefined while the nodes start. */
   constructor(load: HttpLoad, clusterUrl: () => string | undefined) {
     const proxy = createProxyServer({ proxyTimeout: 70_000 })
     const routes = new Hono<{ Bindings: HttpBindings }>()
-      // Reject other host names, to prevent DNS rebinding.
+      // Reject non-loopback host names, to prevent DNS rebinding.
       .use(async (c, next) =>
         /^(127\.0\.0\.1|localhost|\[::1\])(:\d+)?$/.test(c.req.header('host') ?? '')
           ? next()

@@ -1,6 +1,5 @@
 import { html } from 'hono/html'
 
-/** Renders the landing page of a simulated campaign. */
 export function landingPage(campaignId: string): ReturnType<typeof html> {
   return html`<!doctype html>
     <html lang="en">

@@ -8,12 +8,11 @@ export interface PageEvent {
   readonly title: string
   readonly source: string
   readonly summary: Summary
-  /** The time since the load began; absent before that. */
+  /** The time since the simulated traffic began; absent before then. */
   readonly elapsedMs?: number
   readonly speed: number
   readonly notices: readonly string[]
   readonly phase: RunPhase
-  /** The period that the latencies cover. */
   readonly timesOf: 'warming up' | 'last 10 s' | 'whole run'
 }
 

@@ -5,7 +5,6 @@ import { rowLines } from './final-report.ts'
 import { type Frame, summaryLine, summaryLines } from './summary-lines.ts'
 import { colours, InPlace, noColours, type Screen } from './terminal.ts'
 
-/** Where a run is shown: a terminal, a pipe or a file. */
 export interface Output extends Screen {
   readonly isTerminal: boolean
   readonly hasColours: boolean
@@ -36,7 +35,7 @@ function inPlaceDisplay(output: Output): Display {
       pageUrl = url
       links = shortLinks
       for (const line of linesAbout(drive)) output.write(`${paint('quiet', line)}\n`)
-      // Print the access details separately, so that they wrap instead of being truncated.
+      // Print the admin API details outside the redrawn area, so that they wrap instead of being truncated.
       output.write(`${paint('quiet', access)}\n`)
     },
     summary: (event) => {
@@ -79,7 +78,6 @@ function plainDisplay(output: Output): Display {
   }
 }
 
-/** Describes the data source, and how many recorded rows were used. */
 function linesAbout({ scenario, rows, remarks }: Drive): string[] {
   return [`Data: ${scenario.source}.`, ...rowLines(rows), ...remarks]
 }

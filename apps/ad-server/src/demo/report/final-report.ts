@@ -2,10 +2,8 @@ import type { RowCounts } from '../scenario/traffic.ts'
 import { type Summary, totalOf } from './summary.ts'
 import { countText } from './figure-text.ts'
 
-/** The run's settings and totals for the final report. */
 export interface RunFacts {
   readonly scenario: string
-  /** How long the load lasted. */
   readonly elapsedMs: number
   readonly rate: number
   readonly speed: number
@@ -56,7 +54,6 @@ export function finalReport(summary: Summary, facts: RunFacts): Readonly<Record<
   }
 }
 
-/** Formats each replayed file's counts of used and refused rows. */
 export function rowLines(rows: readonly RowCounts[]): string[] {
   const widest = Math.max(0, ...rows.map(({ file }) => file.length))
   return rows.flatMap(({ file, read, used, refused }) => {

@@ -10,10 +10,9 @@ import {
 import { type Counts, type NodeSummary, type Quantiles, type Summary, totalOf } from './summary.ts'
 import { barText, type Cell, type Paint, tableLines, type Tone } from './text-table.ts'
 
-/** The header, footer and layout of the terminal summary. */
 export interface Frame {
   readonly title: string
-  /** The time since the load began; undefined before that. */
+  /** The time since the simulated traffic began; undefined before then. */
   readonly elapsedMs: number | undefined
   readonly speed: number
   /** Recent events, oldest first. */
@@ -26,7 +25,6 @@ export interface Frame {
   readonly room?: number
 }
 
-/** Formats the full summary for a terminal. */
 export function summaryLines(summary: Summary, frame: Frame, paint: Paint): string[] {
   const figures = [
     paint('strong', frame.title),
@@ -39,7 +37,7 @@ export function summaryLines(summary: Summary, frame: Frame, paint: Paint): stri
     ...trafficLines(summary, frame, paint),
     '',
   ]
-  // The campaigns' heading and total, and the hint, take three lines.
+  // Reserve three lines for the campaign table's heading and total, and the hint.
   const room = (frame.room ?? Infinity) - figures.filter(Boolean).length - 3
   const notices = frame.notices.slice(-Math.max(1, room))
   return [
@@ -51,7 +49,6 @@ export function summaryLines(summary: Summary, frame: Frame, paint: Paint): stri
   ]
 }
 
-/** Formats the summary as one line, for logs. */
 export function summaryLine(summary: Summary, elapsedMs: number): string {
   const { decisionMs, httpMs, nodes, nodesUp } = summary
   const answered = summary.served + totalOf(summary.noContent)
@@ -121,7 +118,7 @@ function replicaText(summary: Summary): string {
   return `${replicasText(summary)}   gossip ${bytesText(summary.gossipBytesPerSecond)}/s   ${dropped}`
 }
 
-/** Describes replica agreement, or else the lag, since digests rarely match during writes. */
+/** Describes whether the replicas agree, or else their lag, since their digests rarely match during writes. */
 function replicasText({ replicasAgree, replicationLagMs }: Summary): string {
   if (replicasAgree) return 'replicas agree'
   return `replicas ${replicationLagMs < 1 ? 'less than 1' : msText(replicationLagMs)} ms behind`

@@ -2,13 +2,11 @@ import type { LoadFigures } from '../load/load-tally.ts'
 import { type HistogramSnapshot, LatencyHistogram } from '../../latency-histogram.ts'
 import type { NodeStats } from '../../admin/node-stats.ts'
 
-/** A snapshot of the nodes and the load. */
 export interface Observation {
   /** The snapshot's monotonic time. */
   readonly nowMs: number
   readonly scenarioNowMs: number
   readonly nodes: readonly ObservedNode[]
-  /** The load generator's results; absent until it starts. */
   readonly load?: LoadFigures
 }
 
@@ -20,7 +18,7 @@ export interface ObservedNode {
   readonly shards?: number
   readonly httpPort: number
   readonly stats?: NodeStats | undefined
-  /** The statistics of the node's earlier processes. */
+  /** The summed statistics of the node's processes before its last restart. */
   readonly earlier?: Counted
   readonly errors?: NodeErrors
 }
@@ -42,7 +40,7 @@ export interface Summary {
   readonly nodes: readonly NodeSummary[]
   readonly nodesUp: number
   readonly restarts: number
-  /** The current page views per second. */
+  /** Page views per second. */
   readonly requestsPerSecond: number
   readonly requests: number
   readonly served: number
@@ -98,10 +96,7 @@ export interface Quantiles {
   readonly p999: number
 }
 
-/**
- * Turns observations into summaries. Rates cover the last two seconds and latencies the last ten, or both cover the
- * whole run.
- */
+/** Turns observations into summaries. In 'recent' mode, rates cover the last two seconds and latencies the last ten. */
 export class Summaries {
   readonly #isOfWholeRun: boolean
   readonly #recent: Observation[] = []
@@ -127,7 +122,7 @@ function ageOf(earlier: Observation | undefined, now: Observation): number {
   return now.nowMs - (earlier?.nowMs ?? now.nowMs)
 }
 
-/** Builds a summary. Rates count from `before`, and latencies from `beforeThat` or the start. */
+/** Builds a summary. Rates are measured since `before`, and latencies since `beforeThat` or the start of the run. */
 function summaryOf(
   now: Observation,
   before: Observation,
@@ -217,7 +212,7 @@ function countedBy({ nodes }: Observation): Counted[] {
 function campaignsOf({ nodes }: Observation): CampaignSummary[] {
   const newest = new Map<string, NodeStats['campaigns'][number]>()
   for (const campaign of nodes.flatMap(({ stats }) => stats?.campaigns ?? [])) {
-    // `campaignId` may have the entity id's form, `advertiser|campaign`.
+    // Normalize `campaignId`, which may be `advertiser|campaign` or just `campaign`.
     const key = `${campaign.advertiserId}|${campaign.campaignId.split('|').at(-1) ?? ''}`
     const known = newest.get(key)
     if (known === undefined || campaign.revision > known.revision) newest.set(key, campaign)
@@ -239,7 +234,7 @@ function doReplicasAgree(nodes: readonly ObservedNode[]): boolean {
   )
 }
 
-/** Returns the quantiles of the latencies in `now` minus those in `before`. */
+/** Returns the quantiles of the latencies recorded between `before` and `now`. */
 function quantilesOf(
   now: readonly HistogramSnapshot[],
   before: readonly HistogramSnapshot[],
@@ -271,7 +266,10 @@ function sumOf<T>(items: readonly T[], figure: (item: T) => number): number {
   return items.reduce((sum, item) => sum + figure(item), 0)
 }
 
-/** How long a node shows as failing after an error. Long, because a failing actor logs only once per backoff. */
+/**
+ * How long a node shows as failing after an error. It is long because a failing actor logs only once per restart
+ * backoff.
+ */
 const FAILING_MS = 30_000
 const RATES_MS = 2_000
 const TIMES_MS = 10_000

@@ -3,7 +3,6 @@ import type { Paint, Tone } from './text-table.ts'
 const ESC = '\u001b'
 export const SHOW_CURSOR: string = `${ESC}[?25h`
 
-/** The part of a terminal that the summary needs. */
 export interface Screen {
   readonly columns: number
   readonly rows: number
@@ -35,14 +34,14 @@ export class InPlace {
     this.#linesShown = fitting.length
   }
 
-  /** Keeps the last output and restores the cursor. */
+  /** Ends redrawing: leaves the last output on screen, and restores the cursor. */
   end(): void {
     if (this.#linesShown > 0) this.#screen.write(SHOW_CURSOR)
     this.#linesShown = 0
   }
 }
 
-/** Colors text from the terminal's palette, which suits its background. */
+/** Colors text with the terminal's own palette, so that it is readable on any background. */
 export const colours: Paint = (tone, text) => {
   const code = CODES[tone]
   return code === '' ? text : `${ESC}[${code}m${text}${ESC}[0m`

@@ -14,7 +14,6 @@ export interface Column {
   readonly align: 'left' | 'right'
 }
 
-/** Formats a table, each column as wide as its widest cell. */
 export function tableLines(
   columns: readonly Column[],
   rows: readonly (readonly Cell[])[],

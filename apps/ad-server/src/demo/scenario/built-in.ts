@@ -4,7 +4,7 @@ import { EXCHANGES, PAGE_VIEWS, SOURCE, VOLUME_BY_HOUR } from './figures.ts'
 import { sitesOf } from './sites.ts'
 import type { Drive, PagePlace, Traffic } from './traffic.ts'
 
-/** Builds the default scenario and traffic from embedded figures. Needs no files. */
+/** Builds the default scenario and traffic from embedded figures. */
 export function builtInDrive(demand: Demand): Drive {
   const { sites, places } = sitesOf(PAGE_VIEWS)
   const scenario: CatalogData = {
@@ -41,7 +41,6 @@ type ExchangeFigures = (typeof EXCHANGES)[number]
 function advertiserOf({ id, cpmByHour, clickRateByHour }: ExchangeFigures): AdvertiserFigures {
   return {
     advertiserId: id,
-    // Convert thousandths of a dollar to micros.
     cpmMicrosByHour: cpmByHour.map((cpm) => cpm * 1_000),
     meanCpmMicros: meanOf(cpmByHour) * 1_000,
     clickRate: meanOf(clickRateByHour) / 1_000_000,

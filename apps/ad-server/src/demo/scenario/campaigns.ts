@@ -14,15 +14,15 @@ export interface AdvertiserFigures {
 }
 
 export interface Demand {
-  /** Slots that are offered on one day of the scenario. */
+  /** The number of ad slots requested per scenario day. */
   readonly slotsPerDay: number
 }
 
 /**
  * Creates two campaigns per advertiser: one targets certain categories, the other any page.
  *
- * The budgets together pay for about `FILL` of the day's slots, in proportion to the bids, so that pacing has an effect
- * and budgets can run out.
+ * The budgets together pay for at most `FILL` of the day's slots, so that pacing has an effect and budgets can run out.
+ * Higher bidders get a larger share.
  */
 export function campaignsOf(
   advertisers: readonly AdvertiserFigures[],
@@ -36,7 +36,7 @@ export function campaignsOf(
       if (product === undefined) return []
       const suffix = 2 * i >= PRODUCTS.length ? `-${Math.floor((2 * i) / PRODUCTS.length) + 1}` : ''
       const campaignId = `${product.name}${suffix}`
-      // Halve a targeted campaign's budget, since it fits at most about half of the pages.
+      // Halve the budget of a campaign that targets categories, since it fits only about half of the pages.
       const reach = product.categories.length > 0 ? 0.5 : 1
       const slotsMicros = reach * (slots / products.length) * (advertiser.meanCpmMicros / 1_000)
       return [campaignOf(campaignId, product, advertiser, Math.round(slotsMicros))]
@@ -117,5 +117,8 @@ const VARIANTS = [
   { name: 'bold', appeal: 1.4 },
 ] as const
 
-/** Share of the slots that all budgets together could pay at the advertisers' full bids. */
+/**
+ * The share of the day's slots that all budgets could pay for at full bids, before targeted campaigns' budgets are
+ * halved.
+ */
 const FILL = 0.6

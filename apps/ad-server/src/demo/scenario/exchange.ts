@@ -3,7 +3,7 @@ import type { RowTally } from './row-tally.ts'
 import { TimeSeries } from './time-series.ts'
 import { readValueRows } from './value-rows.ts'
 
-/** What one ad exchange paid and how often its ads were clicked, hour by hour. */
+/** One ad exchange's recorded prices and click rates, by hour. */
 export interface Exchange {
   /** The advertiser's id, such as `exchange-2`. */
   readonly id: string
@@ -14,8 +14,8 @@ export interface Exchange {
 }
 
 /**
- * Reads an exchange's hourly CPM and CPC files, and derives the click rate as CPM / (1000 x CPC). Returns undefined if
- * either file has no usable row.
+ * Reads an exchange's hourly CPM (cost per 1,000 impressions) and CPC (cost per click) files, and derives the click
+ * rate. Returns undefined if either file has no usable row.
  */
 export function readExchange(
   id: string,

@@ -1,14 +1,15 @@
 /**
- * Credits the public recordings from which the built-in scenario is derived. Each table below explains its derivation,
- * which `--replay` also uses.
+ * Credits the public recordings from which the built-in scenario is derived. `--replay` derives its figures in the same
+ * way as the tables below.
  */
 export const SOURCE: string =
   'prices and clicks: Numenta Anomaly Benchmark, realAdExchange (MIT); volume: Numenta Anomaly Benchmark, ' +
   'realTweets (MIT); pages: Apache access log of the Elastic examples (Apache-2.0)'
 
 /**
- * Means of each hour of the day, 2011-07-01 to 09-07: the price of 1,000 impressions in thousandths of a
- * dollar, and clicks per million impressions (price of 1,000 impressions / price of 1,000 clicks).
+ * Each ad exchange's means per hour of the day, 2011-07-01 to 09-07. `cpmByHour` is the price of 1,000 impressions in
+ * thousandths of a dollar. `clickRateByHour` is clicks per million impressions, derived from the impression and click
+ * prices.
  */
 export const EXCHANGES = [
   {

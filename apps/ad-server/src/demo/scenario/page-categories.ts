@@ -1,6 +1,6 @@
 /**
- * Scores a page's categories from its path: 0 to 1, by IAB Content Taxonomy 3.0 id. The patterns suit the recorded
- * site, a computing blog.
+ * Derives a page's category scores (0 to 1, by IAB Content Taxonomy 3.0 id) from its path. The patterns suit the
+ * recorded site, a computing blog.
  */
 export function categoryScoresOf(path: string): Readonly<Record<string, number>> {
   const scores: Record<string, number> = { [CATEGORY.technology]: 0.4 }

@@ -9,18 +9,15 @@ import type { Drive } from './traffic.ts'
 import { readVolume, type RecordedVolume, VOLUME_MAX } from './volume.ts'
 import { readWeblog } from './weblog.ts'
 
-/** One recorded file: its path within the folder, and its text. */
 export interface RecordedFile {
   readonly file: string
   readonly text: string
 }
 
-/** The recordings of one folder. */
 export interface Recordings {
   readonly weblog: RecordedFile
   /** One or more files of traffic volume per 5 minutes. */
   readonly traffic: readonly RecordedFile[]
-  /** The hourly price files of one or more ad exchanges. */
   readonly exchanges: readonly {
     readonly id: string
     readonly cpm: RecordedFile
@@ -30,8 +27,8 @@ export interface Recordings {
 
 /**
  * Builds a scenario from recordings: pages and visit order from the weblog, volume from the traffic files, and hourly
- * bids and click rates from the ad exchanges. They date from different years, so each repeats with weekdays and hours
- * aligned.
+ * bids and click rates from the ad exchanges. The recordings date from different years, so each is looped with weekdays
+ * and hours aligned.
  *
  * Throws `REPLAY_UNREADABLE` if a file has no usable row.
  */
@@ -109,7 +106,6 @@ function remarksOn({ volume, capped }: RecordedVolume): string[] {
   ]
 }
 
-/** Returns an exchange's hourly bids for the day containing `at`, and its overall means. */
 function advertiserOn({ id, cpmMicros, clickRate }: Exchange, at: number): AdvertiserFigures {
   return {
     advertiserId: id,

@@ -1,6 +1,5 @@
 import type { RowCounts } from './traffic.ts'
 
-/** Counts each row of a recorded file as either used or refused. */
 export class RowTally {
   readonly file: string
   readonly #refused = new Map<string, number>()
@@ -20,12 +19,11 @@ export class RowTally {
     this.#used++
   }
 
-  /** Counts a refused row. `reason` must not contain row data, so that reasons stay few. */
+  /** Counts a rejected row. `reason` must not contain row data, because rows are counted per distinct reason. */
   refuse(reason: string): undefined {
     this.#refused.set(reason, (this.#refused.get(reason) ?? 0) + 1)
   }
 
-  /** Refuses a malformed row, and keeps the first example of each reason. */
   malformed(line: number, reason: string, detail: string): undefined {
     if (!this.#refused.has(reason)) this.problems.push(`${this.file}:${line}: ${reason}: ${detail}`)
     this.refuse(reason)

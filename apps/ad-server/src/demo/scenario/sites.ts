@@ -5,7 +5,7 @@ import { categoryScoresOf } from './page-categories.ts'
 import type { PagePlace } from './traffic.ts'
 import type { PageViews } from './weblog.ts'
 
-/** The three slots of each page; a creative fits the slot of its size. */
+/** The three slots of each generated page. */
 export const SLOT_SIZES = [
   { name: 'top', width: 728, height: 90 },
   { name: 'side', width: 300, height: 250 },
@@ -70,5 +70,5 @@ function largeSections(pages: readonly PageViews[]): ReadonlySet<string> {
   return new Set([...views].filter(([, count]) => count >= all / 100).map(([section]) => section))
 }
 
-/** The floor price, $0.10 per 1,000 impressions. Only the exchanges' cheapest hours fall below it. */
+/** The floor price, $0.10 per 1,000 impressions: low enough that most recorded bids reach it. */
 const FLOOR_CPM_MICROS = microsOfDollars(0.1)

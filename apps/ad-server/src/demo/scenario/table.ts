@@ -15,8 +15,8 @@ export interface Row {
 }
 
 /**
- * Reads delimited text as spreadsheets and databases export it. The header determines the delimiter and
- * the order of the columns, and may follow title rows. Without it, the columns are taken by position.
+ * Parses delimited text, as exported by spreadsheets and databases. The header row, which may follow title rows,
+ * determines the delimiter and the column order. Without a header, columns are taken by position.
  */
 export function readTable(text: string, columns: readonly Column[], tally: RowTally): Row[] {
   const lines = text.replace(/^\uFEFF/, '').split(/\r?\n/)
@@ -102,7 +102,7 @@ function recordsOf(lines: readonly string[], delimiter: string): [line: number, 
       record.map((cell) => cell.trim().replace(/^"(.*)"$/, '$1')),
     ])
   } catch {
-    // Parse line by line, so that an unclosed quote loses only its own line.
+    // Fall back to parsing line by line, so that an unclosed quote affects only its own line.
     return lines.map((line, i) => [
       i + 1,
       lines.length > 1 ? (recordsOf([line], delimiter)[0]?.[1] ?? []) : line.split(delimiter),
@@ -113,7 +113,7 @@ function recordsOf(lines: readonly string[], delimiter: string): [line: number, 
 export const TIME_NAMES = ['timestamp', 'time', 'datetime', 'date', 'ts', 'hour']
 export const TIME_FORM = 'a time such as 2024-01-31 13:00:00 or 2024-01-31T13:00:00+02:00'
 
-/** Reads ISO 8601, PostgreSQL and access log timestamps, and Unix time. UTC unless there is an offset. */
+/** Parses ISO 8601, PostgreSQL, access log and Unix timestamps. Assumes UTC unless there is an offset. */
 export function timeOf(text: string): number | undefined {
   if (/^1\d{9}(\d{3})?$/.test(text)) return Number(text.padEnd(13, '0'))
   const iso = text
@@ -135,7 +135,10 @@ export function timeOf(text: string): number | undefined {
   return date.getTime() - (match[7] === '-' ? -1 : 1) * (60 * field(8) + field(9)) * 60_000
 }
 
-/** Infers the decimal mark from a whole column. The reader returns NaN for anything but a number >= 0. */
+/**
+ * Returns a parser for a column's numbers, inferring the decimal mark from all rows. It returns NaN for anything but a
+ * number >= 0.
+ */
 export function numberReader(
   rows: readonly Row[],
   column: number,

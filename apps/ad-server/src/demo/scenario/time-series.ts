@@ -1,4 +1,3 @@
-/** A recorded value and its timestamp. */
 export interface Sample {
   readonly at: number
   readonly value: number
@@ -7,15 +6,15 @@ export interface Sample {
 /**
  * Evenly spaced recorded values, repeated endlessly.
  *
- * A recording of up to six days repeats in whole days, and a longer one in whole weeks, so that weekdays match. A gap
- * holds the previous value. The end is padded from the previous week or day.
+ * A recording of up to six days is padded to whole days, and a longer one to whole weeks, so that weekdays match.
+ * Padding copies the previous week or day; other gaps repeat the previous value.
  */
 export class TimeSeries {
   readonly #firstMs: number
   readonly #stepMs: number
   readonly #values: Float64Array
 
-  /** Takes at least one sample, in any order. Within a step, the first sample wins. */
+  /** Takes at least one sample, in any order. If several fall in one `stepMs` interval, the first wins. */
   constructor(samples: readonly Sample[], stepMs: number) {
     const times = samples.map((sample) => sample.at)
     // Align the start to a step boundary, so that each sample covers its own interval.
@@ -40,7 +39,6 @@ export class TimeSeries {
     return this.#values.reduce((sum, value) => sum + value, 0) / this.#values.length
   }
 
-  /** Returns a copy with `change` applied to each value. */
   map(change: (value: number, at: number) => number): TimeSeries {
     const samples = [...this.#values].map((value, place) => {
       const at = this.#firstMs + place * this.#stepMs
@@ -53,7 +51,6 @@ export class TimeSeries {
     return this.#values.length
   }
 
-  /** The first midnight at or after the series' start. */
   get firstMidnightMs(): number {
     return Math.ceil(this.#firstMs / DAY_MS) * DAY_MS
   }
@@ -64,7 +61,7 @@ export class TimeSeries {
     return ((steps % length) + length) % length
   }
 
-  /** Fills the steps without a sample. The first step always has one. */
+  /** Fills the intervals that have no sample. The first interval always has one. */
   #fillGaps(last: number): void {
     for (let place = 1; place < this.#values.length; place++) {
       if (!Number.isNaN(this.#values[place])) continue

@@ -12,10 +12,11 @@ export interface Drive {
   readonly remarks: readonly string[]
 }
 
-/** The model of visits and clicks. Only the load generator uses it. */
+/** The simulated pattern of visits and clicks. */
 export interface Traffic {
   /**
-   * The scenario time at which a run begins, in milliseconds since 1970. Initially midnight, since budgets are daily.
+   * The scenario time at which a run begins, in Unix milliseconds. A new run starts at midnight, since budgets are
+   * daily.
    */
   readonly startMs: number
   /** Returns the page view rate at a time, relative to the mean. */

@@ -3,17 +3,16 @@ import { TimeSeries } from './time-series.ts'
 import { readValueRows } from './value-rows.ts'
 
 export interface RecordedVolume {
-  /** The traffic volume, normalized to mean 1. */
   readonly volume: TimeSeries
   /** The number of intervals capped at `VOLUME_MAX`. */
   readonly capped: number
 }
 
 /**
- * Combines recordings of volume per 5 minutes into one series with mean 1.
+ * Combines recordings of traffic volume per 5 minutes into one series with mean 1.
  *
- * Each file is divided by its own mean, so all weigh the same. Bursts are capped at `VOLUME_MAX`, since they would only
- * measure the load generator. Returns undefined if a file has no usable row.
+ * Each file is divided by its own mean, so all weigh the same. Bursts are capped at `VOLUME_MAX`, since larger ones
+ * would only overload the load generator. Returns undefined if a file has no usable row.
  */
 export function readVolume(
   files: readonly { readonly text: string; readonly tally: RowTally }[],

@@ -3,9 +3,8 @@ import { urlFault } from '../../catalog/identifier.ts'
 import type { RowTally } from './row-tally.ts'
 import { got, readTable, type Row, TIME_FORM, TIME_NAMES, timeOf } from './table.ts'
 
-/** The page views of a web site's log. */
 export interface Weblog {
-  /** Path and number of views of each page, most viewed first. */
+  /** The pages, most viewed first. */
   readonly pages: readonly PageViews[]
   /** All views in recorded order, as indexes into `pages`. */
   readonly visits: readonly number[]
@@ -62,7 +61,10 @@ function pageOf({ line, cells }: Row, tally: RowTally): string | undefined {
   return path
 }
 
-/** Detects bots. Plain labels from anonymized logs, such as `browser`, bypass `isbot`, which would flag them. */
+/**
+ * Detects bots. Plain labels from anonymized logs, such as `browser`, bypass the `isbot` library, which would flag
+ * them.
+ */
 function isBot(agent: string): boolean {
   return /^[a-z -]*$/i.test(agent) ? /bot|crawl|spider|curl|wget/i.test(agent) : isbot(agent)
 }

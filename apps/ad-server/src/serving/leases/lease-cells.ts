@@ -10,13 +10,13 @@ export interface CellParts {
   readonly memory: SharedMemory
   /** Returns a campaign's index in shared memory, or undefined if the catalog lacks it. */
   indexOf(campaignId: string): number | undefined
-  /** Calls `action` once all ad decisions in progress have finished and been booked. */
+  /** Calls `action` once all ad decisions in progress have finished and their spend is recorded. */
   afterDecisions(action: () => void): void
 }
 
 /**
- * Puts leases into shared memory, where both threads pay from them. A withdrawn lease keeps its cell until the decisions
- * that may have paid from it are booked, so a payment's cell always identifies its lease.
+ * Puts budget leases into shared memory cells, from which the main and serving threads pay for ads. A withdrawn lease
+ * keeps its cell until all payments from it are recorded, so a payment's cell always identifies its lease.
  */
 export class LeaseCells<Lease extends OpenLease> {
   readonly #parts: CellParts
@@ -46,7 +46,7 @@ export class LeaseCells<Lease extends OpenLease> {
     this.#parts.memory.campaigns[campaign * Campaign.fields + Campaign.isRefused] = +isRefused
   }
 
-  /** Stops payments from a lease. Idempotent. Returns true once all of its payments are booked. */
+  /** Stops payments from a lease. Idempotent. Returns true once all of its payments are recorded. */
   withdraw(lease: Lease): boolean {
     const cell = this.#cells.get(lease)
     if (cell !== undefined) this.#empty(cell)
@@ -83,7 +83,8 @@ export class LeaseCells<Lease extends OpenLease> {
 }
 
 /**
- * Pays from the oldest ordinary lease that covers `micros`, or else the reserve. Returns the cell, or -1. Thread-safe.
+ * Pays from the oldest ordinary lease that covers `micros`, or else the reserve lease. Returns the lease's cell, or -1.
+ * Thread-safe.
  */
 export function pay(memory: SharedMemory, campaign: number, micros: number, now: number): number {
   const first = campaign * CELLS

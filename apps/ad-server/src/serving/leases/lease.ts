@@ -5,14 +5,14 @@ import { OUTAGE_MS, Reserve } from './reserve.ts'
 /**
  * Manages a serving node's leases (blocks) of each campaign's budget.
  *
- * Ad decisions pay from open blocks in shared memory, and are booked here. The next block is requested when half of one
- * is left. Unspent money is returned on expiry, idleness, recall and shutdown. A block's final report waits until no
- * thread can pay from it and all its ads are booked.
+ * Ads are paid from open leases in shared memory, and then recorded here. The next lease is requested when the current
+ * one is half spent. Unspent money is returned on expiry, idleness, `recall` and shutdown. A lease's final report waits
+ * until no thread can pay from it and all its ads are recorded.
  *
- * A reserve is an extra block that lasts for minutes and pays only when no other can.
+ * A reserve is an extra lease that lasts for minutes and pays only when no other can.
  *
- * Times are monotonic. A lease's lifetime counts from its first request, so it expires here before it does at the
- * campaign. Reports are repeated until acknowledged.
+ * Times are monotonic. A lease's lifetime counts from when it was first requested, so it expires here before it does at
+ * the campaign. Final reports are repeated until acknowledged.
  */
 export class Leases {
   readonly #nodeId: string
@@ -33,23 +33,23 @@ export class Leases {
     this.#settings = settings
   }
 
-  /** Books an ad that a thread has paid from this block. The block may be closing. */
+  /** Records an ad that a thread has paid for from this lease, which may already be closing. */
   book(block: Block, amountMicros: number, now: number, creativeId: string, siteId: string): void {
     block.leftMicros -= amountMicros
     addLine(block, creativeId, siteId, amountMicros)
-    // After a recall, a late ad must not trigger another lease request.
+    // After `recall`, an ad recorded late must not trigger another lease request.
     if (block.purse.lastUsedAt > -Infinity) block.purse.lastUsedAt = now
     block.purse.reserve.spent(amountMicros, now)
   }
 
-  /** Records that no ordinary lease covered `amountMicros`, so that the next one does. */
+  /** Records that no ordinary lease could pay `amountMicros`, so that the next lease requested is large enough. */
   missed(campaignId: string, amountMicros: number, now: number): void {
     const purse = this.#purseOf(campaignId, amountMicros)
     purse.lastUsedAt = now
     purse.askedMicros = Math.max(purse.askedMicros, amountMicros)
   }
 
-  /** Publishes a campaign's open leases for the serving threads to pay from. */
+  /** Publishes a campaign's open leases to shared memory, where ads are paid from them. */
   offer(campaignId: string): void {
     const { blocks = [], reserveBlock, isRefused = false } = this.#purses.get(campaignId) ?? {}
     this.#cells.offer(campaignId, blocks, reserveBlock, isRefused)
@@ -73,7 +73,7 @@ export class Leases {
     return blocks
   }
 
-  /** The spend of each lease that is not settled yet. The lines change with the next ad, so read them at once. */
+  /** Returns the spend of each unsettled lease. Read its `lines` at once, because the next ad mutates them. */
   spentByLease(): Map<string, Required<Spend>> {
     const spent = new Map<string, Required<Spend>>()
     const add = (block: Block): void => {
@@ -136,7 +136,7 @@ export class Leases {
     }
     block.expiresAt = request.firstSentAt + grant.ttlMs - this.#settings.marginMs
     if (request === purse.reserveRequest) {
-      // Check the lifetime too, because a campaign on release 0.2.0 grants only a short lease.
+      // A grant also counts as partial if its lifetime is too short, as from a campaign entity on release 0.2.0.
       const isWhole = grant.grantedMicros >= request.wantMicros && grant.ttlMs > OUTAGE_MS
       replaceReserve(purse, block, isWhole, now)
     } else {
@@ -152,7 +152,8 @@ export class Leases {
   /** Handles a refused lease request, and schedules a retry. */
   refused(campaignId: string, requestId: string, now: number): void {
     const purse = this.#purses.get(campaignId)
-    // If a reserve is refused, return the current one too: the campaign needs that money for ordinary leases.
+    // If a new reserve lease is refused, return the current reserve too: the campaign needs that money for ordinary
+    // leases.
     if (purse?.reserveRequest?.requestId === requestId) replaceReserve(purse, undefined, false, now)
     if (purse?.request?.requestId !== requestId) return
     purse.request = undefined
@@ -161,7 +162,6 @@ export class Leases {
     this.offer(campaignId)
   }
 
-  /** Forgets a lease whose final report the campaign has confirmed. */
   settled(campaignId: string, leaseId: string): void {
     const purse = this.#purses.get(campaignId)
     const at = purse?.closing.findIndex((block) => block.leaseId === leaseId) ?? -1
@@ -219,7 +219,8 @@ export class Leases {
   }
 
   #report(purse: Purse, now: number, effects: LeaseEffect[]): void {
-    // Skip interim reports to an unresponsive campaign, where they would pile up. The journal also has the spend.
+    // Skip interim reports to an unresponsive campaign, where they would pile up. The spend journal still records the
+    // spend.
     if (!isUnanswered(purse, now))
       for (const block of openOf(purse)) this.#reportOpen(block, now, effects)
     for (const block of purse.closing) {
@@ -285,9 +286,11 @@ export class Leases {
     })
   }
 
-  /** Resizes the next lease to outlast a campaign's failover (about five seconds) without locking money for long. */
+  /**
+   * Sizes the next lease to outlast a campaign entity's failover (about five seconds) without locking money for long.
+   */
   #adapt(purse: Purse, now: number): void {
-    // The first lease gives no interval, so keep the size.
+    // On the first grant there is no previous one to measure from, so keep the size.
     const sinceMs = purse.grantedAt === -Infinity ? LASTS_LEAST_MS : now - purse.grantedAt
     purse.grantedAt = now
     if (sinceMs < LASTS_LEAST_MS) {
@@ -318,7 +321,6 @@ export type LeaseEffect =
       readonly isFinal: boolean
     }
 
-/** The fields of a `LeaseGranted` reply. */
 export interface Grant {
   readonly requestId: string
   readonly leaseId: string
@@ -327,15 +329,15 @@ export interface Grant {
 }
 
 export interface LeaseSettings {
-  /** The size of the first lease, in impressions. */
+  /** The minimum size of the first lease request, in impressions. */
   readonly impressionsFirst: number
-  /** The largest lease to request. Limits the money that a crash locks. */
+  /** The limit to which `#adapt` grows lease requests. It bounds the money that a crash locks. */
   readonly wantMicrosMax: number
   /** How long before its expiry a lease is replaced. */
   readonly renewMs: number
   /** Subtracted from a lease's lifetime to allow for clock drift. */
   readonly marginMs: number
-  /** How often spending is reported while a block is open. */
+  /** How often an open lease's spend is reported. */
   readonly reportIntervalMs: number
   /** How long to wait for a reply before resending. */
   readonly repeatAfterMs: number
@@ -343,7 +345,9 @@ export interface LeaseSettings {
   readonly retryAfterMs: number
   /** The idle time after which a campaign's leases are returned. */
   readonly idleMs: number
-  /** Whether to hold reserve leases. False in accelerated time, where one would lock hours of spend. */
+  /**
+   * Whether to hold reserve leases. False under accelerated scenario time, where a reserve would lock hours of spend.
+   */
   readonly hasReserves: boolean
 }
 
@@ -366,7 +370,7 @@ export interface Block {
   readonly purse: Purse
   /** The spend per creative and site. Lines are replaced, not mutated. */
   readonly lines: Line[]
-  /** The index in `lines`, by creative and site. */
+  /** Each spend line's index in `lines`, by creative and site. */
   readonly linePositions: Map<string, number>
   lineBytes: number
   expiresAt: number
@@ -398,7 +402,7 @@ interface Purse {
   reserveBlock: Block | undefined
   reserveRequest: Request | undefined
   wantMicros: number
-  /** The highest impression cost that went unpaid. A lease must cover at least this. */
+  /** The highest impression cost that no lease could pay. New leases must cover at least this. */
   askedMicros: number
   isRefused: boolean
   lastUsedAt: number
@@ -430,7 +434,8 @@ function openOf({ blocks, reserveBlock }: Purse): readonly Block[] {
 }
 
 /**
- * Adds an impression to a lease's spend lines. Beyond the message size limit, new creatives and sites count as unknown.
+ * Adds an impression to a lease's spend lines. Once they near the message size limit, new creative and site pairs share
+ * one line with empty ids.
  */
 function addLine(block: Block, creativeId: string, siteId: string, amountMicros: number): void {
   const key = `${creativeId}|${siteId}`
@@ -456,7 +461,7 @@ function closeReserve(purse: Purse): void {
   purse.reserveBlock = undefined
 }
 
-/** Installs a new reserve lease, or none. The next tick returns the old one. */
+/** Installs a new reserve lease, or none. The next tick returns the old one to the campaign. */
 function replaceReserve(
   purse: Purse,
   block: Block | undefined,
@@ -522,7 +527,7 @@ function isForgotten(purse: Purse, now: number, settings: LeaseSettings): boolea
 
 const LINE_BYTES_MAX = 300_000
 const UNANSWERED_MS = 2_000
-/** The pauses between the repeats of a final report double, up to this time. */
+/** The longest backoff between resends of a lease's final report. */
 const REPEAT_MS_MAX = 16_000
 const LASTS_LEAST_MS = 5_000
 const LASTS_MOST_MS = 20_000

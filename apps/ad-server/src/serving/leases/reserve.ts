@@ -1,11 +1,11 @@
 /**
- * Decides when a node renews its reserve for one campaign: a long lease that pays for ads while a store outage prevents
- * new leases. Pure.
+ * Decides when a node renews its reserve for one campaign. A reserve is a long lease that pays for ads while a store
+ * outage prevents new leases.
  */
 export class Reserve {
   /** The smallest reserve worth holding; 0 disables reserves. */
   leastMicros = 0
-  /** Spend in each of the latest windows, newest first. */
+  /** The spend in each recent `WINDOW_MS` window, newest first. */
   #windows: number[] = [0]
   #windowStartedAt: number | undefined
   #askAgainAt = -Infinity
@@ -36,7 +36,7 @@ export class Reserve {
       : wantMicros
   }
 
-  /** Schedules the next request, later if this one was not granted in full. */
+  /** Sets the earliest time for the next request, which is later if this one was not granted in full. */
   answered(isWhole: boolean, now: number): void {
     this.#askAgainAt = now + (isWhole ? 1_000 : 10_000)
   }
@@ -63,7 +63,7 @@ export class Reserve {
   }
 }
 
-/** The duration of the store outage that a reserve must cover. */
+/** The duration of the store outage that a reserve lease must cover. */
 export const OUTAGE_MS = 300_000
 const WINDOW_MS = 5_000
 const WINDOWS = 12

@@ -7,7 +7,6 @@ import type { LeaseAnswer } from '../../actors/campaign/campaign-protocol.ts'
 import { impressionMicros } from '../../money.ts'
 import { DAY_MS, type ScenarioClock } from '../../scenario-clock.ts'
 
-/** The dependencies of the actor that manages this node's leases. */
 export interface ServingParts {
   /** The id of this incarnation of the node. */
   readonly nodeId: string
@@ -18,11 +17,11 @@ export interface ServingParts {
   campaign(campaignId: string): { tell(command: CampaignCommand): void }
   /** Counts the live serving nodes, including this one. */
   servingNodes(): number
-  /** Books the ads that the threads served, and their failed payments. */
+  /** Records the serving thread's ads and the failed payments in `leases`. */
   collect(): void
-  /** Returns whether requests arrived since the last call. If not, the next request sends `Spent`. */
+  /** Returns whether to keep ticking because ads are being served. If false, the next ad request sends `Spent`. */
   takeActivity(): boolean
-  /** Shares click statistics with other nodes. Called once a second. */
+  /** Runs the node's once-a-second tasks, such as sharing click statistics. */
   refresh(): void
 }
 
@@ -78,7 +77,8 @@ class ServingDriver {
     switch (message.type) {
       case 'Spent':
       case 'Tick': {
-        // Journal the first ad after an idle period at once, and later ones once per tick.
+        // Keep ticking while busy, so that spend is journaled once per tick. The first ad after an idle period is
+        // journaled at once.
         const isBusy = this.#parts.takeActivity()
         if (isBusy) this.#context.timers.startSingleTimer('tick', { type: 'Tick' }, TICK_MS)
         journal.write('memory', leases.spentByLease())
@@ -115,8 +115,8 @@ class ServingDriver {
     const { leases, journal, clock } = this.#parts
     const spends = leases.spentByLease()
     const wallMs = this.#context.system.platform.clock.wallMs()
-    // Near midnight, journal all spend lines. A restarted campaign that waited for reports would charge them to the
-    // next day.
+    // Near midnight, journal every lease's spend per creative and site. Otherwise a restarted campaign entity would
+    // wait for the lease reports, and charge them to the next day.
     const isDayEnding = clock.realDurationOf(DAY_MS - (clock.at(wallMs) % DAY_MS)) <= DAY_END_MS
     journal.write('memory', spends)
     journal.write('durable', spends, isDayEnding ? spends : leases.unanswered(this.#now()))
@@ -147,7 +147,7 @@ class ServingDriver {
   #prepare(campaignId: string): void {
     const record = this.#parts.directory.recordOf(campaignId)
     if (record?.status !== 'Active' || record.isExhausted) return
-    // A lease that starts at 0.1 % of the budget absorbs a sudden rise in traffic.
+    // Start the lease at 0.1% of the budget, to absorb a sudden rise in traffic.
     this.#parts.leases.prepare(
       campaignId,
       impressionMicros(record.maxCpmMicros),
@@ -191,5 +191,5 @@ class ServingDriver {
 
 const TICK_MS = 50
 const REFRESH_MS = 1_000
-/** The period before midnight in which all spend lines are journaled: one lease lifetime. */
+/** The period before midnight in which all leases' detailed spend is journaled: one lease lifetime. */
 const DAY_END_MS = 30_000

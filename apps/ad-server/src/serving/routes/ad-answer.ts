@@ -16,7 +16,7 @@ export type AdInAnswer = Record<'slot' | 'impUrl' | 'clickUrl', string> &
     'campaignId' | 'creativeId' | 'version' | 'assetUrl' | 'mime' | 'width' | 'height' | 'cpmMicros'
   >
 
-/** Serializes a `ServeAnswer`, in ASCII. A creative's fields are serialized once. */
+/** Serializes a `ServeAnswer` as ASCII JSON, caching each creative's serialized fields. */
 export class AdAnswers {
   readonly #tokens: BeaconTokens
   readonly #prepared = new WeakMap<TableCreative, Prepared>()
@@ -33,7 +33,7 @@ export class AdAnswers {
       digests,
       now,
     )
-    // Concatenate few, flat pieces: each adds a V8 rope node that the write must traverse.
+    // Concatenate as few strings as possible: each adds a V8 rope node that the socket write must flatten.
     let body = `{"site":${asciiString(site)},"ads":[`
     for (let i = 0; i < ads.length; i++) {
       const ad = ads[i]
@@ -79,7 +79,7 @@ interface Part {
 }
 
 interface Prepared extends Pick<Part, 'ids' | 'asset'> {
-  /** The cached fragments by site number, for up to `SITES_MAX` sites. */
+  /** The cached JSON fragments by site number, for up to `SITES_MAX` sites. */
   readonly sites: Map<number, Part>
 }
 

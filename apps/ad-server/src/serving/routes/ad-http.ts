@@ -8,18 +8,18 @@ import { isFirstUse, type UsedBeacons } from './used-beacons.ts'
 
 export type Click = Omit<ClickTarget, 'landingUrl'> & { readonly requestId: string }
 
-/** The thread on which the public routes run. */
+/** What the public routes need from the thread that runs them. */
 export interface AdHost {
   readonly table: ServeTable
   readonly isReady: boolean
-  /** Explains why the host is not ready. Default: joining or leaving. */
+  /** Explains why this thread is not ready. Default: the node is joining or leaving. */
   notReadyReason?(): string
   readonly counters: ServeCounters
   readonly usedBeacons: UsedBeacons
   monotonicMs(): number
   moment(): Moment
   decide(request: AdRequest, at: Moment): Decision
-  /** Forwards a click to its campaign. Impressions are charged when served instead. */
+  /** Forwards a click to its campaign entity. Impressions need no such call, because they are charged when served. */
   click(click: Click): void
 }
 
@@ -36,7 +36,7 @@ export class AdHttp {
   readonly #node: AdHost
   readonly #tokens: BeaconTokens
   readonly #answers: AdAnswers
-  /** Caches parsed ad requests by URL, which every view of a page repeats. */
+  /** Caches parsed ad requests by URL, since every view of a page sends the same URL. */
   readonly #parsed = new Map<string, AdRequest>()
   #misses = 0
 
@@ -70,7 +70,7 @@ export class AdHttp {
     const fault =
       parameterFault('site', sites, 1) ?? parameterFault('slot', request.slots, SLOTS_MAX)
     if (fault !== undefined) return this.#refuse(400, fault)
-    // Clear a full cache only rarely. Evicting on each miss would fill V8's old generation with garbage.
+    // Once the cache is full, clear it only rarely. Evicting on each miss would fill V8's old generation with garbage.
     if (this.#parsed.size < PARSED_MAX) this.#parsed.set(target, request)
     else if (++this.#misses % (100 * PARSED_MAX) === 0) this.#parsed.clear()
     return this.#serve(request)
@@ -98,14 +98,14 @@ export class AdHttp {
     }
   }
 
-  /** Adds `x-ad-unknown`, which distinguishes a mistyped site or slot from one without demand. */
+  /** Adds the `x-ad-unknown` header, so that a client can tell a mistyped site or slot from one that has no ads. */
   #withUnknown(headers: HttpAnswer['headers'], { site, slots }: AdRequest): HttpAnswer['headers'] {
     const known = this.#node.table.slotsOf(site)
     const unknown =
       known === undefined
         ? [`site=${encodeURIComponent(site)}`]
         : slots.filter((slot) => !known.has(slot)).map((slot) => `slot=${encodeURIComponent(slot)}`)
-    // List at most three, because proxies reject long headers.
+    // List at most three unknown ids, because proxies reject long headers.
     return unknown.length === 0
       ? headers
       : { ...headers, ...EXPOSED, 'x-ad-unknown': unknown.slice(0, 3).join('&') }

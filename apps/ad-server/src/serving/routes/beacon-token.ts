@@ -2,10 +2,9 @@ import { createHmac, hash, timingSafeEqual } from 'node:crypto'
 
 export type BeaconEvent = 'impression' | 'click'
 
-/** The clicked ad and its landing page. */
 export interface ClickTarget {
   readonly creativeId: string
-  /** The id of the campaign's entity. */
+  /** The campaign's entity id, `advertiser|campaign`. */
   readonly campaignId: string
   readonly landingUrl: string
   /** The site that showed the ad. Absent in tokens from release 0.2.0. */
@@ -21,11 +20,11 @@ export interface Beacon {
 }
 
 /**
- * Signs impression and click URLs, so that any node can accept them.
+ * Signs impression and click URLs, so that any node can verify them.
  *
- * A token is `issued.responseId.digests.mac.ad`. One HMAC-SHA256 covers the digests of all ads in a
- * response; its first half signs their impressions and its second half their clicks. `ad` selects one:
- * its digest in an impression, and its payload in a click.
+ * A token is `issued.responseId.digests.mac.ad`. One HMAC-SHA256 covers the digests of all ads in a response; its first
+ * half signs their impressions and its second half their clicks. `ad` identifies one ad: by its digest in an impression
+ * token, and by its payload in a click token.
  */
 export class BeaconTokens {
   readonly #mac: (text: string) => string
@@ -37,8 +36,8 @@ export class BeaconTokens {
   }
 
   /**
-   * Returns a response's token prefixes, to which each ad's part is appended. `digests` concatenates the `describeAd`
-   * digests.
+   * Returns a response's impression and click token prefixes; append an ad's digest or payload to complete one.
+   * `digests` concatenates the ads' `describeAd` digests.
    */
   sign(responseId: string, digests: string, now: number): Record<BeaconEvent, string> {
     const signed = `${Math.floor(now / 1_000)}.${responseId}.${digests}`
@@ -111,7 +110,6 @@ function half(event: BeaconEvent, mac: string): string {
   return event === 'impression' ? mac.slice(0, 21) : mac.slice(21, 42)
 }
 
-/** How long a beacon token is valid. */
 export const TOKEN_TTL_MS = 180_000
 /** An ad digest's length in base64url characters (120 bits). */
 const DIGEST_LENGTH = 20

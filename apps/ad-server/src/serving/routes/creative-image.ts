@@ -1,6 +1,5 @@
 import type { CampaignData, CreativeData } from '../../catalog/catalog-data.ts'
 
-/** Draws a placeholder SVG for a creative, with the campaign's name and the landing page's host. */
 export function creativeImage(campaign: CampaignData, creative: CreativeData): string {
   const { width, height, creativeId } = creative
   const hue = hueOf(campaign.campaignId)

@@ -11,7 +11,7 @@ export function tagRoute(): Hono {
   return fileRoutes({ '/v1/ad.js': pageFile('ad.js') })
 }
 
-/** Creates the routes that both ports serve, other than ads and beacons. */
+/** Creates the routes that both the main port and the serving thread's port offer, other than ads and beacons. */
 export function publicRoutes(node: AdHost): Hono {
   return tagRoute()
     .on('GET', ['/v1/creatives/:file', '/creatives/:file'], (c) => {
@@ -37,7 +37,7 @@ export function adListener(ads: AdHttp, routes: Hono): HttpListener {
   const others = getRequestListener(routes.fetch, { overrideGlobalObjects: false })
 
   // Under load, the responses of one event loop turn are written together, which costs less CPU time. Otherwise each is
-  // written at once, because the node's actors may run before the turn ends.
+  // written at once, so that it does not wait for actors that run later in the turn.
   const unsent: {
     response: ServerResponse
     answer: HttpAnswer
@@ -61,7 +61,7 @@ export function adListener(ads: AdHttp, routes: Hono): HttpListener {
     flush()
   }
 
-  // Ad requests and beacons skip the router, which would cost more than the decision.
+  // Ad requests and beacons skip the router, which would cost more than choosing the ads.
   return (request, response) => {
     const startedAt = performance.now()
     const decided = ads.counters.get('requests')

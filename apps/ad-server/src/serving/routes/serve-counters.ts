@@ -39,7 +39,6 @@ export class ServeCounters {
     return new ServeCounters(this.memory.map((count, i) => count + (other.memory[i] as number)))
   }
 
-  /** Returns the counts in the format of `GET /v1/admin/stats`. */
   counts(): Record<'requests' | 'served' | 'ads' | 'impressions' | 'clicks', number> &
     Record<'noContent' | 'httpErrors' | 'beaconsRefused', Record<string, number>> {
     const counted = (names: readonly CounterName[]): Record<string, number> =>

@@ -2,7 +2,10 @@ import { hash } from 'node:crypto'
 import { shared } from '../table/shared-memory.ts'
 import type { BeaconEvent } from './beacon-token.ts'
 
-/** The fingerprints of about the last 500,000 beacons of each kind, shared by both threads to detect replays. */
+/**
+ * The fingerprints of roughly the last 500,000 beacons of each kind, shared by the main and serving threads to detect
+ * replays.
+ */
 export type UsedBeacons = Readonly<Record<BeaconEvent, Int32Array>>
 
 export function usedBeacons(): UsedBeacons {
@@ -13,8 +16,9 @@ export function usedBeacons(): UsedBeacons {
 }
 
 /**
- * Remembers a beacon, and returns whether it is new. Its fingerprint moves to the front of its bucket, so if both threads
- * get it at once, one of them finds it there. One new beacon in about 100 million is mistaken for a repeat.
+ * Records a beacon, and returns whether it is new. If two threads get the same beacon at once, one detects the repeat,
+ * because both swap its fingerprint into the front of its bucket. About one new beacon in 100 million is mistaken for a
+ * repeat.
  */
 export function isFirstUse(used: Int32Array, requestId: string): boolean {
   const digest = hash('sha256', requestId, 'buffer')

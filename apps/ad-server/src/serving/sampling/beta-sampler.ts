@@ -10,7 +10,7 @@ import type { Random } from './random.ts'
  */
 export class BetaSampler {
   readonly #random: Random
-  /** Each ziggurat layer's right edge. The first includes the tail's area, and the last is 0. */
+  /** Each ziggurat layer's right edge. The first is widened to include the tail's area, and the last is 0. */
   readonly #ends = new Float64Array(LAYERS + 1)
   /** The density at each layer's right edge. */
   readonly #heights = new Float64Array(LAYERS + 1)
@@ -36,7 +36,10 @@ export class BetaSampler {
     return pair[0] / (pair[0] + pair[1])
   }
 
-  /** Replaces each shape in `#pair` with a Gamma sample. Returning them would make V8 allocate numbers. */
+  /**
+   * Replaces each shape parameter in `#pair` with a Gamma sample. Returning the samples would make V8 box them on the
+   * heap.
+   */
   #drawGammas(): void {
     for (let i = 0; i < 2; i++) {
       const d = (this.#pair[i] as number) - 1 / 3
@@ -48,14 +51,13 @@ export class BetaSampler {
         const v = root * root * root
         const u = 1 - this.#random.next()
         this.#pair[i] = d * v
-        // The cheap test accepts nearly all of what the exact one would.
+        // Try the cheap squeeze test first, which usually avoids the logarithms below.
         if (u < 1 - 0.0331 * x * x * x * x) break
         if (Math.log(u) < 0.5 * x * x + d * (1 - v + Math.log(v))) break
       }
     }
   }
 
-  /** Samples the standard normal distribution. */
   normal(): number {
     const ends = this.#ends
     for (;;) {
@@ -68,14 +70,12 @@ export class BetaSampler {
     }
   }
 
-  /** Whether a random height in the layer lies under the curve at `x`. */
   #underCurve(layer: number, x: number): boolean {
     const low = this.#heights[layer] ?? 0
     const high = this.#heights[layer + 1] ?? 0
     return low + this.#random.next() * (high - low) < bell(x)
   }
 
-  /** Samples the normal tail beyond `TAIL_START`. */
   #tail(): number {
     for (;;) {
       const beyond = -Math.log(1 - this.#random.next()) / TAIL_START

@@ -13,24 +13,26 @@ export class CreativeStats {
   readonly #windows = new Map<string, Window>()
   readonly #changed = new Set<Window>()
 
-  /** The number of tracked creatives. */
   get size(): number {
     return this.#windows.size
   }
 
-  /** Counts an impression at selection, not at its beacon, so that sampling sees its own choices. */
+  /**
+   * Counts an impression when the ad is chosen, not when its beacon arrives, so that the next sample already reflects
+   * it.
+   */
   impression(creativeId: string, now: number): void {
     this.#own(creativeId, minuteOf(now), IMPRESSIONS)
   }
 
-  /** Counts a click in the current minute, since the impression's may have expired. */
+  /** Counts a click in the current minute, since its impression's minute may have left the window. */
   click(creativeId: string, now: number): void {
     this.#own(creativeId, minuteOf(now), CLICKS)
   }
 
   /**
-   * Replaces the other nodes' total for one minute. Ignores minutes that are too old or too far ahead, which could
-   * clear the window.
+   * Replaces the other nodes' total counts for one minute. Ignores a minute that is too old, or so far ahead that it
+   * would push valid counts out of the window.
    */
   replaceOthers(creativeId: string, minute: number, counts: CreativeCounts, now: number): void {
     const window = this.#windowOf(creativeId, minuteOf(now))
@@ -41,7 +43,7 @@ export class CreativeStats {
     window.set(place + OTHERS + CLICKS, counts.clicks)
   }
 
-  /** Returns a creative's cluster-wide counts for the last hour. The result is mutable, so read it at once. */
+  /** Returns a creative's cluster-wide counts for the last hour. The result is updated in place, so read it at once. */
   countsOf(creativeId: string, now: number): CreativeCounts {
     const window = this.#windows.get(creativeId)
     if (window === undefined) return NONE
@@ -98,9 +100,7 @@ export function minuteOf(at: number): number {
   return Math.floor(at / 60_000)
 }
 
-/**
- * One creative's counts per minute. Invariant: `impressions` and `clicks` sum the cells, none older than 60 minutes.
- */
+/** One creative's counts per minute. Invariant: `impressions` and `clicks` are the totals of the latest 60 minutes. */
 class Window implements CreativeCounts {
   impressions = 0
   clicks = 0
@@ -172,9 +172,9 @@ class Window implements CreativeCounts {
 }
 
 const MINUTES = 60
-/** The minutes per replicated sum. Longer periods mean fewer entries on every node. */
+/** Counts are replicated as sums over this many minutes. Longer periods mean fewer entries on every node. */
 const SHARED_MINUTES = 5
-/** Minutes another node's clock may be ahead. */
+/** How many minutes another node's clock may be ahead. */
 const AHEAD_MAX = 2
 /** The cells per minute: this node's impressions and clicks, then those of the other nodes. */
 const CELLS = 4

@@ -1,4 +1,3 @@
-/** A source of random numbers. */
 export interface Random {
   /** Returns a number in [0, 1). */
   next(): number

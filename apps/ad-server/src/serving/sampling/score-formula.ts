@@ -1,8 +1,8 @@
 import { CPM_MICROS_MIN, MICROS_PER_DOLLAR } from '../../money.ts'
 
 /**
- * Weighs price against engagement: `score = engagement * weightOf(cpm)`. The inverse, `cpmMicrosAt`, gives the second
- * price.
+ * Weighs price against click rate: `score = clickRate * weightOf(cpm)`. The inverse, `cpmMicrosAt`, is used for
+ * second-price charging.
  */
 export interface ScoreFormula {
   weightOf(cpmMicros: number): number
@@ -11,8 +11,8 @@ export interface ScoreFormula {
 }
 
 /**
- * Scores as engagement times CPM to the power of `alpha`: 0.5 balances, 0.3 favors discovery, 0.7 revenue. With `alpha`
- * 0 or less, price is ignored and the floor is paid.
+ * Creates the formula `clickRate * cpm ** alpha`. An `alpha` of 0.3 favors click rate, 0.7 favors revenue, and 0.5 is
+ * balanced. With `alpha` 0 or less, the winner pays the floor price.
  */
 export function powerScore(alpha: number = 0.5): ScoreFormula {
   return {
@@ -33,7 +33,7 @@ function dollarsOf(cpmMicros: number): number {
 
 export interface ClearingInput {
   readonly formula: ScoreFormula
-  /** Score of the strongest rival at its expected engagement; 0 when there is none. */
+  /** The runner-up's score at its expected click rate; 0 if there is no runner-up. */
   readonly runnerUpMeanScore: number
   /** The winner's expected click rate. */
   readonly winnerMeanEngagement: number

@@ -2,8 +2,8 @@ import type { CreativeCounts } from '../../shared/serve-view.ts'
 import type { OwnMinute } from './creative-stats.ts'
 
 /**
- * Sums the nodes' counts under the key `place` for `minute`. Keys are reused hourly, so entries of other minutes are
- * skipped.
+ * Sums all nodes' counts for `minute` under the map key `place`. Keys are reused hourly, so entries for another minute
+ * are skipped.
  */
 export function sumAt(
   place: string,
@@ -21,7 +21,7 @@ export function sumAt(
 }
 
 export interface MinuteCounts extends CreativeCounts {
-  /** The counted minute, since 1970. */
+  /** The period's start, in minutes since 1970. */
   readonly minute: number
 }
 

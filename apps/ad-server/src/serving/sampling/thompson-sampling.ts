@@ -10,7 +10,7 @@ import { powerScore } from './score-formula.ts'
  * A new creative's samples vary widely, so it sometimes wins until its rate is known. A creative without impressions
  * samples around its category score instead.
  *
- * Candidates added since `clear` have the positions 0 to `count` - 1. Use one instance per thread.
+ * Candidates are numbered from 0 after each `clear`. Use one instance per thread.
  */
 export class ThompsonSampling {
   readonly #settings: SamplingSettings
@@ -60,17 +60,15 @@ export class ThompsonSampling {
     return best
   }
 
-  /** Excludes a candidate from further selection. */
   exclude(position: number): void {
     this.#scores[position] = EXCLUDED
   }
 
-  /** Returns a candidate's expected click rate. */
   meanEngagement(position: number): number {
     return this.#means[position] ?? 0
   }
 
-  /** Returns a candidate's expected score, or 0 if excluded, so that it sets no price. */
+  /** Returns a candidate's expected score, or 0 if it is excluded, so that it cannot set the clearing price. */
   meanScore(position: number): number {
     if ((this.#scores[position] ?? EXCLUDED) === EXCLUDED) return 0
     return (this.#means[position] ?? 0) * (this.#weights[position] ?? 0)
@@ -83,7 +81,7 @@ export class ThompsonSampling {
       const guess = categoryScore + (2 * this.#random.next() - 1) * coldSpread
       return Math.max(COLD_RATE_MIN, guess) + bonus
     }
-    // Clamp misses at zero, since a click can stay in the window longer than its impression.
+    // Clamp unclicked impressions at zero, since a click can stay in the one-hour window longer than its impression.
     return this.#sampler.beta(clicks + 1, Math.max(0, impressions - clicks) + 1) + bonus
   }
 
@@ -102,9 +100,12 @@ export function meanRate(impressions: number, clicks: number, categoryScore: num
 
 export interface SamplingSettings {
   readonly formula: ScoreFormula
-  /** How far samples may deviate from the category score, for a creative without impressions. Default 0.15. */
+  /**
+   * The most that a sampled click rate deviates from the category score, for a creative without impressions. Default:
+   * 0.15.
+   */
   readonly coldSpread: number
-  /** Added to a new creative's click rate, fading to 0 at `newcomerImpressions`. Default 0, off. */
+  /** Added to a new creative's click rate, fading to 0 at `newcomerImpressions`. Default: 0. */
   readonly newcomerBonus: number
   readonly newcomerImpressions: number
 }

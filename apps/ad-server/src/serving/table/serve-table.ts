@@ -14,7 +14,7 @@ export const Row = {
   epoch: 6,
   expiresAtMs: 7,
   version: 8,
-  /** The creative's counts when the auction ran. */
+  /** The creative's impressions and clicks when the auction ran. */
   impressions: 9,
   clicks: 10,
   fields: 11,
@@ -32,7 +32,10 @@ export interface TableCampaign {
   readonly index: number
   readonly hash: number
   readonly data: CampaignData
-  /** The numbers of the campaign's creatives. Numbers are never reused, so an outdated row finds no creative. */
+  /**
+   * The numeric ids of the campaign's creatives. They are never reused, so an outdated candidate row matches no
+   * creative.
+   */
   readonly creatives: readonly number[]
 }
 
@@ -81,7 +84,6 @@ export class ServeTable {
   trafficByHour: readonly number[] | undefined
   readonly campaigns: Map<string, TableCampaign> = new Map()
   readonly sites: Map<string, TableSite> = new Map()
-  /** The creatives by number. */
   readonly creatives: Map<number, TableCreative> = new Map()
   readonly #creativesById = new Map<string, TableCreative>()
   readonly #slots = new Map<string, Map<string, TableSlot>>()
@@ -95,8 +97,8 @@ export class ServeTable {
   }
 
   /**
-   * Returns a slot's rows, first expiring those that the catalog disallows. This enforces takedowns even if the index
-   * lags.
+   * Returns a slot's candidate rows, first marking as expired those that the catalog disallows. This enforces pauses
+   * and removals even if the ad index lags.
    */
   rowsOf(slot: TableSlot): Float64Array {
     const { rows, categories } = slot.candidates
@@ -127,7 +129,7 @@ export class ServeTable {
     }
     this.revision++
     this.trafficByHour = update.trafficByHour
-    // A creative can move between two campaigns, so all removals come first.
+    // Remove all old campaigns before adding any, because a creative can move between two campaigns.
     for (const id of update.removedCampaigns) this.#removeCampaign(id)
     for (const { campaignId } of update.campaigns) this.#removeCampaign(campaignId)
     for (const campaign of update.campaigns) this.#addCampaign(campaign)

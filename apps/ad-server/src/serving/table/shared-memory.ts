@@ -1,11 +1,11 @@
 /**
  * The memory shared by the main and serving threads. Only the main thread writes, unless noted. Campaigns and creatives
- * are indexed by their number modulo the capacity.
+ * are indexed by their numeric id modulo `CAMPAIGNS_MAX` or `CREATIVES_MAX`.
  */
 export interface SharedMemory {
-  /** Counters and flags, indexed by `Control`. */
+  /** Counters and flags, indexed by `Control`. Both threads write. */
   readonly control: Int32Array
-  /** The serving thread stops at this monotonic time, unless the main thread has extended it. */
+  /** The monotonic time at which the serving thread stops serving ads, unless the main thread extends it. */
   readonly servesUntil: Float64Array
   /** Each campaign's fields, at the offsets in `Campaign`. */
   readonly campaigns: Float64Array
@@ -20,10 +20,10 @@ export interface SharedMemory {
 }
 
 export const Control = {
-  /** The numbers of updates sent to the serving thread, and handled by it. */
+  /** How many updates were sent to the serving thread, and how many it has handled. */
   sent: 0,
   handled: 1,
-  /** The counter from which both threads number their ads. */
+  /** The counter from which both threads generate ad ids. */
   ads: 2,
   servingNodes: 3,
   isReady: 4,
@@ -39,7 +39,10 @@ export const Campaign = {
   day: 3,
   budgetMicros: 4,
   spentMicros: 5,
-  /** This node's spend since the last campaign record. Both threads add without a lock, since only pacing reads it. */
+  /**
+   * This node's spend since the campaign's last replicated record. Both threads add without a lock, since only pacing
+   * reads it.
+   */
   unpublishedMicros: 6,
   /** 1 if the campaign has refused the last request for a lease. */
   isRefused: 7,
@@ -48,7 +51,10 @@ export const Campaign = {
 
 export const Status = { stopped: 0, exhausted: 1, active: 2 } as const
 
-/** The capacities exceed the catalog's limits, since a replaced item keeps its number while decisions may use it. */
+/**
+ * The shared memory capacities. They exceed the catalog's limits, since a replaced item keeps its index while ad
+ * decisions may still use it.
+ */
 export const CAMPAIGNS_MAX = 8_192
 export const CREATIVES_MAX = 524_288
 /** The lease cells per campaign: two ordinary leases and a reserve, plus one closing lease of each kind. */
@@ -67,7 +73,6 @@ export function sharedMemory(): SharedMemory {
   }
 }
 
-/** Creates a typed array in shared memory. */
 export function shared<T>(
   Type: { new (buffer: SharedArrayBuffer): T; readonly BYTES_PER_ELEMENT: number },
   length: number,

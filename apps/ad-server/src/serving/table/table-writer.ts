@@ -4,7 +4,7 @@ import type { ServeView } from '../../shared/serve-view.ts'
 import { type Candidates, type CatalogUpdate, Row, type ServeTable } from './serve-table.ts'
 import { CAMPAIGNS_MAX, CREATIVES_MAX } from './shared-memory.ts'
 
-/** Converts the catalog and the index into a `ServeTable`'s numbers and rows, on the main thread. */
+/** Converts the catalog and the ad index into a `ServeTable`'s numeric ids and candidate rows, on the main thread. */
 export class TableWriter {
   readonly campaigns: Numbers = new Numbers(CAMPAIGNS_MAX)
   readonly creatives: Numbers = new Numbers(CREATIVES_MAX)
@@ -19,7 +19,7 @@ export class TableWriter {
   }
 
   /**
-   * Returns the update that brings the table up to the catalog. Call `free` once no decision uses the removed items.
+   * Returns the update that makes the table match the catalog. Call `free` once no ad decision uses the removed items.
    */
   changes(): { update: CatalogUpdate; free: () => void } {
     const [catalog, table] = [this.#catalog, this.#table]
@@ -62,7 +62,7 @@ export class TableWriter {
     return { update, free: () => frees.forEach((free) => free()) }
   }
 
-  /** Converts a slot's views into rows, omitting those that the catalog disallows. */
+  /** Converts a slot's index entries into rows, omitting those that the catalog disallows. */
   candidatesOf(siteId: string, slotId: string, views: readonly ServeView[]): Candidates {
     const allowed = views.filter((view) => this.#catalog.allows(siteId, slotId, view))
     const rows = new Float64Array(allowed.length * Row.fields)
@@ -86,13 +86,18 @@ export class TableWriter {
   }
 }
 
-/** Builds a creative's key from the fields whose change invalidates its index entries, and so needs a new number. */
+/**
+ * Builds a key from the fields that a creative's index entries depend on, so that changing one gives the creative a new
+ * numeric id.
+ */
 function keyOf(campaignId: string, creative: CreativeData): string {
   const { creativeId, assetUrl, landingUrl, width, height } = creative
   return JSON.stringify([campaignId, creativeId, assetUrl, landingUrl, width, height])
 }
 
-/** Numbers the items of one kind. A number is never used again, and no two in use are equal modulo the capacity. */
+/**
+ * Assigns numeric ids to items of one kind. A number is never reused, and no two in use are equal modulo the capacity.
+ */
 export class Numbers {
   readonly #capacity: number
   #byKey = new Map<string, number>()

@@ -4,16 +4,16 @@ import { shared } from '../table/shared-memory.ts'
 export type Book = (cell: number, creative: number, site: number, micros: number) => void
 
 /**
- * A lock-free ring that carries served ads from the serving thread to the main thread. An ad enters before its reply is
- * written, so a thread crash loses no charge.
+ * A lock-free ring buffer that carries served ads from the serving thread to the main thread. An ad is added before its
+ * response is written, so a thread crash loses no charge.
  *
- * The serving thread increments `STEP` before and after each decision. After the main thread changes shared state, the
- * next even step shows that no decision uses the old state.
+ * The serving thread increments `STEP` before and after each ad decision, so it is odd during one. After the main
+ * thread changes shared state, the next even value shows that no decision uses the old state.
  */
 export class AdRing {
   readonly memory: Int32Array
   readonly #capacity: number
-  /** On the main thread: the step before which every ad is booked. */
+  /** The `STEP` value at the last `drain`. All earlier decisions' ads are recorded. */
   #bookedStep = 0
   readonly #waiting: { readonly step: number; readonly action: () => void }[] = []
 
@@ -27,12 +27,12 @@ export class AdRing {
     return Atomics.load(this.memory, STEP)
   }
 
-  /** Moves to the next odd step, even if a terminating thread abandoned its last decision. */
+  /** Advances `STEP` to the next odd value, even if a terminated thread left it odd. */
   beginDecision(): void {
     Atomics.store(this.memory, STEP, (this.step + 1) | 1)
   }
 
-  /** Moves to an even step. The main thread also calls this after the serving thread exits. */
+  /** Makes `STEP` even. The main thread also calls this after the serving thread exits. */
   endDecision(): void {
     if (this.step & 1) Atomics.add(this.memory, STEP, 1)
   }
@@ -54,7 +54,7 @@ export class AdRing {
     Atomics.add(memory, WRITTEN, 1)
   }
 
-  /** Books the queued ads on the main thread, then runs the actions that waited for them. */
+  /** Passes the queued ads to `book` on the main thread, then runs the `afterDecisions` actions that are due. */
   drain(book: Book): void {
     const { memory, step } = this
     const written = Atomics.load(memory, WRITTEN)
@@ -69,14 +69,14 @@ export class AdRing {
       this.#waiting.shift()?.action()
   }
 
-  /** Calls `action`, possibly at once, when all decisions in progress have finished and been booked. */
+  /** Calls `action`, possibly at once, when all ad decisions in progress have finished and been drained. */
   afterDecisions(action: () => void): void {
     const step = (this.step + 1) & ~1
     if (this.#isBooked(step)) action()
     else this.#waiting.push({ step, action })
   }
 
-  /** Returns whether all ads before `step` are booked. Compares by difference, since counters wrap. */
+  /** Returns whether all ads before `step` are drained. Compares by difference, since the counter wraps. */
   #isBooked(step: number): boolean {
     return ((this.#bookedStep - step) | 0) >= 0
   }

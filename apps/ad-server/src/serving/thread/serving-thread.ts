@@ -18,7 +18,6 @@ export interface ServeAddress {
 }
 
 export interface ThreadOptions extends ServeAddress {
-  /** The secret that signs beacon tokens. */
   readonly secret: string
   readonly origin: ScenarioOrigin
 }
@@ -46,7 +45,10 @@ interface ThreadNode extends Pick<AdHost, 'usedBeacons' | 'click'> {
   readonly serving: NodeServing
 }
 
-/** Runs the serving thread from the main thread: starts it, replaces it when it ends or hangs, and stops it with the node. */
+/**
+ * Supervises the serving thread from the main thread: starts it, replaces it when it exits or hangs, and stops it with
+ * the node.
+ */
 export class ServingThread {
   readonly counters: ServeCounters = new ServeCounters()
   restarts = 0
@@ -62,8 +64,8 @@ export class ServingThread {
   #lastStep = 0
   #silentSeconds = 0
   /**
-   * Whether to start the thread without Node.js preload files. Tracing agents need them, but one that opens a port
-   * fails there.
+   * Whether to start the thread without Node.js preloaded modules. Set after a failed start, since a preloaded tracing
+   * agent that opens a port fails in a worker.
    */
   #skipsPreloads = false
 
@@ -73,7 +75,7 @@ export class ServingThread {
     this.port = options.port
   }
 
-  /** Starts the thread, and resolves when it listens. Rejects with PORT_UNUSABLE. */
+  /** Starts the thread, and resolves when it listens. Rejects with PORT_UNUSABLE if it cannot. */
   async start(): Promise<void> {
     const shutdown = this.#node.system.coordinatedShutdown
     // Drain the thread's port during the phase in which the main port drains.
@@ -81,7 +83,8 @@ export class ServingThread {
       this.#node.serving.memory.control[Control.isReady] = 0
       this.#tell('Drain')
     })
-    // Stop the thread now, so that all its ads are booked before the next phase returns the leases.
+    // Stop the thread in this shutdown phase, so that all its spend is recorded before the next phase returns the
+    // leases.
     shutdown.addTask('service-requests-done', 'stop the serving thread', () => this.#stop())
     await this.#spawn().catch((error: unknown) => {
       if (!this.#skipsPreloads || this.#stage !== 'Starting') throw error
@@ -90,7 +93,7 @@ export class ServingThread {
     if (this.#stage === 'Starting') this.#stage = 'Serving'
   }
 
-  /** Feeds the thread, or restarts it if it has exited. Call it every 50 ms. */
+  /** Sends pending updates to the thread, or restarts it if it has exited. Call it every 50 ms. */
   tick(): void {
     this.#running?.feed.tick()
     const now = this.#node.system.platform.clock.monotonicMs()
@@ -102,7 +105,8 @@ export class ServingThread {
   }
 
   /**
-   * Terminates a hung thread. Call it once a second: it counts calls, so a process pause is not mistaken for a hang.
+   * Terminates the thread if it hangs. Call it once a second: it counts calls instead of time, so a process pause is
+   * not mistaken for a hang.
    */
   checkAlive(): void {
     const { step } = this.#node.serving.parts.ring
@@ -203,9 +207,8 @@ export class ServingThread {
   }
 }
 
-/** The least time between two restarts. */
 const RESTART_MS = 1_000
 const HANG_SECONDS = 10
-/** How long a stop waits for requests that have not fully arrived. */
+/** How long stopping the thread waits for partly received requests. */
 const STOP_MS = 1_000
 const NOT_STARTED = 'the serving thread ended before it listened'
