@@ -8,13 +8,12 @@ import type { CatalogData } from './catalog/catalog-data.ts'
 export interface Settings {
   /** The admin API's bearer token. Default: generated, stored and logged by the cluster. */
   readonly adminToken?: string | undefined
-  /** The catalog to import when the node starts. */
   readonly catalog?: CatalogData | undefined
   /** Throws if the heap has no room to import `catalog` beside the stored one. */
   readonly checkRoom?: (catalog: CatalogData, stored: CatalogData) => Promise<void>
-  /** Whether the simulator runs this node. Its catalog then replaces the stored one at each start. */
+  /** Whether the traffic simulator runs this node. If so, `catalog` replaces the stored catalog at each start. */
   readonly isSimulated?: boolean
-  /** The most candidates that the index holds for a slot. Default 50. */
+  /** The most candidate ads indexed per ad slot. Default 50. */
   readonly candidatesMax?: number
   readonly origin: ScenarioOrigin
   readonly pacing?: PacingSettings
@@ -60,16 +59,14 @@ export async function readSettings(): Promise<Settings> {
   }
 }
 
-/** Reads the file that `AD_CATALOG` names, if any. `current` is the node's present catalog. */
 export async function readCatalogFile(current?: CatalogData): Promise<CatalogData | undefined> {
   const file = process.env['AD_CATALOG']
   return file ? (await import('./catalog/catalog-file.ts')).readCatalog(file, current) : undefined
 }
 
-/** Reads the serving thread's address from the environment. Host and keep-alive time match the main port's. */
 function serveAddress(): ServeAddress | undefined {
   const { AD_SERVE_PORT: port, TROUPE_HOST: host, TROUPE_KEEP_ALIVE_MS: keepAlive } = process.env
-  // Kubernetes sets this variable to a URL if there is a service named `ad-serve`.
+  // Ignore a URL: Kubernetes sets `AD_SERVE_PORT` to one if a service is named `ad-serve`.
   if (!port || port.startsWith('tcp://')) return undefined
   if (!/^\d+$/.test(port) || Number(port) > 65_535)
     throw new AdServerError(

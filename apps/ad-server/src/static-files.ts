@@ -3,7 +3,6 @@ import { readFile } from 'node:fs/promises'
 import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** Serves each file at its path. */
 export function fileRoutes(files: Readonly<Record<string, string>>): Hono {
   const routes = new Hono()
   for (const [path, file] of Object.entries(files)) {
@@ -16,7 +15,6 @@ export function fileRoutes(files: Readonly<Record<string, string>>): Hono {
   return routes
 }
 
-/** Returns the path of a file in the app's `page` folder. */
 export function pageFile(name: string): string {
   return fileURLToPath(new URL(`../page/${name}`, import.meta.url))
 }

@@ -6,7 +6,6 @@ export async function readText(path: string): Promise<string> {
   return decodeText(await readFile(path))
 }
 
-/** Decodes the bytes of a file as `readText` does. */
 export function decodeText(bytes: Buffer): string {
   const marked = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)]
   const decoder = new TextDecoder(marked ?? (isUtf8(bytes) ? 'utf-8' : 'windows-1252'))

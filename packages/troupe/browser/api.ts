@@ -17,7 +17,6 @@ export interface Polled<T> {
   readonly error?: ApiError
 }
 
-/** Polls `path` every `everyMs`, and immediately when `version` changes. */
 export function usePolled<T>(path: string, everyMs: number, version?: unknown): Polled<T> {
   const [state, setState] = useState<Polled<T> & { path?: string }>({})
   const hurry = useRef(() => {})
@@ -47,7 +46,7 @@ export function usePolled<T>(path: string, everyMs: number, version?: unknown): 
   return state.path === path ? state : {}
 }
 
-/** Returns a value that changes soon after each write of the entity, unless a proxy blocks WebSockets. */
+/** Returns a value that changes soon after each write to the entity. It never changes if a proxy blocks WebSockets. */
 export function useWrites(type: string, id: string): unknown {
   const [writes, setWrites] = useState<unknown>()
   useEffect(() => {

@@ -10,7 +10,6 @@ import { LATENCY_BUCKETS_MS } from '../src/client/latency-buckets.ts'
 import { Card, Table } from './parts.tsx'
 import { linkTo } from './timeline.tsx'
 
-/** The call counts between two consecutive cluster reports. */
 export interface Interval {
   readonly at: number
   readonly seconds: number
@@ -72,7 +71,7 @@ export function Calls({
     ]
     return { cells, rate, calls: sum(all, 'calls'), errors: sum(all, 'errors') }
   }).sort((a, b) => b.rate - a.rate || b.calls - a.calls)
-  // The `ROWS_MIN` most used methods stay visible even on a quiet cluster.
+  // Collapse idle rows, but keep the `ROWS_MIN` most used methods visible even on a quiet cluster.
   const idle = rows.filter(
     ({ rate, calls, errors }, i) => rate + errors === 0 && (calls === 0 || i >= ROWS_MIN),
   )
@@ -165,7 +164,6 @@ function Chart({ history }: { history: readonly Interval[] }): JSX.Element {
   return <div ref={element} role="img" aria-label="Calls and errors a second" />
 }
 
-/** Returns the call counts, keyed by node uid and method or message type. */
 export function countsOf({ nodes }: ClusterReport): Map<string, MessageReport> {
   const counts = new Map<string, MessageReport>()
   for (const { uid, types, messages = [] } of nodes.flatMap(({ answer }) => answer ?? [])) {
@@ -177,7 +175,7 @@ export function countsOf({ nodes }: ClusterReport): Map<string, MessageReport> {
   return counts
 }
 
-/** Returns a row's label. A name in parentheses, such as `(reply)`, stands for untyped messages. */
+/** Returns a table row's label: `type.name`, or `type (reply)` and the like for unnamed messages. */
 function labelOf({ type, name }: MessageReport): string {
   return `${type}${name.startsWith('(') ? ' ' : '.'}${name}`
 }

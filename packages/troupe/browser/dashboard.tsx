@@ -29,7 +29,7 @@ function Dashboard(): JSX.Element {
   useEffect(() => addEventListener('hashchange', () => setHash(location.hash)), [])
   const { value: cluster, error } = usePolled<ClusterReport>('status', 1_000, logins)
   const history = useCallHistory(cluster)
-  // The last node report, kept while the app reloads and no node reports.
+  // Keep the last node report, because no node sends one while the app reloads.
   const [report, setReport] = useState(cluster?.nodes[0]?.answer)
   useEffect(
     () => setReport((old) => cluster?.nodes.find(({ answer }) => answer)?.answer ?? old),

@@ -138,7 +138,7 @@ function Entity({
   const [outcome, setOutcome] = useState('')
   const version = `${String(useWrites(type.name, id))} ${outcome}`
   const { value: entity, error } = usePolled<Inspection>(entityPath(type.name, id), 1_000, version)
-  // Focus the state, so that keyboard users need not tab through all the ids.
+  // Focus the state display, so that keyboard users need not tab through the list of entity ids.
   const state = useRef<HTMLPreElement>(null)
   useEffect(() => state.current?.focus(), [entity === undefined])
   const call = withFields(async ({ method = '', args = '' }) => {

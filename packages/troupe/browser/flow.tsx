@@ -30,7 +30,7 @@ export function FlowDiagram({
   const placeOf = (column: Column): number =>
     columns.findIndex((each) => keyOf(each) === keyOf(column))
   const nodes = [...new Set(columns.map(({ node }) => node))]
-  // Each column has two tracks of the grid, so that an arrow can begin and end in its middle.
+  // Each actor's column spans two grid columns, so that arrows can begin and end at its center.
   const grid = { gridTemplateColumns: `repeat(${2 * columns.length}, minmax(44px, 130px))` }
   return (
     <div class="flow" role="figure" aria-label="Sequence diagram" tabIndex={0} style={grid}>

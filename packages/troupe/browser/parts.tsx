@@ -80,7 +80,6 @@ export function Choices({
   )
 }
 
-/** Creates a submit handler that passes the form's fields to `handle`. */
 export function withFields(
   handle: (fields: Partial<Record<string, string>>) => unknown,
 ): (event: Event) => void {

@@ -117,7 +117,7 @@ function Select({
   )
 }
 
-/** Lists the timeline entries matching `search`. With `chosen`, also draws that entry's flow. */
+/** Lists the timeline entries matching `search`. Also draws the causes and effects of entry `chosen`, if given. */
 export function Entries({
   search,
   chosen,
@@ -132,7 +132,7 @@ export function Entries({
   const { value: latest, error } = usePolled<TimelinePage>(`timeline?${search}`, 1_000, version)
   const [isFrozen, setFrozen] = useState(false)
   const shown = useRef(initial)
-  // Keep showing a flow after the timeline has dropped its entries.
+  // Keep the previous result if the timeline has since dropped entries of the displayed flow.
   const hasShrunk = chosen !== undefined && (latest?.count ?? 0) < (shown.current?.count ?? 0)
   if (!isFrozen && !hasShrunk) shown.current = latest
   if (shown.current === undefined) return <Problem error={error} />

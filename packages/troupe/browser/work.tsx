@@ -75,7 +75,7 @@ export function StuckWork(): JSX.Element {
   )
 }
 
-/** Polls the failing work, less often if reading is slow, and immediately when `version` changes. */
+/** Polls failing reminders, sends and tasks: less often if reading is slow, and immediately when `version` changes. */
 function useStuck(version: unknown): Polled<Stuck> {
   const [state, setState] = useState<Polled<Stuck>>({})
   useEffect(() => {

@@ -14,7 +14,7 @@ import { serviceTransport, userTransport } from './client/websocket-client.ts'
 export { TroupeError, UserError } from './errors.ts'
 export type { ConnectionStatus } from './client/socket-client.ts'
 
-/** Options of `connect` for services and users. */
+/** The `connect` options common to services and users. */
 export interface ClientOptions {
   /**
    * Closes the client when aborted. Calls reject with its reason; watches and followed streams end without an error.
@@ -36,8 +36,8 @@ export interface ConnectOptions extends ClientOptions {
 export interface UserOptions extends ClientOptions {
   /**
    * The token for the app's `authenticate`. A synchronous function is called before each request, so sign-outs and user
-   * changes are noticed. An asynchronous one is called per connection and every five minutes, so a new user needs a new
-   * client.
+   * changes are noticed. An asynchronous function is called only on connecting and every five minutes, so create a new
+   * client when the user changes.
    */
   readonly userToken: string | (() => string | Promise<string>)
 }
@@ -94,7 +94,8 @@ export function connect(url: string | URL, options: ConnectOptions | UserOptions
   const client: unknown = byName((type) => {
     const entities = entityClient(transport, type)
     if (type !== 'getter') return entities
-    // Fastify's `decorate` mistakes a `getter` property for an accessor, and calls it without arguments.
+    // Fastify's `decorate` calls any `getter` property without arguments, as an accessor, so return the client in that
+    // case.
     const getter = (...args: [] | Parameters<typeof entities>): unknown =>
       args.length === 0 ? client : entities(...args)
     return Object.assign(getter, entities)
@@ -108,7 +109,8 @@ function transportOf(url: string | URL, options: ConnectOptions | UserOptions): 
     throw new TroupeError('INVALID_SETTING', 'signal must be an AbortSignal')
   if (onStatus !== undefined && typeof onStatus !== 'function')
     throw new TroupeError('INVALID_SETTING', 'onStatus must be a function')
-  // Test for the key: an undefined `userToken` must not create a service client, which `troupe dev` would accept.
+  // Use `in`, because `userToken: undefined` must not create a full-access service client, which `troupe dev` would
+  // accept.
   if ('userToken' in options) {
     checkOptionNames(options, ['userToken', 'signal', 'onStatus'])
     return userTransport(url, options.userToken, { signal, onStatus })

@@ -13,7 +13,6 @@ export function durationMs(duration: Duration, name: string, minMs = 0): number 
   )
 }
 
-/** Parses text such as `10s` into milliseconds, or NaN. */
 export function parseDuration(text: string): number {
   const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text) ?? []
   return Number(amount) * (UNIT_MS[unit] ?? Number.NaN)

@@ -1,7 +1,6 @@
-/** The stored state of a campaign's budget, as plain data. */
 export interface BudgetState {
   readonly campaignId: string
-  /** A random id, renewed when state is lost. Lease ids include it, so they never repeat. */
+  /** A random id, renewed if the stored state is lost. It prefixes lease ids, so that they never repeat. */
   readonly incarnation: string
   /** The day that the spend covers, in days since 1970. */
   readonly day: number
@@ -12,7 +11,7 @@ export interface BudgetState {
   readonly leases: readonly LeaseState[]
   /** Always empty. Kept because release 0.2.0 reads it. */
   readonly recentIds: readonly string[]
-  /** Earlier days with spend, oldest first. Absent in state of release 0.1.0. */
+  /** Earlier days with spend, oldest first. Absent if release 0.1.0 stored this state. */
   readonly history?: readonly DaySpend[]
 }
 
@@ -24,7 +23,7 @@ export interface DaySpend {
 /** A lease: part of a campaign's budget that one node may spend. */
 export interface LeaseState {
   readonly leaseId: string
-  /** The holder's incarnation id, which changes on restart. */
+  /** The node that holds the lease. Its id changes on restart. */
   readonly nodeId: string
   readonly requestId: string
   readonly grantedMicros: number
@@ -46,7 +45,7 @@ export interface LeaseRequest {
   readonly leastMicros: number
   /** The number of serving nodes, including the requester. */
   readonly servingNodes: number
-  /** Requests a reserve: a longer lease for store outages, granted only if ample budget remains. */
+  /** Requests a reserve lease, which lasts longer to cover store outages. Granted only if ample budget remains. */
   readonly isReserve?: boolean
 }
 
@@ -61,7 +60,7 @@ export type Line = readonly [
 /** A lease's cumulative spend. */
 export interface Spend {
   readonly spentMicros: number
-  /** The breakdown by creative and site. Absent from nodes on release 0.2.0. */
+  /** The breakdown by creative and site. Nodes on release 0.2.0 do not send it. */
   readonly lines?: readonly Line[]
 }
 
@@ -71,7 +70,7 @@ export interface LeaseReport extends Spend {
   readonly isFinal: boolean
 }
 
-/** Money that has moved from outstanding to spent. Empty ids stand for unknown ones. */
+/** Spend charged to a campaign's budget. An empty `creativeId` or `siteId` means unknown. */
 export interface Charge {
   readonly day: number
   readonly creativeId: string
@@ -85,7 +84,7 @@ export interface LeaseGranted {
   readonly requestId: string
   readonly leaseId: string
   readonly grantedMicros: number
-  /** The lease's lifetime, counted from the node's first request. */
+  /** The lease's lifetime, counted from when the node first requested it. */
   readonly ttlMs: number
 }
 
@@ -118,10 +117,13 @@ export interface BudgetOutcome<R> {
 }
 
 export interface BudgetSettings {
-  /** How long a node may spend from a lease. Longer means fewer renewals and a later recovery. */
+  /**
+   * How long a node may spend from a lease. A longer time needs fewer renewals, but recovers a crashed node's money
+   * later.
+   */
   readonly leaseTtlMs: number
   readonly reserveTtlMs: number
-  /** How long an expired lease of a lost node stays reserved, so that its durable journal can arrive. */
+  /** How long a lost node's expired lease stays open, so that its journaled spend can still arrive. */
   readonly recoveryDelayMs: number
 }
 

@@ -4,25 +4,26 @@ export interface CampaignRecord {
   readonly campaignId: string
   readonly advertiserId: string
   readonly status: 'Active' | 'Paused' | 'Ended'
-  /** Raised by each takedown: candidates of a lower epoch are never served. */
+  /** A counter raised whenever the campaign stops being active. Ads auctioned under a lower epoch are never served. */
   readonly epoch: number
-  /** The hash of the campaign's catalog entry. */
   readonly configHash: number
   readonly maxCpmMicros: number
   readonly categories: readonly string[]
   readonly siteAllowlist: readonly string[]
   readonly budgetMicros: number
   readonly spentMicros: number
-  /** The day's spend under former advertisers, excluded from `budgetMicros` and `spentMicros`. */
+  /**
+   * Today's spend from when the campaign belonged to other advertisers. Excluded from `budgetMicros` and `spentMicros`.
+   */
   readonly formerMicros?: number
   /** Money leased to nodes and not yet reported as spent. */
   readonly outstandingMicros: number
   readonly isExhausted: boolean
   /** The day that the spend covers, in days since 1970. */
   readonly day: number
-  /** The publishing entity's epoch, which rises with each new owner. */
+  /** The ownership epoch of the campaign's entity, which rises each time a node takes it over. */
   readonly owner: number
-  /** Orders the records of one owner. */
+  /** Orders records that have the same `owner`. */
   readonly revision: number
 }
 

@@ -10,10 +10,10 @@ export interface ReportLine {
   readonly spentMicros: number
 }
 
-/** A batch of report lines, numbered so that the report ignores duplicates. */
+/** A batch of report lines, numbered so that the report entity can ignore duplicates. */
 export interface Batch {
   readonly number: number
-  /** Total spend per day. The report adds any amount that it lacks. */
+  /** Total spend per day. The report entity adds any spend missing from its own lines. */
   readonly totals?: readonly DaySpend[]
   readonly lines: readonly ReportLine[]
 }
@@ -24,11 +24,11 @@ export interface LedgerState {
 }
 
 /**
- * The charges and clicks of a campaign that its report does not have yet. Pure. It is stored in one write with the
- * budget, so the report gets exactly what was charged.
+ * A campaign's charges and clicks that the report entity has not yet confirmed. Pure. It is stored in one write with
+ * the budget, so reports show exactly what was charged.
  */
 export class Ledger {
-  /** The pending batch, resent until the report confirms it. */
+  /** The pending batch, resent until the report entity confirms it. */
   batch: Batch | undefined
   readonly #lines = new Map<string, ReportLine>()
 
@@ -47,8 +47,8 @@ export class Ledger {
   }
 
   /**
-   * Returns the state to store. Starts batch `number`, which must increase, if lines are due or fill a batch and none
-   * is pending. Store a batch before sending it.
+   * Returns the state to store. If no batch is pending, starts one when `isDue` or when enough lines wait to fill it.
+   * `number` must increase between batches. Store a batch before sending it.
    */
   state(number: number, isDue: boolean = true): LedgerState {
     if (this.batch === undefined && this.#lines.size >= (isDue ? 1 : BATCH_LINES_MAX)) {
@@ -65,7 +65,7 @@ export class Ledger {
   }
 }
 
-/** Builds a ledger from daily totals, for state written by release 0.2.0, which drops the ledger. */
+/** Rebuilds a ledger from daily totals, because release 0.2.0 stores campaigns without a ledger. */
 export function ledgerOf(days: readonly DaySpend[], number: number): Ledger {
   const totals = days.flatMap(({ day, spentMicros }) =>
     spentMicros > 0 ? { day, spentMicros } : [],
@@ -78,7 +78,7 @@ export function ledgerOf(days: readonly DaySpend[], number: number): Ledger {
 
 type Addend = Charge & { readonly clicks?: number }
 
-/** Adds two report lines. Runs for nearly every ad, so it avoids slow spreads. */
+/** Adds two report lines. Avoids slow object spreads, because it runs for nearly every ad. */
 export function sumOf(line: Addend, other: ReportLine | undefined): ReportLine {
   return {
     day: line.day,
@@ -90,5 +90,5 @@ export function sumOf(line: Addend, other: ReportLine | undefined): ReportLine {
   }
 }
 
-/** Limits a batch so that it fits into one call, even with the longest ids. */
+/** Keeps a batch small enough for one entity call, even with the longest ids. */
 const BATCH_LINES_MAX = 1_000

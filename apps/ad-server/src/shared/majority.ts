@@ -4,7 +4,10 @@ import { type WriteConsistency, writeMajority } from 'troupe/replicator'
 /** The most attempts for a majority write. With timeouts and pauses, they take at most 5.8 s. */
 export const REMOVE_ATTEMPTS = 6
 
-/** Repeats a WriteMajority while `write` rejects. Every attempt takes effect on the nodes that it reaches. */
+/**
+ * Runs `write` with majority consistency, retrying if it rejects. Even a failed attempt takes effect on the nodes that
+ * it reaches.
+ */
 export function withMajority(
   system: ActorSystem,
   write: (consistency: WriteConsistency) => Promise<void>,

@@ -1,4 +1,3 @@
-/** How often a creative was shown and clicked. */
 export interface CreativeCounts {
   readonly impressions: number
   readonly clicks: number
@@ -22,22 +21,22 @@ export interface Candidate {
   readonly cpmMicros: number
   /** The lowest price this slot sells for; at most `cpmMicros`. */
   readonly floorMicros: number
-  /** How well the page fits the category, 0 to 1. It estimates a new creative's click rate. */
+  /** How well the page fits the category, 0 to 1. Used as the click rate of a creative without impressions. */
   readonly categoryScore: number
   readonly landingUrl: string
-  /** The creative's counts at auction time. A node prefers its own, fresher counts. */
+  /** The creative's impressions and clicks at auction time. A serving node prefers its own, fresher counts. */
   readonly ctrStats: CreativeCounts
 }
 
-/** A candidate as the index holds it. */
+/** A candidate ad as stored in the replicated serving index. */
 export interface ServeView extends Candidate {
-  /** The time from which the ad is not served, even if not yet swept. */
+  /** When the ad stops being served, even if it is still in the index. */
   readonly expiresAtMs: number
-  /** Rises with each write of the entry, so that a removal can spare newer writes. */
+  /** Rises with each write of this index entry, so that a removal can skip entries rewritten since. */
   readonly version: number
 }
 
-/** Builds a view field by field. A spread would give views different V8 hidden classes, and slow each read. */
+/** Builds a `ServeView` field by field. A spread would produce differing V8 hidden classes, and slow each read. */
 export function serveView(from: Candidate, expiresAtMs: number, version: number): ServeView {
   return {
     creativeId: from.creativeId,

@@ -20,12 +20,15 @@ import type { Line, Spend } from './budget-protocol.ts'
 export class SpendJournal {
   readonly #data: DistributedData
   readonly #members: JournalMembers
-  /** What this node has written to each key, by lease id. */
+  /** What this node has written to the in-memory and the durable journal, by lease id. */
   readonly #written = { memory: new Map<string, Written>(), durable: new Map<string, Written>() }
   #seenAtLastSweep = new Set<string>()
-  /** How many durable `write` calls (one a second) a write has stayed unconfirmed. Infinity after a failure. */
+  /**
+   * The seconds (counted in durable `write` calls) that a durable update has gone unconfirmed. Infinity after a
+   * failure.
+   */
   #unconfirmedCalls: number | undefined
-  /** The last minute in which tombstones were forgotten. */
+  /** The start of the minute in which `forgetSettled` last dropped tombstones. */
   #forgotAt = 0
 
   constructor(data: DistributedData, members: JournalMembers) {
@@ -33,7 +36,10 @@ export class SpendJournal {
     this.#data = data
   }
 
-  /** Returns a lease's journaled spend if it exceeds `knownMicros`. Totals without lines count only with `isLost`. */
+  /**
+   * Returns a lease's journaled spend if it exceeds `knownMicros`. A total without a breakdown into lines counts only
+   * if the lease's node `isLost`.
+   */
   spendOf(leaseId: string, knownMicros: number, isLost: boolean = false): Spend | undefined {
     let spend: Spend | undefined
     for (const key of ALL_KEYS) {
@@ -59,8 +65,8 @@ export class SpendJournal {
   }
 
   /**
-   * Replaces this node's entries. A lease has one holder, so writes never conflict. Leases in `withLines` always get
-   * their lines written.
+   * Replaces this node's journal entries with `spends`. A lease has one holder, so writes never conflict. Leases in
+   * `withLines` always include their spend per creative and site.
    */
   write(
     to: keyof typeof KEYS,
@@ -103,7 +109,7 @@ export class SpendJournal {
   }
 
   /**
-   * Forgets the tombstones of settled leases after two to three minutes. An entry that returns is harmless, because a
+   * Forgets the tombstones of settled leases after two to three minutes. A resurrected entry is harmless, because a
    * closed lease stays closed. Call it every second on every node.
    */
   forgetSettled(wallMs: number): void {
@@ -113,8 +119,8 @@ export class SpendJournal {
     // Keep tombstones while a node runs an older release, which would send them back.
     if (!this.areAllMarked) return
     const minuteAt = wallMs - (wallMs % MINUTE_MS)
-    // A pass reads all tombstones, so repeat it only in a minute's first seconds. Then a slower node may resend
-    // tombstones, or the replicator may reset its hourly comparison time.
+    // Forgetting scans all tombstones, so repeat it only in a minute's first seconds, when a slower node may resend
+    // tombstones or the replicator may overwrite the `compareRemovalsSince` cutoff.
     if (minuteAt === this.#forgotAt && wallMs - minuteAt > REPEAT_MS) return
     this.#forgotAt = minuteAt
     for (const key of ALL_KEYS)
@@ -125,7 +131,10 @@ export class SpendJournal {
       })
   }
 
-  /** Removes entries that have survived since the previous sweep, whose holders must have crashed. Call it hourly. */
+  /**
+   * Removes lease entries that already existed at the previous sweep, because their nodes must have crashed. Call it
+   * hourly.
+   */
   sweep(): void {
     const old = this.#seenAtLastSweep
     this.#seenAtLastSweep = new Set(
@@ -136,7 +145,7 @@ export class SpendJournal {
       void this.#data.update(key, (map) => old.forEach((leaseId) => map.remove(leaseId)))
   }
 
-  /** True when all members run release 0.7 or later. */
+  /** Whether every member has written the marker entry of release 0.7 or later. */
   get areAllMarked(): boolean {
     const map = this.#data.read(KEYS.memory)
     return this.#members.state.members.every(({ node }) => map?.has(markOf(node)))
@@ -144,16 +153,17 @@ export class SpendJournal {
 
   #omitsLines(to: keyof typeof KEYS): boolean {
     const members = this.#members
-    // Release 0.3.0 ignores in-memory totals without lines, so it needs the lines.
+    // Nodes on release 0.3.0 ignore in-memory totals without lines, so omit lines only once they are upgraded.
     if (to === 'memory') return members.allReadClientSessions
-    // Journal lines only after several late writes. A single one is no outage, and lines would add load.
+    // Include lines only after several seconds without a confirmed write: a brief delay is no outage, and lines add
+    // load.
     if ((this.#unconfirmedCalls ?? 0) >= UNCONFIRMED_CALLS_MAX) return false
-    // Releases up to 0.6 charge a durable total without lines at once, losing its creatives and sites.
+    // Omit lines only if all nodes run release 0.7 or later. Older ones charge a bare total at once, losing its
+    // creatives and sites.
     return this.areAllMarked && members.state.unreachable.length === 0
   }
 }
 
-/** The cluster state that the journal reads. */
 export interface JournalMembers {
   /** True when all members run release 0.4 or later. */
   readonly allReadClientSessions: boolean
@@ -170,12 +180,12 @@ function markOf({ uid }: JournalMembers['self']): string {
 
 type Entry = number | string
 
-/** The values last written for one lease under one key. */
+/** The values last journaled for one lease, either in memory or durably. */
 interface Written {
   latestMicros?: number
   totalMicros?: number
   lineCount: number
-  /** The impressions of each group of lines. They only rise, so an equal sum means an unchanged group. */
+  /** The impression total of each group of 32 lines. Counts only rise, so an equal total means an unchanged group. */
   readonly groups: number[]
 }
 

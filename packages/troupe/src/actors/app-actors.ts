@@ -18,14 +18,14 @@ import type { NodeContext } from '../api/node-context.ts'
 import type { Timers } from '../timers.ts'
 
 /**
- * The supervision of app actors. `isDefault` makes tests report their failures, and a handled message reset the
+ * The supervision strategy of app actors. With `isDefault`, tests report each failure, and a handled message resets the
  * backoff. Under `defaults: '0.10'`, `RestartPace` skips the backoff after a bad message.
  */
 const RESTART = {
   ...SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 }),
   isDefault: true,
 }
-/** The time that a stopping node's actors share to finish their messages and pending results. */
+/** The total time for all of a stopping node's actors to finish their messages and pending promises. */
 const DRAIN_MS = 5_000
 /** The extra time each actor gets after `DRAIN_MS`, for messages from actors stopped earlier. */
 const MAILBOX_MS = 1_000
@@ -73,7 +73,7 @@ export function startActors(
   }
   for (const actor of local) actor.dispatcher.appActors.add(actor)
   const { coordinatedShutdown: shutdown } = system
-  // Step 1 runs after singletons stop (step 0) and before the replicator's last writes (step 2).
+  // Shutdown step 1 runs after singletons stop (step 0) and before the replicator's last writes (step 2).
   if (local.length > 0)
     addShutdownStep(shutdown, 'cluster-exiting', 1, 'stop the actors of the app', () =>
       stopInReverse(local, timers).finally(delayShutdown(shutdown)),
@@ -93,7 +93,8 @@ async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Prom
   const isDrained = (): boolean => {
     if (actors.some(isBusy)) return timers.elapsed() >= drainedAt
     if (timers.elapsed() >= childrenDeadline || !actors.some(hasWorkingDescendant)) return true
-    // Only descendants are busy. Extend the deadline, so that a polling child cannot use up the actors' drain time.
+    // Only descendants are busy. Do not count this wait toward `drainedAt`, or a polling child could use up the actors'
+    // drain time.
     drainedAt += POLL_MS
     return false
   }
@@ -111,7 +112,7 @@ async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Prom
         'actor did not finish its mailbox in time and is stopped by force; its queued messages become dead letters. Keep its backlog short, or store work that must not be lost',
       )
     actor.tellSystem(new SystemMessage('Stop'))
-    // No timeout is needed: closing a resource has its own.
+    // No timeout is needed, because closing the actor's resources has its own timeout.
     await until(() => actor.isTerminated, Infinity)
   }
 }

@@ -26,7 +26,7 @@ export function refOf<M>(
   definition: ActorDefinition<M>,
 ): ActorRef<M>
 /**
- * Returns the ref of a sharded actor listed in {@link defineApp}. Its first message starts it, on its shard's node.
+ * Returns the ref of a sharded actor listed in {@link defineApp}. The actor starts on its first message.
  *
  * @example
  * ```ts
@@ -54,7 +54,7 @@ export function refOf<Methods, Deps, S extends Shape>(
   id: string,
   options?: CallOptions<S['caller']>,
 ): Handle<Methods>
-// The next overload's result is not callable, or TypeScript would not infer the message type of `request(refOf(…), …)`.
+// If the next overload returned a callable type, TypeScript could not infer the message type of `request(refOf(…), …)`.
 /**
  * Lists, finds and watches the entities of an {@link entity} type.
  *
@@ -104,11 +104,12 @@ interface Named {
 /** Implements `refOf` for one node. */
 export type Directory = (definition: Named, id?: string, options?: CallOptions) => object
 
-/** Each node's `Directory`, keyed by its actor system, its `deps` object and its test node. */
+/** Each node's `Directory`, reachable from its actor system, its `deps` object or its `testApp` node. */
 export const directories: WeakMap<object, Directory> = new WeakMap()
 
 /**
- * Creates a node's `Directory`. It matches definitions by name and kind, so another release's definition also works.
+ * Creates a node's `Directory`. It looks definitions up by name and kind, not identity, so that another app release's
+ * definition also works.
  */
 export function directoryOf(
   { name: node, client }: AppNode,

@@ -14,19 +14,22 @@ export interface ActorOptions {
   /** The mailbox limit. Further messages are dropped, and their asks fail with MAILBOX_FULL. Default: no limit. */
   readonly mailboxCapacity?: number | undefined
   /**
-   * How long a singleton may drain its mailbox at a handover, in milliseconds. Remaining messages go to its successor.
-   * Default 10 s.
+   * How long a singleton may process its mailbox before moving to another node, in milliseconds. Remaining messages go
+   * to its successor. Default 10 s.
    */
   readonly stopTimeoutMs?: number | undefined
-  /** For a singleton: the most messages that each node buffers while no instance runs. Default 50,000. */
+  /**
+   * For a singleton: the most messages that each node buffers while no instance runs. Default 50,000, or 1,000 after 30
+   * s.
+   */
   readonly bufferSize?: number | undefined
 }
 
-/** A result of `actor`. List it in the `actors` of `defineApp`, and get its ref with `refOf`. */
+/** The result of `actor()`. List it in the `actors` of `defineApp`, and get its ref with `refOf`. */
 export interface ActorDefinition<in M> {
   /** Identifies the actor in tests, commands and diagrams. */
   readonly name: string
-  /** Returns the behavior, at each start and restart. */
+  /** Creates the actor's behavior. Called at each start and restart. */
   readonly create: (node: NodeContext) => Behavior<M>
   /** Whether the cluster runs one instance, instead of one on each node. */
   readonly isSingleton: boolean
@@ -34,7 +37,7 @@ export interface ActorDefinition<in M> {
   readonly role?: string
   /** The maximum number of queued messages, if limited. */
   readonly mailboxCapacity: number | undefined
-  /** How long a singleton may drain its mailbox at a handover. */
+  /** How long a singleton may process its mailbox before moving to another node. */
   readonly stopTimeoutMs?: number
   /** How many messages each node buffers while no singleton instance runs. */
   readonly bufferSize?: number

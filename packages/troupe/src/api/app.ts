@@ -37,20 +37,20 @@ export type Entities = Readonly<Record<string, Entity | EntityType<never> | Shar
  * @typeParam Type - A result of `entity`.
  */
 export interface EntityWithRole<Type extends Entity = Entity> {
-  /** The type to start on every node. */
+  /** The entity type. */
   readonly type: Type
   /** The role that a node needs to run these entities. Undefined allows any node. */
   readonly role: string | undefined
 }
 
 /**
- * The `entities` option of `defineApp`, which also allows `EntityWithRole` entries. Any app is an
+ * The type of `defineApp`'s `entities` option: `Entities`, plus `EntityWithRole` entries. Any app is an
  * `App<ListedEntities>`.
  */
 export type ListedEntities = Readonly<Record<string, Entities[string] | EntityWithRole>>
 
 /**
- * An entry of `entities` without its role.
+ * Unwraps an `EntityWithRole` to its entity type. Other entries stay unchanged.
  *
  * @typeParam Entry - A value of `ListedEntities`.
  */
@@ -62,11 +62,11 @@ export type WithoutRole<Entry> = Entry extends { readonly type: infer Type }
 
 /** A client for one entity type. Call it with an id to get a handle. */
 export interface EntityClient<Methods, S extends Shape = Shape> {
-  /** Returns the entity's handle. An unused id has the initial state. */
+  /** Returns the entity's handle. An entity that was never stored has the initial state. */
   (id: string, options?: CallOptions<S['caller']>): Handle<Methods>
   /** Lists the ids of stored entities, optionally only those with a tag. */
   list(query?: ListQuery): AsyncIterable<string>
-  /** Watches an entity's queries. Each yields its current result, then each changed result. */
+  /** Watches an entity's queries. Each query yields its current result, then each changed result. */
   watch(id: string, options?: WatchOptions<S['caller']>): Watched<S['queries']>
   /** Yields a stream's committed entries, oldest first. */
   stream<Name extends keyof S['streams'] & string>(
@@ -116,19 +116,19 @@ export type HttpListener = (request: IncomingMessage, response: ServerResponse) 
 export interface App<E = Entities, Deps = unknown> {
   /** The app's name. Only nodes with the same name form a cluster. */
   readonly name: string
-  /** The release whose default settings apply. Set it in new apps; see docs/upgrading.md#defaults. */
+  /** The Troupe release whose default settings apply. Set it in new apps; see docs/upgrading.md#defaults. */
   readonly defaults?: ActorSystemOptions['defaults']
   /** Types from `entity`, and behavior-based `EntityType`s. One type may be listed under several keys. */
   readonly entities: E
-  /** Actors from `actor`. A node stops them in reverse order, after its shards have left. */
+  /** The app's `actor()` definitions. A stopping node hands over its shards, then stops these in reverse order. */
   readonly actors?: readonly ActorDefinition<never>[]
-  /** Creates each dependency once on each node. Disposable ones are disposed when the node stops. */
+  /** A factory for each dependency, called once per node. Disposable dependencies are disposed when the node stops. */
   readonly deps?: { readonly [K in keyof Deps]: (node: NodeContext) => Deps[K] | Promise<Deps[K]> }
   /** Replicated keys that survive a restart of all nodes. A trailing `*` matches any suffix. */
   readonly durableKeys?: readonly string[]
   /** Opens replicated keys to `troupe/edge` clients. Default: closed. */
   readonly edge?: EdgeOptions<AppNode<NoInfer<E>, NoInfer<Deps>>>
-  /** How many reminders and sends a node runs at once. Default 256. */
+  /** How many reminders and `self.send` deliveries a node runs at once. Default 256. */
   readonly workConcurrency?: number
   /** The logger, tracing, limits and other settings of every node. */
   readonly settings?: AppSettings
@@ -190,15 +190,18 @@ export function defineApp<
   // oxlint-disable-next-line typescript/no-explicit-any
   E extends Readonly<Record<string, any>> = Entities,
   Deps extends RequiredDeps<E> = RequiredDeps<E>,
-  // The option names passed. Without inference, as in `Parameters<…>`, `entities` stays required.
+  // The names of the options passed. If it is not inferred, as in `Parameters<typeof defineApp>`, `entities` is
+  // required.
   Given extends keyof App = keyof App,
 >(
   app: Omit<App<E, Deps>, 'entities'> &
-    // Always `unknown`. It lets TypeScript infer `Deps` exactly from an `App` argument, which `Omit` alone prevents.
+    // This type is always `unknown`, but lets TypeScript infer `Deps` exactly from an `App` argument, which `Omit`
+    // alone prevents.
     (Given extends never ? App<E, Deps> : unknown) & {
       readonly [K in Given]?: unknown
     } & ('entities' extends Given ? { readonly entities: E } : unknown) & {
-      // Inside the conditional type, this constraint would leak into a generic wrapper's inferred `E`.
+      // Keep this constraint outside the conditional type above, or it leaks into the `E` inferred for generic
+      // wrappers.
       readonly entities?: ListedEntities
     } & (unknown extends RequiredDeps<E> ? unknown : Record<'deps', unknown>),
 ): App<'entities' extends Given ? E : Record<never, never>, Deps> {
@@ -208,7 +211,6 @@ export function defineApp<
   return complete as never
 }
 
-/** Throws INVALID_DEFINITION unless `value` is a usable app. */
 export function checkApp(value: unknown): asserts value is App {
   const app = value as App | undefined
   if (typeof app?.entities !== 'object' || app.entities === null || Array.isArray(app.entities)) {
@@ -259,15 +261,13 @@ export function checkApp(value: unknown): asserts value is App {
   if (app.edge !== undefined) checkEdgeOptions(app.edge)
 }
 
-/** Strips the sharding options from an entry of `entities`. */
 export function typeOfEntry(entry: Entities[string]): Entity | EntityType<never> {
   return (entry as ShardedType<never> | undefined)?.type ?? (entry as Entity)
 }
 
-/** One entry of an app's `entities`, with its key and role. */
 export interface Listing {
   readonly key: string
-  /** The listed type. For an `entity()` type, always its unwrapped `Definition`. */
+  /** The entity type. For an `entity()` type, its bare `Definition`, even if listed with a role. */
   readonly entry: Entities[string]
   readonly role: string | undefined
 }
@@ -283,7 +283,6 @@ export function listingsOf({ entities }: Pick<App, 'entities'>): readonly Listin
   })
 }
 
-/** Returns an app's `entity()` types by stored name. */
 export function definitionsOf(app: App): ReadonlyMap<string, Definition> {
   return new Map(
     listingsOf(app).flatMap(({ entry }) =>
@@ -306,7 +305,7 @@ export function rolesOf(app: App): ReadonlyMap<string, readonly string[]> {
 
 /**
  * Returns a test or `troupe dev` node's roles: `own` (from its settings) plus `given`. With neither, returns all the
- * app's roles, so that it runs without options.
+ * app's roles, so that the app runs without role configuration.
  */
 export function localRoles(
   app: App,

@@ -3,10 +3,8 @@ import { decode, encode } from '../values.ts'
 
 /** Default values for top-level fields missing from a stored state or row (`defaults` and `rowDefaults`). */
 export class Defaults {
-  /** Each field with its encoded value. */
   readonly fields: readonly (readonly [name: string, value: string])[]
 
-  /** Encodes the default `values`. `label` names the option in errors. */
   constructor(values: unknown, label: string) {
     if (!hasFields(values))
       throw new TroupeError(

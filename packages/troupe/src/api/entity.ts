@@ -48,7 +48,9 @@ export interface Self<
   readonly id: string
   /** The call's id, stable across retries. Use it as an idempotency key for external effects. */
   readonly callId: string
-  /** The calling user. Throws NO_CALLER in service calls, nested calls, reminders, sends and tasks. */
+  /**
+   * The calling user. Throws NO_CALLER if there is none: in service calls, nested calls, reminders, sends and tasks.
+   */
   readonly caller: P['caller']
   /** Whether a user is calling. */
   readonly hasCaller: boolean
@@ -70,7 +72,7 @@ export interface Self<
   cancelReminder(name: Reminder, options?: Pick<ReminderOptions, 'key'>): void
   /** Calls another entity. That call is its own transaction: a later throw here does not undo it. */
   call<Methods>(type: Entity<Methods>, id: string, options?: CallOptions): Handle<Methods>
-  /** Stores a call in the outbox. It is applied once after the commit, in order per target. */
+  /** Queues a call to another entity in the outbox. It is applied once after the commit, in order per target. */
   send<Methods>(type: Entity<Methods>, id: string): Sender<Methods>
   /** Returns one of the entity's `collections`. */
   collection<Name extends keyof P['collections'] & string>(
@@ -87,7 +89,7 @@ export interface Self<
   trim(name: keyof P['streams'] & string, upTo: number): void
   /** Runs one of the entity's `tasks` after the commit. Replaces a run with the same name and key. */
   start(name: P['tasks'], options?: TaskOptions): void
-  /** Cancels a run of a task, if there is one. None of its later commits is applied. */
+  /** Cancels the task's run, if there is one. That run can commit nothing more. */
   cancelTask(name: P['tasks'], options?: TaskOptions): void
   /** Removes the state, collections, streams, reminders and tasks. Pending sends are still delivered. */
   delete(): void
@@ -112,7 +114,7 @@ export interface TaskDefinition<State, Reminder extends string, Deps, P extends 
   /** Runs the task. After a throw or failover, it restarts with the current state. */
   // oxlint-disable-next-line typescript/no-explicit-any -- see MethodTable
   readonly run: (task: Task<State, Reminder, Deps, P>) => any
-  /** A transaction that runs after the last attempt has failed. */
+  /** The handler that runs, as a transaction, after the last attempt has failed. */
   // oxlint-disable-next-line typescript/no-explicit-any -- see MethodTable
   readonly failed?: (self: Self<State, Reminder, Deps, P>, error: Error, key: string) => any
 }
@@ -140,7 +142,7 @@ export interface Task<
   readonly deps: Deps
   /** Logs with the entity's type and id, and the task's name. */
   readonly log: Logger
-  /** Calls an entity. Another attempt repeats the call, unless it has an `idempotencyKey`. */
+  /** Calls an entity. If the task is retried, the call is applied again unless it has an `idempotencyKey`. */
   call<Methods>(type: Entity<Methods>, id: string, options?: CallOptions): Handle<Methods>
   /** Reads the committed entries of one of the entity's streams. */
   stream<Name extends keyof P['streams'] & string>(
@@ -153,7 +155,7 @@ export interface Task<
 
 /** Options of `self.start` and `self.cancelTask`. */
 export interface TaskOptions {
-  /** Distinguishes runs of the same task, and is passed to them. Default `''`. */
+  /** Distinguishes runs of the same task, which read it as `task.key`. Default `''`. */
   readonly key?: string
 }
 
@@ -161,7 +163,7 @@ export interface TaskOptions {
 export interface CallOptions<Caller = User> {
   /** Calls as this user, so the access rules apply. */
   readonly as?: Caller | undefined
-  /** Deduplicates calls: those to one entity with the same key change its state at most once in 24 hours. */
+  /** Deduplicates calls: repeats with the same key change an entity's state at most once in 24 hours. */
   readonly idempotencyKey?: string | undefined
   /** How long the call is retried. Default 60 s. */
   readonly timeout?: Duration | undefined
@@ -200,7 +202,7 @@ export interface EntityOptions<
 > {
   /** The initial state. Each entity gets its own copy. */
   readonly state: State
-  /** Values for the top-level fields that a stored state lacks. List each field that a release adds. */
+  /** Values for the top-level fields that a stored state lacks. List each field that you add to `state` later. */
   readonly defaults?: NoInfer<Partial<State>>
   /** The methods. Each call is a transaction, and an entity runs one at a time. */
   readonly methods: Methods &
@@ -232,9 +234,9 @@ export interface EntityOptions<
       // oxlint-disable-next-line typescript/no-explicit-any -- see MethodTable
     ) => any
   }
-  /** Declares keyed rows and the type of their values: `{ items: {} as Item }`. The values are ignored. */
+  /** Declares keyed collections and their value types: `{ items: {} as Item }`. Only the names and types are used. */
   readonly collections?: Collections
-  /** Declares append-only logs and the type of their entries: `{ sales: {} as Sale }`. The values are ignored. */
+  /** Declares append-only logs and their entry types: `{ sales: {} as Sale }`. Only the names and types are used. */
   readonly streams?: Streams
   /** Default values for top-level fields missing from stored rows or entries, by collection or stream name. */
   readonly rowDefaults?: NoInfer<
@@ -269,13 +271,13 @@ export interface EntityOptions<
   /** Returns the entity's tags, for `list({ tag })`. */
   readonly tags?: (state: NoInfer<State>) => readonly string[]
   /**
-   * Argument validation by method or query: one Standard Schema for the whole list, or one per argument. Also types
-   * unannotated parameters.
+   * Validates the arguments of each method or query: one Standard Schema for the whole argument list, or one per
+   * argument. Unannotated parameters get their types from it.
    */
   readonly schemas?: Schemas &
     NoInfer<CheckedSchemas<Schemas, Methods & Queries>> &
     SchemaTable<NoInfer<Schemas>, keyof NoInfer<Methods> | keyof NoInfer<Queries>>
-  /** The version of the state's shape. State of a later version is refused. Default 1. */
+  /** The version of the state's shape. Stored state with a higher version is refused. Default 1. */
   readonly version?: number
   /**
    * The last `version` whose `migrate` changed an index entry. While it is unchanged, indexes are not rebuilt, so
@@ -292,9 +294,9 @@ export interface EntityOptions<
   /** How long an async method or reminder may run. Default 30 s. */
   readonly methodTimeout?: Duration
   /**
-   * Decides how a keyed call (`idempotencyKey`) is repeated if it failed after using `self.call`. `true` returns the
-   * same failure. `false` runs it again, and applied nested calls return their first results. Default: `false`, with a
-   * warning.
+   * What happens on retrying a call with an `idempotencyKey` that failed after using `self.call`. `true` returns the
+   * same failure. `false` reruns the method, and nested calls that were already applied return their original results.
+   * Default: `false`, with a warning.
    */
   readonly keepsFailures?: boolean
   /**
@@ -318,8 +320,8 @@ export interface PartsOf<Collections, Streams, Task extends string, Caller> {
 }
 
 /**
- * Types `self` in `methods`. The `any` return type stops the compiler from resolving results, so it can infer entities
- * that call each other.
+ * Gives `self` its type in `methods`. The `any` return type stops the compiler from resolving results, so it can infer
+ * entities that call each other.
  */
 export interface MethodTable<State, Reminder extends string, Deps, P extends Parts = AnyParts> {
   // oxlint-disable-next-line typescript/no-explicit-any
@@ -345,7 +347,7 @@ export interface Shape<
   readonly queries: Queries
   /** The type of a caller. */
   readonly caller: Caller
-  /** The names under `access`. */
+  /** The names of the methods, queries and streams that have `access` rules. */
   readonly open: Open
 }
 
@@ -426,9 +428,7 @@ export type Handler = (self: Self<unknown>, ...args: unknown[]) => unknown
 /** A validated entity definition. It uses maps, so that inherited names such as `constructor` are not found. */
 export class Definition implements Entity<never, never, never> {
   readonly name: string
-  /** The encoded initial state. */
   readonly initialState: string
-  /** The top-level fields that have a value in the initial state. */
   readonly fields: readonly string[]
   readonly defaults: Defaults
   readonly #rowDefaults = new Map<string, Defaults>()
@@ -561,12 +561,11 @@ export class Definition implements Entity<never, never, never> {
     )
   }
 
-  /** Returns a collection's or stream's defaults. */
   rowDefaults(name: string): Defaults {
     return this.#rowDefaults.get(name) ?? NO_DEFAULTS
   }
 
-  /** Lists the declared collections, streams, tasks and indexes, which need a store that supports rows. */
+  /** Lists the declared collections, streams, tasks and indexes, all of which need a store that supports rows. */
   get rowFeatures(): readonly string[] {
     return [
       ...Array.from(this.collections, (name) => `collections.${name}`),

@@ -1,6 +1,6 @@
 import type { Duration } from '../duration.ts'
 
-/** One part of an index entry. */
+/** One element of the tuple that an index function returns. */
 export type IndexPart = string | number | boolean | Date
 
 /** Gives the index functions their parameter type, and makes their results tuples. */
@@ -13,9 +13,9 @@ export type IndexPrefix<Index> = Index extends (state: never) => infer Parts
   ? Readonly<Partial<Exclude<Parts, undefined>>>
   : never
 
-/** Limits the wait of `list` and `find`. */
+/** The timeout and abort signal of `list` and `find`. */
 export interface ReadOptions {
-  /** How long each page may take. By default, `connect` retries a page for 60 s. */
+  /** How long reading each page may take. By default, a `connect` client retries a page for 60 s. */
   readonly timeout?: Duration | undefined
   /** Aborts the wait and retries. The iteration throws the abort reason. */
   readonly signal?: AbortSignal | undefined
@@ -23,9 +23,9 @@ export interface ReadOptions {
 
 /** Options of `find`. */
 export interface FindOptions extends ReadOptions {
-  /** The lowest value of the part that follows the prefix, inclusive. */
+  /** The inclusive lower bound for the first tuple element after the prefix. */
   readonly from?: IndexPart | undefined
-  /** The exclusive upper bound of the part that follows the prefix. */
+  /** The exclusive upper bound for the first tuple element after the prefix. */
   readonly to?: IndexPart | undefined
   /** Starts at the highest entry. Default false. */
   readonly reverse?: boolean | undefined

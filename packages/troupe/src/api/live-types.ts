@@ -3,7 +3,7 @@ import type { StreamOptions } from './data-types.ts'
 
 /** The user on whose behalf a call is made. Add any fields that access rules need, up to 8 KiB encoded. */
 export interface User {
-  /** The user's id, 1 to 256 characters. Scopes idempotency keys, call ids and presence. */
+  /** The user's id, 1 to 256 characters. Idempotency keys, call ids and `watchers` are tracked per id. */
   readonly id: string
 }
 
@@ -41,7 +41,10 @@ export interface WatchOptions<Caller = User> {
 export interface FollowOptions<Caller = User> extends StreamOptions, WatchOptions<Caller> {
   /** Keeps yielding new entries, across reconnects and failovers. Default false. */
   readonly follow?: boolean | undefined
-  /** How long each page may take, without `follow`. By default, `connect` retries a page for 60 s. */
+  /**
+   * How long reading each page may take. Not allowed with `follow`. By default, a `connect` client retries a page for
+   * 60 s.
+   */
   readonly timeout?: Duration | undefined
 }
 

@@ -1,6 +1,6 @@
 import { TroupeError } from '../errors.ts'
 
-/** Throws unless `role` can be written in a list such as `--roles api,worker`. */
+/** Throws unless `role` is a valid role name, usable in a list such as `--roles api,worker`. */
 export function checkRole(
   role: unknown,
   where: string,
@@ -16,7 +16,7 @@ export function checkRole(
 /** Maps each role to its nodes. */
 export type RoleHolders<Node = string> = Readonly<Record<string, readonly Node[]>>
 
-/** Throws INVALID_SETTING unless `holders` gives valid roles to some of the `nodes`. */
+/** Throws INVALID_SETTING unless `holders` has only valid role names and lists only members of `nodes`. */
 export function checkHolders(holders: RoleHolders<unknown>, nodes: readonly unknown[]): void {
   const invalid = (message: string): TroupeError => new TroupeError('INVALID_SETTING', message)
   const example = `{ worker: ${JSON.stringify(nodes.slice(-2))} }`
@@ -32,7 +32,6 @@ export function checkHolders(holders: RoleHolders<unknown>, nodes: readonly unkn
   }
 }
 
-/** Returns the roles that `holders` gives to `node`, or undefined if `holders` is empty. */
 export function rolesHeld<Node>(
   holders: RoleHolders<Node> | undefined,
   node: Node,
@@ -42,7 +41,6 @@ export function rolesHeld<Node>(
   return given.filter(([, nodes]) => nodes.includes(node)).map(([role]) => role)
 }
 
-/** Merges two role lists, without duplicates. */
 export function joinRoles(own: readonly string[] = [], added: readonly string[] = []): string[] {
   return [...new Set([...own, ...added])]
 }

@@ -18,7 +18,7 @@ export type SchemaTable<Schemas, Names extends PropertyKey> = {
 }
 
 /**
- * The arguments that the schemas of `Name` return. Those without a schema are `any`.
+ * The argument types that the schemas of `Name` output. Arguments without a schema are `any`.
  *
  * @typeParam Schemas - The `schemas` option.
  * @typeParam Name - A method or query.
@@ -45,7 +45,7 @@ export type TypedBySchemas<Schemas, First> = string extends keyof Schemas
     }
 
 /**
- * Turns the type of a schema that can never satisfy its method into an error message.
+ * Produces a compiler error message for each schema whose output can never match its method's parameter.
  *
  * @typeParam Schemas - The `schemas` option.
  * @typeParam Methods - The methods and queries.
@@ -108,8 +108,8 @@ type Checked<Entry> = {
 }
 
 /**
- * A call's accepted arguments: `Given` if it widens `Args` only where schemas check, otherwise `Args`, which compiler
- * errors then show.
+ * The arguments that a call accepts. This is `Given` if it is wider than `Args` only at positions with a schema.
+ * Otherwise it is `Args`, so that compiler errors show the declared types.
  *
  * @typeParam Given - The arguments of a call.
  * @typeParam Args - The method's parameters after `self`.
@@ -131,7 +131,10 @@ export type CallArguments<
       ? Given
       : Args
 
-/** Tests whether a `Given` value could be a `Wanted`. Unlike `Overlaps`, it needs all of `Wanted`'s required fields. */
+/**
+ * Tests whether a `Given` value could be a `Wanted`. Unlike with `Overlaps`, `Given` must have all required fields of
+ * `Wanted`.
+ */
 type MayBe<Given, Wanted> = Wanted extends unknown
   ? unknown extends Given
     ? true
@@ -159,7 +162,6 @@ type TypeOf<Schema, S extends Side> = Schema extends {
     : unknown
   : unknown
 
-/** The input or output argument list of a `schemas` entry. */
 type ListOf<Entry, S extends Side> = Entry extends readonly unknown[]
   ? number extends Entry['length']
     ? unknown[]
@@ -176,7 +178,6 @@ type UnknownAsAny<List extends readonly unknown[]> = {
   -readonly [I in keyof List]: unknown extends List[I] ? any : List[I]
 }
 
-/** The names of the methods whose schemas convert an argument. */
 type Converting<Schemas> = keyof Schemas &
   {
     [K in keyof Schemas]-?: [
@@ -203,8 +204,8 @@ type Extra<Entry, Index> = Index extends unknown
 type Preprocessing = { readonly in: unknown; readonly out: unknown } | { sourceType(): unknown }
 
 /**
- * The input type of a converting schema, else `never`. An `unknown` input alone proves no conversion: `ZodType<T>`
- * annotations have one too.
+ * The input type of a schema that converts its value, else `never`. An `unknown` input does not prove a conversion,
+ * because schemas annotated as `ZodType<T>` also have one.
  */
 type Converted<Input, Output, Schema> = [Input] extends [Output]
   ? never

@@ -19,15 +19,16 @@ export interface AppSettings extends Pick<ActorSystemOptions, 'logger' | 'observ
   readonly replicator?:
     | (Partial<Omit<ReplicatorSettings, 'durable'>> & Pick<DurableSettings, 'writeBehindMs'>)
     | undefined
-  /** The PostgreSQL connection limit per node, at least 4. Default 13. */
+  /** The PostgreSQL connection limit per node, at least 4. Default 13, or 12 without durable keys. */
   readonly databaseConnections?: number | undefined
-  /** The memory for the `entity()` types and their caches on one node. Default: 40 % of the heap limit. */
+  /** The memory limit for a node's `entity()` instances and their caches. Default: 40 % of the heap limit. */
   readonly memoryBytesMax?: number | undefined
   /**
-   * The memory limit for a node's waiting calls, above which it rejects requests. Default: an eighth of the heap limit.
+   * The memory limit for a node's waiting calls, above which it rejects calls that add to a backlog. Default: an eighth
+   * of the heap limit.
    */
   readonly waitingBytesMax?: number | undefined
-  /** The duration in milliseconds from which a method, reminder or send is logged as slow. Default 1,000. */
+  /** The threshold in milliseconds for logging a method, reminder or send as slow. Default 1,000. */
   readonly slowCallMs?: number | undefined
   /**
    * Whether the readiness probe still passes while the node is partitioned and its node lease has expired. Default
@@ -68,8 +69,8 @@ export function replicatorSettingsOf(
 }
 
 /**
- * Rejects replicator settings of the wrong type, which `DistributedData.start` must tolerate. The replicator checks the
- * ranges.
+ * Rejects replicator settings of the wrong type, because `DistributedData.start` must tolerate them. The replicator
+ * itself checks the ranges.
  */
 function checkReplicator(settings: NonNullable<AppSettings['replicator']>): void {
   const optional = { writeBehindMs: 0, probeIntervalMs: 0, areNeighbours: () => true }

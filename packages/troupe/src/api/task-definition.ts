@@ -2,7 +2,6 @@ import { checkNames } from '@troupe/actor/spi'
 import { type Duration, durationMs } from '../duration.ts'
 import { TroupeError } from '../errors.ts'
 
-/** A `TaskDefinition`, without the types of `task` and `self`. */
 interface Options {
   readonly attempts?: number
   readonly timeout?: Duration
@@ -11,7 +10,6 @@ interface Options {
   readonly failed?: (self: never, error: Error, key: string) => unknown
 }
 
-/** A validated task definition, with defaults applied. */
 export interface CheckedTask {
   readonly run: (task: unknown) => unknown
   readonly failed: ((self: unknown, error: Error, key: string) => unknown) | undefined
@@ -20,7 +18,6 @@ export interface CheckedTask {
   readonly concurrency: number
 }
 
-/** Validates a task definition and applies defaults. Throws INVALID_DEFINITION or INVALID_SETTING. */
 export function checkTask(type: string, name: string, options: Options | undefined): CheckedTask {
   const refuse = (problem: string): never => {
     throw new TroupeError('INVALID_DEFINITION', `entity ${type}: tasks.${name}${problem}`)

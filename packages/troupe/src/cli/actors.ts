@@ -44,7 +44,7 @@ export async function send(target: string, json: string, options: Options): Prom
   if (timeout) printJson(reply)
 }
 
-/** Inspects an `entity()` type, or else the actors of that name. */
+/** Runs `troupe inspect`: looks `name` up as an `entity()` type first, then as an actor. */
 export async function inspectAny(
   name: string,
   id: string | undefined,
@@ -55,13 +55,14 @@ export async function inspectAny(
     return await inspect(name, id, options)
   } catch (error) {
     if ((error as TroupeError).code !== 'UNKNOWN_ENTITY' || options.tag !== undefined) throw error
-    // Parse `name` as TYPE/ID only second, because an entity() key may contain a slash.
+    // Try `name` as TYPE/ID only after the whole name has failed, because a type's name may contain a slash.
     const [, type, rest] = /^(.+?)\/(.+)$/.exec(name) ?? []
     if (id === undefined && type !== undefined) return inspectAny(type, rest, options)
     report = await clientOf(options)
       .request<ActorsReport>(withQuery('actors', { name, id }))
       .catch((cause: Error) => explainOldNode(cause, error as TroupeError))
-    // During a deploy, only other nodes may know this entity() type. Fail, rather than list only its running ids.
+    // During a deploy, an entity() type may be known only to other nodes. Fail then, because the report has only its
+    // running ids.
     if (report.groups.some(({ kind }) => kind === 'entity')) throw error
   }
   const result = inspected(report, name, id)

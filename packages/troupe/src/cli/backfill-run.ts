@@ -15,14 +15,16 @@ export class BackfillRun {
   failed = 0
   /** The resume point: every entity up to this id has succeeded or been reported as failed. */
   after: string | undefined
-  /** Why the run stopped early, if it did. */
   stop:
     | { readonly type: 'Interrupted' }
     | { readonly type: 'Failed'; readonly error: unknown }
     | undefined
   /** The visits started since the resume point, in order. */
   readonly #window: { readonly id: string; isDone: boolean }[] = []
-  /** Reports a timed-out visit as failed. Deferred until another reply rules out an outage. */
+  /**
+   * Reports the timed-out visit as failed. Called only once another reply rules out an outage, or no other visit can
+   * run.
+   */
   #reportTimeout: (() => void) | undefined
   readonly #steps: BackfillSteps
 
@@ -31,12 +33,11 @@ export class BackfillRun {
     this.after = after
   }
 
-  /** How many entities a run that resumes at `after` may visit for a second time. */
+  /** How many entities may be visited twice if the backfill is resumed from `after`. */
   get repeats(): number {
     return this.#window.length
   }
 
-  /** Visits all ids, `concurrency` at a time, and waits for every started visit. */
   async run(concurrency: number): Promise<void> {
     let open = 0
     let wake = (): void => {}
@@ -112,5 +113,5 @@ const GENERAL_CODES: ReadonlySet<string> = new Set([
   'UNKNOWN_METHOD',
   'UNREACHABLE',
 ])
-/** How many visits the run may get ahead of its oldest unfinished one. */
+/** The most visits that may start ahead of the oldest unfinished one. */
 const WINDOW_MAX = 10_000

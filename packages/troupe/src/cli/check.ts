@@ -92,7 +92,7 @@ const NOTES: ReadonlySet<FindingCode> = new Set([
   'LIMIT_REACHED',
 ])
 
-/** Each finding's consequence after the deploy, and its remedy. */
+/** For each finding code, the lines that explain its consequence and any remedy. */
 const ADVICE: Readonly<Record<FindingCode, (finding: Finding) => readonly string[]>> = {
   TYPE_MISSING: ({ type }) => [
     'The app lacks this type. No call would reach these entities, and their stored work would not run.',

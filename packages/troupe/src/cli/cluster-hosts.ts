@@ -4,7 +4,6 @@ import { TroupeError } from '../errors.ts'
 
 type Address = Pick<NetworkInterfaceInfo, 'address' | 'internal'>
 
-/** Chooses the bind address and the advertised address of the cluster port for `troupe start`. */
 export function clusterHosts(
   flags: {
     readonly clusterHost?: string | undefined
@@ -32,8 +31,8 @@ export function clusterHosts(
 }
 
 /**
- * Picks this machine's address, preferring IPv4. Link-local addresses rank last: IPv6 ones need a zone, and IPv6-only
- * hosts often have an IPv4 one.
+ * Picks this machine's address, preferring IPv4. Link-local addresses are a last resort, because IPv6 ones need a zone,
+ * and IPv6-only hosts often have a link-local IPv4 address.
  */
 function ownAddress(addresses: readonly Address[]): string {
   const external = addresses.filter(({ internal }) => !internal).map(({ address }) => address)

@@ -72,13 +72,13 @@ function holdersOf(texts: readonly string[]): Record<string, number[]> {
 }
 
 /**
- * Chooses the nodes' first debugger port. Debugging this process implies `--inspect`, because the app runs on the
- * nodes.
+ * Chooses the first node's debugger port. Debugging the `troupe dev` process implies `--inspect`, because the app's
+ * code runs in the node processes.
  */
 function defaultInspectPort(inspect = false): number | undefined {
   const own = inspectorPort()
   if (own === undefined && !hasInspectFlag()) return inspect ? INSPECT_PORT : undefined
-  // An inspect flag without an open port means that npm took 9229.
+  // If an inspect flag is set but this process has no debugger port, npm has taken 9229.
   return (own ?? INSPECT_PORT) === INSPECT_PORT ? INSPECT_PORT + 1 : 0
 }
 
@@ -131,7 +131,7 @@ function describe(event: LaunchEvent, hasStarted: boolean, isVerbose: boolean): 
   }
 }
 
-/** Formats a JSON log line as text. Returns undefined to hide a line. */
+/** Formats a JSON log line as text, or returns undefined if the line should be hidden. */
 function readable(event: LaunchEvent & { event: 'log' }, isVerbose: boolean): string | undefined {
   const { line } = event
   if (!isVerbose && INSPECTOR_NOTICE.test(line)) return undefined
@@ -146,7 +146,7 @@ function readable(event: LaunchEvent & { event: 'log' }, isVerbose: boolean): st
 function recordText(record: LogRecord, isVerbose: boolean): string | undefined {
   const { level, msg = '', err, time: _time, system: _system, ...fields } = record
   if (level < 40 && !isVerbose && isFromRuntime(fields)) return undefined
-  // Hide this noise: an isolated node redials several times a second.
+  // Hide refused links during a partition, because an isolated node redials several times a second.
   if (!isVerbose && msg === 'link refused' && fields['reason'] === 'partition') return undefined
   const pairs = Object.entries(fields).map(([name, value]) => ` ${name}=${JSON.stringify(value)}`)
   const stack = err === undefined ? '' : `\n${appStack(err?.stack ?? JSON.stringify(err))}`

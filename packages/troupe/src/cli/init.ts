@@ -18,7 +18,7 @@ import { type PackageManager, packageManagerOf, textOf } from './package-manager
 
 const TEMPLATE = fileURLToPath(new URL('../../template', import.meta.url))
 const EXAMPLES = fileURLToPath(new URL('../../../../examples', import.meta.url))
-/** The tarball's top-level entries, besides package.json. */
+/** The top-level entries of Troupe's npm tarball, besides package.json. */
 const PACKED = [
   'lib',
   'docs',
@@ -41,7 +41,6 @@ const TOOLS = { '@types/node': '^20.19.0', typescript: '^5.9.0', vitest: '^4.1.0
 /** An optional native addon that speeds up `ws`. */
 const OPTIONAL = { bufferutil: '4.1.0' }
 
-/** The packages that an example needs besides Troupe. */
 interface Needs {
   readonly dependencies?: Readonly<Record<string, string>>
   readonly devDependencies?: Readonly<Record<string, string>>
@@ -118,17 +117,16 @@ export function init(folder: string, { example }: { readonly example?: string } 
 }
 
 /**
- * Replaces `shop` with the project's name in a deployment file, so that projects share no volumes or Kubernetes
- * objects.
+ * Replaces the placeholder `shop` with the project's name in a deployment file, so that projects share no volumes or
+ * Kubernetes objects.
  */
 function namedAfter(project: string, yaml: string): string {
   // The name of a Kubernetes Service starts with a letter, and has at most 63 characters.
   const name = project.replace(/^\d/, 'app-$&').slice(0, 63).replace(/-$/, '')
-  // Without quotes, YAML would not read `no` or `null` as a string.
+  // Quote the name, or YAML would not read a project named `no` or `null` as a string.
   return yaml.replaceAll(/: shop\b([\w:-]*)/g, `: '${name}$1'`)
 }
 
-/** Creates the package manager's settings file, or prints what to add to an existing one. */
 function configure(
   { root, settings }: PackageManager,
   folder: string,
@@ -167,9 +165,8 @@ function checkNoOtherApp(path: string, example: string): void {
   )
 }
 
-/** Lists the files under `source` as [name in the project, source path]. */
 function filesIn(source: string): [name: string, path: string][] {
-  // npm does not pack `.gitignore`, so the template writes a leading dot as `_`.
+  // npm does not pack `.gitignore`, so template files use `_` in place of a leading dot.
   return pathsUnder(source).map((path) => [relative(source, path).replace(/^_/, '.'), path])
 }
 
@@ -193,7 +190,7 @@ function packInstallation(): Buffer {
   const scratch = mkdtempSync(join(tmpdir(), 'troupe-pack-'))
   try {
     let cwd = resolve(folder, '../..')
-    // An installed copy is already built and cannot run its scripts, so pack a copy without them.
+    // An installed Troupe is already built and cannot run its npm scripts, so pack a copy without them.
     if (existsSync(join(folder, 'lib'))) {
       cwd = join(scratch, 'package')
       for (const path of PACKED.flatMap((name) => pathsUnder(join(folder, name)))) {
@@ -207,7 +204,7 @@ function packInstallation(): Buffer {
         JSON.stringify({ ...manifest, scripts: {}, workspaces: undefined }, null, 2),
       )
     } else {
-      // Build explicitly: `npm pack` would skip it under `ignore-scripts`.
+      // Build explicitly, because `npm pack` skips the `prepare` script under `ignore-scripts`.
       execSync('npm run prepare --silent', {
         cwd,
         stdio: ['ignore', 'ignore', 'inherit'],
@@ -216,7 +213,7 @@ function packInstallation(): Buffer {
     }
     execSync('npm pack --ignore-scripts --loglevel error', {
       cwd,
-      // Yarn preloads its hooks through NODE_OPTIONS, which slows npm.
+      // Clear NODE_OPTIONS under Yarn Plug'n'Play, whose preloaded hooks slow npm.
       env: {
         ...process.env,
         ...(process.versions['pnp'] && { NODE_OPTIONS: '' }),

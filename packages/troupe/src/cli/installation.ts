@@ -1,7 +1,6 @@
 import { createRequire } from 'node:module'
 import { dirname } from 'node:path'
 
-/** Returns the running Troupe package's folder and version. */
 export function installation(): { readonly folder: string; readonly version: string } {
   const require = createRequire(import.meta.url)
   const manifest = require.resolve('troupe/package.json')

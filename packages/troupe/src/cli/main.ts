@@ -118,7 +118,8 @@ program
   .addOption(fromEnv('--tls-key <file>', 'its private key'))
   .addOption(fromEnv('--tls-ca <file>', 'the authority that signs the certificates of all nodes'))
   .addOption(
-    // The maximum is 90 s: after a crash, startup waits 1.1 times this for old leases, and times out at 120 s.
+    // At most 90 s, because startup after a crash waits 1.1 times this pause for old node leases, and times out at 120
+    // s.
     fromEnv(
       '--acceptable-pause-ms <ms>',
       'how long a node may pause before it is evicted; failover grows with it',
@@ -148,7 +149,7 @@ program
       .default('info'),
   )
   .action(async (file: string, options, command: Command) => {
-    // Register before the runtime loads: a container's PID 1 ignores unhandled signals.
+    // Register the signal handlers before the runtime loads, because a container's PID 1 ignores unhandled signals.
     const stop = new AbortController()
     process.on('SIGTERM', () => stop.abort()).once('SIGINT', () => stop.abort())
     const isGiven = (flag: string): boolean => command.getOptionValueSource(flag) !== 'default'
@@ -168,9 +169,9 @@ program
     'leave out a TYPE, TYPE.NAME, NAME or finding code; can be repeated',
     (name: string, names?: readonly string[]) => [...(names ?? []), name],
   )
-  // Usage errors quote a mistyped flag's value, which may contain a password.
+  // Mask passwords, because usage errors quote a mistyped flag's value.
   .configureOutput({ outputError: (text, write) => write(withoutPasswords(text)) })
-  // Usage errors exit with 2, because 1 means findings.
+  // Usage errors exit with code 2, because code 1 means that the check found problems.
   .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
   .action(async (file: string, options) =>
     (await import('./check.ts')).check(file, withStore(options)),
@@ -372,7 +373,6 @@ function passwordFile(): Option {
   )
 }
 
-/** Moves `--store-password-file` into the URL of `--store`. */
 function withStore<Flags extends { store?: string; storePasswordFile?: string }>({
   storePasswordFile,
   ...flags
@@ -394,8 +394,8 @@ function wholeNumber(min: number, max: number): (text: string) => number {
   }
 }
 
-// TROUPE_STORE_PASSWORD_FILE holds the nodes' password. Ignore it if another command passes a different URL with its
-// own password.
+// TROUPE_STORE_PASSWORD_FILE is meant for the nodes' store URL. Commands other than `start` ignore it if `--store` is a
+// different URL with its own password.
 program.hook('preAction', (_, command) => {
   const { store } = command.opts<{ store?: string }>()
   if (command.name() === 'start' || command.getOptionValueSource('storePasswordFile') !== 'env')

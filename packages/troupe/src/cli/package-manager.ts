@@ -1,4 +1,3 @@
-/** What `troupe init` needs to know about npm, pnpm and Yarn. */
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 
@@ -12,21 +11,24 @@ export interface PackageManager {
 /** The package manager settings that Troupe needs in the workspace root. */
 interface Settings {
   readonly file: string
-  /** The text that precedes `text` in a new file. */
+  /** Extra text that starts the file if it must be created. */
   readonly head: string
   readonly text: string
   /** Matches a file that already has the settings. */
   readonly pattern: RegExp
 }
 
-/** Detects the package manager from the nearest folder that identifies one, or else from npm's user agent variable. */
+/**
+ * Detects the package manager from the nearest package.json or lock file that names one, or else from
+ * `npm_config_user_agent`.
+ */
 export function packageManagerOf(folder: string): PackageManager {
   const agent = process.env['npm_config_user_agent'] ?? ''
   let root = resolve(folder)
   while (namedIn(root) === undefined && root !== dirname(root)) root = dirname(root)
   const named = namedIn(root)
   if (named === undefined) root = resolve(folder)
-  // Prefer the user agent, because lock files lack the version.
+  // Prefer the user agent if it names the same manager, because lock files lack the version.
   const [name, major] = (
     named === undefined || agent.startsWith(`${named}/`) ? agent : named
   ).split(/[@/.]/)
@@ -47,7 +49,6 @@ function namedIn(folder: string): string | undefined {
   return /^packages:/m.test(textOf(join(folder, PNPM.file))) ? 'pnpm' : undefined
 }
 
-/** Reads a file, or returns '' if it is missing. */
 export function textOf(path: string): string {
   return existsSync(path) ? readFileSync(path, 'utf8') : ''
 }

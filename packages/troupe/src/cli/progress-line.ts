@@ -4,7 +4,6 @@ export class ProgressLine {
   #shownAt = performance.now()
   #phase: string | undefined
 
-  /** Shows `line`, throttled unless `phase` has changed. */
   show(line: string, phase = ''): void {
     const { stderr } = process
     const isTerminal = this.#isTerminal
@@ -16,7 +15,6 @@ export class ProgressLine {
     stderr.write(isTerminal ? CLEAR + line.slice(0, (stderr.columns || 80) - 1) : `${line}\n`)
   }
 
-  /** Erases the progress line before other output. */
   clear(): void {
     if (this.#isTerminal) process.stderr.write(CLEAR)
   }

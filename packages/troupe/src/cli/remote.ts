@@ -75,7 +75,6 @@ export function watch(
   })
 }
 
-/** Runs `act` with the parsed arguments and `--as` user, and prints any `UserError`. */
 async function use(
   texts: readonly string[],
   { as }: Options,
@@ -119,7 +118,8 @@ export async function status(options: Options): Promise<void> {
       entities: answer?.types.reduce((sum, type) => sum + type.entities, 0) ?? 0,
     }),
   )
-  // Merge all nodes' index reports, which differ during a deploy. The leader's wins, because it fills the indexes.
+  // Merge all nodes' index reports, which differ during a deploy. The leader's report wins, because the leader builds
+  // the indexes.
   const reports = nodes
     .toSorted((a, b) => Number(a.answer?.isLeader === true) - Number(b.answer?.isLeader === true))
     .flatMap(({ answer }) => answer?.indexes ?? [])
@@ -320,7 +320,7 @@ async function socketOf({ url, token }: Connection): Promise<Transport> {
   return (await import('../client/websocket-client.ts')).serviceTransport(url, token, 'http')
 }
 
-/** Exits when the output pipe closes early, as with `head`. */
+/** Exits when the output pipe closes early, as in `troupe … | head`. */
 function endWithPipe(): void {
   process.stdout.on('error', () => process.exit())
 }

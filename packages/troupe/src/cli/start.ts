@@ -30,7 +30,7 @@ interface StartFlags extends TlsFlags {
   readonly drainMs: number
   readonly keepAliveMs: number
   readonly logLevel: string
-  /** Whether a flag that has a default was set, on the command line or in the environment. */
+  /** Whether the flag was set explicitly, on the command line or in the environment, rather than defaulted. */
   isGiven(flag: 'clusterPort' | 'acceptablePauseMs' | 'logLevel'): boolean
 }
 
@@ -79,7 +79,10 @@ export async function start(file: string, flags: StartFlags, signal: AbortSignal
   exitSoon((node.system as SystemCore).switches.runsExitListeners)
 }
 
-/** Warns if `PORT`, set by hosting platforms, differs from the node's port. The node leaves `PORT` to the app. */
+/**
+ * Warns if `PORT`, which hosting platforms set, differs from the node's port. The node ignores `PORT`, because the app
+ * may use it.
+ */
 function reportUnusedPort(logger: Logger, port: number): void {
   const { PORT } = process.env
   if (!PORT || Number(PORT) === port) return
@@ -89,7 +92,10 @@ function reportUnusedPort(logger: Logger, port: number): void {
   )
 }
 
-/** Parses `--roles`. An invalid `TROUPE_ROLES` only logs a warning, because 0.6 apps may use it in another format. */
+/**
+ * Parses `--roles`. An invalid `TROUPE_ROLES` only logs a warning, because apps written for release 0.6 may use that
+ * variable in another format.
+ */
 function addedRoles({ roles: text = '' }: StartFlags, logger: Logger): readonly string[] {
   const roles = text.split(',').flatMap((role) => role.trim() || [])
   try {
@@ -135,7 +141,7 @@ function clusterOf(
   }
 }
 
-/** Forces an exit, after a second for the store to close, in case the app left handles open. */
+/** Forces an exit in case the app left handles open, after allowing a second for the store to close. */
 function exitSoon(runsListeners: boolean): void {
   const forced = setTimeout(() => void flushAndExit(runsListeners), 1_000).unref()
   process.once('beforeExit', () => clearTimeout(forced))
@@ -156,5 +162,5 @@ async function flushAndExit(runsListeners: boolean): Promise<void> {
   process.exit()
 }
 
-/** The exit deadline, below the five seconds after which `terminateOnSignals` reports open handles. */
+/** The exit deadline. It is below 5 s, when `terminateOnSignals` would report open handles. */
 const EXIT_WAIT_MS = 4_500

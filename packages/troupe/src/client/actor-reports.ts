@@ -1,4 +1,3 @@
-/** The gateway's reports on running actors and replicas. */
 import { TroupeError } from '../errors.ts'
 import { encode } from '../values.ts'
 import type { NodeAnswer } from './node-reports.ts'
@@ -7,24 +6,24 @@ import type { NodeAnswer } from './node-reports.ts'
 export interface ActorInspection {
   /** The name of the node that runs it. */
   readonly node: string
-  /** What it is doing, such as `idle`, `restarting` or `awaiting the promise of Charge`. */
+  /** What the actor is doing, such as `idle`, `restarting` or `awaiting the promise of Charge`. */
   readonly activity: string
   /** The number of queued messages. */
   readonly mailboxSize: number
   /** The number of stashed messages. */
   readonly stashSize: number
-  /** Its next 50 timers, earliest first. */
+  /** The actor's next 50 timers, earliest first. */
   readonly timers: readonly InspectedTimer[]
   /** The last stored state of a `DurableState` or `EventSourced` actor, as up to 10,000 characters of text. */
   readonly state?: unknown
   /** Whether a persistent actor has stored state. Undefined while unknown. */
   readonly isStored?: boolean | undefined
   /**
-   * The tree of descendants, oldest first: at most 100 actors and 10 levels, upper levels preferred. Nodes up to 0.7
-   * report none. In `t.inspect` results, this and `childCount` are not enumerable.
+   * The tree of descendants, oldest first: at most 100 actors and 10 levels, upper levels preferred. Absent from nodes
+   * on release 0.7 or earlier. In `t.inspect` results, this and `childCount` are not enumerable.
    */
   readonly children?: readonly InspectedChild[]
-  /** The number of its direct children, including those that are not listed. */
+  /** The number of direct children, including those omitted from `children`. */
   readonly childCount?: number
 }
 
@@ -57,7 +56,7 @@ export interface ActorGroup {
   readonly node: string
   readonly kind: 'entity' | 'sharded' | 'singleton' | 'local'
   readonly count: number
-  /** The running ids, possibly fewer than `count`. Set only for the requested name. */
+  /** The ids of the running actors, possibly fewer than `count`. Set only if the query named this group. */
   readonly ids?: readonly string[]
   readonly actor?: ActorInspection
 }
@@ -69,7 +68,7 @@ export interface ActorsReport {
 }
 
 export interface KeyReport {
-  /** Whether every node replied and holds the same updates, not merely equal values. */
+  /** Whether every node replied and all replicas contain the same updates, not merely equal values. */
   readonly agree: boolean
   readonly nodes: readonly {
     readonly node: string
@@ -80,7 +79,7 @@ export interface KeyReport {
   }[]
 }
 
-/** Explains why a node sent no report. A node that is up sends none only for an unknown query. */
+/** Explains why a node sent no report. If the node is up, its release must be too old for the query. */
 export function problemOf({ name, state }: NodeAnswer): string {
   return state === 'up'
     ? `${name} runs an earlier release of Troupe, which cannot report this`
@@ -138,7 +137,6 @@ export const CHILD_COLUMNS: readonly string[] = [
   'Children',
 ]
 
-/** Returns a `CHILD_COLUMNS` row for each listed descendant, indented by depth. */
 export function childRows({ children = [] }: Parent, indent: string = ''): string[][] {
   return children.flatMap((child) => [
     [

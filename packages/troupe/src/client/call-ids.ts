@@ -1,7 +1,6 @@
-/** The call ids of a service's client. Runs in browsers too. */
+/** Numbered call ids for a service's client. Runs in browsers too. */
 import { TroupeError, UserError } from '../errors.ts'
 
-/** The parts of a numbered call id. */
 export interface CallNumber {
   readonly session: string
   readonly sequence: number
@@ -9,7 +8,6 @@ export interface CallNumber {
   readonly floor: number
 }
 
-/** Parses an id made by `CallIds`, or returns undefined. */
 export function parseCallId(id: string): CallNumber | undefined {
   const match = NUMBERED.exec(id)
   if (match === null) return undefined
@@ -22,8 +20,8 @@ export function formatCallId({ session, sequence, floor }: CallNumber): string {
 }
 
 /**
- * Numbers one client's calls. Each id acknowledges earlier replies, so that the entity can drop their receipts. Proxies
- * and older nodes treat the ids as opaque.
+ * Numbers one client's calls. Each call id acknowledges earlier replies, so that the entity can drop the results stored
+ * for deduplication. Proxies and older nodes treat the ids as opaque.
  */
 export class CallIds {
   readonly #secret: () => string
@@ -34,7 +32,8 @@ export class CallIds {
   }
 
   /**
-   * Runs a call's attempts under one new call id. Calls are grouped by entity id alone, because types may have aliases.
+   * Runs a call's attempts under one new call id. Acknowledgements are tracked by entity id alone, because one type may
+   * have several names.
    */
   async run<T>(entityId: string, attempts: (callId: string) => Promise<T>): Promise<T> {
     const session: Session = (this.#session ??= { id: this.#secret(), calls: 0, open: new Map() })

@@ -15,11 +15,10 @@ export interface FindRequest extends Omit<FindOptions, keyof ReadOptions> {
 
 export interface FindPage {
   readonly found: readonly (Found<unknown> | TooNew)[]
-  /** Whether more results may follow the last cursor. */
   readonly hasMore: boolean
 }
 
-/** An entity stored by a later app release. `tooNew` is the error message. */
+/** A `find` result whose state a later app release stored. `tooNew` is the error message. */
 interface TooNew extends Omit<Found<unknown>, 'state'> {
   readonly tooNew: string
 }
@@ -79,7 +78,7 @@ export function boundsOf({ prefix: parts, from, to, reverse, limit, after }: Fin
   const prefix = encodeParts(parts, 'the prefix of find')
   const bound = (part: unknown, name: string): string =>
     encodeParts([...(parts as unknown[]), part], `the prefix of find followed by ${name}`)
-  // With `to`, skip entries equal to the prefix: they have no next part to compare.
+  // With an upper bound `to`, skip entries equal to the prefix, because they have no next element to compare.
   const lowest = to === undefined ? prefix : `${prefix}01`
   return {
     prefix,
@@ -95,7 +94,6 @@ export function invalidCursor(): TroupeError {
   )
 }
 
-/** Builds the request's path under `/_troupe/`. */
 export function findPath(request: FindRequest): string {
   const { type, index, prefix, from, to, reverse, limit, after } = request
   const query = new URLSearchParams({ index })

@@ -31,7 +31,6 @@ export interface EntityCall {
 /** A request for one page of stored data. It activates no entity. */
 export type PageRequest = StreamRequest | FindRequest
 
-/** A client's connection to a node, test cluster or HTTP gateway. */
 export interface Transport {
   call(call: EntityCall): Promise<unknown>
   /** Reads one page of ids. A page shorter than `limit` is the last. */
@@ -43,16 +42,16 @@ export interface Transport {
   ): Promise<readonly string[]>
   page(request: PageRequest, limits?: ReadLimits): Promise<unknown>
   subscribe(request: SubscribeRequest): Subscription
-  /** Reports `MISSING_USER` once. Absent on a user's client, where access rules always apply. */
+  /** Logs the `MISSING_USER` warning once. Absent on a user's client, where access rules always apply. */
   warnOfMissingUser?(type: string): void
 }
 
-/** Detects an explicit `as: undefined`, usually a missing signed-in user. */
+/** Detects an explicit `as: undefined`, which usually means that the app expected a signed-in user. */
 export function lacksUser(options: Pick<CallOptions, 'as'> | undefined): boolean {
   return !!options && options.as === undefined && Object.hasOwn(options, 'as')
 }
 
-/** Creates a proxy whose properties come from `get`, except `then` and `toJSON`. Encoders reject it. */
+/** Creates a proxy whose properties come from `get`, except `then` and `toJSON`. Serializing it in a message fails. */
 export function byName<T>(get: (name: string) => unknown): T {
   return new Proxy(
     {},

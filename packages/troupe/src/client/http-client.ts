@@ -25,7 +25,8 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
   readonly #headers: Record<string, string>
   readonly #closed: AbortSignal | undefined
   /**
-   * The abort callbacks of open requests and sleeps. They share one `#closed` listener, since Node.js warns beyond ten.
+   * The abort callbacks of open requests and sleeps. They share one listener on `#closed`, because Node.js warns above
+   * ten listeners.
    */
   readonly #aborts = new Set<() => void>()
   readonly #abortAll = (): void => this.#aborts.forEach((abort) => abort())
@@ -33,8 +34,8 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
   /** The gateway's clock minus this one, as of the latest reply. */
   #clockOffsetMs = 0
   /**
-   * Whether `Troupe-Time` reaches this client. A proxy configured for 0.2.0 may hide it, or reject `Troupe-Deadline` in
-   * a CORS preflight. Either makes later calls omit their deadline.
+   * Whether the `Troupe-Time` header reaches this client. A proxy configured for release 0.2.0 may hide it, or reject
+   * `Troupe-Deadline` in a CORS preflight. In either case, later calls omit their deadline.
    */
   #time: 'unknown' | 'shown' | 'hidden' = 'unknown'
   #deadline: 'unknown' | 'allowed' | 'refused' = 'unknown'
@@ -68,7 +69,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     const body = encode(args, 'arguments')
     const headers: Record<string, string> = {
       'content-type': 'application/json',
-      // The hyphen in the id tells the gateway that this client retries after OVERLOADED.
+      // The id's hyphens tell the gateway that this client retries after OVERLOADED, unlike those up to release 0.3.0.
       'troupe-call-id': callId,
       ...(idempotencyKey !== undefined && {
         'idempotency-key': encodeURIComponent(idempotencyKey),
@@ -88,7 +89,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
         // Allow 500 ms extra for the gateway to report why it timed out.
         return await this.request(path, init, leftMs + 500, signal)
       } catch (error) {
-        // A refused attempt never started, so the next is not marked as a retry.
+        // An attempt refused with OVERLOADED never started, so the next one is not marked as a retry.
         if (isRefusal(error)) {
           if (await this.#pauseAfterRefusal(deadline, signal)) continue
           if (!('troupe-retry' in headers)) throw error
@@ -196,7 +197,8 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
       signal?.throwIfAborted()
       this.#closed?.throwIfAborted()
       const cause = ((error as Error).cause ?? error) as Error & { code?: string }
-      // On first contact, these errors suggest a wrong URL, so only other errors enable retries.
+      // On first contact, these errors suggest a wrong URL. Any other error counts as having reached the gateway, which
+      // enables retries.
       if (!/^(ECONNREFUSED|ENOTFOUND|bad port)$|CERT|SSL/.test(cause.code ?? cause.message))
         this.#wasReached = true
       throw new TroupeError(
@@ -211,7 +213,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     return resultOf(response, text) as T
   }
 
-  /** Calls `abort` when `signal` aborts or the client is closed, until the returned function is called. */
+  /** Calls `abort` when `signal` aborts or the client closes. Returns a function that stops listening. */
   #listen(signal: AbortSignal | undefined, abort: () => void): () => void {
     signal?.addEventListener('abort', abort)
     if (this.#aborts.add(abort).size === 1) this.#closed?.addEventListener('abort', this.#abortAll)
@@ -222,7 +224,6 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     }
   }
 
-  /** Sleeps for `ms`, or until `signal` aborts or the client closes. */
   #sleep(ms: number, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const end = (): void => {
@@ -268,7 +269,8 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
   /** Decides whether to retry. `offsetMs` is the clock offset used for the failed attempt's deadline. */
   #mayRetry(error: unknown, offsetMs: number): error is TroupeError {
     if (!this.#wasReached || !(error instanceof TroupeError)) return false
-    // Retry if a wrong clock offset may have expired the attempt's deadline early.
+    // The attempt may have expired early because of a wrong clock offset, so retry if the offset has since changed
+    // substantially.
     if (error.code === 'CALL_EXPIRED' || error.code === 'CALL_TIMED_OUT')
       return Math.abs(this.#clockOffsetMs - offsetMs) > CLOCK_ERROR_MS_MAX
     return error.code === 'UNREACHABLE' || error.code === 'NODE_STOPPED'
@@ -292,14 +294,16 @@ function isExpired(error: unknown): error is TroupeError {
   return error instanceof TroupeError && error.code === 'CALL_EXPIRED'
 }
 
-/** The clock offset change that justifies retrying an expired call: half the skew that gateways tolerate. */
+/** An expired call is retried if the clock offset changed by more than this: half the skew that gateways tolerate. */
 const CLOCK_ERROR_MS_MAX = 15_000
 
-/** The 429 and 5xx error codes of a 0.2.0 gateway, which lacks the identifying `Troupe-Time` header. */
+/**
+ * The codes of a release 0.2.0 gateway's 429 and 5xx errors. They identify such a gateway, which sends no `Troupe-Time`
+ * header.
+ */
 const GATEWAY_CODE =
   /^(CALL_(CYCLE|ENDED|EXPIRED|TIMED_OUT)|INTERNAL|INVALID_DEFINITION|(MAIL|OUT)BOX_FULL|METHOD_TIMED_OUT|NODE_STOPPED|START_FAILED|STATE_(REFUSED|TOO_NEW|UNREADABLE)|TOO_MANY_CALL_IDS|UNKNOWN_REMINDER|UNREACHABLE)$/
 
-/** Returns the `/_troupe/` URL under the app's URL. */
 export function gatewayUrl(url: string | URL): URL {
   if (!/^https?:\/\/[^/@]+(\/|$)/i.test(String(url)) || !URL.canParse(String(url)))
     throw new TroupeError('INVALID_SETTING', 'the URL must look like http://127.0.0.1:7070')
@@ -312,9 +316,8 @@ export function entityPath(type: string, id: string, method?: string): string {
   return pathWithId(['entities', type], id, ...(method === undefined ? [] : [method]))
 }
 
-/** The cause of an error whose reply came from a proxy or another server. */
+/** Marks an HTTP reply that came from a proxy or another server instead of Troupe. Used as an error's `cause`. */
 class ForeignReply extends Error {
-  /** The wait from `Retry-After`, or 0 without that header. */
   readonly retryAfterMs: number
 
   constructor({ status, headers }: Reply) {
@@ -338,7 +341,7 @@ function resultOf(response: Reply, text: string): unknown {
     return headers.has('troupe-result') ? undefined : body.result
   const { code, message = '', details } = body.error ?? {}
   const isTransient = status === 408 || status === 429 || status >= 500
-  // Check that the error is Troupe's: third-party API gateways use the same shape.
+  // Check that the error comes from Troupe, because third-party API gateways use the same JSON shape.
   if (
     typeof code === 'string' &&
     (!isTransient || headers.has('troupe-time') || GATEWAY_CODE.test(code))

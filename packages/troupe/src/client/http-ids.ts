@@ -6,11 +6,11 @@ import { TroupeError } from '../errors.ts'
 
 /** The path segment used when the id is in the query. */
 const PLACEHOLDER = '@id'
-/** The id placeholder of 0.2.0 clients. Without a query it is an ordinary id. */
+/** The id placeholder of release 0.2.0 clients. Without `?id=`, it is an ordinary id. */
 const OLD_PLACEHOLDER = '-'
 /**
- * The `Accept` value that identifies a current client when it cannot send `Troupe-Deadline`. CORS always allows
- * `Accept`.
+ * The `Accept` value that identifies a client of release 0.3 or later when it cannot send `Troupe-Deadline`. CORS
+ * always allows `Accept`.
  */
 export const ACCEPT_WITH_PLACEHOLDER = 'application/json; troupe=0.3, */*'
 const PLAIN_ID = /^(?!\.+$|@id$)[\w.:@-]+$/
@@ -27,8 +27,8 @@ export function pathWithId(before: readonly string[], id: string, ...after: stri
 }
 
 /**
- * Reads the entity id from a request's path or query. Throws BAD_REQUEST if they conflict, or if `@id` lacks its query.
- * For 0.2.0 callers (`knowsPlaceholder` false), `@id` is an ordinary id.
+ * Reads the entity id from a request's path or `?id=`. Throws BAD_REQUEST if they conflict, or if the path has `@id`
+ * without `?id=`. For release 0.2.0 clients (`knowsPlaceholder` false), `@id` is an ordinary id.
  */
 export function idOf(
   request: {

@@ -1,4 +1,7 @@
-/** One token of a client. A call or subscription keeps the identity under which it began. */
+/**
+ * One of a client's successive auth tokens, and its user. A call or subscription keeps the identity under which it
+ * began.
+ */
 export interface Identity {
   /** The token's sequence number. */
   readonly order: number
@@ -8,7 +11,6 @@ export interface Identity {
   user: string | undefined
 }
 
-/** A token, or a function that returns the current one. */
 export type TokenSource = string | undefined | (() => unknown)
 
 /** Notices when the token of a client changes. Runs in browsers too. */
@@ -17,7 +19,7 @@ export class Identities {
   /** Whether the token source is a synchronous function, cheap enough to call before each request. */
   isWatched: boolean
   readonly #source: TokenSource
-  /** A token fetch started early, kept for the next hello frame. */
+  /** A token fetch already in progress, whose result the next hello frame uses. */
   #started: Promise<unknown> | undefined
   /** The first identity that a node accepted. Null after a sign-out or user change. */
   #first: Identity | null | undefined
@@ -39,7 +41,10 @@ export class Identities {
     return this.latest
   }
 
-  /** Checks only for a sign-out, so that a source minting a new token per call adds no server-side checks. */
+  /**
+   * Checks only for a sign-out, ignoring new tokens, so that a source that mints one per call causes no extra
+   * server-side checks.
+   */
   noticeSignOut(): void {
     if (!this.isWatched) return
     try {
@@ -65,7 +70,6 @@ export class Identities {
     this.#started = undefined
   }
 
-  /** Records that a node accepted `identity`'s token for `user`. */
   confirm(identity: Identity, user: string): void {
     identity.user ??= user
     if (this.#first === undefined) this.#first = identity
@@ -74,7 +78,10 @@ export class Identities {
       this.latest = { ...identity, order: identity.order + 1, user }
   }
 
-  /** Checks whether this token was replaced by the first accepted one without a sign-out, as at page load. */
+  /**
+   * Checks whether this identity predates the first accepted one, with no sign-out or user change since, as when a
+   * stale token is refreshed at page load.
+   */
   wasRefreshedAtLoad({ order }: Identity): boolean {
     return order < (this.#first?.order ?? 0)
   }
@@ -90,7 +97,7 @@ export class Identities {
 
   #note(token: string): void {
     const { latest } = this
-    // The first token joins the current identity, because requests may start just before it is stored.
+    // Assign the first token to the current identity, because requests may start just before the app stores that token.
     if (latest.token === undefined) latest.token = token || undefined
     else if (token !== latest.token) this.#begin(token)
   }

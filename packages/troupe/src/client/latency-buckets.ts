@@ -1,4 +1,3 @@
-/** Upper bounds of the latency buckets. */
 export const LATENCY_BUCKETS_MS: readonly number[] = [
   0.1,
   0.25,

@@ -1,8 +1,8 @@
 import type { WorkItem, WorkPage } from './repair-reports.ts'
 
 /**
- * The entities already seen while listing stored work. It prevents duplicates, because each attempt moves an entity
- * later in the store's index. Pure; runs in browsers too.
+ * The entities already seen while listing stored reminders, sends and tasks. It prevents duplicates, because each retry
+ * moves an entity later in the store's index. Pure; runs in browsers too.
  */
 export class Listed {
   readonly #ids = new Set<string>()
@@ -11,7 +11,10 @@ export class Listed {
     return this.#ids.has(`${type}|${id}`)
   }
 
-  /** Records a page's entities, up to a limit. The earliest matter most, because their work is running. */
+  /**
+   * Records a page's entities, up to `ENTITIES_MAX`. The earliest matter most: their work is running, so they may
+   * reappear.
+   */
   add({ work, unreadable }: WorkPage): void {
     for (const { type, id } of [...work, ...unreadable])
       if (this.#ids.size < ENTITIES_MAX) this.#ids.add(`${type}|${id}`)

@@ -1,4 +1,4 @@
-/** Turns the subscriptions of any transport into iterables that resume. Runs in browsers too. */
+/** Turns any transport's subscriptions into async iterables that resubscribe after a loss. Runs in browsers too. */
 import { TroupeError } from '../errors.ts'
 import { decode, encode } from '../values.ts'
 import { checkOptionNames, checkStreamOptions } from './stream-client.ts'
@@ -9,18 +9,16 @@ import type { FollowOptions, User, WatchOptions } from '../api/live-types.ts'
 interface Target {
   readonly type: string
   readonly id: string
-  /** The query or stream. */
   readonly name: string
   readonly as?: User | undefined
   /** Whether this resumes a lost subscription, and so waits indefinitely for the entity. */
   readonly isRetry?: boolean | undefined
-  /** The lost subscription's identity. */
+  /** When resuming: the token identity under which the lost subscription began. */
   readonly identity?: Identity | undefined
 }
 
 export interface WatchRequest extends Target {
   readonly kind: 'Watch'
-  /** The encoded arguments. */
   readonly args: string
 }
 
@@ -28,7 +26,7 @@ export interface FollowRequest extends Target {
   readonly kind: 'Follow'
   readonly after?: number | undefined
   readonly last?: number | undefined
-  /** The stream's `era` from an earlier event, when resuming. */
+  /** When resuming: the stream's incarnation, from an earlier event. */
   readonly era?: string | undefined
 }
 
@@ -49,7 +47,7 @@ export type LiveEvent =
 
 /** A pull-based subscription, so events do not pile up for a slow reader. */
 export interface Subscription {
-  /** A remote client's identity when the subscription began. */
+  /** The remote client's token identity when the subscription began. */
   readonly identity?: Identity
   /**
    * Checks whether buffered events may still be delivered. False if the client closed; throws after a sign-out or user

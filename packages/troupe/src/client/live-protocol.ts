@@ -11,9 +11,9 @@ export const SERVICE_PATH = '/_troupe/socket'
 export const HEAD_LENGTH_MAX: number = 32 * 1024
 export const FRAME_BYTES_MAX: number = VALUE_BYTES_MAX + HEAD_LENGTH_MAX
 export const TIMEOUT_MS_MAX = 3_600_000
-/** How many unconfirmed events a node may send to a stream's follower. */
+/** How many unacknowledged events a node may send to a client that follows a stream. */
 export const FOLLOW_WINDOW = 16
-/** The total frame length after which a client acknowledges receipt. */
+/** A client sends an acknowledgement after receiving this many characters. */
 export const CONFIRM_LENGTH: number = 16 * 1024
 /** The maximum number of pending token checks per client. */
 export const CHECKS_MAX = 64
@@ -23,7 +23,6 @@ interface Addressed {
   readonly ref: number
   readonly type: string
   readonly id: string
-  /** The method, query or stream. */
   readonly name: string
   /** The encoded user for whom a service acts. */
   readonly as?: string | undefined
@@ -42,16 +41,16 @@ export type ToNode =
       readonly t: 'hello'
       readonly version: number
       readonly token?: string | undefined
-      /** Whether the client retries after OVERLOADED. Absent up to 0.3.0. */
+      /** Whether the client retries after OVERLOADED. Absent up to release 0.3.0. */
       readonly isRefusable?: boolean | undefined
-      /** Whether the client sends `got` frames and joins `part` frames. Absent up to 0.3.0. */
+      /** Whether the client sends `got` frames and reassembles `part` frames. Absent up to release 0.3.0. */
       readonly confirms?: boolean | undefined
     }
   /** Acknowledges received frames of this total length. */
   | { readonly t: 'got'; readonly length: number }
   /**
-   * Asks for a token's user. With `isNewer`, a token of the connection's user also updates the caller of later
-   * requests, unless a higher `ref` already has.
+   * Asks the node which user a token belongs to. If it is the connection's user and `isNewer` is set, later requests
+   * run with this token's caller, unless a check with a higher `ref` came first.
    */
   | { readonly t: 'check'; readonly ref: number; readonly token: string; readonly isNewer: boolean }
   | { readonly t: 'ping' }
@@ -67,7 +66,7 @@ export type ToNode =
   /** Watches a query, with the arguments as the frame's value. */
   | (Addressed & { readonly t: 'watch' })
   | (Addressed & Position & { readonly t: 'follow' })
-  /** Confirms that the follower has read half of `FOLLOW_WINDOW`. */
+  /** Acknowledges half a `FOLLOW_WINDOW` of stream events, so that the node sends more. */
   | { readonly t: 'more'; readonly ref: number }
   | { readonly t: 'close'; readonly ref: number }
 
@@ -76,21 +75,20 @@ export type ToClient =
       readonly t: 'welcome'
       /** The node's wall clock. */
       readonly time: number
-      /** The id of the user. */
       readonly user?: string | undefined
-      /** The cluster's size, sent only to services. Absent up to 0.3.0. */
+      /** The cluster's size, sent only to services. Absent up to release 0.3.0. */
       readonly nodes?: number | undefined
-      /** The limit on open calls. `characters` limits their arguments' total length. */
+      /** The maximum number of open calls. `characters` limits their arguments' total length. */
       readonly calls: number
       readonly characters: number
       /**
-       * Whether the node accepts `got` frames (`checksTokens`: `check` frames). Sent only to confirming clients, after
-       * 0.3.0.
+       * Whether the node accepts `got` frames; `checksTokens` is the same for `check` frames. Set only if the client's
+       * hello had `confirms`.
        */
       readonly confirms?: boolean | undefined
       readonly checksTokens?: boolean | undefined
     }
-  /** The reply to `check`. Without `user`, the token is refused. */
+  /** The reply to `check`. `user` is absent if the token was refused. */
   | { readonly t: 'checked'; readonly ref: number; readonly user?: string | undefined }
   /** Carries one chunk of a large frame for `ref`. */
   | { readonly t: 'part'; readonly ref: number; readonly isLast: boolean }

@@ -1,4 +1,3 @@
-/** The two clocks of a device. */
 export interface DeviceClocks {
   /** Reads the wall clock, which runs during sleep and can be set. */
   now(): number
@@ -18,7 +17,7 @@ export class NodeClock {
     this.#device = device
   }
 
-  /** The estimated node time. Undefined until `heard` follows a `reset`. */
+  /** The node's estimated wall-clock time. After `reset`, undefined until `heard` is called. */
   get now(): number | undefined {
     return this.#offsetMs === -Infinity ? undefined : this.#device.elapsed() + this.#offsetMs
   }

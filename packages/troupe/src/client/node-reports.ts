@@ -2,9 +2,8 @@
 
 export type Query =
   | { readonly type: 'Status' }
-  /** Lists up to `KEYS_MAX` replicated keys whose names contain `search`. */
   | { readonly type: 'Keys'; readonly search: string }
-  /** Reads a key's value as text or a `Replica`. Releases up to 0.4.0 always send text. */
+  /** Reads a replicated key's value, as text or as a `Replica`. Releases up to 0.4.0 always reply with text. */
   | { readonly type: 'Key'; readonly name: string; readonly asReplica?: boolean }
   | ({ readonly type: 'Actors' } & ActorQuery)
 
@@ -17,7 +16,10 @@ export interface Replica {
   /** The value as JSON, or undefined if the node has none. */
   readonly json: string | undefined
   readonly digest: string
-  /** A content hash that, unlike `digest`, reflects in-place mutations. Absent up to 0.7.0, like `changedInPlace`. */
+  /**
+   * A content hash that, unlike `digest`, reflects in-place mutations. Absent up to release 0.7.0, like
+   * `changedInPlace`.
+   */
   readonly content?: number
   /** Set if a value was mutated in place. `entry` names the first such map entry. */
   readonly changedInPlace?: { readonly entry?: string } | undefined
@@ -34,7 +36,6 @@ export interface NodeAnswer<T = unknown> {
   /** The injected network delay, if any. */
   readonly delayMs?: number | undefined
   readonly url?: string | undefined
-  /** The node's reply, if it sent one. */
   readonly answer?: T | undefined
 }
 
@@ -48,9 +49,8 @@ export interface ClusterReport {
 
 export interface NodeReport {
   readonly app: string
-  /** The app's release name, if set. */
   readonly appVersion?: string
-  /** The node's roles, if any. Absent up to 0.6.1. */
+  /** The node's roles, if any. Absent up to release 0.6.1. */
   readonly roles?: readonly string[]
   /** The required roles that no member has, if any. */
   readonly missingRoles?: readonly string[]
@@ -60,14 +60,14 @@ export interface NodeReport {
   readonly uid: string
   readonly address: string
   readonly isLeader: boolean
-  /** Set if the node is fenced. Absent up to 0.7.0. */
+  /** Set while an expired node lease or a process pause halts the node's entities. Absent up to release 0.7.0. */
   readonly isFenced?: true
   readonly storeProblem: string | undefined
   readonly members: readonly MemberReport[]
   readonly types: readonly TypeReport[]
-  /** Each index's status. Absent in 0.2.0. */
+  /** Each index's status. Absent in release 0.2.0. */
   readonly indexes?: readonly IndexReport[]
-  /** The node's load. Absent up to 0.3.0. */
+  /** The node's load. Absent up to release 0.3.0. */
   readonly load?: LoadReport
   /** Actor message counts, only under `troupe dev`. */
   readonly messages?: readonly MessageReport[] | undefined
@@ -76,13 +76,13 @@ export interface NodeReport {
   readonly deadLetters: readonly DeadLetterReport[]
 }
 
-/** Counts and latencies for one behavior's message type, or for replicator writes of one consistency level. */
+/** Counts and latencies for one actor message type, or for replicated writes of one consistency level. */
 export interface MessageReport extends MethodReport {
   readonly type: string
 }
 
 export interface LoadReport {
-  /** The used fraction of `memoryBytesMax`; `waitingUse` is that of `waitingBytesMax`. */
+  /** The fraction of `memoryBytesMax` in use. `waitingUse` is the same for `waitingBytesMax`. */
   readonly memoryUse: number
   readonly waitingUse: number
   /** The number of requests refused or dropped since the node started. */
@@ -99,7 +99,6 @@ export interface EntityLoad {
   readonly waitingCalls: number
 }
 
-/** Returns a warning for each required role that no member has. */
 export function roleWarnings(nodes: ClusterReport['nodes']): string[] {
   return Array.from(
     new Set(nodes.flatMap(({ answer }) => answer?.missingRoles ?? [])),
@@ -108,7 +107,6 @@ export function roleWarnings(nodes: ClusterReport['nodes']): string[] {
   )
 }
 
-/** Returns warnings about nodes that are fenced, have lost their store, or have stopped actors. */
 export function outageWarnings(nodes: ClusterReport['nodes']): string[] {
   const fenced = nodes.filter(({ answer }) => answer?.isFenced)
   const storeless = nodes.filter(({ answer }) => answer?.storeProblem)
@@ -126,7 +124,6 @@ export function outageWarnings(nodes: ClusterReport['nodes']): string[] {
   ].filter((warning) => warning !== undefined)
 }
 
-/** Returns the cluster's five busiest entities and five longest queues. */
 export function hotEntities(
   nodes: ClusterReport['nodes'],
 ): Record<'busiest' | 'longestQueues', (EntityLoad & { readonly node: string })[]> {
@@ -159,7 +156,6 @@ export interface MemberReport {
 
 export interface TypeReport {
   readonly name: string
-  /** The shards on this node. */
   readonly shards: readonly number[]
   /** The number of active entities on this node. */
   readonly entities: number
@@ -194,8 +190,10 @@ export const FAULTS = [
 ] as const
 /** A fault to inject into a local cluster, other than `slow`. */
 export type Fault = 'kill' | 'restart' | 'pause' | 'resume' | 'add' | 'isolate' | 'heal'
-/** Any fault. `slow` stays out of `Fault`, which programs may handle exhaustively. */
+/** Any fault. `slow` is not part of `Fault`, because adding it would break users' exhaustive switches. */
 export type AnyFault = Fault | 'slow'
 
-/** A slow node's maximum delay. A handshake takes three delays and must fit in `helloTimeoutMs` (2 s). */
+/**
+ * The maximum delay of the `slow` fault. A handshake is delayed three times, and must fit in `helloTimeoutMs` (2 s).
+ */
 export const DELAY_MS_MAX = 500

@@ -1,4 +1,4 @@
-/** The `timeout` and `signal` of `list`, `find` and `stream`. Runs in browsers too. */
+/** Applies the `timeout` and `signal` options of `list`, `find` and `stream`. Runs in browsers too. */
 import type { ReadOptions } from '../api/index-types.ts'
 import { durationMs } from '../duration.ts'
 import { TroupeError } from '../errors.ts'

@@ -2,11 +2,10 @@ import type { Identity } from './identities.ts'
 import type { LiveEvent, SubscribeRequest, Subscription } from './live-client.ts'
 import { FOLLOW_WINDOW } from './live-protocol.ts'
 
-/** The client's end of a subscription. It keeps the latest result of a watch, or a window of a follower's events. */
+/** The client's end of a subscription. It buffers a watch's latest result, or a followed stream's unread events. */
 export class RemoteSubscription implements Subscription {
   readonly request: SubscribeRequest
   readonly identity: Identity
-  /** Whether the request was sent to the node. */
   isSent = false
   readonly mayShow: () => boolean
   readonly #confirm: () => void

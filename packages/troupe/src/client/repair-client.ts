@@ -1,4 +1,4 @@
-/** A client for the gateway's repair routes. Runs in browsers too. */
+/** A client for the gateway routes that inspect and repair stored entities. Runs in browsers too. */
 import { TroupeError } from '../errors.ts'
 import type { GatewayClient } from './http-client.ts'
 import { pathWithId } from './http-ids.ts'
@@ -22,7 +22,10 @@ export class RepairClient {
     this.#gateway = gateway
   }
 
-  /** Yields pages of stored work. Skips entities that reappear because their work was postponed meanwhile. */
+  /**
+   * Yields pages of stored reminders, sends and tasks. Skips entities that reappear because their due time moved during
+   * the listing.
+   */
   async *work({ type, isFailing }: WorkQuery, signal?: AbortSignal): AsyncGenerator<WorkPage> {
     const listed = new Listed()
     const isNew = (entity: Entity): boolean => !listed.has(entity)
@@ -61,7 +64,7 @@ export class RepairClient {
     return Promise.reject(new TroupeError('NOT_FOUND', message))
   }
 
-  /** Erases an entity. `generation`, from `record`, stops a retry from erasing a recreated one. */
+  /** Erases an entity. Pass the `generation` from `record()`, so that a retry cannot erase a recreated entity. */
   purge(entity: Entity, generation: number): Promise<Repaired> {
     return this.#request(pathOf(entity, 'purge', String(generation)), 'POST')
   }
@@ -78,7 +81,7 @@ export class RepairClient {
   }
 }
 
-/** Turns a missing-route error into REPAIR_REFUSED, naming the node's old `release`. */
+/** Turns a missing-route error into REPAIR_REFUSED, with a message naming the node's outdated `release`. */
 async function orTooOld<T>(request: Promise<T>, release: string): Promise<T> {
   try {
     return await request
@@ -90,11 +93,11 @@ async function orTooOld<T>(request: Promise<T>, release: string): Promise<T> {
 }
 
 function pathOf({ type, id }: Entity, ...rest: string[]): string {
-  // An empty or dot type would match no route, and be misreported as an outdated node.
+  // Reject '', '.' and '..' here: they would match no route, which would be misreported as an outdated node.
   if (/^\.{0,2}$/.test(type))
     throw new TroupeError('UNKNOWN_ENTITY', `${JSON.stringify(type)} is not an entity type`)
   return pathWithId(['repair', type], id, ...rest)
 }
 
-/** The call timeout plus 5 s for the gateway to report its cause. */
+/** The 60 s call timeout, plus 5 s for the gateway to report why it timed out. */
 const TIMEOUT_MS = 65_000

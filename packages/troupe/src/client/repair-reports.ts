@@ -1,4 +1,4 @@
-/** The repair tools' requests and replies. Plain JSON. */
+/** The requests and replies of `troupe work`, `purge` and other repair commands. Plain JSON. */
 
 export type RepairRequest =
   | { readonly action: 'List'; readonly query: WorkQuery }
@@ -13,7 +13,6 @@ export type RepairRequest =
 export interface WorkQuery {
   readonly type?: string | undefined
   readonly isFailing: boolean
-  /** The previous page's `next` cursor. */
   readonly after?: WorkCursor | undefined
 }
 
@@ -24,9 +23,9 @@ export interface WorkCursor {
 
 export interface WorkPage {
   readonly work: readonly WorkItem[]
-  /** The entities whose work cannot be fully listed. */
+  /** The entities whose reminders, sends and tasks could not all be read. */
   readonly unreadable: readonly Unreadable[]
-  /** The next page's cursor, or null at the end. Earlier pages may be empty. */
+  /** The next page's cursor, or null at the end. An empty page does not mean the end. */
   readonly next: WorkCursor | null
 }
 
@@ -43,7 +42,7 @@ export interface WorkItem {
   readonly key: string
   /** The number of failed attempts. */
   readonly attempts: number
-  /** The time of the next attempt, or the running one's start, in epoch milliseconds. */
+  /** When the next attempt is due, or when the running attempt started, in epoch milliseconds. */
   readonly dueAt: number
   /** When a reminder first fell due, a send first failed, or a task began to wait or to fail. */
   readonly since: number
@@ -65,7 +64,6 @@ export type RawBytes =
   | { readonly base64: string }
 
 export interface RawRecord {
-  /** The name of the type in the store. */
   readonly type: string
   readonly revision: number
   /** Distinguishes this entity from erased ones with the same id. */
@@ -79,6 +77,9 @@ export interface RawRecord {
 export type RawPage = readonly (readonly [key: string | number, value: RawBytes])[]
 
 export interface Repaired {
-  /** Whether this request changed anything. False if an earlier request did, or the work has finished. */
+  /**
+   * Whether this request changed anything. False if an earlier request already did, or the reminder, send or task has
+   * finished.
+   */
   readonly isApplied: boolean
 }

@@ -30,8 +30,8 @@ export interface LivePlatform extends SocketPlatform, DeviceClocks {
 }
 
 /**
- * The state of a client's WebSocket. It is `'offline'` while the client tries to connect again, and `'refused'` when the
- * token is gone or the node has refused the client.
+ * The state of a client's WebSocket. It is `'offline'` while the client tries to reconnect, and `'refused'` after a
+ * sign-out or when the node has refused the client.
  */
 export type ConnectionStatus = 'connecting' | 'online' | 'offline' | 'refused'
 
@@ -49,12 +49,11 @@ interface OpenCall {
   readonly identity: Identity
   /** The call's deadline, on the monotonic clock. */
   deadline: number
-  /** Builds an attempt's frame header, or returns undefined if too late. */
+  /** Builds an attempt's frame header, or returns undefined if the call's deadline has passed. */
   head(ref: number, leftMs: number, nodeNow: number): ToNode | undefined
-  /** Reports that part of the reply has arrived. */
   progressed(): void
   wasSent: boolean
-  /** Whether the call was sent on a lost connection, and so may have been applied. */
+  /** Whether an attempt was in flight when a connection was lost, so that the call may have been applied. */
   isInDoubt: boolean
   end(error: unknown, result?: unknown): void
 }
@@ -70,17 +69,15 @@ export class SocketClient {
   #nodes = 1
   /** The identity whose token was in the latest hello frame. */
   #greeted: Identity
-  /** Identities awaiting a token check, oldest first, each with whether its `check` was sent. */
+  /** Tokens awaiting a check by the node, oldest first. The value is true once the `check` frame was sent. */
   readonly #checks = new Map<Identity, boolean>()
   readonly #clock: NodeClock
-  /** The calls waiting to be sent, oldest first. */
   readonly #unsent = new Set<OpenCall>()
   readonly #calls = new Set<OpenCall>()
   /** The calls in flight by ref, including those that the caller has abandoned. */
   readonly #sent = new Map<number, OpenCall>()
   #sentCharacters = 0
   readonly #subscriptions = new Map<number, RemoteSubscription>()
-  /** The current connection's welcome frame, if connected. */
   #welcome: Welcome | undefined
   /** The user of the latest connection. Empty for a service. */
   #user: string | undefined
@@ -90,7 +87,7 @@ export class SocketClient {
   #unconfirmed = 0
   #status: ConnectionStatus | undefined
   #tokenFailures = 0
-  /** The number of polls per token check. Polls in between only detect sign-outs. */
+  /** Every this many polls, the token is checked for any change. The polls in between only detect sign-outs. */
   #pollStride = 1
   #pollsLeft = 1
   #cancelPoll: (() => void) | undefined
@@ -133,7 +130,7 @@ export class SocketClient {
     return this.#welcome && this.#nodes
   }
 
-  /** Connects ahead of the first call, and disconnects if none comes. */
+  /** Connects before the first call, and disconnects if no call comes within `IDLE_MS`. */
   open(): void {
     this.#cancelIdle = this.#platform.after(IDLE_MS, () => this.#stop())
     this.#start()
@@ -167,7 +164,8 @@ export class SocketClient {
       timeoutMs,
       signal,
       (call, ref, leftMs, nodeNow) => {
-        // Cap retries near the first attempt's deadline, because its receipt expires even while the device sleeps.
+        // Keep retries close to the first attempt's deadline, because the result stored for deduplication expires even
+        // while the device sleeps.
         latestDeadline ??= nodeNow + leftMs + SKEW_MS_MAX
         const deadline = Math.floor(Math.min(nodeNow + leftMs, latestDeadline))
         if (deadline - nodeNow < 1) return undefined
@@ -239,7 +237,10 @@ export class SocketClient {
     return subscription
   }
 
-  /** Queues a call or page request. Without `timeoutMs`, the default timeout restarts with each reply part. */
+  /**
+   * Queues a call or page request. Without `timeoutMs`, the default timeout restarts whenever a chunk of the reply
+   * arrives.
+   */
   #request(
     label: string,
     args: string,
@@ -297,7 +298,7 @@ export class SocketClient {
     return true
   }
 
-  /** Reads the current token. A new one is checked by the next `#flush`. */
+  /** Returns the current token's identity. The next `#flush` asks the node to check a new token. */
   #identify(): Identity {
     const identity = this.#identities.current()
     this.#actOnToken()
@@ -322,7 +323,7 @@ export class SocketClient {
       this.#checks.set(identity, false)
   }
 
-  /** Polls for token changes while subscriptions are open, backing off if the token changes every time. */
+  /** Polls for token changes while subscriptions are open. Checks less often if every check finds a new token. */
   #poll(): void {
     this.#cancelPoll = this.#platform.after(POLL_MS, () => {
       this.#poll()
@@ -344,7 +345,8 @@ export class SocketClient {
     if (welcome === undefined) return
     this.#sendCalls(welcome)
     if (this.#checks.size === 0) return
-    // Reconnect instead if the node cannot check tokens (0.3.0), or the token must still be fetched.
+    // Reconnect instead of sending a check if the node cannot check tokens (release 0.3.0), or the token must still be
+    // fetched.
     if (!welcome.checksTokens || this.#identities.latest.token === undefined)
       return this.#sent.size === 0 ? this.#reconnect() : undefined
     let open = 0
@@ -476,12 +478,13 @@ export class SocketClient {
     this.#clock.heard(welcome.time)
     this.#report('online')
     if (this.#identities.isWatched) this.#poll()
-    // A 0.3.0 node cannot check earlier tokens, so trust them only if the user is unchanged.
+    // A node on release 0.3.0 cannot check the earlier tokens of pending requests, so trust them only if the user is
+    // unchanged.
     if (!welcome.checksTokens)
       for (const { identity } of [...this.#calls, ...this.#subscriptions.values()])
         if (identity.order < greeted.order) identity.user ??= isSameUser ? user : ''
     for (const { identity } of this.#calls) this.#needsCheck(identity)
-    // End other users' calls: call ids are scoped by user, so a retry could be applied twice.
+    // Fail calls begun by another user: call ids are scoped by user, so a retry could be applied twice.
     this.#endCalls(unauthenticated(OTHER_USER), (each) => (each.user ?? user) !== user)
     for (const [ref, subscription] of this.#subscriptions) this.#sendSubscription(ref, subscription)
     this.#flush()
@@ -493,7 +496,7 @@ export class SocketClient {
     for (identity of this.#checks.keys()) if (identity.order === order) break
     if (identity?.order !== order) throw new Error('no such check is open')
     this.#checks.delete(identity)
-    // An expired token that was refreshed at page load counts as the current user's.
+    // A rejected token that was merely replaced by a fresh one at page load counts as the current user's.
     const user = named ?? (this.#identities.wasRefreshedAtLoad(identity) ? this.#user : undefined)
     identity.user = user
     const isLatest = identity === this.#identities.latest
@@ -526,14 +529,18 @@ export class SocketClient {
     const code = error instanceof TroupeError ? error.code : undefined
     if (code === 'CALL_EXPIRED') this.#askForTime()
     if (code === 'OVERLOADED') this.#refused(call, error as TroupeError)
-    // TOO_MANY_REQUESTS means "not applied", but an earlier attempt may have been, so resend instead.
+    // Resend rather than fail: TOO_MANY_REQUESTS would tell the caller "not applied", but an earlier attempt may have
+    // been applied.
     else if (call.isInDoubt && code === 'TOO_MANY_REQUESTS')
       this.#sendLater(call, RESEND_MS * (1 + this.#platform.random()))
     else call.end(error, result)
     this.#flush()
   }
 
-  /** Handles OVERLOADED by backing off. The resend counts as a retry only if an earlier attempt is in doubt. */
+  /**
+   * Resends a call after OVERLOADED and a backoff, if time remains. The resend is marked as a retry only if an earlier
+   * attempt may have been applied.
+   */
   #refused(call: OpenCall, error: TroupeError): void {
     const pauseMs = refusalPauseMs(
       call.deadline - this.#platform.elapsed(),
@@ -565,7 +572,6 @@ export class SocketClient {
     }
   }
 
-  /** Ends the selected subscriptions from the client's side. */
   #endSubscriptions(error: Error, selects: (identity: Identity) => boolean = () => true): void {
     for (const [ref, { identity, isSent }] of this.#subscriptions) {
       if (!selects(identity)) continue
@@ -580,7 +586,8 @@ export class SocketClient {
     this.#subscriptions.delete(ref)
     this.#parts.delete(ref)
     subscription.push(ending)
-    // Stay started after a loss: the reader resubscribes immediately, and the backoff must continue.
+    // Do not go idle after a `Lost` event: the reader resubscribes immediately, and the reconnect backoff must
+    // continue.
     if (ending instanceof Error) this.#adjust()
   }
 
@@ -604,7 +611,7 @@ export class SocketClient {
       (failure?.code === 'UNREACHABLE' &&
         (this.#wasReached || this.#tokenFailures > 0 || !WRONG_URL.test(failure.message)))
     if (failure !== undefined && !isTransient) {
-      // A rejected token fails only its own and earlier requests; a later token may work.
+      // A rejected token fails only the requests made under it or earlier tokens, because a later token may work.
       const { order } =
         failure.code === 'UNAUTHENTICATED' && this.#tokenFailures === 0
           ? this.#greeted
@@ -638,7 +645,6 @@ export class SocketClient {
     return new TroupeError('CALL_TIMED_OUT', message, { cause })
   }
 
-  /** Connects while there are calls or subscriptions, and disconnects when idle. */
   #adjust(): void {
     const isBusy = this.#calls.size + this.#subscriptions.size > 0
     if (isBusy !== (this.#release !== undefined)) {
@@ -730,7 +736,7 @@ const APPLIED = '. An earlier attempt may have been applied'
 const SIGNED_OUT = 'userToken has no token any more'
 const OTHER_USER = "the token is now another user's"
 const REFUSED = 'the token is wrong or expired'
-/** Failed token fetches before the first connection gives up: about ten seconds with backoff. */
+/** How often fetching the token may fail before the first connection gives up: about ten seconds with backoff. */
 const TOKEN_ATTEMPTS = 7
 const POLL_MS = 1_000
 const POLL_STRIDE_MAX = 30

@@ -14,7 +14,6 @@ export class SocketPool {
   readonly #main: Socket
   readonly #create: () => Socket
   readonly #elapsed: () => number
-  /** The extra sockets, oldest first. */
   #extras: Socket[] = []
   /** The socket in use per entity id. Overlapping calls to an entity share it, to stay ordered. */
   readonly #routes = new Map<string, { readonly socket: Socket; calls: number }>()
@@ -39,7 +38,7 @@ export class SocketPool {
     }
   }
 
-  /** Picks the next socket round-robin, using the main one in place of an offline extra. */
+  /** Picks the next socket round-robin, falling back to the main socket if that one is offline. */
   #next(): Socket {
     if (++this.#turn % SAMPLE_CALLS === 0) this.#renew()
     const extra = this.#extras[this.#turn % (this.#extras.length + 1)]

@@ -17,7 +17,6 @@ export function keyOf(tuple: unknown, subject: string): string {
   throw new TroupeError('INVALID_KEY', message)
 }
 
-/** Encodes tuple parts in hexadecimal, or throws INVALID_KEY. */
 export function encodeParts(parts: readonly unknown[], subject: string): string {
   let hex = ''
   for (const [i, part] of parts.entries()) {

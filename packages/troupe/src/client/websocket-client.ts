@@ -30,7 +30,10 @@ export function userTransport(
   }
 }
 
-/** Creates a service's transport. Requests with `as` use the WebSocket, because HTTP cannot carry it. */
+/**
+ * Creates a service's transport. Requests with the `as` option use the WebSocket, because the HTTP API lacks that
+ * option.
+ */
 export function serviceTransport(
   url: string | URL,
   token: string | undefined,
@@ -69,7 +72,7 @@ export function serviceTransport(
   }
 }
 
-/** Whether `MISSING_USER` was logged. Global, because a server may create a client per request. */
+/** Whether the `MISSING_USER` warning was logged. Global, because a server may create a client per request. */
 let hasWarned = false
 
 function socketAt(url: URL, options: SocketOptions): SocketClient {

@@ -2,18 +2,17 @@ import { type AsyncHook, createHook, executionAsyncResource } from 'node:async_h
 import { keyOf } from './culprit-list.ts'
 import type { Execution } from './guard.ts'
 
-/** The execution (one attempt of a call or stored work) to which running code is attributed. */
+/** The execution (one attempt of a call, reminder, send or task) to which running code is attributed. */
 export interface Owner {
-  /** The execution's nonzero id. */
   readonly token: number
   /** The node's number in this process. */
   readonly node: number
   readonly label: string
-  /** When tracking of a retry's callbacks ends, in monotonic time. */
+  /** The monotonic time until which a retry's callbacks are attributed to it, or 0 if they are not. */
   followedUntil: number
 }
 
-/** The indexes of the cells that the watchdog reads. */
+/** The layout of the shared `Int32Array` that the watchdog thread reads. */
 export const CELL = {
   token: 0,
   node: 1,
@@ -25,10 +24,10 @@ export const CELL = {
 } as const
 
 /**
- * Tracks which execution's code is running, in shared memory that the watchdog thread reads.
+ * Tracks which entity call, reminder or task is running, in shared memory that the watchdog thread reads.
  *
- * A first attempt is tracked only synchronously. A retry is also followed into its promises and callbacks by an async
- * hook. The hook slows every promise, so it is enabled only for retries.
+ * For a first attempt, only synchronous code is tracked. For a retry, an async hook also tracks its promises and
+ * callbacks. The hook slows every promise, so it is enabled only for retries.
  */
 export class Attribution {
   readonly cells: Int32Array = new Int32Array(new SharedArrayBuffer(4 * Object.keys(CELL).length))
@@ -36,7 +35,7 @@ export class Attribution {
   readonly label: Buffer = Buffer.from(new SharedArrayBuffer(2 * LABEL_LENGTH_MAX))
   readonly #now: () => number
   readonly #followed = new Set<Owner>()
-  /** The owners of the callbacks that enclose the running one. */
+  /** The stack of executions to restore as nested async callbacks return. */
   readonly #outer: (Owner | undefined)[] = []
   readonly #hook: AsyncHook = createHook({
     init: (_id, type, _trigger, resource: Tagged) => {
@@ -84,7 +83,7 @@ export class Attribution {
       : this.#runAs(owner, code)
   }
 
-  /** Stops tracking expired retries. Call it outside any execution. */
+  /** Stops tracking retries whose `followedUntil` has passed. Call it outside any execution. */
   sweep(now: number): void {
     for (const owner of this.#followed) {
       if (owner.followedUntil > now) continue
@@ -130,7 +129,8 @@ export class Attribution {
   }
 
   /**
-   * Publishes `owner` to the watchdog. A zero token and the `writes` counter protect readers from half-written labels.
+   * Publishes `owner` to the watchdog thread. Clearing the token and incrementing `writes` first stops it from using a
+   * half-written label.
    */
   #show(owner: Owner | undefined): void {
     if (owner === this.#current) return
@@ -154,7 +154,6 @@ export function labelOf({ entity, name, attemptId }: Execution): string {
   return `${name.slice(0, 200)}\0${entity.slice(0, 500)}\0${keyOf(label)}`
 }
 
-/** Parses a label into log fields. */
 export function fieldsOf(label: string): { readonly entity: string; readonly method: string } {
   const [method = '', entity = ''] = label.split('\0')
   return { entity, method }
@@ -166,8 +165,8 @@ type Tagged = { [OWNER]?: Owner; [IS_MICROTASK]?: true }
 
 const LABEL_LENGTH_MAX = 1_024
 const TOKEN_MAX = 2 ** 30 - 1
-/** How long a finished retry stays tracked: its callbacks can still crash the process before the receipt is stored. */
+/** How long a finished retry stays tracked: its callbacks can still crash the process before its result is stored. */
 const LINGER_MS = 1_000
-/** The tracking limit for a method that never settles. */
+/** How long a retry is tracked if its method never settles. */
 const FOLLOW_MS_MAX = 5 * 60_000
 const LONG_FOLLOW_MS_MAX = 6 * 3_600_000

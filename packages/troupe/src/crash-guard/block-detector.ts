@@ -1,10 +1,9 @@
 /** The watchdog's snapshot of the guarded thread. */
 export interface Sample {
-  /** The sample's monotonic time. */
   readonly now: number
   /** A counter that advances while the event loop runs. */
   readonly heartbeat: number
-  /** Identifies the execution whose code is running; 0 for any other code. */
+  /** Identifies the running call, reminder or task; 0 for any other code. */
   readonly token: number
   readonly isDebugged: boolean
   /** The thread's OS state, if available. `Runnable` includes waiting for a CPU. */
@@ -14,17 +13,17 @@ export interface Sample {
 }
 
 /**
- * The stages of a blocked event loop, each reported once. `Slow`: prepare to record the execution. `Blocked`: record
- * it. `Stuck`: log it from the watchdog.
+ * The stages of a blocked event loop, each reported once. `Slow`: preload the store driver. `Blocked`: store the
+ * incident. `Stuck`: log it directly from the watchdog thread.
  */
 export type Verdict = 'Slow' | 'Blocked' | 'Stuck'
 
 /**
  * Creates a detector that decides, from a sample every `intervalMs`, whether one execution blocks the event loop. Pure.
  *
- * A process pause counts as at most two intervals. The execution must also have spent time computing or in a blocking
- * call, rather than waiting for a CPU. That threshold catches an endless loop with an eighth of a CPU before its node
- * is evicted.
+ * A process pause counts as at most two intervals. The execution must also have spent some time computing or in a
+ * blocking call, rather than waiting for a CPU. That minimum is low enough to catch an endless loop on an eighth of a
+ * CPU before its node is evicted.
  *
  * The watchdog evaluates this function's source text, so it must not reference this module.
  */
@@ -45,7 +44,8 @@ export function blockDetector(intervalMs: number): (sample: Sample) => Verdict |
       suspect = { token, blockedMs: 0, ownMs: 0, stage: 0 }
       return undefined
     }
-    // Keep the suspect: unattributed code can run between its callbacks while the loop stays blocked.
+    // Keep the suspected execution, because unattributed code can run between its callbacks while the event loop stays
+    // blocked.
     if (token === 0 || thread?.state === 'Stopped') return undefined
     const elapsedMs = sample.now - before.now
     const stepMs = Math.min(elapsedMs, 2 * intervalMs)

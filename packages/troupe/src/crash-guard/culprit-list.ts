@@ -8,7 +8,7 @@ import {
   withoutCulprit,
 } from './culprits.ts'
 
-/** The executions that blocked or crashed a node, stored in one coordination record. */
+/** The list of calls, reminders and tasks that blocked or crashed a node, shared through one record in the store. */
 export class CulpritList {
   readonly #records: Pick<Records, 'read' | 'swap'>
 
@@ -38,12 +38,12 @@ export class CulpritList {
   }
 }
 
-/** Hashes an execution's label, so that its ids are not stored. */
+/** Hashes an execution's label, so that entity and call ids stay out of the stored list. */
 export function keyOf(label: string): string {
   return createHash('sha256').update(label, 'utf16le').digest('hex').slice(0, 32)
 }
 
-/** Batches concurrent calls of `read`. Each caller gets a result read after its call. */
+/** Lets concurrent callers share one `read`. Each caller gets the result of a read that started after its call. */
 export function sharedReads<T>(read: () => Promise<T>): () => Promise<T> {
   let previous: Promise<unknown> = Promise.resolve()
   let waiting: Promise<T> | undefined

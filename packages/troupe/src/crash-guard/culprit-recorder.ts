@@ -1,4 +1,4 @@
-/** Records incidents in the store. The watchdog thread loads it, and the store driver, on demand. */
+/** Stores crash guard incidents. The watchdog thread loads this module and the store driver on demand. */
 import { isAbsolute } from 'node:path'
 import { FolderRecords } from '../store/coordination/folder-store.ts'
 import type { Records } from '../store/coordination/records.ts'
@@ -25,8 +25,8 @@ export async function record(
 }
 
 /**
- * Opens the store's records. Unlike `recordsOf`, it avoids loading the runtime for a folder, because an exiting process
- * is waiting.
+ * Opens the store's coordination records. Unlike `recordsOf`, it opens a folder without loading the runtime, because an
+ * exiting process may be waiting.
  */
 async function recordsAt(store: string): Promise<Records> {
   if (isAbsolute(store)) return new FolderRecords(store)

@@ -1,14 +1,13 @@
 import type { Blame } from './guard.ts'
 
-/** One incident in which an execution blocked or ended a node. */
+/** One incident in which a call, reminder or task blocked or crashed a node. */
 export interface Culprit extends Blame {
   /** A hash of the entity, the method and the attempt id. */
   readonly key: string
-  /** The uid of the node's incarnation. */
   readonly node: string
 }
 
-/** Parses the stored culprit list. It is advisory, so an unknown format counts as empty. */
+/** Parses the stored list of incidents. The list is advisory, so an unknown format counts as empty. */
 export function decodeCulprits(value: string | undefined): readonly Culprit[] {
   try {
     const { format, culprits } = JSON.parse(value ?? '') as { format: unknown; culprits: unknown[] }
@@ -22,7 +21,6 @@ export function encodeCulprits(culprits: readonly Culprit[]): string {
   return JSON.stringify({ format: FORMAT, culprits })
 }
 
-/** Adds an incident, replacing any of the same execution, and drops expired and excess ones. */
 export function withCulprit(culprits: readonly Culprit[], added: Culprit): readonly Culprit[] {
   const { key, node, at, reason } = added
   const kept = culprits.filter((each) => each.key !== key && !isExpired(each, at))
@@ -49,7 +47,7 @@ export function blamesFor(
   return new Map(valid.map(({ key, reason, at }) => [key, { reason, at }]))
 }
 
-/** Checks expiry in both directions, in case the recording clock was far ahead. */
+/** Treats far-future times as expired too, in case the recording node's clock was ahead. */
 function isExpired({ at }: Culprit, now: number): boolean {
   return Math.abs(now - at) >= EXPIRY_MS
 }

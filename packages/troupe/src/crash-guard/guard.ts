@@ -1,28 +1,26 @@
-/** One attempt of a call or of stored work. */
+/** One attempt of a call, reminder, send or task. */
 export interface Execution {
   /** The entity, as `TYPE|ID`. */
   readonly entity: string
   /** The method, reminder or task. */
   readonly name: string
-  /**
-   * An id shared by all attempts of a call or send, or all occurrences of a reminder. It may be computed by a getter.
-   */
+  /** An id shared by all attempts of a call, send or task, or all occurrences of a reminder. It may be a getter. */
   readonly attemptId: string
   /** Whether an earlier attempt may have run on another node or incarnation. */
   readonly isRetry: boolean
-  /** Whether a pending retry is tracked for hours instead of minutes. */
+  /** Whether an unfinished retry's callbacks are tracked for hours instead of minutes. */
   readonly isLong?: boolean
 }
 
-/** The record that an earlier attempt blocked or ended its node. */
+/** Evidence that an earlier attempt blocked or crashed its node. */
 export interface Blame {
-  /** A description, such as "blocked the event loop of node N for 3 s". */
+  /** A description, such as "blocked the event loop of node N for at least 2 s". */
   readonly reason: string
-  /** The incident's unique time, in epoch milliseconds. */
+  /** The incident's time in epoch milliseconds, which also distinguishes it from later incidents. */
   readonly at: number
 }
 
-/** Prevents retries of application code that blocks or crashes its process from taking down further nodes. */
+/** Stops retries from taking down further nodes after application code has blocked or crashed one. */
 export interface CrashGuard {
   /** Runs application code; the result may be a promise. Returns or throws what `code` does, synchronously. */
   run<T>(execution: Execution, code: () => T): T
@@ -32,5 +30,4 @@ export interface CrashGuard {
   blame(execution: Execution): Promise<Blame | undefined> | undefined
 }
 
-/** A guard that only runs the code. */
 export const NO_GUARD: CrashGuard = { run: (_execution, code) => code(), blame: () => undefined }

@@ -40,7 +40,10 @@ export function startGuard(
   return new NodeGuard(cluster, settings, new CulpritList(records), watchdog)
 }
 
-/** Logs the incidents of one node, withdraws those that it survives, and looks up those of other nodes. */
+/**
+ * Logs one node's blocked-loop and crash incidents, withdraws those that it survives, and looks up other nodes'
+ * incidents.
+ */
 class NodeGuard implements CrashGuard, Watched {
   readonly settings: GuardedNode
   readonly #system: ActorSystem

@@ -4,7 +4,6 @@ import type { Cause, Incident } from './watchdog-thread.ts'
 export interface Written {
   readonly label: string
   readonly cause: Cause
-  /** The incident's stored timestamp. */
   readonly at: number
   /** When the node learned of the write, in monotonic time. */
   readonly since: number
@@ -12,20 +11,19 @@ export interface Written {
 
 /** Tracks a node's recorded incidents, and decides when it has survived them and can withdraw them. Pure. */
 export class OpenIncidents {
-  /** The incidents by id, each undefined until written. */
+  /** The incidents by id. The value is undefined until the store write finishes. */
   readonly #open = new Map<string, Written | undefined>()
 
   get isEmpty(): boolean {
     return this.#open.size === 0
   }
 
-  /** Returns whether to log and record this incident. */
   admit({ label, cause }: Pick<Incident, 'label' | 'cause'>): boolean {
-    // The watchdog is already recording a blocked event loop.
+    // Always admit a blocked event loop, because the watchdog thread is already storing that incident.
     if (cause === 'Blocked') return true
     // An exit or repeated throw after an uncaught exception is the same incident.
     if (this.#open.has(idOf({ label, cause: 'Threw' }))) return false
-    // Cap the list: an app that handles uncaught exceptions can have unlimited ones.
+    // Cap the list, because an app that survives uncaught exceptions can cause any number of them.
     if (cause === 'Threw' && this.#open.size >= OPEN_MAX) return false
     this.#open.set(idOf({ label, cause }), undefined)
     return true
@@ -36,7 +34,8 @@ export class OpenIncidents {
   }
 
   /**
-   * Returns an incident that the node has survived. Returns none while fenced, because the node may have been evicted.
+   * Returns an incident that the node has survived. Returns none while the node is fenced, because it may have been
+   * evicted.
    */
   survived(
     now: number,
@@ -46,7 +45,7 @@ export class OpenIncidents {
     return [...this.#open.values()].find((each) => {
       if (each === undefined) return false
       if (each.cause === 'Blocked') return now - each.since >= AFTER_BLOCK_MS
-      // A stopping node may be stopping because of the exception.
+      // A stopping node does not count as having survived, because the exception may have caused the stop.
       return !node.isStopping && now - each.since >= AFTER_EXCEPTION_MS
     })
   }
@@ -61,7 +60,7 @@ function idOf({ label, cause }: Pick<Incident, 'label' | 'cause'>): string {
 }
 
 const OPEN_MAX = 32
-/** How long after a block the node needs to learn whether it was evicted. */
+/** How long after a blocked event loop the node needs to learn whether it was evicted. */
 const AFTER_BLOCK_MS = 1_000
 /** How long the app's exception handler gets to end the process. */
 const AFTER_EXCEPTION_MS = 10_000

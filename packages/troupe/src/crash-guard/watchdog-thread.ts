@@ -11,7 +11,7 @@ export interface WatchdogData {
   readonly cells: Int32Array
   readonly cell: typeof CELL
   readonly label: Uint8Array
-  /** The URL of a module in this folder. */
+  /** The URL of a module in this folder, for resolving imports in the watchdog thread. */
   readonly base: string
   /** The guarded thread's status file, on Linux. */
   readonly statFile: string | undefined
@@ -52,8 +52,8 @@ export type FromWatchdog =
     }
 
 /**
- * Runs the watchdog thread. It is evaluated from its source text, to work from TypeScript too, so it must not reference
- * this module.
+ * Runs the watchdog thread. The worker evaluates this function's source text, so that it also works when Troupe runs
+ * from TypeScript. It must not reference this module.
  */
 export function watch(
   { port, cells, cell, label, base, statFile, phrase }: WatchdogData,

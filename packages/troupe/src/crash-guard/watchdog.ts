@@ -13,7 +13,6 @@ import {
   type WatchdogData,
 } from './watchdog-thread.ts'
 
-/** A node, as the watchdog sees it. */
 export interface Watched {
   readonly settings: GuardedNode
   /** Reports an incident. Returns whether to record it; a blocked event loop is always recorded. */
@@ -31,7 +30,7 @@ export const BLOCKED = 'method or reminder blocked the event loop; move its work
 let shared: Watchdog | undefined
 let isDebuggerExpected = false
 
-/** Suppresses the open-inspector warning, when the user requested a debugger. */
+/** Suppresses the crash guard's open-inspector warning. Call it when the user requested a debugger. */
 export function expectDebugger(): void {
   isDebuggerExpected = true
 }
@@ -43,11 +42,10 @@ export class Watchdog {
   readonly #port: MessagePort
   readonly #heartbeat: NodeJS.Timeout
   #lastNode = 0
-  /** The number of `Record` messages. The thread counts those that it has finished in `CELL.done`. */
+  /** The number of `Record` messages sent to the watchdog thread, which counts the finished ones in `CELL.done`. */
   #requested = 0
   #isRunning = true
 
-  /** Returns the shared watchdog. Throws if its thread cannot start. */
   static get(): Watchdog {
     return (shared ??= detached(() => new Watchdog()))
   }
@@ -55,7 +53,7 @@ export class Watchdog {
   private constructor() {
     const { port1, port2: port } = new MessageChannel()
     const { cells, label } = this.attribution
-    // Support bundlers: CommonJS output has no import.meta, and keeping names inserts __name calls.
+    // Support bundlers: CommonJS output has no `import.meta`, and esbuild's `keepNames` inserts `__name` calls.
     const base = import.meta.url ?? __filename
     const source = `const __name = (value) => value
       const { workerData } = require('node:worker_threads')
@@ -77,7 +75,6 @@ export class Watchdog {
     process.on('uncaughtExceptionMonitor', this.#onException).on('exit', this.#onExit)
   }
 
-  /** Registers a node and returns its number. */
   add(watched: Watched): number {
     const node = ++this.#lastNode
     this.#nodes.set(node, watched)
@@ -113,7 +110,7 @@ export class Watchdog {
       'Exited',
       (node) => `called process.exit() on node ${node}`,
     )
-    // Clear the token, so that the wait below is not blamed on the execution.
+    // Clear the running execution's token, so that the watchdog does not blame it for the blocking wait below.
     Atomics.store(this.attribution.cells, CELL.token, 0)
     this.#finishWrites()
   }
@@ -190,5 +187,5 @@ function kindOf(error: unknown): string {
 }
 
 const HEARTBEAT_MS = 500
-/** How long an exit waits for incident writes. Other nodes take over after about 5 s. */
+/** How long an exit waits for incidents to be stored. It is below the roughly 5 s after which other nodes take over. */
 const EXIT_TIMEOUT_MS = 4_000

@@ -6,16 +6,16 @@ import { Control } from '../table/shared-memory.ts'
 export type Post = (update: CatalogUpdate | SlotsUpdate, transfer: ArrayBuffer[]) => void
 
 /**
- * Keeps the table of one serving thread current. A change of the catalog is sent at once, and the thread handles it before
- * its next decision. Changed slots follow in batches, each after the thread has handled the last.
+ * Keeps one serving thread's ad table current. Catalog changes are sent at once, and apply before the thread's next ad
+ * decision. Changed ad slots follow in batches, each after the thread has handled the last.
  */
 export class ThreadFeed {
   readonly #serving: NodeServing
   readonly #post: Post
-  /** The namespaces of changed slots not yet sent, oldest first. */
+  /** The index keys of the changed ad slots not yet sent, oldest first. */
   readonly #changed = new Set<string>()
 
-  /** Sends the whole table. The previous thread, if any, must have ended. */
+  /** Sends the whole ad table to a new serving thread. The previous thread, if any, must have ended. */
   constructor(serving: NodeServing, post: Post) {
     this.#serving = serving
     this.#post = post
@@ -27,7 +27,7 @@ export class ThreadFeed {
     this.tick()
   }
 
-  /** Extends the thread's serving deadline, and sends changed slots. Call it every 50 ms. */
+  /** Allows the thread to serve for another `STALL_MS`, and sends changed ad slots. Call it every 50 ms. */
   tick(): void {
     const { memory, parts } = this.#serving
     memory.servesUntil[0] = parts.moment().monotonicMs + STALL_MS
@@ -35,7 +35,7 @@ export class ThreadFeed {
     if (this.#changed.size > 0 && !isBehind) this.#sendSlots()
   }
 
-  /** Detaches from an exited thread, and books its last ads. */
+  /** Detaches from an exited thread, and records the last ads that it served. */
   end(): void {
     const serving = this.#serving
     serving.onUpdate = serving.parts.index.onChange = undefined
@@ -45,7 +45,7 @@ export class ThreadFeed {
 
   #sendCatalog(update: CatalogUpdate): void {
     this.#send(update, [])
-    // Resend the affected slots, since the new catalog may allow views that the old one did not.
+    // Resend the affected ad slots, since the new catalog may allow ads that the old one did not.
     const { table, parts } = this.#serving
     for (const { data } of update.sites)
       for (const slotId of table.slotsOf(data.siteId)?.keys() ?? [])

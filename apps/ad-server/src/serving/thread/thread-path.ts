@@ -11,7 +11,6 @@ import type { AdRing } from './ad-ring.ts'
 
 export interface ThreadParts extends Omit<ServeParts, 'table' | 'book'> {
   readonly ring: AdRing
-  /** Takes the next update that the main thread has sent. */
   receive(): CatalogUpdate | SlotsUpdate
 }
 
@@ -28,7 +27,6 @@ export class ThreadPath {
     this.#path = new ServePath({ ...parts, table: this.#table, book: parts.ring.push })
   }
 
-  /** Returns the table after applying all pending updates from the main thread. */
   currentTable(): ServeTable {
     const { control } = this.#memory
     while (((Atomics.load(control, Control.sent) - (control[Control.handled] as number)) | 0) > 0)
@@ -48,8 +46,8 @@ export class ThreadPath {
   decide(request: AdRequest, at: Moment): Decision {
     const { ring } = this.#parts
     if (this.isStalled(at.monotonicMs) || !ring.hasRoom(request.slots.length)) return STALLED
-    // Begin the decision before reading updates. Then the main thread either waits for this decision, or its update is
-    // seen.
+    // Begin the decision before reading updates, so that the main thread either waits for this decision, or the
+    // decision sees its update.
     ring.beginDecision()
     try {
       this.currentTable()

@@ -96,12 +96,11 @@ async function listen(address: string): Promise<void> {
     await once(server.listen(data.port, address), 'listening')
   } catch (error) {
     const { code = '' } = error as NodeJS.ErrnoException
-    // Without IPv6, fall back from `::` to all IPv4 addresses.
     if (address === '::' && ['EAFNOSUPPORT', 'EADDRNOTAVAIL'].includes(code))
       return listen('0.0.0.0')
     throw error
   }
-  // Only warn if an accept fails, as when file descriptors run out.
+  // A failed accept, as when file descriptors run out, should warn rather than crash the thread.
   server.on('error', (error) => process.emitWarning(error))
   send({ type: 'Listening', port: (server.address() as AddressInfo).port })
 }

@@ -1,4 +1,3 @@
-/** Validation of an edge replica's arguments. */
 import type { Counts, PNCounter } from '@troupe/crdt'
 import { encode } from '@troupe/crdt/wire'
 import type { AnyKey } from '@troupe/replicator/keys'
@@ -44,7 +43,7 @@ export function checkWait(options: EdgeWaitOptions): void {
 
 export function checkKey(key: AnyKey): void {
   if (!isKey(key)) throw invalid("expected a key, such as GCounterKey.create('views')")
-  // Fail early: an unencodable name would also fail other keys' shared transaction.
+  // Fail early: a name that cannot be encoded would also fail the storage transaction shared with other keys.
   encode(nameCodec, key.name)
 }
 

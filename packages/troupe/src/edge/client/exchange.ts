@@ -4,20 +4,23 @@ import { exceeds, type Refusal, type ToClient, type ToNode, WRITES_MAX, ZERO } f
 import { type Slot, slotId } from './ledger.ts'
 import type { Mirror } from './mirror.ts'
 
-/** What a channel serves: a key's local mirror, or the id of a write slot. */
+/** What a channel carries: a subscribed key's `Mirror` (reads), or a `Slot`'s id (writes). */
 type Subject = Mirror | string
 
 interface Channel {
   readonly id: number
   readonly subject: Subject
   isCurrent: boolean
-  /** The write whose outcome is not recorded yet. */
+  /** The write sent on this channel, until its outcome is stored locally. */
   sent: Slot | undefined
 }
 
 export type Outcome =
   | { readonly type: 'Received'; readonly mirror: Mirror }
-  /** A write's result; no `held` means that the cluster forgot the slot. Call `recorded` afterwards. */
+  /**
+   * A write's result. `held` is the cluster's counts, or undefined if it has dropped the slot. Call `recorded`
+   * afterwards.
+   */
   | { readonly type: 'Written'; readonly slot: Slot; readonly held: Counts | undefined }
   | { readonly type: 'Refused'; readonly error: EdgeError }
 
@@ -28,7 +31,7 @@ export class Exchange {
   readonly #writers = new Set<Channel>()
   readonly #refusals = new Map<Subject, EdgeError>()
   readonly #closed: number[] = []
-  /** Slot ids, longest waiting first, so that busy keys cannot starve the others. */
+  /** The ids of counter slots to upload, longest waiting first, so that busy keys cannot starve the others. */
   readonly #queue = new Set<string>()
   #nextId = 0
 
@@ -76,7 +79,7 @@ export class Exchange {
       this.close(subject)
       const [access, name] =
         typeof subject === 'string' ? ['write', sent?.name] : ['read', subject.key.name]
-      // No write was sent yet, so the next attempt reports the refusal.
+      // The key's name is unknown until a write is sent, so leave reporting the refusal to the next attempt.
       if (name === undefined) return undefined
       const error = new EdgeError(
         message.code,
@@ -100,7 +103,7 @@ export class Exchange {
     return { type: 'Received', mirror: subject }
   }
 
-  /** Marks a write's outcome as stored, so that the slot can be sent again. */
+  /** Marks a write's outcome as stored locally, so that the slot's next write can be sent. */
   recorded(slot: Slot): void {
     const channel = this.#bySubject.get(slotId(slot))
     if (channel) channel.sent = undefined

@@ -56,13 +56,16 @@ async function identityOf(file: FileHandle): Promise<Uint8Array> {
 
 function isSameFile(stored: Uint8Array, identity: Uint8Array): boolean {
   const [ino = 0n] = new BigInt64Array(identity.buffer)
-  // On Windows, compare only the NTFS id, whose top 16 bits count reuses. A renamed file may inherit the replaced
-  // file's creation time ("tunneling").
+  // On NTFS, compare only the file id, whose top 16 bits count its reuses. The creation time is unreliable, because a
+  // renamed file may inherit that of the file it replaces ("tunneling").
   const countsReuse = process.platform === 'win32' && ino >> 48n > 0n
   return identity.subarray(0, countsReuse ? 8 : 16).every((byte, i) => byte === stored[i])
 }
 
-/** Locks the folder with a local socket, which a killed process releases. Returns the unlock function. */
+/**
+ * Locks the folder by listening on a local socket, so that the lock ends even if the process is killed. Returns the
+ * unlock function.
+ */
 async function lock(folder: string): Promise<() => Promise<void>> {
   const net = process.getBuiltinModule('node:net')
   const events = process.getBuiltinModule('node:events')

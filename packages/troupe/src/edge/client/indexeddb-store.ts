@@ -12,7 +12,7 @@ export function indexedDbStorage(name: string): EdgeStorage {
       request.addEventListener('upgradeneeded', () => request.result.createObjectStore(STORE))
       request.addEventListener('error', () => reject(request.error))
       request.addEventListener('success', () => {
-        // Close on request, or this connection would block the database's deletion.
+        // Close on `versionchange`, or this connection would block the database's deletion.
         request.result.addEventListener('versionchange', () => request.result.close())
         resolve(request.result)
       })
@@ -65,7 +65,8 @@ export function indexedDbStorage(name: string): EdgeStorage {
 
 const STORE = 'records'
 
-// The parts of IndexedDB used here. The DOM library would change the globals of the whole package.
+// The parts of IndexedDB used here, declared locally because TypeScript's DOM library would change the whole package's
+// globals.
 declare const indexedDB: { open(name: string): Request<Database> }
 
 interface Request<T> extends EventTarget {

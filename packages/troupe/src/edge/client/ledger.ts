@@ -38,11 +38,11 @@ export const ledgerCodec: Codec<LedgerRecord> = record({
 })
 
 /**
- * A client's own counts during one storage transaction.
+ * An edge client's own counter totals, during one storage transaction.
  *
- * Only slots of the current secret grow, and totals are stored before being sent, so the cluster never holds more than
- * the storage. If that is in doubt, the secret is replaced. Older slots are still sent, which is safe because the
- * cluster keeps the maximum.
+ * The secret determines the client's replica id. Only slots of the current secret grow, and totals are stored before
+ * being sent, so the cluster never holds more than the local storage. If that is in doubt, the secret is replaced.
+ * Older slots are still sent, which is safe because the cluster keeps the maximum.
  */
 export class Ledger {
   readonly #stored: LedgerRecord
@@ -59,7 +59,6 @@ export class Ledger {
     this.#isChanged = stored === undefined
   }
 
-  /** Returns the next record, or the stored one if unchanged. */
   toRecord(): LedgerRecord {
     if (!this.#isChanged) return this.#stored
     const { id, revision } = this.#stored
@@ -72,7 +71,9 @@ export class Ledger {
     this.#isChanged = true
   }
 
-  /** Restores the counts of `last` if the storage has since been cleared or rolled back. */
+  /**
+   * Restores the counts of `last`, the previously seen record, if the storage has since been cleared or rolled back.
+   */
   recover(last: LedgerRecord): void {
     if (last.id === this.#stored.id && last.revision <= this.#stored.revision) return
     this.rotate()
@@ -155,7 +156,6 @@ export function slotId({ secret, typeName, name }: Slot): string {
   return `${secret} ${typeName} ${name}`
 }
 
-/** Returns the slots with unconfirmed counts, by id. */
 export function pendingIn({ slots }: LedgerRecord): ReadonlyMap<string, Slot> {
   return new Map(slots.filter(isPending).map((slot) => [slotId(slot), slot]))
 }

@@ -16,7 +16,6 @@ export interface LinkEvents {
   lost(error: EdgeError | undefined): void
 }
 
-/** A connection that carries the edge protocol. */
 export class Link extends Connection<EdgeError> {
   constructor(options: LinkOptions, platform: EdgePlatform, events: LinkEvents) {
     super(options.urls, platform, {

@@ -50,8 +50,8 @@ export const cacheCodec: Codec<ReadonlyMap<string, Cached>> = map(
 )
 
 /**
- * A local copy of a node's value, plus the client's own counts. Nodes forget old removals and departed replicas, so the
- * copy is never sent back, and snapshots replace it instead of merging.
+ * An edge client's copy of one replicated key, plus its own counts. Nodes forget old removals and departed replicas, so
+ * the copy is never sent back, and snapshots replace it instead of merging.
  */
 export class Mirror {
   readonly key: AnyKey
@@ -61,10 +61,13 @@ export class Mirror {
   #copy: Crdt | undefined
   #snapshot: Crdt | undefined
   #own: readonly (Slot & { readonly replica: string })[] = []
-  /** This client's replica ids that the copy should contain. A missing one was dropped by the cluster. */
+  /**
+   * This client's replica ids that the node's value must have included. If one is missing from `#copy`, the cluster has
+   * dropped it.
+   */
   #covered: readonly string[] = []
   #confirmedAtOpen: readonly string[] = []
-  /** This client's counts that the copy lacks. */
+  /** This client's counts that `#copy` does not include yet. */
   #ahead: readonly (readonly [replica: string, counts: Counts])[] = []
   #merged: GCounter | undefined
 
@@ -102,7 +105,10 @@ export class Mirror {
     this.#refresh(false)
   }
 
-  /** Starts a subscription. Notes the confirmed slots, which the node's majority read will include. */
+  /**
+   * Starts a subscription. Remembers which of this client's slots are confirmed, because the node's majority read must
+   * include them.
+   */
   open(): void {
     this.#snapshot = undefined
     this.#confirmedAtOpen = this.#own
@@ -127,12 +133,14 @@ export class Mirror {
     return true
   }
 
-  /** Empties the copy when the cluster lacks the key. */
   clear(): void {
     this.#caughtUp(undefined, undefined, this.#copy !== undefined)
   }
 
-  /** Merges `bytes`, a state followed by its layout. A first decoding pass finds the state's end. */
+  /**
+   * Merges `bytes`, an encoded CRDT state followed by its layout section. A first decoding pass finds where the state
+   * ends.
+   */
   #merge(target: Crdt, bytes: Uint8Array): boolean {
     const reader = new ByteReader(bytes)
     this.key.type.create(READER).merge(reader)
@@ -166,7 +174,10 @@ export class Mirror {
   }
 }
 
-/** A replica that accepts every timestamp, because device clocks are unreliable and nodes have checked them. */
+/**
+ * The CRDT replica context for local copies. It accepts every timestamp, because nodes have already checked them and
+ * device clocks are unreliable.
+ */
 export const READER: Replica = {
   id: 'edge',
   stamp: () => ({ wallMs: 0, counter: 0, replica: 'edge' }),

@@ -2,7 +2,6 @@ import type { SocketPlatform } from '../../sockets/platform.ts'
 
 export type EdgePlatform = SocketPlatform
 
-/** Rejects with `late()` unless `promise` settles in time. */
 export function within<T>(
   platform: EdgePlatform,
   timeoutMs: number,

@@ -11,7 +11,7 @@ import type { EdgePlatform } from './platform.ts'
 import type { SavedState } from './saved-state.ts'
 import type { Edge, EdgeStatus, EdgeWaitOptions, OpenEdgeOptions } from './types.ts'
 
-/** The key of a throttle timer. Status listeners use their observer function. */
+/** The key of a throttle timer: a fixed name, or a status listener's observer function. */
 type Pause = 'frames' | 'upload' | 'cache' | (() => unknown)
 
 /** The driver of an edge replica: after each event, `#advance` sends what is due and notifies observers. */
@@ -140,12 +140,13 @@ export class EdgeReplica implements Edge {
     let pauseMs = ERROR_PAUSE_MIN_MS
     const observer = (): unknown => {
       const { status, error } = this
-      // While offline, compare codes: each retry's message may name another URL.
+      // While offline, compare error codes rather than messages, because each retry's message may name another URL.
       const cause = status === 'offline' ? error?.code : error?.message
       if (status !== last?.status) pauseMs = ERROR_PAUSE_MIN_MS
       else if (cause === last.cause) return undefined
       else if (status === 'offline') {
-        // Throttle errors, or a listener that calls connect() would spin, skipping the backoff.
+        // Throttle error notifications, or a listener that calls connect() on each one would bypass the reconnect
+        // backoff.
         if (this.#pauses.has(observer)) return undefined
         if (error) {
           this.#pause(observer, pauseMs)
@@ -188,7 +189,8 @@ export class EdgeReplica implements Edge {
     void this.#lastUpdate.then(() => {
       const { secret } = this.#ledger
       const awaited = this.#pending
-      // After a secret change, await all slots, because counts may have moved.
+      // If the client's secret has changed, wait for all pending slots, because the awaited counts may have moved to a
+      // new slot.
       isAwaited = ([id, slot]) =>
         secret !== this.#ledger.secret ||
         exceeds(awaited.get(id)?.total ?? slot.confirmed, slot.confirmed)
@@ -291,7 +293,6 @@ export class EdgeReplica implements Edge {
     return done
   }
 
-  /** Reloads changes stored by other tabs. */
   #reload(): void {
     if (!this.#closing)
       this.#saved
@@ -337,7 +338,7 @@ export class EdgeReplica implements Edge {
     }
   }
 
-  /** Schedules one `#advance` for all replies that shared a transaction. */
+  /** Schedules a single `#advance` for all write replies that were stored in one transaction. */
   #advanceSoon(): void {
     if (this.#isAdvanceQueued) return
     this.#isAdvanceQueued = true
@@ -397,7 +398,7 @@ export class EdgeReplica implements Edge {
     return this.#saved.saveCache(entries).catch((error: EdgeError) => this.#reportOnce(error))
   }
 
-  /** Waits until `awaited`, which lists the outstanding subscriptions and slots, returns undefined. */
+  /** Waits until `awaited` returns undefined instead of a list of outstanding subscriptions and writes. */
   async #wait(
     failure: string,
     options: EdgeWaitOptions,
