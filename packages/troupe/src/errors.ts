@@ -87,7 +87,6 @@ export class UserError extends Error {
   }
 }
 
-/** Builds the OVERLOADED message. */
 export function refusalText(reason: string): string {
   return `${reason}, so this attempt was not started; retry later`
 }

@@ -1,4 +1,4 @@
-/** Every failure that an edge replica reports. */
+/** The codes of `EdgeError`. */
 export type EdgeErrorCode =
   | 'EDGE_CLOSED'
   | 'EDGE_TIMED_OUT'
@@ -29,7 +29,6 @@ export class EdgeError extends Error {
   }
 }
 
-/** Wraps `cause` in an `EdgeError`, unless it is one. */
 export function asEdgeError(cause: unknown, code: EdgeErrorCode, context: string): EdgeError {
   if (cause instanceof EdgeError) return cause
   const reason = cause instanceof Error ? cause.message : String(cause)

@@ -39,13 +39,12 @@ export interface EdgeCredentials {
  */
 export type EdgeAccess = boolean | ((key: string, access: 'read' | 'write') => boolean)
 
-/** A key as a client sees it, with its source if it is a view. */
 export interface Exposed {
   readonly key: AnyKey
   readonly from?: Derived<unknown>
 }
 
-/** Creates a key lookup for `read` or `write`: exact names first, then the longest pattern. */
+/** Creates a lookup by name in the `read` or `write` option. An exact name wins, then the longest pattern. */
 export function exposedBy(
   entries: EdgeOptions['read'] = [],
 ): (name: string) => Exposed | undefined {

@@ -30,14 +30,14 @@ export const FRAMES_PER_SECOND = 1_000
 export const FRAME_BURST = 5_000
 export const READS_MAX = 1_000
 export const WRITES_MAX = 200
-/** A slot's maximum count, far below 2^53 so that sums stay exact. */
+/** The most that one client can count in one key. Far below 2^53, so that sums stay exact. */
 export const COUNT_MAX: number = 2 ** 44
 
 export { Close } from '../sockets/platform.ts'
 
 /** The sync position of a client's copy of a key. */
 export interface Cursor {
-  /** Identifies the value's instance on one node. `changes` is comparable only within it. */
+  /** Identifies one node's in-memory instance of the value. `changes` is comparable only within one epoch. */
   readonly epoch: string
   readonly changes: number
   /** The state's hash, comparable across nodes. Empty for derived values. */
@@ -59,7 +59,9 @@ export type ToNode =
   | { readonly type: 'Ping' }
   | (Opening<'OpenRead'> & { readonly cursor: Cursor | undefined })
   | (Opening<'OpenWrite'> & { readonly secret: string })
-  /** Uploads a slot's total, one at a time per channel. `wasStored`: an earlier total was confirmed. */
+  /**
+   * Uploads the client's counter total, one at a time per channel. `wasStored` means an earlier upload was confirmed.
+   */
   | (OnChannel<'Write'> & { readonly total: Counts; readonly wasStored: boolean })
   | OnChannel<'Close'>
 
@@ -80,9 +82,9 @@ export type ToClient =
   | { readonly type: 'Pong' }
   | Delta
   | OnChannel<'Absent'>
-  /** Confirms that a majority has stored the write. `held` is the node's count for the slot. */
+  /** Confirms that a majority has stored the write. `held` is the node's count for this client. */
   | (OnChannel<'Stored'> & { readonly held: Counts })
-  /** Reports that a once-stored slot is gone: its key was deleted, or its replica retired. */
+  /** Reports that the client's stored count is gone: the key was deleted, or the client's replica retired. */
   | OnChannel<'Forgotten'>
   | (OnChannel<'Refused'> & { readonly code: Refusal })
 
@@ -100,7 +102,8 @@ export const cursorCodec: Codec<Cursor> = record({
 })
 
 /**
- * The protocol version's codec. It comes first in Hello and Welcome, so mismatches are detected before other fields.
+ * Reads and checks the protocol version. It leads Hello and Welcome, so a mismatch fails before other fields are
+ * decoded.
  */
 const version: Codec<number> = {
   write: (writer, value) => writer.uint(value),
@@ -156,8 +159,8 @@ export function isKey(value: unknown): value is AnyKey {
 }
 
 /**
- * Returns a checksum that detects a copy which missed a since-forgotten removal. An LWWMap uses its size, because its
- * digest depends on the node's clock.
+ * Returns a checksum that reveals whether a client missed a removal whose tombstone is gone. An LWWMap uses its size,
+ * because its digest depends on the node's clock.
  */
 export function checkOf(value: Crdt): string {
   return value.compareRemovalsSince && 'size' in value

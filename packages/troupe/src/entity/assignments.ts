@@ -1,6 +1,8 @@
 import { hasFields } from '../api/defaults.ts'
 
-/** Calls `onAssign` when one of these fields of `value`, or a field nested in one, is assigned, even to its own value. */
+/**
+ * Calls `onAssign` on the first assignment to each of `fields` or their nested fields, even if the value is unchanged.
+ */
 export function watchAssignments(
   value: unknown,
   fields: readonly string[],

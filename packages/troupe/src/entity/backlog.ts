@@ -12,25 +12,25 @@
  * number of callers awaiting replies, can make it stand but not grow.
  */
 export class Backlog {
-  /** Since when every started call has had to wait. */
+  /** When the current streak of waiting calls began, or Infinity if there is none. */
   #since = Infinity
   #lastArrivalAt = 0
   #lastStartAt = 0
   #lastShedAt = -Infinity
-  /** Decaying sums of the calls run during the backlog and (`#runMs`) their duration. */
+  /** A decaying count of calls run during the backlog. `#runMs` is their total duration. */
   #runs = 0
   #runMs = 0
   #periodStartedAt = 0
   #periodArrivals = 0
   #periodRuns = 0
-  /** The number of periods with growth. Other periods only halve it, so one lull does not end an overload. */
+  /** Counts periods in which the queue grew. Any other period halves it, so one lull does not end an overload. */
   #growth = 0
 
   get isGrowing(): boolean {
     return this.#growth >= GROWING_PERIODS
   }
 
-  /** Records an arrival. Send batches are not counted toward growth, because they never reach `started`. */
+  /** Records an arrival. Batches of sends do not count toward queue growth, because `started` never sees them. */
   arrived(now: number, isBatch: boolean = false): void {
     this.#lastArrivalAt = now
     if (!isBatch) this.#periodArrivals++
@@ -67,13 +67,13 @@ export class Backlog {
     return now - this.#since >= STANDING_MS && now - this.#lastArrivalAt < STANDING_MS
   }
 
-  /** Whether the call that arrived at this time has waited in a standing backlog. */
+  /** Checks whether sustained overload has delayed the call that arrived at `arrivedAt`. */
   delays(arrivedAt: number, now: number): boolean {
     const continues = arrivedAt <= this.#lastStartAt || this.isShedding(now)
     return this.isStanding(now) && now - arrivedAt >= WAIT_MS_MIN && continues
   }
 
-  /** Decides whether to refuse a new call whose estimated wait behind `calls` others nearly exceeds `leftMs`. */
+  /** Decides whether to refuse a new call because waiting behind `calls` others would use nearly all of `leftMs`. */
   refuses(calls: number, leftMs: number, now: number): boolean {
     if (calls === 0 || !this.isShedding(now)) return false
     const waitMs = (calls * this.#runMs) / Math.max(this.#runs, 1)
@@ -95,7 +95,7 @@ export class Backlog {
   }
 }
 
-/** Returns the part of `leftMs` to reserve for the write and the reply. */
+/** Returns how much of a call's remaining time to reserve for its write and reply. */
 export function marginOf(leftMs: number): number {
   return Math.min(Math.max(leftMs, 0) / 8, 250)
 }

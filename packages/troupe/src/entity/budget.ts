@@ -10,7 +10,6 @@ import type { Total } from './inbox.ts'
 import { ReadQueue } from './read-queue.ts'
 import { DeliveryLimit } from './work/delivery-limit.ts'
 
-/** An entity in a node's memory. */
 export interface Resident extends Holder {
   readonly holding: Holding
   /** The last use, in monotonic time. */
@@ -21,13 +20,11 @@ export interface Resident extends Holder {
 /** Why a request was not started. */
 export type ShedReason = 'budget' | 'deadline' | 'hangup'
 
-/** The heap and store connections available to a node. */
 export interface Resources {
   /** The limit of V8's old generation. */
   readonly heapBytes: number
   /** Measures the heap in use. Simulated nodes return 0 and rely on estimates. */
   readonly heapUsed: () => number
-  /** The number of store connections for entities. */
   readonly connections: number
 }
 
@@ -40,7 +37,7 @@ export class Budget {
   readonly memory: Memory
   readonly waitingBytesMax: number
   readonly waiting: Total = { calls: 0, firsts: 0, bytes: 0 }
-  /** The backlog of all entities together, which indicates a lack of CPU or a slow store. */
+  /** The combined backlog of the node's entities. It builds up when CPU is short or the store is slow. */
   readonly backlog: Backlog = new Backlog()
   readonly reads: ReadQueue
   readonly deliveries: DeliveryLimit
@@ -52,7 +49,6 @@ export class Budget {
   /** Whether the app set `waitingBytesMax`, which then applies even while the heap has room. */
   readonly #isWaitingCapped: boolean
   #isSweeping = false
-  /** The memory of entities still being passivated. */
   #passivatingBytes = 0
   #loadsPause: { readonly ended: Promise<void>; readonly end: () => void } | undefined
 
@@ -67,14 +63,14 @@ export class Budget {
     this.deliveries = new DeliveryLimit(0.75 * this.waitingBytesMax)
   }
 
-  /** Whether waiting calls have reached `waitingBytesMax`. */
+  /** Whether the memory of waiting calls has reached `waitingBytesMax`. */
   get isFull(): boolean {
     return this.#use >= 1
   }
 
   /**
-   * Decides whether to refuse a request. One that adds to no backlog is refused only well above the limit, and by
-   * default only if the heap is short.
+   * Decides whether to refuse a request for lack of memory. Without `addsToBacklog`, the threshold is higher, and
+   * applies only if the heap is short or the app set `waitingBytesMax`.
    */
   refuses(addsToBacklog: boolean): boolean {
     if (addsToBacklog) return this.isFull
@@ -90,7 +86,7 @@ export class Budget {
   refusesSubscription(): boolean {
     const { heapBytes, heapUsed } = this.#resources
     if (this.subscribedBytes >= this.memory.bytesMax) return this.#isHeapShort()
-    // Also measure the heap, because estimates miss the copies that subscribers keep.
+    // Also measure the heap, because estimates miss the state copies kept for subscribers.
     return this.subscribedBytes >= heapBytes / 3 && heapUsed() >= NEARLY_FULL * heapBytes
   }
 
@@ -101,7 +97,7 @@ export class Budget {
     throw overloaded(NODE_FULL)
   }
 
-  /** Records an entity's use and new size. */
+  /** Marks an entity as recently used, and records its size. */
   use(entity: Resident, hasState: boolean, bytes: number): void {
     this.memory.lent = Math.max(this.waiting.bytes - this.waitingBytesMax, 0)
     this.memory.use(entity.holding, hasState ? 'Stored' : 'Empty', bytes)
@@ -110,15 +106,14 @@ export class Budget {
     void detached(() => this.#sweep())
   }
 
-  /** Adjusts the memory count of entities being passivated. */
   countPassivating(bytes: number): void {
     this.#passivatingBytes += bytes
     if (!this.#isPassivationBehind) this.#loadsPause?.end()
   }
 
   /**
-   * Returns a promise that delays entity loads while passivation is behind. Queries and subscriptions bypass mailboxes,
-   * so they could otherwise fill the heap with entities waiting to stop.
+   * Returns a promise for entity loads to await while too many entities are still passivating. Queries and
+   * subscriptions bypass mailboxes, so their loads could otherwise fill the heap.
    */
   roomForLoad(): Promise<void> | undefined {
     if (this.#loadsPause === undefined && this.#isPassivationBehind) {
@@ -169,7 +164,7 @@ export class Budget {
     return this.#passivatingBytes > this.#resources.heapBytes / 32
   }
 
-  /** The used fraction of `waitingBytesMax`, including entity memory far above its own limit. */
+  /** The used fraction of `waitingBytesMax`. Entity memory far beyond `memoryBytesMax` also counts. */
   get #use(): number {
     const { waiting, memory } = this
     if (waiting.bytes === 0) return 0
@@ -223,7 +218,7 @@ export function overloaded(reason: string): TroupeError {
 
 export const NODE_FULL = 'too many calls are waiting on the node'
 const REFUSES_ALL = 1.25
-/** The fractions of the heap at which it counts as short or nearly full. */
+/** The used fractions of the heap at which it counts as short of space or nearly full. */
 const SHORT_ESTIMATED = 0.55
 const SHORT_MEASURED = 0.75
 const NEARLY_FULL = 0.85
@@ -231,7 +226,7 @@ const LOADS_PAUSE_MS = 1_000
 const BACKLOG_MS = 1_000
 const MEMORY_SLACK = 1.25
 const READ_BYTES = 1_024
-/** A stateless entity is passivated after being idle for one to two times this long. */
+/** A stateless entity is passivated after one to two idle periods of this length. */
 const EMPTY_MS = 3_000
 /** How many recently used entities a load report examines, to keep it fast. */
 const REPORTED_MAX = 10_000

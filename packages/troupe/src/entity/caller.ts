@@ -36,7 +36,7 @@ import type { Timers } from '../timers.ts'
 export interface StartedType {
   readonly definition: Definition
   readonly shards: Shards<Command>
-  /** Whether this node has the role that the type requires. */
+  /** Whether this node has the role required to host the entity type. */
   readonly mayHost: boolean
   /** Returns a problem description while no member has the type's role. */
   readonly roleProblem: () => string | undefined
@@ -50,13 +50,13 @@ interface OpenCall {
   /** The current attempt's message, or undefined between attempts. */
   message: Call | undefined
   resendAt: number
-  /** Whether the entity was asked about this call since `resendAt` was set. */
+  /** Whether the entity has been asked about this call since `resendAt` was set. */
   isProbed: boolean
-  /** Whether the entity replied that it lacks the current attempt. */
+  /** Whether the entity replied that it does not have this call. */
   isMissing: boolean
   /** The number of consecutive probes without a reply. */
   unanswered: number
-  /** When its client stops waiting. Undefined for a call that is never shed. */
+  /** When the call's client stops waiting. Undefined if the call is exempt from load shedding. */
   expiresAt: number | undefined
   /** Checks whether the client has disconnected. Cleared once the entity is notified. */
   hasHungUp: (() => boolean) | undefined
@@ -68,9 +68,8 @@ type OpenCalls = OpenCall[] & { bytes: number }
 
 /** The calling side of a node: gives each call an id and retries it until its deadline. */
 export class Caller {
-  /** The entity types, by name and by key in `entities`. */
+  /** The entity types, by name and by key in the app's `entities`. */
   readonly types: Map<string, StartedType> = new Map()
-  /** Whether the app's `setup` is still running. */
   isInSetup = true
   readonly #system: ActorSystem
   readonly #uid: string
@@ -78,7 +77,6 @@ export class Caller {
   readonly #metrics: AppMetrics
   readonly #open = new Map<string, OpenCalls>()
   readonly #budget: Budget
-  /** The memory of all open calls. */
   #bytes = 0
   #isResending = false
   #hasWarnedOfUser = false
@@ -117,7 +115,6 @@ export class Caller {
     )
   }
 
-  /** Returns the entity's ref, or throws UNKNOWN_ENTITY or INVALID_ENTITY_ID. */
   ref(type: string, id: string): EntityRef<Command> {
     const { shards } = this.type(type)
     try {
@@ -132,7 +129,7 @@ export class Caller {
     this.#hasWarnedOfUser = true
   }
 
-  /** Checks a call and copies its arguments. */
+  /** Validates a call and builds its request, with the arguments encoded. */
   prepare(
     type: string,
     id: string,
@@ -168,7 +165,7 @@ export class Caller {
       key,
       user,
       origin,
-      // Predeclare these, because V8 copies an object faster if it gains no properties.
+      // Declare these fields now, because V8 copies an object faster if it gains no properties.
       attemptKey: undefined,
       lostMs: 0,
       isRetry: false,
@@ -177,7 +174,7 @@ export class Caller {
 
   /**
    * Sends a call with retries, and resolves with its durable result, still encoded if `isForwarded`. For a batch of
-   * sends, resolves with the reply.
+   * sends, resolves with the whole `Reply`.
    */
   async send(request: Request, isForwarded: boolean = false): Promise<unknown> {
     const { type, id, method, args, timeoutMs, signal, key, chain, attemptKey, more, origin } =
@@ -185,7 +182,7 @@ export class Caller {
     const timers = this.#timers
     const isBatch = more !== undefined
     const metrics = isBatch ? undefined : this.#metrics.methods.get(type)?.get(method)
-    // Calls can overtake a batch, so batches are sequenced separately.
+    // Calls can overtake a batch of sends, so batches are tracked under a separate key.
     const target = isBatch ? `${qualified(type, id)}\0` : qualified(type, id)
     const isSetup = request.isSetup ?? this.isInSetup
     const open = this.#open.get(target) ?? noCalls()
@@ -247,7 +244,7 @@ export class Caller {
       for (let leftMs = timeoutMs; leftMs > 0;) {
         let reply: Reply | undefined
         try {
-          // Skip the call site: ask errors are replaced below with the awaiting code's stack.
+          // Do not capture a stack for the ask, because its errors are replaced below.
           const options: OwnAskOptions = {
             timeoutMs: leftMs,
             signal,
@@ -277,12 +274,12 @@ export class Caller {
           isRefused = refusal !== undefined
           if (refusal !== undefined) throw refusal
         }
-        // Stop shedding a nested call that was not refused, because its calling method may have had effects.
+        // Exempt a nested call's retries from load shedding, because its calling method may already have had effects.
         if (chain !== undefined) call.expiresAt = undefined
         else if ((isShed || this.#budget.isFull) && origin?.hasHungUp?.()) break
         if (isShed) pauseMs = PAUSE_MS_MAX * (1 + this.#system.platform.random.next())
         if (isBatch) {
-          // A batch waits indefinitely for a busy target, but fails on a persistent fault.
+          // A batch of sends keeps waiting for a busy target, but fails on a persistent fault.
           troubleSince = reply?.isBusy ? undefined : (troubleSince ?? timers.elapsed())
           if (timers.elapsed() - (troubleSince ?? Infinity) >= CALL_TIMEOUT_MS)
             throw new Error(reason ?? 'the entity did not reply')
@@ -314,11 +311,10 @@ export class Caller {
   }
 
   /**
-   * Resends calls without a reply, since losses can be silent. A resend keeps its reply address and queue position, but
-   * forces a stored receipt, so the entity is probed first.
+   * Resends unanswered calls, because messages can be lost silently.
    *
-   * A call is resent only if the entity replies that it lacks it. During a handoff, a blind resend could rerun a method
-   * that finished without storing anything.
+   * Normally the entity is first asked whether it has the call. A needless resend keeps its queue position, but forces
+   * a stored receipt, and during a handoff could rerun a method that stored nothing.
    */
   async #resend(): Promise<void> {
     this.#isResending = true
@@ -352,7 +348,9 @@ export class Caller {
     this.#isResending = false
   }
 
-  /** Checks whether a member predates 0.4.0 and so ignores probes. `ClientSessions` marks that release. */
+  /**
+   * Checks whether a member runs a release before 0.4.0, which ignores probes and lacks the `ClientSessions` feature.
+   */
   #hasOldMember(): boolean {
     const { state, remoting } = Cluster.get(this.#system)
     const featuresOf = (node: UniqueAddress): number =>
@@ -374,7 +372,10 @@ export class Caller {
     else call.ref.tell({ ...repeat, more: [], deadline: this.#timers.now() + CALL_TIMEOUT_MS })
   }
 
-  /** Asks the entity which `silent` calls it still has, postponing their resends, and reports the `abandoned` ones. */
+  /**
+   * Asks the entity which `silent` calls it still has, and postpones resending those. Also tells it which calls are
+   * `abandoned`.
+   */
   #probe(
     ref: EntityRef<Command>,
     silent: readonly OpenCall[],
@@ -398,7 +399,7 @@ export class Caller {
         if (held.has(call.sequence)) this.#postpone(call)
         else {
           call.isMissing = true
-          // Wait briefly: the entity's previous node may still deliver a reply.
+          // Delay the resend briefly, because the entity's previous node may still reply.
           if (call.unanswered > 0) call.resendAt = this.#timers.elapsed() + OVERTAKEN_MS
           call.unanswered = 0
         }
@@ -419,7 +420,9 @@ export class Caller {
     this.#budget.waiting.bytes += bytes
   }
 
-  /** Delivers a batch of `holder`'s sends. Returns how many were delivered, and why the next one failed. */
+  /**
+   * Delivers a batch of sends from the entity `holder`. Returns how many were delivered, and why the next one failed.
+   */
   async deliver(
     batch: Batch,
     holder: string,
@@ -466,12 +469,12 @@ export class Caller {
     return { delivered, reason }
   }
 
-  /** Tells a target to drop the receipts of delivered sends. If this is lost, the target asks later. */
+  /** Tells a target entity to drop the receipts of delivered sends. If this message is lost, the target asks later. */
   release({ type, id, keys }: Release): void {
     detached(() => this.ref(type, id).tell({ type: 'Release', keys }))
   }
 
-  /** Returns the `work` items that the entity has durably finished or cancelled, or none without a reply. */
+  /** Asks an entity which of the ids in `work` are durably finished or cancelled. Returns none if it does not reply. */
   async finishedWork({ type, id }: Target, work: readonly string[]): Promise<readonly string[]> {
     try {
       const reply = await this.ref(type, id).ask<Reply>(
@@ -485,7 +488,7 @@ export class Caller {
     }
   }
 
-  /** Turns a call into a batch message with a fresh deadline, so that it can wait for a slow target. */
+  /** Converts a call to a batch message. Each attempt gets a fresh deadline, so a batch can wait for a slow target. */
   #asBatch(message: Call, { key, trace, more, isSetup }: Request): Call {
     return {
       ...message,
@@ -564,12 +567,15 @@ const BATCH_WAIT_MS = 3_600_000
 const HOLDS_TIMEOUT_MS = 5_000
 const RESEND_MS = 3_000
 const PAUSE_MS_MAX = 500
-/** How long before a resend the entity is probed. */
+/** How long before a resend the caller checks whether the entity already has the call. */
 const PROBE_MS = 1_500
-/** Exceeds the longest interval between probes, so that one is always pending during a handoff. */
+/** Longer than any interval between probes of an entity, so that a probe is pending throughout a handoff. */
 const PROBE_TIMEOUT_MS = 10_000
 const OVERTAKEN_MS = 250
 const PROBED_MAX = 10_000
-/** An open call's memory besides its arguments. `REQUEST_BYTES` includes a client's request and connection. */
+/**
+ * An open call's memory besides its arguments. Forwarded calls use `REQUEST_BYTES`, which includes the client's
+ * connection.
+ */
 const CALL_BYTES = 3 * 1_024
 const REQUEST_BYTES = 10 * 1_024

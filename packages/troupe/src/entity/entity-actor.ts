@@ -58,7 +58,7 @@ export function entityType(
   const actors = new WeakMap<object, EntityActor>()
   const behavior = (): Behavior<Command> =>
     Behaviors.setup((context) => {
-      // Use a generous handler limit: loads, writes and methods have their own timeouts, which fail only one call.
+      // Use a generous handler timeout: loads, writes and methods have their own, which fail only one call.
       limitHandlers(
         context,
         3 * definition.methodTimeoutMs + environment.persistence.settings.recoveryTimeoutMs,
@@ -82,7 +82,7 @@ export function entityType(
   }
 }
 
-/** Runs the calls and stored work of one entity, one at a time. A synchronous method needs no promise. */
+/** Runs one entity's calls, reminders, incoming sends and task commits, one at a time. */
 class EntityActor implements TaskHost, Publishing, Resident {
   readonly environment: Environment
   readonly definition: Definition
@@ -98,14 +98,14 @@ class EntityActor implements TaskHost, Publishing, Resident {
   readonly #shedder = new Shedder(this)
   #lanes: SchemaLanes | undefined
   publisher: Publisher | undefined
-  /** Set by sharding when the shard starts moving, after which no probes or retries arrive. */
+  /** Set by sharding when the entity's shard starts moving. New probes and retries then go to the next owner. */
   isMoving = false
   #reader: Reader | undefined
   readonly #capacity: number
   readonly #context: EntityContext
   #entity: StoredEntity | undefined
   #loading: Promise<StoredEntity> | undefined
-  /** The running repair, which blocks loads and calls. */
+  /** An operator's repair in progress, which blocks loads and calls. */
   #repairing: Promise<Reply> | undefined
   /** Until this time, retried calls are rejected, because a purge may have erased their receipts. */
   #purgedUntil = 0
@@ -115,9 +115,9 @@ class EntityActor implements TaskHost, Publishing, Resident {
   /** Resolves when the requests served outside the mailbox have finished. */
   #beside: Promise<unknown> | undefined
   #besideCount = 0
-  /** The size of the queries that wait for a load or a schema. */
+  /** The total size of the queries waiting for the entity to load or for argument validation. */
   #queryCharacters = 0
-  /** Whether the entity was woken only for stored work, and so passivates afterwards. */
+  /** Whether the entity was started only for background work, and so passivates afterward. */
   #isTemporary = true
   #isOver = false
   /** The entity's memory while it is being passivated, otherwise 0. */
@@ -162,10 +162,10 @@ class EntityActor implements TaskHost, Publishing, Resident {
       : undefined
   }
 
-  /** Intercepts each message, and returns whether to enqueue it. Only a call's first attempt is enqueued. */
+  /** Intercepts each message, and returns whether to enqueue it. A retry of a queued call is merged instead. */
   admits(message: unknown): boolean {
     const isAdmitted = this.#triage(message as Command)
-    // A queued call updates the memory estimate when it ends, and blocks release until then.
+    // An enqueued call updates the memory estimate when it ends, and prevents eviction until then.
     if (!isAdmitted || this.holding.list === undefined) this.#weigh()
     return isAdmitted
   }
@@ -294,7 +294,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
       entity.record.sweepAt > entity.now()
     if (this.#driver !== undefined || !isIdle) this.#work.plan(entity)
     if (!this.#isTemporary || this.#besideCount > 0 || this.#driver?.isIdle === false) return
-    // Passivate a woken entity promptly, or all those due after an outage would be in memory at once.
+    // Passivate a woken entity promptly. Otherwise, after an outage, all entities with overdue work would be in memory
+    // at once.
     const now = entity.now()
     if (
       entity.failure !== undefined ||
@@ -379,7 +380,6 @@ class EntityActor implements TaskHost, Publishing, Resident {
     return (this.#tasks ??= new TaskDriver(this))
   }
 
-  /** Stops the tasks, and prevents a pending load or call from starting new ones. */
   #stopTasks(): void {
     if (this.definition.tasks.size > 0) this.#taskDriver.stop()
   }
@@ -400,7 +400,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     if (isRead) return this.#query(call)
     const isSend = kindOf(call) === 'Send'
     const isFull = inbox.count >= this.#capacity
-    // Sends can wait in their outbox, so batches get at most half the capacity, but always one place.
+    // Sends can wait in their sender's outbox, so batches of them get only half the capacity, but at least one place.
     const mustWait =
       isSend &&
       inbox.batches > 0 &&
@@ -474,7 +474,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     this.#serveBeside(replyTo, async (entity) => {
       entity.woken()
       this.plan()
-      // Reply only after the tasks are read: the scheduler limits loaded entities by its pending wakes.
+      // Reply only after the tasks are read, because the scheduler bounds memory by limiting unanswered wakes.
       if (this.#tasks !== undefined) await this.#tasks.reads()
       return (await entity.durable()) ?? NOTHING
     })
@@ -521,12 +521,12 @@ class EntityActor implements TaskHost, Publishing, Resident {
       .finally(() => (this.#repairing = undefined)))
     try {
       const entity = await this.load()
-      // Write the entity, to correct its indexes and fence any unconfirmed repair write.
+      // Write the entity, to correct its indexes and keep an unconfirmed write of the repair from landing later.
       entity.changed()
       await entity.durable()
     } catch (error) {
       this.#leaveUnconfirmed()
-      // A retry has failed if the entity cannot be loaded.
+      // An operator's `Retry` cannot take effect if the entity does not load.
       if (repair.action === 'Retry') throw error
     }
     return reply
@@ -611,7 +611,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     cause.arrival = arrival
     cause.failureEndedAt = entity.record.history.failureEndedAt(call, now)
     const run = new MethodRun(entity, cause, isRerun)
-    // Calls made by stored work may be repeats without being marked as retries.
+    // Nested calls of reminders, sends and tasks may be repeats without being marked as retries.
     const mayHaveRun = isRerun || call.key?.holder !== undefined
     const blame = mayHaveRun ? this.environment.guard.blame(run) : undefined
     if (blame === undefined) return this.#run(entity, arrival, run, cause, now)
@@ -643,7 +643,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     return settle.then((end) => this.#conclude(entity, arrival, end(), now))
   }
 
-  /** Parks a call during its asynchronous schema check, and requeues it afterwards. */
+  /** Sets a call aside during asynchronous argument validation, and requeues it afterward. */
   #awaitSchema(entity: StoredEntity, arrival: Arrival, checking: Promise<Checked>): undefined {
     const lanes = (this.#lanes ??= new SchemaLanes())
     lanes.open(arrival)
@@ -671,15 +671,15 @@ class EntityActor implements TaskHost, Publishing, Resident {
   }
 
   /**
-   * Checks whether a stopping node may make the client retry this call elsewhere. A receipt must then be stored even if
-   * nothing changed.
+   * Checks whether a stopping node may make the client retry this call elsewhere. If so, its result must be stored even
+   * if nothing changed.
    */
   #mayBeRepeated({ call }: Arrival): boolean {
     if (!isFromClient(call)) return false
     const { system, persistence } = this.environment
     const isStopping = this.isMoving || system.coordinatedShutdown.reason !== undefined
     const isAtRisk = isStopping || call.isInterrupted === true || this.inbox.hasRetries
-    // Skip the receipt during a store outage, so that read-only calls still succeed.
+    // Do not force a write during a store outage, so that read-only calls still succeed.
     return isAtRisk && persistence.health.isHealthy
   }
 
@@ -718,19 +718,18 @@ function heldWork({ reminders, outbox, tasks }: LoadedRecord, work: readonly str
 const STARTING = busy('the node is still in the setup of the app')
 const FULL = busy('too many calls are waiting for the entity')
 const BACKLOG = busy('too much stored work is waiting on the node')
-/** The limit on an entity's queued argument characters, beyond which callers must retry. */
+/** The limit on the total length of an entity's queued arguments. Beyond it, callers must retry. */
 const MAILBOX_CHARACTERS = 64 * 1024 * 1024
 /** A waiting query's memory besides its arguments. */
 const QUERY_CHARACTERS = 2_048
-/** How many entities per type may wait for a work permit. Further ones are not loaded. */
+/** How many entities per type may wait for a `WorkLimit` permit before further wakes are refused. */
 const WAITING_ENTITIES_MAX = 2_000
-/** An entity woken only for work stays loaded if more is due within this time. */
+/** An entity woken for background work stays loaded if more work is due within this time. */
 const STAYS_MS = 60_000
-/** How many waiting calls' receipts are read together. Each may hold a 1 MiB result. */
+/** How many waiting calls' receipts are read together. Few, because each may hold a 1 MiB result. */
 const LOOKAHEAD = 48
 /** A reminder due within this time prevents passivation under memory pressure. */
 const DUE_SOON_MS = 1_000
-/** The memory of an entity besides its record. */
 const ACTOR_BYTES = 4_096
 /** The decay time constant of an entity's call rate. */
 const RECENT_MS = 10_000

@@ -19,7 +19,7 @@ import type { RecordEnvironment } from '../record/loaded-record.ts'
 /** What the entities of one node share. */
 export interface Environment extends NodeContext, RecordEnvironment, Pick<Transport, 'page'> {
   readonly persistence: Persistence
-  /** Whether the store reliably supports rows. Existing rows are read regardless. */
+  /** Whether the store is trusted with new rows (`trustsRows`). Existing rows are read even if not. */
   readonly keepsRows: boolean
   readonly deps: unknown
   readonly caller: Caller
@@ -31,17 +31,15 @@ export interface Environment extends NodeContext, RecordEnvironment, Pick<Transp
   readonly recorder: Recorder | undefined
   /** Traces actor messages. Undefined in production. */
   readonly tracer: MessageTracer | undefined
-  /** Whether the app's `setup` is still running. Only calls caused by a `setup` run meanwhile. */
+  /** Whether the app's `setup` is running. Meanwhile, entities accept only calls that a `setup` caused. */
   readonly isInSetup: boolean
   readonly workLimit: WorkLimit
   /** A single permit for work suspected of having crashed a node. */
   readonly suspectLimit: WorkLimit
-  /** Limits the concurrent erasing of deleted rows. */
   readonly eraseLimit: WorkLimit
   readonly hub: { watchOver(publisher: Ticked): void }
   readonly budget: Budget
   readonly unconfirmedWrites: UnconfirmedWrites
   readonly taskRuns: TaskRuns
-  /** The task concurrency limits, by entity type and task name. */
   readonly taskSlots: ReadonlyMap<string, ReadonlyMap<string, TaskSlots>>
 }

@@ -2,7 +2,6 @@ import { type Call, isFromClient, kindOf } from '../record/protocol.ts'
 
 /** A call from its arrival to the end of its method. */
 export interface Arrival {
-  /** The call, with its latest retry's reply address and deadline. */
   call: Call
   readonly arrivedAt: number
   /** `arrivedAt` on the monotonic clock. */
@@ -10,11 +9,12 @@ export interface Arrival {
   /** When the client stops waiting, on the monotonic clock. */
   expiresAt: number
   hasHungUp: boolean
-  /** The outcome of an asynchronous schema. */
+  /** The result of validating the arguments with an asynchronous schema. */
   checked: (() => readonly unknown[]) | undefined
-  /** Whether the call found the inbox empty and has not started, so waits only for CPU or a load. */
+  /**
+   * Whether the call arrived at an empty inbox and has not started. It then waits only for CPU or the entity's load.
+   */
   isFirst: boolean
-  /** The call's contribution to the node's waiting bytes. */
   readonly bytes: number
   /** Whether the call arrived as a retry, so another node may have run it. */
   readonly isRerun: boolean
@@ -26,28 +26,23 @@ export interface Arrival {
 
 /** Tracks an entity's waiting and running calls, and merges their retries. Pure. */
 export class Inbox {
-  /** The number of waiting calls. */
   count = 0
-  /** The number of waiting send batches. */
   batches = 0
   characters = 0
-  /** Whether a `setup` has called the entity, and so may await its reminders. */
+  /** Whether the app's `setup` has called the entity, and so may be waiting for its reminders. */
   isCalledBySetup = false
   #oldest: Arrival | undefined
   #newest: Arrival | undefined
-  /** The arrivals by `idOf`. Built lazily, because in-order first attempts need no lookup. */
+  /** The arrivals by call id. Built lazily, because calls that run in order without retries need no lookup. */
   #index: Map<string, Arrival> | undefined
-  /** The number of arrivals marked as retries. */
   #retries = 0
 
-  /** The totals of all the node's inboxes. */
   #total: Total
 
   constructor(total: Total) {
     this.#total = total
   }
 
-  /** Whether no call is waiting or running. */
   get isEmpty(): boolean {
     return this.#oldest === undefined
   }
@@ -56,12 +51,10 @@ export class Inbox {
     return this.#retries > 0
   }
 
-  /** The memory of the calls that wait. */
   get bytes(): number {
     return this.characters + this.count * ARRIVAL_BYTES
   }
 
-  /** Returns the oldest call's age, or 0 if none is waiting. */
   waitedMs(now: number): number {
     return this.count === 0 ? 0 : now - (this.#oldest as Arrival).queuedAt
   }
@@ -115,7 +108,7 @@ export class Inbox {
     return (this.#oldest?.call === call ? this.#oldest : this.find(call)) as Arrival
   }
 
-  /** Marks a call as started, freeing its capacity. Retries are still merged. */
+  /** Marks a call as started, so that it stops counting toward the mailbox capacity. Retries still merge into it. */
   start(arrival: Arrival): void {
     if (arrival.size === 0) return
     if (arrival.isFirst) this.#total.firsts--
@@ -141,10 +134,9 @@ export class Inbox {
     else this.#index?.delete(idOf(call))
   }
 
-  /** Removes a stopped entity's remaining calls from the node's totals. */
   close(): void {
     for (let each = this.#oldest; each; each = each.next) {
-      // Mutate in place, because sharding forwards this same object to the next owner.
+      // Mark the call in place, because sharding forwards this same object to the entity's next owner.
       interrupt(each.call)
       this.#total.calls--
       this.#total.bytes -= each.bytes
@@ -153,7 +145,6 @@ export class Inbox {
     this.#total = { calls: 0, firsts: 0, bytes: 0 }
   }
 
-  /** Returns the `count` oldest calls. */
   first(count: number): Call[] {
     const calls: Call[] = []
     for (let each = this.#oldest; each && calls.length < count; each = each.next)
@@ -178,13 +169,13 @@ type CallId = Pick<Call, 'caller' | 'sequence'>
 export interface Total {
   /** The number of unfinished calls at the node's entities. */
   calls: number
-  /** The number of calls with `isFirst` set. */
+  /** The number of unstarted calls that arrived at an empty inbox. */
   firsts: number
   /** The memory of incoming calls, outgoing calls and reads. */
   bytes: number
 }
 
-/** Marks a client's call as `isInterrupted`. */
+/** Sets `isInterrupted` on a call if it came from an external client. */
 export function interrupt(call: Call): void {
   if (isFromClient(call)) Object.assign(call, { isInterrupted: true })
 }

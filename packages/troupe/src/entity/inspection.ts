@@ -7,11 +7,11 @@ import { checkKeptState } from './kept-state.ts'
 import type { StoredEntity } from './stored-entity.ts'
 import type { StoredTask } from '../record/work/stored-task.ts'
 
-/** A view of one entity, for tests and operators. Only a sharded behavior has a mailbox size and timers. */
+/** A view of one entity, for tests and operators. Mailbox size and timers are reported only for sharded behaviors. */
 export interface Inspection extends DataSamples, Partial<ActorInspection> {
   /** The name of the node that runs it. */
   readonly node: string
-  /** Whether the entity has stored state. Undefined while unknown for a persistent behavior. */
+  /** Whether the entity has stored state. A persistent behavior reports undefined until that is known. */
   readonly isStored: boolean
   /** The state, omitted above 768 KiB. For `DurableState` and `EventSourced` behaviors, it is text. */
   readonly state?: unknown
@@ -27,7 +27,10 @@ export interface Inspection extends DataSamples, Partial<ActorInspection> {
   readonly outbox: readonly PendingWork[]
   /** The number of undelivered sends. */
   readonly outboxCount: number
-  /** The first 50 runs of tasks: running ones, then failing ones. Absent if the entity has none and its type declares none. */
+  /**
+   * The first 50 task runs: running ones, then failing ones. Absent if the entity has none and its type declares no
+   * tasks.
+   */
   readonly tasks?: readonly PendingTask[] | undefined
   /** The number of task runs. */
   readonly taskCount?: number | undefined
@@ -43,7 +46,7 @@ export interface PendingWork {
   readonly name: string
   /** The key of the reminder, or `TYPE/ID` of the send's target. */
   readonly key: string
-  /** The next attempt's time in epoch milliseconds, or 0 for a send that has not failed. */
+  /** The next attempt's time in epoch milliseconds, or 0 for a send that has neither failed nor been postponed. */
   readonly dueAt: number
   /** The interval of a repeating reminder. */
   readonly everyMs?: number | undefined

@@ -1,6 +1,6 @@
 /**
- * Under `strict: 'warnings'`, detects state mutated after its method ended. Objects that the app itself added to the
- * state are exempt.
+ * Under `strict: 'warnings'`, detects state mutated after its method ended. Objects that the method added to the state
+ * are not watched.
  */
 import { mistakeLog } from '@troupe/actor/spi'
 import type { StoredEntity } from './stored-entity.ts'
@@ -42,7 +42,6 @@ function objectsIn(value: unknown): object[] {
     : []
 }
 
-/** Lists an object's keys and values, one level deep. */
 function contentOf(object: object): unknown[] {
   return (
     object instanceof Map || object instanceof Set ? [...object.entries()] : Object.entries(object)

@@ -13,7 +13,6 @@ export class MethodMetrics {
   totalMs = 0
   /** The call count for each of `LATENCY_BUCKETS_MS`, not cumulative. */
   readonly buckets: number[] = LATENCY_BUCKETS_MS.map(() => 0)
-  /** Failure counts by error code. */
   readonly failures: Map<string, number> = new Map()
 
   failed(code: string): void {
@@ -35,7 +34,6 @@ export class MethodMetrics {
 /** A node's entity metrics since it started. */
 export class AppMetrics {
   readonly #sources: MetricSources
-  /** Call statistics by entity type and method. */
   readonly methods: Map<string, ReadonlyMap<string, MethodMetrics>> = new Map()
   reminders = 0
   reminderFailures = 0
@@ -66,7 +64,6 @@ export class AppMetrics {
     this.#sources.add({ counts: () => budget, figures: BUDGET_FIGURES })
   }
 
-  /** Logs a warning if a method or reminder ran slowly. */
   ran(entity: string, id: string, method: string, ms: number): void {
     if (ms < this.#slowCallMs) return
     const fields = { entity, id, method, durationMs: Math.round(ms) }
@@ -76,7 +73,7 @@ export class AppMetrics {
     )
   }
 
-  /** Warns once per method that a keyed call failed after a nested change, with `keepsFailures` unset. */
+  /** Warns once per method that a call with an idempotency key failed after changing another entity. */
   failedAfterNestedChange(entity: string, id: string, method: string): void {
     if (this.#resumable.has(`${entity}.${method}`)) return
     this.#resumable.add(`${entity}.${method}`)
@@ -86,7 +83,7 @@ export class AppMetrics {
     )
   }
 
-  /** Warns once per type that nested calls are piling up, with `shedsNestedCalls` unset. */
+  /** Warns once per entity type that nested calls are piling up. */
   nestedCallsWait(entity: string, id: string, waitedMs: number): void {
     if (this.#backlogged.has(entity)) return
     this.#backlogged.add(entity)
@@ -119,7 +116,10 @@ function histogramOf({ buckets, totalMs }: MethodMetrics): [string, number][] {
   return [...cumulative, ['sum', totalMs / 1e3]]
 }
 
-/** Sums failures by code across methods. Only these totals export zeros, which per method would triple the series. */
+/**
+ * Sums failures by code across methods. Only these totals export zero counts; doing so per method would triple the time
+ * series.
+ */
 function failuresOf({ methods }: AppMetrics): Map<string, number> {
   const totals = new Map<string, number>()
   for (const ofType of methods.values())

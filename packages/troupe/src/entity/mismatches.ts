@@ -5,7 +5,10 @@ import type { Upgraded } from '../record/loaded-record.ts'
 import { isEntityRecord, unqualified } from '../record/record.ts'
 import { missingFields } from './upgrade.ts'
 
-/** Warns once about each way in which the stored data does not fit the app. `troupe check` finds more, and earlier. */
+/**
+ * Warns once about each mismatch between the stored data and the app. `troupe check` finds more of them before a
+ * deploy.
+ */
 export class Mismatches {
   readonly #log: Pick<Logger, 'warn'>
   /** The fields that were reported, as `TYPE.FIELD`. */
@@ -15,7 +18,6 @@ export class Mismatches {
     this.#log = log
   }
 
-  /** Warns about fields missing from a loaded state after migration and defaults. */
   checkState(definition: Definition, id: string, { decoded, lost = [] }: Upgraded): void {
     const entity = definition.name
     for (const field of missingFields(definition, decoded)) {
@@ -46,7 +48,7 @@ export class Mismatches {
       const ids = await store.ids({ after, limit })
       if (ids.length === 0) return
       const first = ids.find((id) => id.includes('|'))
-      // Persistent behaviors' ids have no type prefix to skip, so read them in pages.
+      // Ids of persistent behaviors have no `TYPE|` prefix to skip past, so read them in pages.
       limit = first === undefined ? PAGE : 1
       after = first === undefined ? (ids.at(-1) as string) : unqualified(first).type + AFTER_BAR
       if (first === undefined) continue
@@ -58,7 +60,7 @@ export class Mismatches {
   }
 
   async #checkType(store: PersistenceStore, type: string): Promise<void> {
-    // Query by tag to skip deleted entities, which have none.
+    // Query by tag to skip deleted entities, which have no tags.
     const [storeId] = await store.ids({ tag: type, limit: 1 })
     if (storeId === undefined) return
     const head = (await store.peek?.(storeId, HEAD_BYTES))?.state

@@ -2,7 +2,6 @@ import { ActorError, reasonOf } from '@troupe/actor'
 import { PersistenceError } from '@troupe/persistence'
 import { TroupeError } from '../errors.ts'
 
-/** Rethrows a direct store read's error as a `TroupeError`. */
 export function readFailed(cause: unknown): never {
   if (cause instanceof TroupeError) throw cause
   if ((cause as { code?: unknown }).code === 'INVALID_ID')
@@ -11,7 +10,7 @@ export function readFailed(cause: unknown): never {
   throw new TroupeError('STORE_UNAVAILABLE', message, { cause })
 }
 
-/** Like `readFailed`, but keeps the 0.2 error codes of `list`, such as CIRCUIT_OPEN. */
+/** Like `readFailed`, but keeps the error codes that `list` had in release 0.2, such as CIRCUIT_OPEN. */
 export function listFailed(cause: unknown): never {
   if (cause instanceof ActorError || cause instanceof PersistenceError) throw cause
   readFailed(cause)

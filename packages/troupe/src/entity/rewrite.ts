@@ -17,7 +17,7 @@ export async function writeEntries(
   return await write(entity, storesMigration, index)
 }
 
-/** Stores the state with migrations and defaults applied. A `Result` confirms that, or that there is no state. */
+/** Stores the state with migrations and defaults applied. Also succeeds if there is no state to store. */
 export async function writeUpgraded(entity: StoredEntity, shape: string): Promise<Reply> {
   const { definition, environment } = entity.owner
   if (shape !== shapeOf(definition)) {
@@ -33,14 +33,15 @@ export function shapeOf({ version, defaults }: Definition): string {
   return digest(JSON.stringify([version, defaults.fields.map(([name]) => name).sort()]))
 }
 
-/** Rewrites the entity. Fails if the function of `index`, or by default of any index, fails. */
+/** Rewrites the entity. Fails if the function of `index` fails, or that of any index if `index` is omitted. */
 async function write(
   entity: StoredEntity,
   storesMigration: boolean,
   index?: string,
 ): Promise<Reply> {
   const { definition, environment } = entity.owner
-  // Use the crash guard: a fill retries on every new owner, so a blocking index function would crash each node.
+  // Use the crash guard, because indexing is retried on each new owner, so a blocking index function would crash every
+  // node.
   const attemptId = digest([...definition.indexes.values()].join())
   const execution = { entity: entity.storeId, name: 'indexes', attemptId, isRetry: false }
   const blame = await environment.guard.blame(execution)

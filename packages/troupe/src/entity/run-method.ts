@@ -40,7 +40,7 @@ export class MethodRun implements Execution {
     return this.#cause.attemptId
   }
 
-  /** Runs the application's code under its timeout. Synchronous code needs no promise. */
+  /** Runs the application's code under its timeout. Returns a promise only if something must be awaited. */
   start(chain: readonly string[] | undefined): Settle | Promise<Settle> {
     this.recording = this.#cause.record()
     this.#startedAt = this.#entity.owner.environment.timers.elapsed()
@@ -109,7 +109,10 @@ export class MethodRun implements Execution {
     ]).then(() => settle)
   }
 
-  /** Commits under the crash guard, because `tags` and encoding can block too. The resulting write is not tracked. */
+  /**
+   * Commits under the crash guard, because the app's `tags` function and encoding can block too. The guard does not
+   * track the store write.
+   */
   #guarded(commit: () => Run): Run {
     const { entity, name, attemptId } = this
     const { guard } = this.#entity.owner.environment
@@ -174,7 +177,7 @@ export class MethodRun implements Execution {
     const reason = `${method} of ${storeId} did not finish within its methodTimeout of ${owner.definition.methodTimeoutMs} ms`
     self.end(reason)
     log.warn({ method, openCalls }, 'method exceeded methodTimeout; its changes were discarded')
-    // Retry if nested calls are open: their target may be failing over, or waiting for this entity.
+    // Retry if nested calls are pending, because their target may be failing over, or waiting for this entity.
     const error = new TroupeError('METHOD_TIMED_OUT', `${reason}; its changes were discarded`)
     const reply: Reply =
       openCalls > 0
@@ -184,7 +187,9 @@ export class MethodRun implements Execution {
     return { ...this.#unchanged(reply), reach: self.reach }
   }
 
-  /** Reports a call's error to the observer. Stored work is skipped, because its errors are observed as thrown. */
+  /**
+   * Reports a call's error to the observer. Skips sends, reminders and tasks, whose errors `handleObserved` reports.
+   */
   #observe(reply: Reply, error: unknown): void {
     if (reply.type !== 'Failure' || this.#cause.isStoredWork) return
     const isRefusal = reply.kind === 'User' || (reply.kind === 'Troupe' && REFUSALS.has(reply.code))

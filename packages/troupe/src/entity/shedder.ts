@@ -5,7 +5,6 @@ import { NODE_FULL } from './budget.ts'
 import type { Environment } from './environment.ts'
 import type { Arrival, Inbox } from './inbox.ts'
 
-/** The entity whose calls are shed. */
 interface Owner {
   readonly environment: Environment
   readonly definition: Definition
@@ -14,13 +13,13 @@ interface Owner {
 }
 
 /**
- * Decides which calls of one entity are refused on arrival, and which are dropped at the front of its queue. It sheds
- * only calls with `leftMs`, and only under a standing backlog or beyond the node's budget. Times are monotonic.
+ * Decides which of an entity's calls to refuse on arrival or drop from the front of its queue. It sheds only calls with
+ * `leftMs`, and only under sustained overload or beyond the node's memory budget. Times are monotonic.
  */
 export class Shedder {
   readonly #owner: Owner
   readonly #backlog = new Backlog()
-  /** When the current call started. `#freeAt` is when the last call with others waiting ended. */
+  /** When the current call started. `#freeAt` is when a call last ended while others were waiting. */
   #startedAt: number | undefined
   #freeAt = 0
   /** A moving average of run time while other calls wait. */
@@ -37,7 +36,8 @@ export class Shedder {
     if (leftMs === undefined) return undefined
     const { budget, system } = this.#owner.environment
     const { inbox } = this.#owner
-    // Check only remote callers against the budget: local calls were checked on entry to this node.
+    // Check only calls from other nodes against the memory budget, because local calls were checked on entering this
+    // node.
     if (
       caller !== system.uid &&
       budget.refuses(budget.isBacklog(inbox.bytes, inbox.waitedMs(now)))
@@ -54,13 +54,11 @@ export class Shedder {
     return TOO_LATE
   }
 
-  /** Records that a call or send batch was queued. */
   queued(now: number, isBatch: boolean): void {
     this.#backlog.arrived(now, isBatch)
     this.#owner.environment.budget.backlog.arrived(now, isBatch)
   }
 
-  /** Records that a call has finished or been dropped. */
   finished(): void {
     const { environment, inbox } = this.#owner
     if (!inbox.isEmpty) {
@@ -77,7 +75,7 @@ export class Shedder {
     const { call, queuedAt, expiresAt, isFirst } = arrival
     const [own, ofNode] = [this.#backlog, budget.backlog]
     const now = timers.elapsed()
-    // Exclude time behind this entity's own calls from the node's wait.
+    // Time spent behind this entity's own calls does not count toward the node's backlog.
     const readyAt = Math.max(queuedAt, this.#freeAt)
     const mayDrop = own.delays(queuedAt, now) || ofNode.delays(readyAt, now) || budget.isFull
     const marginMs = own.isShedding(now) || ofNode.isShedding(now) ? marginOf(call.leftMs ?? 0) : 0

@@ -51,7 +51,7 @@ function* partsOf(
   yield `${separator === ' ' ? '' : ' '}${isList ? ']' : '}'}`
 }
 
-/** Checks whether a value has its own format, as a ref prints its path. */
+/** Checks whether to leave a value's formatting to `util.inspect`, as for dates and actor refs. */
 function isOpaque(value: object): boolean {
   return inspect.custom in value || value instanceof Date || ArrayBuffer.isView(value)
 }

@@ -23,7 +23,6 @@ import { upgraderOf } from './upgrade.ts'
 import { type Page, reminderKeys } from '../record/work/reminders.ts'
 import { type Committed, LoadedRecord, type Upgraded } from '../record/loaded-record.ts'
 
-/** The actor for which an entity is loaded. */
 export interface Owner {
   readonly environment: Environment
   readonly definition: Definition
@@ -37,7 +36,6 @@ export interface Owner {
   readonly publisher: Listener | undefined
   /** Reports that the store has seen a newer owner. */
   fenced(newerEpoch: number): void
-  /** Reschedules the entity's next work. */
   plan(): void
   /** Reschedules sends after they change or the entity is discarded. */
   planSends(entity: StoredEntity): void
@@ -45,7 +43,6 @@ export interface Owner {
   planTasks(entity: StoredEntity): void
 }
 
-/** Receives an entity's changes and writes. */
 export interface Listener {
   changed(entity: StoredEntity): void
   written(committed: Committed, rows: Changes | undefined): void
@@ -55,7 +52,7 @@ export interface Listener {
 export interface Running {
   readonly name: string
   readonly startedAt: number
-  /** Signals that the run's changes cannot be committed. */
+  /** Aborts `self.signal`, because the run's changes cannot be committed. */
   abort(reason: string): void
   /** Ends the run without waiting for it, and makes its caller retry. */
   interrupt(reason: string): void
@@ -76,18 +73,16 @@ export class StoredEntity {
   readonly storeId: string
   readonly record: LoadedRecord
   readonly stateCache: StateCache
-  /** Whether deleted rows are being erased. */
   isErasing = false
   /** Set while an async method or reminder runs. */
   running: Running | undefined
   /** Why this object was discarded. Once set, it must not be used. */
   failure: Reply | undefined
-  /** Whether an earlier unconfirmed write may land until this object writes. */
+  /** Whether an unconfirmed write from an earlier load may still land. This object's first write prevents that. */
   #isFencing = false
-  /** Whether the last write has no reply from the store. */
   #isUnanswered = false
   #generation: number | undefined
-  /** The waiters of the write in flight, if any. `#next` holds those of the next write. */
+  /** The callbacks awaiting the write in flight, if any. `#next` holds those awaiting the next write. */
   #writing: Waiter[] | undefined
   #next: Waiter[] | undefined
   /** The size of the replies that wait for a write. */
@@ -150,7 +145,7 @@ export class StoredEntity {
     )
   }
 
-  /** Whether no write, erasure or delivery is in progress. */
+  /** Whether no write, row erasure or send delivery is in progress. */
   get isAtRest(): boolean {
     return (
       (this.#next ?? this.#writing) === undefined && !this.isErasing && !this.record.isDelivering
@@ -166,7 +161,7 @@ export class StoredEntity {
     return this.owner.environment.timers.now()
   }
 
-  /** Schedules a write of everything that is in memory. */
+  /** Schedules a write of the entity's changes. */
   changed(): void {
     if (this.#next !== undefined || this.failure !== undefined) return
     this.#next = []
@@ -179,7 +174,7 @@ export class StoredEntity {
     this.changed()
   }
 
-  /** Calls `waiter` once all changes are durable. `bytes` is the memory that it holds. */
+  /** Calls `waiter` once all changes are durable, or with the failure. `bytes` is the size of the waiting reply. */
   whenDurable(waiter: Waiter, bytes = 0): void {
     const waiters = this.#next ?? this.#writing
     if (waiters === undefined) return waiter(this.failure)
@@ -191,14 +186,14 @@ export class StoredEntity {
     return new Promise((resolve) => this.whenDurable(resolve))
   }
 
-  /** Handles a wake from the scheduler: starts due work, and rewrites the entity's schedule entry if stale. */
+  /** Handles a wake from the scheduler: starts due sends and erasures, and rewrites a stale due time in the store. */
   woken(): void {
     this.owner.planSends(this)
     this.#erase()
     if (!this.isErasing && this.record.hasStaleListing(this.now())) this.changed()
   }
 
-  /** Reads the receipts with these ids for `history`. */
+  /** Loads the receipts with these ids into `record.history`. */
   async lookUp(ids: Iterable<string>): Promise<void> {
     const { rows } = this.record.history
     const keys = rows.lookUp(ids)
@@ -225,7 +220,7 @@ export class StoredEntity {
     return (await this.#read(read, (rows) => rows)) ?? []
   }
 
-  /** Runs a read for application code. A failure retries the call, even if the method catches it. */
+  /** Runs a store read for application code. If it fails, the call is retried, even if the method catches the error. */
   async readRows<T>(read: () => Promise<T>): Promise<T> {
     const value = await this.#read(read, (rows) => rows)
     if (this.failure !== undefined)
@@ -233,18 +228,21 @@ export class StoredEntity {
         'CALL_ENDED',
         `${this.storeId} has lost its store or moved, so the call will be retried`,
       )
-    // Without a node lease, the rows may be a newer owner's. Force a write, so that fencing blocks the reply.
+    // Without a node lease, a newer owner may have written these rows. Force a write, which then fails and blocks the
+    // reply.
     if (this.owner.environment.cluster.isFenced) this.changed()
     return value as T
   }
 
-  /** Reads all reminders. */
   async readReminders(): Promise<void> {
     for (let page; this.failure === undefined && (page = this.record.reminders.nextPage());)
       await this.readReminderPage(page)
   }
 
-  /** Reads a page of reminders, or joins a read in progress, so callers must recheck which page they need. */
+  /**
+   * Reads a page of reminders. If a read is in progress, awaits that instead, so callers must recheck which page they
+   * need.
+   */
   readReminderPage(page: Page): Promise<unknown> {
     const { persistence } = this.owner.environment
     const read = (): Promise<IndexPage> => readIndexPage(persistence, this.storeId, page)
@@ -253,7 +251,6 @@ export class StoredEntity {
     ).finally(() => (this.#readingReminders = undefined)))
   }
 
-  /** Reads all runs of these tasks. */
   async readTasks(names: Iterable<string> = this.record.tasks?.lanes.keys() ?? []): Promise<void> {
     for (const name of names) {
       const lane = this.record.tasks?.lanes.get(name)
@@ -277,7 +274,7 @@ export class StoredEntity {
     ).then(() => this.proceed()))
   }
 
-  /** Finishes the pending writes. */
+  /** Finishes the pending writes, then discards this object. */
   async close(): Promise<void> {
     if (this.record.isUntidy || this.record.history.needsDowngrade(this.now())) this.changed()
     await this.durable()
@@ -345,8 +342,8 @@ export class StoredEntity {
         const write = this.record.nextWrite(this.owner.epoch, this.#fence, this.now())
         this.#isUnanswered = true
         let outcome = await persistence.write(write)
-        // Another entity's removal advanced the shard's generation. This entity is still absent, so retry with the new
-        // one.
+        // Removing another entity advanced the shard's generation. This entity is still not stored, so retry with the
+        // new generation.
         for (let i = 0; outcome.type === 'Conflict' && i < CREATIONS_MAX; i++) {
           if (outcome.generation === undefined || this.failure !== undefined) break
           this.#generation = outcome.generation
@@ -381,11 +378,11 @@ export class StoredEntity {
   }
 }
 
-/** Fences earlier owners, and returns what is stored. */
+/** Fences the entity's earlier owners, and returns what is stored. */
 export async function claim(owner: Owner): Promise<Loaded & { readonly type: 'Loaded' }> {
   const { persistence, keepsRows, mayUseRows } = owner.environment
   const id = qualified(owner.definition.name, owner.id)
-  // Also fence the id while 0.2.0 members, which ignore shard fences, may exist.
+  // Members on release 0.2.0 ignore shard fences, so also fence the entity's id while any may exist.
   const fence = keepsRows ? { group: groupOf(owner), claimsId: !mayUseRows } : undefined
   const loaded = await persistence.recover(id, () => persistence.load(id, owner.epoch, fence))
   if (loaded.type === 'Loaded') return loaded
@@ -407,7 +404,7 @@ export async function* rowPages(
   }
 }
 
-/** Entries of the index of reminders, and the rows that they point to. */
+/** A page of the reminder index, and the rows that it points to. */
 type IndexPage = [index: readonly Row[], values: readonly (Uint8Array | undefined)[]]
 
 export async function readIndexPage(
@@ -420,12 +417,11 @@ export async function readIndexPage(
   return [index, keys.length === 0 ? [] : await persistence.getRows(id, keys)]
 }
 
-/** Returns the shard's fence group, which covers its unstored entities. */
+/** Returns the name of the shard's fence, which protects its entities that are not stored yet. */
 export function groupOf({ definition, shard }: Owner): string {
   return qualified(definition.name, String(shard))
 }
 
-/** Converts a load or write error into a reply. */
 export function storeFailure(error: unknown): Reply {
   if (error instanceof TroupeError) return toFailure(error)
   const { cause } = error as Error

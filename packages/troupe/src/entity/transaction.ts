@@ -69,7 +69,6 @@ export class Transaction implements Self<unknown> {
   /** The number of nested calls that may have changed something. */
   #changingCalls = 0
   #hasReadCallId = false
-  /** The number of nested calls awaiting a reply. */
   openCalls = 0
   /** A reply that makes the caller retry, whatever the method does. Set when the run cannot continue. */
   retry: Reply | undefined
@@ -94,10 +93,11 @@ export class Transaction implements Self<unknown> {
     this.#checkOpen()
     if (this.#draft !== UNREAD) return this.#draft
     this.#draft = this.#entity.stateCache.decode(this.#base)
-    // Do not watch a commit's state: its task may keep using what the commit returned.
+    // Do not check a task commit's state for late mutations, because the task may keep using the returned objects.
     if (!(this.#cause instanceof CommitCause))
       this.#watchState = watchKeptState(this.#entity, this.#draft, this.#base)
-    // Watch for assignments, so that read-only methods do not store a migrated state that a rollback could not read.
+    // Watch for assignments to fields filled from defaults. Read-only methods must not store the migrated state, which
+    // the previous release could not read.
     const filled = this.#isDeleted ? undefined : this.#entity.record.unmigrated?.filled
     if (filled) watchAssignments(this.#draft, filled, () => (this.#isAssigned = true))
     return this.#draft
@@ -128,7 +128,7 @@ export class Transaction implements Self<unknown> {
     return decode(user)
   }
 
-  /** The run's possible external effects. Undefined if it used neither `callId` nor `self.call`. */
+  /** What the run may have done outside its entity. Undefined if it used neither `self.callId` nor `self.call`. */
   get reach(): Reach | undefined {
     const [hasCalled, hasReadCallId] = [this.#callCounts !== undefined, this.#hasReadCallId]
     if (!hasCalled && !hasReadCallId) return undefined
@@ -142,7 +142,7 @@ export class Transaction implements Self<unknown> {
     return changes !== undefined && this.#entity.record.reminders.mustRead(changes)
   }
 
-  /** The tasks whose runs have to be read before `commit`. */
+  /** The tasks whose stored runs must be read before `commit`. */
   get unreadTasks(): readonly string[] | undefined {
     return this.#isDeleted ? undefined : this.#tasks?.unread
   }
@@ -280,7 +280,6 @@ export class Transaction implements Self<unknown> {
     this.#scheduledCount = 0
   }
 
-  /** Ends the transaction without a commit. */
   end(reason: string): void {
     this.#isOpen = false
     this.abort(reason)
@@ -298,7 +297,7 @@ export class Transaction implements Self<unknown> {
     const entity = this.#entity
     const { record } = entity
     const base = this.#base
-    // Refill defaults now, or a removed field would reappear only at the next load.
+    // Reapply the defaults now. Otherwise a field that the method deleted would be missing until the next load.
     this.#draft = entity.owner.definition.defaults.fill(this.#draft)
     const text = this.#draft === UNREAD ? base : entity.stateCache.encode(this.#draft, base)
     const schedules = this.#reminders !== undefined && [...this.#reminders.values()].some(Boolean)
@@ -325,7 +324,8 @@ export class Transaction implements Self<unknown> {
       this.#sends !== undefined
     if (hasChanged) this.#apply(state)
     else if (record.isUpgraded && record.unmigrated === undefined && this.#draft !== UNREAD) {
-      // Store the upgraded state: the method may have assigned a field its default, which a later release can change.
+      // Store the state with its defaults. The method may have set a field to its default, which a later release can
+      // change.
       record.storeMigratedState()
       entity.changed()
     }
@@ -362,7 +362,6 @@ export class Transaction implements Self<unknown> {
     if (this.#isDeleted || this.#tasks !== undefined) owner.planTasks(entity)
   }
 
-  /** Schedules a reminder, or cancels it if `reminder` is undefined. */
   #schedule(name: Pick<Reminder, 'name' | 'key'>, reminder: Reminder | undefined): void {
     const id = reminderId(name)
     const changes = (this.#reminders ??= new Map<string, Reminder | undefined>())
@@ -393,7 +392,7 @@ export class Transaction implements Self<unknown> {
     }))
   }
 
-  /** Makes the call retry while a 0.2.0 member exists, which could not load an entity with rows. */
+  /** Makes the call retry while any member runs release 0.2.0, which cannot load an entity with rows. */
   #requireRows(): void {
     if (this.#entity.owner.environment.mayUseRows) return
     this.retry = busy(WAITS_FOR_MEMBERS)
@@ -463,8 +462,8 @@ export class Transaction implements Self<unknown> {
   }
 
   /**
-   * Passes the client's remaining time to a nested call. Shedding that call ends this run, so it is allowed only if no
-   * attempt can have had an effect.
+   * Passes the client's remaining time to a nested call, so that it can be shed under overload. Shedding aborts this
+   * run, so it is allowed only while the run can have had no effect.
    */
   #timeLimitOf({ timeoutMs }: Request, isQuery: boolean): Partial<Request> | undefined {
     const { arrival } = this.#cause
@@ -512,5 +511,5 @@ const WAITS_FOR_MEMBERS =
   'collections, streams, indexes and tasks wait until every member of the cluster runs Troupe 0.3 or later'
 const NESTED_SHED = 'an entity that the method calls is overloaded'
 const UNREAD = Symbol('unread')
-/** Delays from here up (31 years) are rejected as likely timestamps (the year 2001). */
+/** Reminder delays this long (31 years) are rejected, because they are probably timestamps (from 2001 on). */
 const TIMESTAMP_MIN = 1e12

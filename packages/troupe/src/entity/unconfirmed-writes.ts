@@ -28,5 +28,7 @@ export class UnconfirmedWrites {
 }
 
 const CHARACTERS_MAX = 1024 * 1024
-/** The duration of an overflow; longer than a connection retransmits a write. */
+/**
+ * How long every entity counts as unconfirmed after an overflow. Longer than a connection keeps retransmitting a write.
+ */
 const OVERFLOW_MS = 3_600_000

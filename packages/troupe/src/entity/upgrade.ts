@@ -9,8 +9,8 @@ import { decodeRecord } from '../record/record.ts'
 import type { Upgraded } from '../record/loaded-record.ts'
 
 /**
- * Returns a function that decodes and migrates `stored`. It throws if the same `migrate` has blocked or crashed a node
- * with this entity. Rejects if the store cannot be read.
+ * Returns a function that decodes and migrates `stored`. That function throws if the same `migrate` has blocked or
+ * crashed a node on this entity. Rejects if the store cannot be read.
  */
 export async function upgraderOf(
   guard: CrashGuard,
@@ -47,7 +47,7 @@ function upgrade(definition: Definition, stored: Stored, id: string): Upgraded {
   return { ...upgraded, lost, unmigrated: { state: record.state, version: stored.version, filled } }
 }
 
-/** An upgraded state. Both lists are empty unless `migrate` has run. */
+/** A state after `migrate` and the defaults. `filled` and `lost` are empty unless `migrate` ran. */
 export interface UpgradedState {
   readonly state: unknown
   /** The fields that the defaults have added to the result of `migrate`. */
@@ -77,7 +77,7 @@ export function upgradeState(
   }
 }
 
-/** Returns the paths of fields whose initial value has become `NaN` or `undefined` in `state`. */
+/** Returns the paths of fields that have a value in `initial`, but are `NaN` or `undefined` in `state`. */
 function valuelessFields(initial: unknown, state: unknown): string[] {
   if (!hasFields(initial) || !hasFields(state)) return []
   return Object.entries(initial).flatMap(([field, first]) => {
@@ -88,7 +88,6 @@ function valuelessFields(initial: unknown, state: unknown): string[] {
   })
 }
 
-/** Returns the initial state's fields that `state` lacks. */
 export function missingFields(
   { fields }: Pick<Definition, 'fields'>,
   state: unknown,

@@ -25,13 +25,18 @@ export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   /** Reports that the member at `address` has exited. */
   stopped(address: string): void
   cut(ports: readonly number[] | 'all'): void
-  /** Sets this node's delay, and all nodes' delays by cluster port. A link uses the larger. */
+  /**
+   * Sets this node's link delay, and each node's delay by cluster port. A link uses the larger of its two ends' delays.
+   */
   delay(ownMs: number, msByPort: ReadonlyMap<number | undefined, number>): void
   suspendDowning(isSuspended: boolean): void
   send(message: ActorMessage): Promise<string>
-  /** Opens the inspector, switches to the launcher's shared clock, and returns the port. */
+  /**
+   * Opens the Node.js inspector and returns its port. Also switches the node to the debugging clock that all nodes
+   * share.
+   */
   openInspector(port: number): number
-  /** Advances the shared clock. Returns whether the node has no open calls. */
+  /** Lets the shared debugging clock advance on this node. Returns whether the node has no open calls. */
   grant(grant: Grant): boolean
   pause(): void
   stop(): void
@@ -145,7 +150,7 @@ export class Child {
     })
   }
 
-  /** Sends a request and ignores the outcome: it fails only if the process exits. */
+  /** Sends a request and ignores its outcome. */
   tell<Name extends keyof NodeApi>(name: Name, ...args: Parameters<NodeApi[Name]>): void {
     this.request(5_000, name, ...args).catch(() => {})
   }

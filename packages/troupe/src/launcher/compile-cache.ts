@@ -6,6 +6,6 @@ export function useCompileCache(): void {
   if (process.env['NODE_V8_COVERAGE']) return
   const cache = Module as { enableCompileCache?(): void; flushCompileCache?(): void }
   cache.enableCompileCache?.()
-  // Flush early: Node.js writes the cache at exit, but a reload kills the nodes.
+  // Flush early, because Node.js writes the cache at exit, which killed nodes never reach.
   setTimeout(() => cache.flushCompileCache?.(), 3_000).unref()
 }

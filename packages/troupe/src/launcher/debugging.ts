@@ -2,9 +2,9 @@ import type { Child } from './child.ts'
 import { firstGrant, type Heartbeat, nextGrant, SLICE_MS, timeOf } from './shared-clock.ts'
 
 interface Follower {
-  /** The node's latest reply. The shared clock ignores the node while this is undefined. */
+  /** The node's latest reply to a clock update. The shared clock does not wait for a node without one. */
   heartbeat: Heartbeat | undefined
-  /** When the pending clock grant was sent, in host time. */
+  /** When the unanswered clock update was sent, in `hostMs` time. */
   waitingSince: number | undefined
   isReported: boolean
 }
@@ -29,12 +29,11 @@ export class Debugging {
     return timeOf(this.#grant, hostMs())
   }
 
-  /** Returns a node's inspector port, once assigned. */
   portOf(index: number): number | undefined {
     return this.#ports[index]
   }
 
-  /** Opens the node's inspector. Its previous process must have exited, freeing the port. */
+  /** Opens the node's inspector. The node's previous process must have exited, because the port is reused. */
   async openInspector(child: Child, index: number): Promise<void> {
     const port = this.#ports[index] ?? (this.#firstPort && this.#firstPort + index)
     this.#ports[index] = await child.request(10_000, 'openInspector', port)

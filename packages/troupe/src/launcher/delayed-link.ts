@@ -2,8 +2,8 @@ import type { Link, LinkHandlers } from '@troupe/actor'
 import { detached } from '@troupe/actor/spi'
 
 /**
- * A dialed link that delays frames and its close in both directions, preserving order. Held frames count in
- * `bufferedBytes`, so backpressure bounds them. The peer sends only its handshake and periodic receipts.
+ * An outbound link that delays frames and closing in both directions, preserving order. Delayed outgoing frames count
+ * in `bufferedBytes`, so backpressure bounds them. Incoming frames are few: only the handshake and periodic receipts.
  */
 export class DelayedLink implements Link {
   readonly #link: Link
@@ -57,13 +57,13 @@ export class DelayedLink implements Link {
     this.#hold(() => this.#link.close(code, reason))
   }
 
-  /** Closes at once. Held frames are not sent. */
+  /** Closes at once, without sending the delayed frames. */
   abort(code: number, reason: string): void {
     this.#link.close(code, reason)
     this.delay(0)
   }
 
-  /** Sets the delay, also for frames already held. */
+  /** Sets the delay, also for frames already waiting. */
   delay(delayMs: number): void {
     this.#delayMs = delayMs
     this.#passDue()

@@ -5,9 +5,9 @@ import { decodeText } from './text-encoding.ts'
 import { CONTESTED } from './env-yield.ts'
 
 /**
- * Reads a `.env` file. If the app may itself load an overriding file such as `.env.local`, conflicting variables are
- * omitted, because loaders never replace a set variable. Otherwise they are returned, and those absent from `given` are
- * listed by file in `CONTESTED`.
+ * Reads a `.env` file. Variables that a file such as `.env.local` overrides are omitted if the app may load that file
+ * itself, because env loaders never replace a set variable. Otherwise they are kept, and the `CONTESTED` variable lists
+ * those not in `given`.
  */
 export function readEnvFile(
   path: string | undefined,
@@ -55,7 +55,7 @@ export function watchEnvFile(path: string, onChange: () => void): () => void {
   return () => files.forEach((file) => unwatchFile(file, listener))
 }
 
-/** Returns the files that conventionally override `path`, excluding templates and other modes' files. */
+/** Returns the files that conventionally override `path`, such as `.env.local` and `.env.development`. */
 function layersOf(path: string): string[] {
   const { NODE_ENV, APP_ENV } = { ...variablesIn(path, () => {}), ...process.env }
   const modes = ['development', 'dev', NODE_ENV, APP_ENV].filter(Boolean)
@@ -66,7 +66,7 @@ function layersOf(path: string): string[] {
 /** Parses an env file. Ignores a missing or unreadable one, which may belong to another tool. */
 function variablesIn(path: string, warn: (message: string) => void): Record<string, string> {
   try {
-    // `.env` is often a folder: a Python virtual environment.
+    // Skip folders, because `.env` is often a Python virtual environment.
     if (!statSync(path, { throwIfNoEntry: false })?.isFile()) return {}
     const text = decodeText(readFileSync(path))
     if (text.includes('\0')) throw new Error('it has a NUL character; save it as UTF-8')

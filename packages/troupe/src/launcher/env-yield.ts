@@ -1,16 +1,22 @@
-/** Lets an env loader that `mayLoadEnvFile` missed, perhaps deep in a package, override `.env` in a node. */
+/**
+ * Lets the app's own env loader override `.env` variables in a node process, if `mayLoadEnvFile` did not detect that
+ * loader.
+ */
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** Names the variable that lists, by file, the `.env` variables that a file such as `.env.local` also sets. */
+/**
+ * The name of an environment variable. It lists, by file, the `.env` variables that files such as `.env.local`
+ * override.
+ */
 export const CONTESTED: string = 'TROUPE_DEV_CONTESTED_VARIABLES'
 
 /**
- * Unsets the `CONTESTED` variables when this process reads a file that sets them, because loaders never replace a set
- * variable. Those still unset in the next microtask are restored. Meanwhile `process.env` inherits the values, in case
- * the reader is not a loader; Node.js and dotenv check only own properties.
+ * Unsets the variables listed in `CONTESTED` when this process reads a file that sets them, because env loaders never
+ * replace a set variable. Those still unset in the next microtask are restored. Until then, `process.env` inherits the
+ * old values, which ordinary reads see and loaders ignore.
  */
 export function yieldToEnvLoaders(): void {
   const { env } = process

@@ -1,4 +1,6 @@
-/** Formats an error for a terminal: only the message for Troupe's errors, the stack for the app's. */
+/**
+ * Formats an error for a terminal: the message for the Troupe error classes listed below, otherwise the filtered stack.
+ */
 export function explain(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
   if (/^(Troupe|User|Actor|Cluster|Persistence|Replicator|Sharding)Error$/.test(error.name))
@@ -6,7 +8,9 @@ export function explain(error: unknown): string {
   return appStack(error.stack ?? error.message)
 }
 
-/** Removes Node.js and Troupe frames from a stack. */
+/**
+ * Removes the stack frames of Node.js, the module loader, and the `troupe`, `actor`, `cluster` and `sharding` packages.
+ */
 export function appStack(stack: string): string {
   return stack
     .split('\n')

@@ -18,7 +18,7 @@ import { mayLoadEnvFile } from './env-loaders.ts'
 import { setSuspended } from './hold.ts'
 import type { LaunchOptions, LocalNode } from './types.ts'
 
-/** A named node, which outlives its processes. */
+/** A named node of the local cluster, which persists across process restarts. */
 export interface Slot {
   readonly name: string
   state: LocalNode['state']
@@ -29,7 +29,7 @@ export interface Slot {
   isIsolated: boolean
   /** The injected link delay. Like isolation, it survives restarts. */
   delayMs?: number | undefined
-  /** The processes that the node joins through: empty for the founder, undefined before joining starts. */
+  /** The seed processes that the node joins through. Empty if it starts the cluster, and undefined before it joins. */
   seeds: readonly Child[] | undefined
   /** The number of consecutive processes that exited soon after starting. */
   failures: number
@@ -54,7 +54,7 @@ const FAULT_EVENTS: Readonly<Record<Fault, string>> = {
 export class Fleet {
   readonly slots: Slot[] = []
   readonly timeline: Timeline = new Timeline()
-  /** While true, the nodes get no requests, so that the first shards spread over all of them. */
+  /** While true, no requests are routed to the nodes, so that shards are first allocated when all nodes are up. */
   isDeploying = true
   readonly debugging: Debugging | undefined
   readonly #source: string
@@ -97,7 +97,7 @@ export class Fleet {
     return this.#held.length > 0
   }
 
-  /** Restarts all nodes on `version`, and clears all faults. On failure, the previous version runs. */
+  /** Restarts all nodes on `version`, and clears all faults. On failure, keeps or restores the previous version. */
   async deploy(
     version: string,
     variables: Variables = this.#readVariables(version),
@@ -139,7 +139,9 @@ export class Fleet {
     }
   }
 
-  /** Starts the first processes before the app is compiled, unless their variables depend on its code. */
+  /**
+   * Starts the first processes before the app is compiled, unless their environment variables depend on the app's code.
+   */
   prepareStart(): void {
     const { envFile, env } = this.#options
     this.#variables = readEnvFile(
@@ -151,7 +153,7 @@ export class Fleet {
     if (!(CONTESTED in this.#variables)) this.prepareReload()
   }
 
-  /** Starts spare processes for the next reload, because loading the runtime takes half of a reload. */
+  /** Starts spare processes for the next reload, because loading Troupe takes half of a reload's time. */
   prepareReload(): void {
     if (this.#isStopped) return
     for (const slot of this.slots) this.#spares.set(slot, this.#takeSpare(slot))
@@ -198,7 +200,10 @@ export class Fleet {
     this.debugging?.stop()
   }
 
-  /** Delays the node's links. A held partition stays, because a slow node needs no downing. */
+  /**
+   * Delays the node's links. Unlike other faults, this leaves an `isolate --hold` partition in place, because it needs
+   * no downing.
+   */
   #slow(delayMs: number, slot: Slot): string {
     slot.delayMs = delayMs
     this.#applyLinkFaults()
@@ -224,7 +229,7 @@ export class Fleet {
       case 'add':
       case 'restart':
         await this.#kill(slot)
-        // Limit the wait: another fault, which the next command may end, can block the join.
+        // Limit the wait, because another injected fault can block the join until a later command heals it.
         return Promise.race([
           this.#start(slot),
           sleep(slot.isIsolated ? 0 : 15_000, undefined, { ref: false }),
@@ -267,7 +272,7 @@ export class Fleet {
     }
   }
 
-  /** Heals any held partition and resumes downing, which every other fault except `slow` needs. */
+  /** Ends any `isolate --hold` partition and resumes downing, which the cluster needs to recover from other faults. */
   async #release(): Promise<void> {
     if (this.isHolding) {
       for (const slot of this.slots.filter(({ isIsolated }) => isIsolated)) {
@@ -282,14 +287,13 @@ export class Fleet {
     await this.#released
   }
 
-  /** Returns the named node, or else the last node that the fault applies to. */
+  /** Returns the named node. By default, returns the last node in the state that the fault needs, or the last node. */
   #find(fault: AnyFault, name: string | undefined): Slot {
     if (name !== undefined) return this.named(name)
     const state = fault === 'resume' ? 'paused' : fault === 'restart' ? 'down' : 'up'
     return this.slots.findLast((slot) => slot.state === state) ?? (this.slots.at(-1) as Slot)
   }
 
-  /** Finds a node by name or number. */
   named(name: string): Slot {
     const slot = this.slots.find((each) => each.name === name || each.name === `node-${name}`)
     if (slot !== undefined) return slot
@@ -358,7 +362,7 @@ export class Fleet {
 
   /** Starts the node's process. A failure is reported and retried. */
   async #start(slot: Slot): Promise<void> {
-    // End any held partition, because the new process would not suspend downing.
+    // End any `isolate --hold` partition, because the new process would not have downing suspended.
     void this.#release()
     const child = this.#fork(slot)
     this.#adopt(slot, child)
@@ -372,7 +376,6 @@ export class Fleet {
     }
   }
 
-  /** Adds to the timeline the messages and writes that a node has recorded since the last call. */
   async collect(child: Child): Promise<void> {
     const { events = [], dropped = 0 } = (await child.request(10_000, 'collect')) ?? {}
     this.timeline.dropped += dropped
@@ -390,7 +393,7 @@ export class Fleet {
     child.onTimeline = ({ event, dropped }): void => {
       this.timeline.add(event)
       this.timeline.dropped += dropped
-      // A report can arrive after its process's exit, so mark its open entries as interrupted.
+      // A timeline report can arrive after its process has exited, so mark unfinished entries as interrupted.
       if (!this.#children.has(child)) this.timeline.interrupt(slot.name)
     }
     void child.exited.then((how) => {
@@ -409,7 +412,7 @@ export class Fleet {
     })
   }
 
-  /** Joins the node to the cluster. Without members, the first node founds it. */
+  /** Joins the node to the cluster, or starts a new cluster if there are no members. */
   async #join(slot: Slot, child: Child): Promise<void> {
     const seeds = this.slots.flatMap((each) =>
       each.child && (each.url !== undefined || each.seeds?.length === 0) ? each.child : [],
@@ -508,7 +511,6 @@ function vacate(slot: Slot): void {
   slot.child = slot.url = slot.seeds = undefined
 }
 
-/** Returns `port` if it is free, otherwise 0 (any port). */
 async function portIfFree(port: number | undefined): Promise<number> {
   if (port === undefined) return 0
   const probe = createServer()

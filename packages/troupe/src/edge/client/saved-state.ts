@@ -5,7 +5,7 @@ import { cacheCodec, type Cached } from './mirror.ts'
 import { type EdgePlatform, within } from './platform.ts'
 import { decodeRecord, type EdgeStorage, encodeRecord } from './storage.ts'
 
-/** A client's stored records, cached in memory. Transactions run serially, and waiting changes are batched. */
+/** An edge client's stored records, cached in memory. Transactions run serially, and queued changes share one. */
 export class SavedState {
   readonly storage: EdgeStorage
   readonly cache: Map<string, Cached> = new Map()
@@ -18,7 +18,6 @@ export class SavedState {
   #batch: { readonly steps: ((ledger: Ledger) => void)[]; readonly done: Promise<void> } | undefined
   #nextCacheWrite: Promise<void> | undefined
 
-  /** Loads the records. `place` names the storage in errors. */
   static async load(
     storage: EdgeStorage,
     place: string,
@@ -50,7 +49,7 @@ export class SavedState {
     return this.#ledger as LedgerRecord
   }
 
-  /** Applies `step` to the ledger and resolves once durable. A throw fails only this step. */
+  /** Applies `step` to the ledger and resolves once it is stored. If `step` throws, the rest of its batch proceeds. */
   async change<T>(step: (ledger: Ledger) => T): Promise<T> {
     const { steps, done } = (this.#batch ??= {
       steps: [],
@@ -102,7 +101,7 @@ export class SavedState {
       : decodeRecord(cacheCodec, stored, `"cache" in ${this.#place}`)
   }
 
-  /** Decodes the ledger, unless the bytes equal this client's last write. */
+  /** Decodes the ledger, or reuses the last one written if the bytes match. */
   #readLedger(stored: Uint8Array): LedgerRecord {
     const last = this.#encoded
     if (

@@ -13,7 +13,7 @@ export interface OpenEdgeOptions {
   readonly syncIntervalMs?: number | undefined
   /** Stays offline until `connect()`. Default false. */
   readonly offline?: boolean | undefined
-  /** Receives refusals, background storage failures and errors of listeners. Default `console.error`. */
+  /** Receives nodes' refusals, background storage failures and listener errors. Default `console.error`. */
   readonly onError?: ((error: unknown) => void) | undefined
 }
 
@@ -33,14 +33,14 @@ export interface EdgeWaitOptions {
 
 /** A replica outside the cluster. It reads and updates locally, and syncs while it has a connection. */
 export interface Edge extends AsyncDisposable {
-  /** The id of this replica's counts. It changes when the storage is cleared or copied. */
+  /** The id under which this replica counts. It can change, as when the storage is cleared or copied. */
   readonly replicaId: string
   /** The current sync status. */
   readonly status: EdgeStatus
   /** Why the replica is offline or cannot sync, if known. */
   readonly error: EdgeError | undefined
   /**
-   * Returns a subscribed key's local value, including this client's stored updates. Throws NOT_SUBSCRIBED otherwise.
+   * Returns a key's local value, including this client's stored updates. Throws NOT_SUBSCRIBED without a subscription.
    */
   read<T extends Crdt, View>(key: Key<T, View>): View | undefined
   /** Changes a GCounter or PNCounter, which need not be subscribed. Resolves when the local storage has the change. */
@@ -57,7 +57,7 @@ export interface Edge extends AsyncDisposable {
     listener?: (change: { readonly name: string; readonly value: View }) => unknown,
     options?: { readonly onDeleted?: (name: string) => void },
   ): () => void
-  /** Subscribes until the local value meets a condition or includes another value, and resolves with it. */
+  /** Subscribes to a key and resolves with its local value once that satisfies or includes `threshold`. */
   whenReached<T extends Crdt, View>(
     key: Key<T, View>,
     threshold: NoInfer<View> | ((value: View) => boolean),
@@ -66,13 +66,13 @@ export interface Edge extends AsyncDisposable {
   /** Resolves when the updates and subscriptions made before this call are synced. Rejects if a node refuses one. */
   whenSynced(options?: EdgeWaitOptions): Promise<void>
   /**
-   * Calls `listener` immediately and whenever `status` or `error` changes. While offline, rapid errors are merged for
+   * Calls `listener` immediately and whenever `status` or `error` changes. While offline, error changes are delayed by
    * up to 15 s. Returns the unsubscribe function.
    */
   onStatus(listener: (status: EdgeStatus) => unknown): () => void
-  /** Returns the sum of this client's unsynced increments and decrements of a key. Never negative. */
+  /** Returns the total size of this client's unsynced updates to a key. Decrements count as positive. */
   unsynced(key: AnyKey): number
-  /** Drops the unsynced updates of a key that the cluster refuses. */
+  /** Drops a key's unsynced updates. Use it when the cluster refuses them. */
   discard(key: AnyKey): Promise<void>
   /** Connects now, without waiting for the backoff. */
   connect(): void

@@ -30,12 +30,15 @@ export class CallCause implements Cause {
   readonly message: Call
   readonly #entity: StoredEntity
   readonly #earlier: Reply | undefined
-  /** The result of `check`. Must be set before a user's call is invoked. */
+  /** The result of `check`. For a user's call, it must be set before `invoke`. */
   checked: Checked | undefined
   arrival: Cause['arrival']
   failureEndedAt: number | undefined
 
-  /** `earlier` is a receipt's reply, returned instead of running the method if the access rule allows the call. */
+  /**
+   * `earlier` is an earlier attempt's stored reply. If the access rule allows the call, it is returned without running
+   * the method.
+   */
   constructor(entity: StoredEntity, call: Call, earlier?: Reply) {
     this.#entity = entity
     this.message = call
@@ -105,7 +108,6 @@ export class CallCause implements Cause {
     }
   }
 
-  /** Runs the access rule on the current state, and then the method. */
   #invokeForUser(
     self: Self<unknown>,
     execution: Execution,
@@ -146,7 +148,8 @@ function refused(error: unknown): Checked {
 }
 
 /**
- * Rethrows a method's error, hiding nested-call codes that would blame the user's arguments or expose another schema.
+ * Rethrows a method's error. Wraps the errors of nested calls whose codes would wrongly blame the user's request or
+ * expose another entity's schema.
  */
 function rethrowNested(error: unknown): never {
   const code = error instanceof TroupeError ? error.code : undefined

@@ -8,31 +8,35 @@ import type { Recording } from '../timeline/recorder.ts'
 
 /** What starts a transaction of an entity: a call, a send, a reminder or a task's commit. */
 export interface Cause {
-  /** The method, reminder or task. */
   readonly name: string
   /** `self.callId`. The ids of nested calls are derived from it. */
   readonly callId: string
   /** Identifies the run for the crash guard. */
   readonly attemptId: string
-  /** The stored work that may repeat this run indefinitely. Nested calls' receipts are kept until it ends. */
+  /**
+   * The reminder, send or task that may repeat this run indefinitely. Receipts of nested calls are kept until it
+   * finishes.
+   */
   readonly holder: Pick<CallKey, 'holder' | 'work'> | undefined
-  /** The latest time at which a retry can make a nested call, if there is no `holder`. */
+  /** The latest time at which a retry of this run can repeat its nested calls, unless there is a `holder`. */
   readonly retriedUntil: number
   /** Whether this is a send, reminder or task, which has no waiting caller and continues a stored `trace`. */
   readonly isStoredWork: boolean
-  /** Whether the app's `setup` may be waiting for the run. */
+  /** Whether the app's `setup` may have caused this run, and so may be waiting for it. */
   readonly isSetup: boolean
   /** The message reported to observers. */
   readonly message: { readonly trace?: Trace | undefined }
-  /** The encoded `self.caller`, for the call of a user. */
+  /** The encoded `self.caller`, if a user made the call. */
   readonly user?: string | undefined
   /** Whether `callId` derives from a user-chosen id. */
   readonly isForUser?: boolean
   /** The hash of method and arguments, for a call with an idempotency key. */
   readonly fingerprint?: string | undefined
-  /** When a stored failure expired, if the call reruns after one. It distinguishes the rerun's nested call ids. */
+  /**
+   * If the call reruns after its stored failure expired, the time of that expiry. It gives the nested calls new ids.
+   */
   readonly failureEndedAt?: number | undefined
-  /** For a call, its client's deadline and hang-up flag. */
+  /** A call's client deadline, and whether the client has disconnected. */
   readonly arrival?: Pick<Arrival, 'expiresAt' | 'hasHungUp'> | undefined
   /** The running reminder, which the commit removes or reschedules. */
   readonly reminder?: Reminder
@@ -42,7 +46,7 @@ export interface Cause {
   invoke(self: Self<unknown>, execution: Execution, recording: Recording | undefined): unknown
 }
 
-/** Derives a call id from a key and the entity, because keys are unique only per entity. */
+/** Derives a globally unique call id from `key`, which is unique only within the entity. */
 export function keyedCallId({ storeId }: StoredEntity, key: string): string {
   return digest(`${storeId}\0${key}`)
 }

@@ -5,7 +5,9 @@ import type { Commit } from '../tasks/task-attempt.ts'
 import type { Recording } from '../timeline/recorder.ts'
 import { type Cause, keyedCallId, lastRunEndsAt } from './cause.ts'
 
-/** The `Cause` of a task's transaction. `task.commit` is never retried; `failed` is, under the same call id. */
+/**
+ * The `Cause` of a task's transaction. `task.commit` is never retried; the `failed` handler is, with the same call id.
+ */
 export class CommitCause implements Cause {
   readonly isStoredWork = true
   readonly isSetup = false
@@ -16,7 +18,7 @@ export class CommitCause implements Cause {
   readonly retriedUntil: number
   /** The message reported to observers: a call named after the task. */
   readonly message: Pick<Call, 'type' | 'method' | 'trace'>
-  /** The commit function's result, passed back to the task unencoded, like `thrown`. */
+  /** The commit function's result, passed back to the task unencoded. */
   result: unknown
   thrown: { readonly error: unknown } | undefined
   readonly #commit: Commit

@@ -22,7 +22,7 @@ export class ReminderCause implements Cause {
     this.reminder = this.message = reminder
     this.name = reminder.name
     this.callId = reminder.callId
-    // Identify attempts by key, not call id: a callback can crash the node after this occurrence commits.
+    // Use the reminder's key, not its call id, because a callback from an earlier occurrence may crash the node.
     this.attemptId = `reminder/${reminder.key}`
     this.holder = { holder: entity.storeId, work: reminder.callId }
   }
@@ -31,7 +31,7 @@ export class ReminderCause implements Cause {
     return this.#entity.now() + KEY_RETENTION_MS
   }
 
-  /** Whether `setup` is running. Reminders then run only for entities that it has called. */
+  /** Whether the app's `setup` is running. If so, only entities that `setup` has called run reminders. */
   get isSetup(): boolean {
     return this.#entity.owner.environment.isInSetup
   }

@@ -34,10 +34,9 @@ import type {
   StreamOptions,
 } from '../../api/data-types.ts'
 
-/** The transaction that a draft belongs to. */
 export interface DraftOwner {
   checkOpen(): void
-  /** Throws if a cluster member cannot read rows yet. */
+  /** Throws if a cluster member runs a release without collections and streams. */
   requireRows(): void
   /** Throws `error`, and fails the call even if the method catches it. */
   refuse(error: Error): never
@@ -66,7 +65,6 @@ export class DataDraft implements DataChange {
     return this.rows.size > 0 || this.streams.size > 0
   }
 
-  /** Discards all rows, after `self.delete()`. */
   clear(): void {
     this.#base = undefined
     this.rows.clear()
@@ -101,7 +99,7 @@ export class DataDraft implements DataChange {
     return last + 1
   }
 
-  /** Drops entries up to `upTo`, which is clamped so that `trim(name, seq - 100)` is always valid. */
+  /** Drops entries up to `upTo`. Out-of-range values are clamped, so `trim(name, seq - 100)` is always valid. */
   trim(name: string, upTo: number): void {
     const { trimmed, last } = this.#bounds(name)
     if (!Number.isInteger(upTo)) checkCount(upTo, 'upTo')
@@ -169,7 +167,7 @@ export class DataDraft implements DataChange {
       const { storeId, owner } = this.#entity
       const keys = [eraPrefix(base?.era as string) + path]
       const [bytes] = await this.#read(() => owner.environment.persistence.getRows(storeId, keys))
-      // Do not cache the row if this transaction has ended: another may have changed it.
+      // Throw before caching the row if this transaction has ended, because a later one may have changed the row.
       this.#owner.checkOpen()
       text = bytes === undefined ? null : textOf(bytes)
       base?.found(path, text)
@@ -229,5 +227,5 @@ function sizeOf(path: string, text = ''): number {
 
 function ignore(): void {}
 
-/** The limit on a transaction's concurrent reads. Each may return 1 MiB. */
+/** The limit on a transaction's concurrent reads, each of which may return 1 MiB. */
 const READS_MAX = 64

@@ -4,7 +4,6 @@ import type { WorkLimit } from '../work/work-limit.ts'
 import type { EntityData } from '../../record/data/entity-data.ts'
 import { isLastPage, PAGE_BYTES, PAGE_ROWS } from '../../record/data/merged-rows.ts'
 
-/** The part of a loaded entity that `eraseGarbage` needs. */
 interface Erasing {
   readonly failure: unknown
   durable(): Promise<unknown>
@@ -14,7 +13,7 @@ interface Erasing {
 
 /**
  * Erases an entity's deleted or trimmed rows, one page per write, until done or the entity is discarded. Transactions
- * cannot see these rows, so it runs alongside them.
+ * cannot see these rows, so they can run meanwhile.
  */
 export async function eraseGarbage(
   entity: Erasing,
@@ -26,7 +25,7 @@ export async function eraseGarbage(
     if (!limit.tryAcquire(type)) await new Promise<void>((resolve) => limit.wait(type, resolve))
     try {
       const { garbage } = data
-      // Wait until the rows to erase have themselves been written.
+      // Wait for pending writes, which may contain rows to erase.
       if (garbage === undefined || (await entity.durable()) !== undefined) return
       const range = { from: garbage.from, to: garbage.to, limit: PAGE_ROWS, bytesMax: PAGE_BYTES }
       const page = await entity.firstRows(range, range.limit, range.bytesMax)

@@ -41,7 +41,7 @@ export interface DataSamples {
   readonly streams?: readonly StreamSample[] | undefined
 }
 
-/** Reads the samples from the store, concurrently with calls, so they may slightly lag the state. */
+/** Reads sample rows from the store while calls continue, so the rows may slightly lag the state. */
 export async function readSamples(entity: StoredEntity): Promise<DataSamples> {
   const { definition } = entity.owner
   const era = entity.record.data?.era
@@ -88,6 +88,6 @@ function shortened(text: string): string {
 
 const SHOWN = 20
 const LENGTH_MAX = 200
-/** The row limit across all samples, so that they fit into one reply with the state. */
+/** The total row limit of all samples, so that they fit into one reply with the entity's state. */
 const ROWS_MAX = 60
 const READ_BYTES = 256 * 1024

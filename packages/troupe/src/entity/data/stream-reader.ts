@@ -1,4 +1,4 @@
-/** Reads a stream's committed entries from the store. Only a user's read contacts the entity, for its access rule. */
+/** Reads a stream's committed entries from the store. The entity is contacted only to check a user's access. */
 import type { Persistence } from '@troupe/persistence'
 import { TroupeError } from '../../errors.ts'
 import type { Environment } from '../environment.ts'
@@ -73,7 +73,7 @@ export function streamReset(label: string): TroupeError {
   return new TroupeError('STREAM_RESET', message)
 }
 
-/** Reads the record, then the rows. No snapshot is needed, because entries are immutable within an era. */
+/** Reads the entity's record, then the stream's rows. No snapshot is needed, because stored entries never change. */
 async function readStored(
   persistence: Persistence,
   storeId: string,
@@ -94,8 +94,8 @@ async function readStored(
       bytesMax: PAGE_BYTES,
     }
     const rows = await persistence.rowRange(storeId, range)
-    // A concurrent trim or deletion can remove rows. Without `after`, start at the oldest remaining row. Otherwise
-    // retry, and the record reveals the cause.
+    // A concurrent trim or deletion can remove rows. Without `request.after`, start at the oldest remaining row.
+    // Otherwise the next attempt rereads the record and reports the trim or deletion.
     const [first] = rows
     const after = request.after === undefined && first ? seqOf(first.key) - 1 : window.after
     const gap = rows.findIndex(({ key }, i) => seqOf(key) !== after + 1 + i)
@@ -107,7 +107,7 @@ async function readStored(
   throw new TroupeError('STREAM_TRIMMED', message)
 }
 
-/** Reads the data summary from the start of the record, or the whole record if necessary. */
+/** Reads an entity's `DataSummary`, fetching only the first bytes of its record if they suffice. */
 async function readSummary(persistence: Persistence, id: string): Promise<DataSummary | undefined> {
   const head = (await persistence.peek(id, HEAD_BYTES)).state
   const known = head ? readable(id, () => dataIn(head)) : {}

@@ -1,6 +1,9 @@
 import { invalidCursor } from '../../client/find-client.ts'
 
-/** Encodes and validates one query's cursors: the position after the prefix, plus a checksum of query and position. */
+/**
+ * Encodes and validates one `find` query's cursors. A cursor is an index position without the query's prefix, plus a
+ * checksum.
+ */
 export class Cursors {
   readonly #prefix: string
   readonly #seed: number
@@ -15,7 +18,6 @@ export class Cursors {
     return rest + (fnv(rest, this.#seed) >>> 0).toString(16).padStart(CHECKSUM_DIGITS, '0')
   }
 
-  /** Decodes a cursor, or throws INVALID_CURSOR. */
   positionOf(cursor: string): string {
     const position = this.#prefix + cursor.slice(0, -CHECKSUM_DIGITS)
     if (position.length > POSITION_DIGITS_MAX || this.of(position) !== cursor) throw invalidCursor()
@@ -23,7 +25,7 @@ export class Cursors {
   }
 }
 
-/** Computes an FNV-1a hash. That suffices, because a forged cursor stays within its own query. */
+/** Computes an FNV-1a hash. A weak hash suffices, because a forged cursor cannot reach outside its query's range. */
 function fnv(text: string, seed: number): number {
   let hash = seed
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
@@ -31,5 +33,5 @@ function fnv(text: string, seed: number): number {
 }
 
 const CHECKSUM_DIGITS = 8
-/** The longest key plus id that a store accepts, in hexadecimal digits. */
+/** The longest index key plus entity id that a store accepts, in hexadecimal digits. */
 const POSITION_DIGITS_MAX = 2 * (900 + 1_024)

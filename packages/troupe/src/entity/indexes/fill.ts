@@ -4,7 +4,7 @@ import { unqualified } from '../../record/record.ts'
 export type FillStep =
   | { readonly type: 'Scan'; readonly after: string }
   | { readonly type: 'Visit'; readonly ids: readonly string[] }
-  /** Ends the round. No `problem` means that the index is complete. */
+  /** Ends the round. The index is complete if `problem` is undefined. */
   | { readonly type: 'Finish'; readonly problem: string | undefined }
   | { readonly type: 'Wait' }
 
@@ -17,7 +17,7 @@ export class Fill {
   /** The scan's cursor, or undefined after the last page. */
   #after: string | undefined = ''
   #toVisit: readonly string[] = []
-  /** Why the last visit failed, by id. */
+  /** Why each entity could not be indexed, by id. */
   readonly #failed = new Map<string, string>()
   #isReported = false
   #retries = 0
@@ -27,7 +27,7 @@ export class Fill {
     this.round = round
   }
 
-  /** Returns the next step, and repeats it until its result is reported. */
+  /** Returns the next step. The same step is returned until its result is recorded. */
   next(now: number): FillStep {
     if (this.#isReported && now >= this.#retryAt) {
       this.#isReported = false
@@ -44,7 +44,6 @@ export class Fill {
     this.#after = next
   }
 
-  /** Records a `Visit` step's result. `failures` maps ids to reasons. */
   visited(failures: ReadonlyMap<string, string>): void {
     for (const id of this.#toVisit) this.#failed.delete(id)
     for (const [id, reason] of failures) this.#failed.set(id, reason.slice(0, REASON_LENGTH_MAX))

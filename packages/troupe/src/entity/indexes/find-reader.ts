@@ -43,7 +43,8 @@ export async function readFindPage(
       let size = hit.bytes.length
       let state =
         hit.version === definition.version ? definition.defaults.fill(plainStateOf(hit)) : undefined
-      // A later release shares the index through `indexVersion`, so the entry is valid but the state is unreadable.
+      // A later release wrote this state. Its index entry is valid under the same `indexVersion`, but the state is
+      // unreadable here.
       const isTooNew = hit.version > definition.version
       if (state === undefined && !isTooNew) {
         const encoded = await currentState(environment, definition, hit)

@@ -8,7 +8,6 @@ import { unqualified } from '../../record/record.ts'
 import { storedName } from '../../record/index-entries.ts'
 import { Fill } from './fill.ts'
 
-/** What a node knows about one of its indexes. */
 export interface IndexState {
   readonly type: string
   readonly name: string
@@ -16,23 +15,22 @@ export interface IndexState {
   readonly index: string
   /** Why `find` rejects, or undefined if the index is complete. */
   problem: string | undefined
-  /** The number of entities that this node has had indexed. */
+  /** The number of entities indexed at this node's request. */
   filled: number
   fill?: Fill | undefined
   beginsAt: number
   waiting?: Promise<void> | undefined
-  /** Whether a wait has timed out since the index was last complete. */
+  /** Whether a `find` has timed out waiting for the index since it was last complete. */
   isLate: boolean
 }
 
 /**
- * Monitors the app's indexes and, on the cluster's leader, adds missing entities. The store decides completeness, so a
- * duplicate filler or an overlooked member only wastes work.
+ * Monitors the app's indexes and, on the cluster's leader, adds missing entities. The store decides when an index is
+ * complete, so a second leader or a stale member list only wastes work.
  */
 export class IndexFiller {
   readonly #environment: Environment
   readonly #log: SparingLog
-  /** The indexes by stored name. */
   readonly indexes: Map<string, IndexState> = new Map()
 
   constructor(environment: Environment, definitions: Iterable<Definition>) {
@@ -121,7 +119,7 @@ export class IndexFiller {
     const { timers } = this.#environment
     const { index } = state
     const deadline = timers.elapsed() + WAIT_MS
-    // Shortcut: complete a small index with no missing entities here, without the leader.
+    // If a one-page scan finds no entity missing, mark the index complete without waiting for the leader.
     const isWhole = async (): Promise<boolean> => {
       const { ids, next } = await this.#store.missing(index, '', PAGE)
       return ids.length === 0 && next === undefined
@@ -258,7 +256,8 @@ const POLL_MS = 1_000
 const WAIT_MS = 5_000
 const VISIT_MS = 10_000
 /**
- * A fill visit's timeout. It outlasts a failover, because timed-out visits stay buffered and would load extra entities.
+ * The timeout for indexing one entity. It outlasts a failover, because timed-out requests stay buffered and would load
+ * extra entities.
  */
 const FILL_VISIT_MS = 60_000
 const VISITS_MAX = 64

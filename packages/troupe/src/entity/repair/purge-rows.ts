@@ -4,9 +4,9 @@ import { encodeRecord, qualified, rowsOf } from '../../record/record.ts'
 import type { Owner } from '../stored-entity.ts'
 
 /**
- * Erases an entity's collections and streams in pages, so that no write is too large. The first write empties the
- * record, so an interrupted purge leaves a deleted entity that erases the rest itself. Returns the revision for the
- * final write, which removes the record and the last page.
+ * Erases an entity's collections and streams in pages, so that no write is too large. The first write marks the entity
+ * as deleted, so it erases the rest itself if the purge is interrupted. Returns the revision for the caller's final
+ * write, which removes the record and the last page.
  */
 export async function purgeRows(
   { environment, definition, id: name, epoch }: Owner,
@@ -39,7 +39,7 @@ export async function purgeRows(
       expiresAt: Math.floor(timers.now()),
       rows: ranges.map((each) => ({ type: 'DeleteRange', ...each })),
     })
-    // Stop here: the final write will fail likewise and report it.
+    // Stop here. The caller's final write will also fail, and report the failure.
     if (outcome.type !== 'Written') return revision
     from = to
   }

@@ -1,6 +1,6 @@
 /**
- * Runs a repair on the entity's node. It edits the store directly, so it needs neither a loadable state nor a mailbox
- * turn. The actor pauses meanwhile, and then reloads the entity.
+ * Runs an operator's repair on the entity's node. It edits the store directly, so it works even if the state is
+ * unreadable or the mailbox is stuck. The actor pauses meanwhile, and then reloads the entity.
  */
 import type { Peeked, Row, Write } from '@troupe/persistence'
 import { toFailure } from '../../record/failure.ts'
@@ -68,8 +68,8 @@ export async function repairEntity(
 }
 
 /**
- * Discards the loaded entity, after a grace period for a running method. Returns a failure if `Retry` would interrupt
- * it.
+ * Discards the loaded entity, after a grace period for a running method. If the method is still running, a `Retry`
+ * repair fails instead.
  */
 async function setAside(entity: StoredEntity, { action }: Repair): Promise<Reply | undefined> {
   const { timers } = entity.owner.environment
@@ -120,9 +120,9 @@ async function edit(
   )
   if (edited === undefined) return undefined
   const { record, rows, work } = edited
-  // Log before the write, whose outcome may stay unknown.
+  // Log before the write, because the store may apply it without confirming.
   if (action === 'Drop') logOf(owner).warn({ workId, work }, 'stored work dropped by an operator')
-  // Waking corrects the due and expiry times. Wake a stateless entity now, so that it removes itself.
+  // Only a loaded entity computes exact due and expiry times. Make a stateless one due now, so that it removes itself.
   const dueAt = record.state === undefined ? now : edited.dueAt
   const hasReceipts = (record.hasReceipts ?? record.receiptRows) !== undefined
   const ownTags = tags.filter((tag) => tag !== DUE_TAG)

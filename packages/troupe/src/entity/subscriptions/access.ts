@@ -1,4 +1,4 @@
-/** Checks of a user's request that precede the access rule. */
+/** Checks that run on a user's request before its access rule. */
 import type { Definition } from '../../api/entity.ts'
 import { TroupeError } from '../../errors.ts'
 import { encode } from '../../values.ts'
@@ -14,7 +14,8 @@ export function encodeUser(user: User): string {
 }
 
 /**
- * Throws FORBIDDEN unless `name` is listed under `access`, and INVALID_ARGUMENTS for encoded `args` without a schema.
+ * Throws FORBIDDEN unless `name` is listed under `access`. Throws INVALID_ARGUMENTS if it gets arguments but has no
+ * schema.
  */
 export function checkListed(definition: Definition | undefined, name: string, args: string): void {
   if (definition?.access.has(name) !== true) throw forbidden(name)

@@ -10,7 +10,9 @@ import {
 } from '../../record/feed-protocol.ts'
 import { RecentEntries } from './recent-entries.ts'
 
-/** The entity's side of a feed, which carries one node's subscriptions. Tracks sent and pending updates. Pure. */
+/**
+ * The entity's side of a feed: the channel for one node's subscriptions to it. Tracks sent and pending updates. Pure.
+ */
 export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | 'args'>> {
   readonly id: number
   readonly replyTo: FeedRequest['replyTo']
@@ -19,7 +21,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
   #seen = 0
   #sent = 0
   #acked = 0
-  /** The number of the last update with content. */
+  /** The number of the last non-empty update, which must be acknowledged before the next. */
   #awaited = 0
   #owesReply = false
   #ended: [number, Failure][] = []
@@ -35,12 +37,13 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
     this.replyTo = replyTo
   }
 
-  /** The streams that have followers. */
   get streams(): Iterable<string> {
     return this.#streams.keys()
   }
 
-  /** Accepts the node's next request and renews the feed. Returns false if a request was lost. */
+  /**
+   * Accepts the subscribing node's next request and extends the feed's expiry. Returns false if it is out of sequence.
+   */
   receive({ number, ack, wantsReply }: FeedRequest, now: number): boolean {
     if (number !== this.#seen + 1) return false
     this.#seen = number
@@ -75,7 +78,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
     this.#stale.add(member)
   }
 
-  /** Buffers newly durable stream `entries`, which finish at `end`. */
+  /** Buffers newly durable stream `entries`. `end` is the stream's position after them. */
   appended(name: string, entries: readonly string[], end: StreamEnd): void {
     const stream = this.#streams.get(name) as Followed
     if (stream.recentEnd?.era !== end.era) stream.recent.clear()
@@ -96,12 +99,13 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
   }
 
   #news(source: Source<Member> | undefined): Partial<News> | undefined {
-    // Send revocations first, because the node shares new stream entries among all its followers.
+    // Report ended subscriptions first, or the node would share new stream entries with followers whose access was
+    // revoked.
     if (source !== undefined && this.#ended.length === 0) {
       const admitted = this.#admitted.splice(0, ADMITTED_MAX)
       const room = { bytes: UPDATE_BYTES }
       const results = this.#admitted.length > 0 ? [] : this.#takeResults(source, room)
-      // Resend the streams' ends, so that new followers start from current ones.
+      // Resend each stream's end position, so that new followers start from the current one.
       if (admitted.length > 0) for (const stream of this.#streams.values()) stream.sent = undefined
       const tails = this.#takeTails(source, room)
       if (admitted.length + results.length + tails.length > 0) return { admitted, results, tails }
@@ -125,7 +129,7 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | '
     const queries = new Set<string>()
     let [count, isFull] = [0, false]
     for (const member of this.#stale) {
-      // A full update still accepts watchers that share its results, to avoid resending those.
+      // A full update still takes watchers of queries already in it, so that their results are sent only once.
       if (isFull && !queries.has(member.name + member.args)) continue
       const outcome = source.evaluate(member)
       if (outcome === undefined) continue
@@ -197,6 +201,6 @@ interface Room {
 }
 
 const UPDATE_BYTES = 512 * 1024
-/** The admissions per update, limited so that their numbers fit beside a 1 MiB result. */
+/** The limit on new subscribers confirmed per update, so that their ids fit beside a 1 MiB result. */
 const ADMITTED_MAX = 5_000
 const SHARING_MAX = 8_000

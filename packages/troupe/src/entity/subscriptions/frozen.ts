@@ -1,6 +1,6 @@
 import { decode } from '../../values.ts'
 
-/** An encoded value that many readers share. It is decoded once, and a change to it throws. */
+/** An encoded value that many readers share. It is decoded once and frozen, unless it contains binary data. */
 export class Frozen {
   readonly text: string
   /** The decoded value's approximate memory, or 0 if none is cached. */

@@ -15,9 +15,8 @@ import { TICK_MS, type Ticked, type Update } from '../../record/feed-protocol.ts
 import { Follower, type LocalSubscription, Watcher } from './subscriptions.ts'
 import { type Outgoing, Upstream } from './upstream.ts'
 
-/** Connects this node's subscriptions to their entities, and runs the shared timer for subscriptions and publishers. */
+/** Connects this node's subscriptions to their entities, and runs one timer for all subscriptions and publishers. */
 export class Hub {
-  /** The number of open subscriptions of this node's clients. */
   subscriptions = 0
   readonly #environment: Environment
   readonly #upstreams = new Map<string, Upstream>()

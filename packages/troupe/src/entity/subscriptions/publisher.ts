@@ -17,9 +17,7 @@ import type { Evaluation, Use } from './reader.ts'
 import type { User } from '../../api/live-types.ts'
 import type { Committed } from '../../record/loaded-record.ts'
 
-/** The actor whose changes are published. */
 export interface Publishing extends Owner {
-  /** The entity, or undefined if it is not loaded. */
   readonly loaded: StoredEntity | undefined
   readonly holding: { readonly bytes: number }
   load(): Promise<StoredEntity>
@@ -42,15 +40,16 @@ export class Publisher {
   readonly #joining = new Set<Member>()
   readonly #admitted = new Set<Member>()
   #size = 0
-  /** This entity's contribution to the node's `subscribedBytes`. */
   #subscribedBytes = 0
-  /** The entity size that the memory budget last accepted. Kept after a lost feed, whose subscribers return. */
+  /**
+   * The entity size that the memory budget last accepted. Kept when a node's connection is lost, because its
+   * subscribers return.
+   */
   #grantedBytes = 0
-  /** The subscriptions' memory by user id. */
   readonly #userSizes = new Map<string, number>()
   #published: Committed | undefined
   #presence = 0
-  /** The state against which access rules were last checked, until it is published. */
+  /** The state against which access rules were last checked. Cleared at the next publication. */
   #checked: { readonly state: string | undefined } | undefined
   #isFlushing = false
   #loadAt = 0
@@ -92,7 +91,7 @@ export class Publisher {
       this.#tell(feed, LOST)
       this.flushSoon()
     }
-    // Retry a flush that found the entity failed or the node fenced.
+    // Retry publishing if the entity had failed or the node had lost its lease.
     if (
       this.#joining.size > 0 ||
       this.#published === undefined ||
@@ -102,13 +101,12 @@ export class Publisher {
     return this.hasFeeds
   }
 
-  /** Rechecks access after each transaction, so that a later one in the same write cannot hide a revocation. */
+  /** Rechecks access after each state change, so that a later change in the same write cannot hide a revocation. */
   changed(entity: StoredEntity): void {
     this.#checked = { state: entity.record.state }
     for (const member of this.#admitted) this.#checkAhead(entity, member)
   }
 
-  /** Publishes a successful write and its new stream entries. */
   written(committed: Committed, rows: Changes | undefined): void {
     const entries = new Map<string, string[]>()
     for (const feed of this.#feeds.values()) {
@@ -127,7 +125,7 @@ export class Publisher {
     void detached(() => Promise.resolve().then(() => this.#flush()))
   }
 
-  /** Ends all feeds, so that their nodes resubscribe at the next owner. */
+  /** Ends all subscriptions, so that their nodes resubscribe at the entity's next owner. */
   stop(): void {
     for (const [node, feed] of this.#feeds) {
       this.#drop(node)
@@ -186,7 +184,7 @@ export class Publisher {
   }
 
   #sourceOf(committed: Committed): Source<Member> {
-    // Share evaluations among watchers, up to a limit, because arguments may differ and results may be large.
+    // Share query results among watchers. The cache is limited, because there may be many distinct, large results.
     const shared = new Map<string, Evaluation>()
     return {
       endOf: (stream) => endOf(committed, stream),
@@ -245,7 +243,7 @@ export class Publisher {
     this.#admitted.add(member)
     member.feed.admit(member)
     if (member.user !== undefined) reader.presence.add(member, member.user.value as User)
-    // Unwritten changes have not been checked against this member's access.
+    // The new subscriber's access has not been checked against changes that are not yet durable.
     this.#checked = undefined
     if (entity.record.state !== committed.state) this.#checkAhead(entity, member)
   }
@@ -269,7 +267,7 @@ export class Publisher {
     }
     member.status = 'Validating'
     const blame = member.isRetry ? environment.guard.blame(member) : undefined
-    // Clear the flag: queries and rules are synchronous, so the crash guard need not track callbacks.
+    // Clear `isRetry`, which makes the crash guard track async callbacks. Queries and access rules are synchronous.
     Object.assign(member, { isRetry: false })
     const pending =
       blame === undefined
@@ -283,7 +281,9 @@ export class Publisher {
     )
   }
 
-  /** Checks access against the unwritten state. A revocation takes effect only once it is durable. */
+  /**
+   * Checks access against the state that is not yet durable. A denial ends the subscription once that state is stored.
+   */
   #checkAhead(entity: StoredEntity, member: Member): void {
     if (member.status !== 'Admitted' || this.#host.reader.allows(member, entity.record.state))
       return
@@ -331,7 +331,7 @@ export class Publisher {
       this.#loadAt =
         timers.elapsed() +
         (failure ? backoffMs(this.#loadFailures, system.platform.random.next()) : 0)
-      // Fail only new subscribers. Resuming ones wait, because a deploy in progress may be the cause.
+      // Fail only new subscriptions. Resumed ones wait, because a rolling deploy may have caused the load failure.
       if (failure?.type === 'Failure')
         for (const member of this.#joining) if (!member.isRetry) this.#remove(member, failure)
       this.flushSoon()
@@ -364,5 +364,5 @@ const SHARED_MAX = 64
 const MEMBER_BYTES = 600
 /** The memory limit of an entity's subscriptions: about 100,000 with short arguments. */
 const MEMBERS_BYTES_MAX = 64 * 1024 * 1024
-/** One user's share of that limit, so that no user can crowd out the others. */
+/** The memory limit of one user's subscriptions to an entity, so that no user can crowd out others. */
 const USER_BYTES_MAX = 1024 * 1024

@@ -39,7 +39,7 @@ export function serveQuery(entity: StoredEntity, call: Call): Reply | Promise<Re
     const { committed, failure } = entity
     if (failure !== undefined) return failure
     if (committed === undefined) return entity.durable().then(() => answer(values))
-    // Without a node lease, the state may be stale: a successor may have completed calls.
+    // Without a node lease, the state may be stale, because a new owner may have changed it.
     if (environment.cluster.isFenced) return busy('the node has no lease')
     const use: Use = { ...execution, values }
     if (!reader.allows(use, committed.state)) return toFailure(forbidden(use.name))

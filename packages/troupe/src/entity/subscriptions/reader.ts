@@ -32,11 +32,13 @@ export interface Evaluation {
   readonly readsWatchers: boolean
 }
 
-/** Runs the queries and access rules of one entity. `state` is encoded, and undefined if none is stored. */
+/**
+ * Runs one entity's queries and access rules. Its `state` parameters are encoded, or undefined if no state is stored.
+ */
 export class Reader implements Holder {
   readonly presence: Presence = new Presence()
   readonly #owner: Owner
-  /** The two latest decoded states, typically the durable and the unwritten one. */
+  /** The two most recently decoded states, typically the durable one and the one awaiting a write. */
   #views: readonly Frozen[] = []
   readonly #holding = new Holding(this)
 
@@ -44,7 +46,6 @@ export class Reader implements Holder {
     this.#owner = owner
   }
 
-  /** Drops the decoded states. */
   release(): true {
     this.#owner.environment.memory.free(this.#holding)
     this.#views = []
@@ -61,7 +62,10 @@ export class Reader implements Holder {
     return environment.guard.run(use, () => validate(schemas, values, label))
   }
 
-  /** Decodes and validates arguments. An asynchronous schema gives a promise, which rejects after `methodTimeout`. */
+  /**
+   * Decodes and validates arguments. For an asynchronous schema, returns a promise that rejects if `methodTimeout`
+   * passes first.
+   */
   validateInTime(
     use: Omit<Use, 'values'>,
     args: string,
@@ -120,7 +124,7 @@ export class Reader implements Holder {
     try {
       result = guard.run(use, () => code(self as never, ...use.values))
     } finally {
-      // Count the older view's text too, because nothing else holds it.
+      // Count the older state's encoded text too, because only this cache keeps it in memory.
       const [newer, older] = this.#views
       const bytes = (newer?.bytes ?? 0) + (older ? older.bytes + older.text.length : 0)
       memory.use(this.#holding, 'Cache', bytes)

@@ -16,14 +16,13 @@ export class RecentEntries {
     if (dropped > 0) this.#entries = this.#entries.slice(dropped)
   }
 
-  /** Returns the entries following `after`, or none if the first has been evicted. */
+  /** Returns the entries after sequence number `after`, or none if any of them was evicted. */
   since(after: number): readonly string[] {
     const count = this.#last - after
     if (count === this.#entries.length) return this.#entries
     return count > 0 && count < this.#entries.length ? this.#entries.slice(-count) : []
   }
 
-  /** Removes and returns all entries. */
   clear(): readonly string[] {
     const entries = this.#entries
     this.#entries = []

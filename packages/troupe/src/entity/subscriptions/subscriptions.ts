@@ -1,4 +1,4 @@
-/** The subscriptions of this node's clients. Each buffers at most one result, and no stream entries. */
+/** A subscription of one of this node's clients. It buffers at most one result, and no stream entries. */
 import { TroupeError } from '../../errors.ts'
 import { CALL_TIMEOUT_MS } from '../../client/handles.ts'
 import { fillEntry, windowOf } from '../../record/data/layout.ts'
@@ -104,7 +104,7 @@ export class Follower extends LocalSubscription {
   readonly #environment: Environment
   readonly #upstream: Upstream
   readonly #request: FollowRequest
-  /** The entries still to read. After the first event, only `after` is set. */
+  /** Selects the entries still to read. After the first event, only `after` is set. */
   #options: StreamOptions
   #era: string | undefined
   #hasPosition = false
@@ -150,7 +150,7 @@ export class Follower extends LocalSubscription {
     const page = { type, id, name, as, ...this.#options, before: end.last + 1, era: end.era }
     try {
       const { after, entries } = await readEntries(this.#environment, page)
-      // A trim removed all selected entries, so wait for the update that reports it.
+      // A trim removed all selected entries, so wait for the entity's update about that trim.
       if (entries.length === 0 && this.#options.after === undefined) return undefined
       if (entries.length > 0) this.notify()
       return this.#eventOf(end.era, after, entries)

@@ -10,12 +10,11 @@ import {
 } from '../../record/feed-protocol.ts'
 import { RecentEntries } from './recent-entries.ts'
 
-/** One subscription of a client of this node. */
 export interface Listener {
   readonly subscriber: Subscriber
-  /** Whether the entity has accepted this subscription on the current feed. */
+  /** Whether the entity has accepted this subscription since the last reconnect. */
   isAdmitted: boolean
-  /** Reports an admission, a stream change, or a watch's new `value`. */
+  /** Signals that the subscription was accepted, its stream changed, or its query has a new `value`. */
   notify(value?: string): void
   end(failure: Failure): void
 }
@@ -28,7 +27,7 @@ export interface StreamTail {
 
 export type Outgoing = Omit<FeedRequest, 'type' | 'node' | 'replyTo'>
 
-/** A node's side of a feed, which carries all its subscriptions to one entity. Pure. */
+/** A node's side of a feed: the channel for all its subscriptions to one entity. Pure. */
 export class Upstream {
   readonly listeners: Map<number, Listener> = new Map()
   readonly tails: Map<string, StreamTail> = new Map()
@@ -42,7 +41,7 @@ export class Upstream {
   #replyBy: number | undefined
   #renewAt = 0
   #startedAt = -Infinity
-  /** The listeners already sent in a request, which are resent as retries. */
+  /** The listeners already sent to the entity. After a reconnect, they are resent with `isRetry`. */
   readonly #resumed = new WeakSet<Listener>()
   #adding = new Set<Listener>()
   #removing: number[] = []
@@ -62,7 +61,7 @@ export class Upstream {
     if (this.listeners.delete(number) && !this.#adding.delete(listener)) this.#removing.push(number)
   }
 
-  /** Applies an update of the current feed, or restarts the feed after a gap. */
+  /** Applies an update from the entity, or resubscribes everything if one was missed. */
   receive(update: Update, now: number): void {
     if (update.number !== this.#received + 1) return this.#restart()
     const { ended = [], admitted = [], results = [], tails = [] } = update
@@ -104,7 +103,6 @@ export class Upstream {
       if (changedAt + RECENT_MS <= now) recent.clear()
   }
 
-  /** Returns the request to send now, if any. */
   request(now: number): Outgoing | undefined {
     const isFirst = this.#sent === 0
     if (this.#replyBy !== undefined || (isFirst && now < this.#startedAt + TICK_MS))

@@ -12,7 +12,9 @@ export type Applied =
   | { readonly type: 'Threw'; readonly error: unknown }
   | { readonly type: 'Ended'; readonly reason: string }
 
-/** Runs the commit function. Resolves with a callback that applies its changes, unless the attempt has ended. */
+/**
+ * Runs a task's commit function. Resolves with a callback that applies its changes, unless the task attempt has ended.
+ */
 export async function runCommit(commit: Commit): Promise<() => Applied> {
   const { attempt } = commit
   const { entity, execution } = attempt

@@ -14,7 +14,7 @@ import type { Recording } from '../timeline/recorder.ts'
 import type { CheckedTask } from '../../api/task-definition.ts'
 import type { StoredTask } from '../../record/work/stored-task.ts'
 
-/** One call of `task.commit`, or the transaction of `failed`. */
+/** One call of `task.commit`, or of a task's `failed` handler. */
 export interface Commit {
   readonly attempt: TaskAttempt
   readonly number: number
@@ -25,24 +25,22 @@ export interface Commit {
   readonly reject: (error: unknown) => void
 }
 
-/** The callbacks from an attempt to its `TaskDriver`. */
 export interface Supervisor {
   enqueue(commit: Commit): void
   fail(attempt: TaskAttempt, error: unknown): void
 }
 
-/** One attempt of a task, and the `task` that its code sees. */
+/** One attempt of a task. Builds the `task` object passed to its code. */
 export class TaskAttempt {
   readonly entity: StoredEntity
   readonly task: StoredTask
   readonly definition: CheckedTask
   readonly execution: Execution
-  /** Whether this attempt runs `failed` instead of `run`. */
+  /** Whether this attempt runs the task's `failed` handler instead of `run`. */
   readonly isFinal: boolean
   readonly recording: Recording | undefined
-  /** The number of queued or running commits. */
   pending = 0
-  /** How `run` settled. It takes effect after the pending commits. */
+  /** How the task's `run` function settled. It takes effect after the pending commits. */
   outcome: 'Returned' | { readonly error: unknown } | undefined
   readonly #supervisor: Supervisor
   readonly #abort = new AbortController()
@@ -87,7 +85,7 @@ export class TaskAttempt {
     return new TroupeError('CALL_ENDED', message)
   }
 
-  /** Calls `run` with this encoded state. */
+  /** Calls the task's `run` function with this encoded entity state. */
   async run(state: string): Promise<void> {
     const { definition, environment, self } = this.entity.owner
     const task = this.#task(state)
@@ -118,7 +116,8 @@ export class TaskAttempt {
         if (typeof change !== 'function')
           throw new TroupeError('INVALID_ARGUMENTS', 'task.commit takes a function: (self) => …')
         if (this.pending >= PENDING_MAX && !this.hasEnded) {
-          // Fail the whole attempt: rejecting only this commit would leave a gap among unawaited ones.
+          // Fail the whole attempt, because rejecting only this commit would let later, unawaited commits apply without
+          // it.
           const message = `task ${this.task.name} of ${entity.storeId} has more than ${PENDING_MAX} commits waiting; await task.commit`
           this.#supervisor.fail(this, new TroupeError('MAILBOX_FULL', message))
         }
@@ -184,7 +183,7 @@ export class TaskAttempt {
     const { caller } = this.entity.owner.environment
     const request = caller.prepare(type, id, method, args, options)
     request.signal?.throwIfAborted()
-    // Tasks are retried indefinitely, so keep their idempotency keys until the run ends.
+    // A task may be retried indefinitely, so keep its calls' idempotency keys until the task finishes.
     const key = request.key && {
       ...request.key,
       holder: this.entity.storeId,
@@ -212,13 +211,14 @@ export class TaskAttempt {
   }
 
   /**
-   * Detects a loop that keeps retrying after the attempt ended. Immediate rejections would let it block the event loop.
+   * Detects task code that keeps retrying after its attempt ended. Rejecting at once would let that loop block the
+   * event loop.
    */
   #isInsisting(): boolean {
     return this.#isClosed && ++this.#refusals > PROMPT_REFUSALS
   }
 
-  /** Rejects after a delay, or never once the node has stopped, which ends a retry loop. */
+  /** Rejects after a delay. Once the node has stopped it never settles, which halts the task's retry loop. */
   #refuseSlowly(): Promise<never> {
     const { timers } = this.entity.owner.environment
     return new Promise((_, reject) => void timers.after(REFUSAL_MS, () => reject(this.refusal)))
@@ -227,9 +227,9 @@ export class TaskAttempt {
 
 /** Identifies a task run to the crash guard, across all its attempts. */
 export function executionOf({ storeId }: StoredEntity, task: StoredTask): Execution {
-  // Identify by key, not run id: a callback can crash the node after a successor run has started.
+  // Use the task's key, not its run id, because a callback from an earlier run may crash the node.
   const attemptId = `task/${task.key}`
-  // Track a repeatedly crashing run for longer, because it may crash late in an attempt.
+  // Have the crash guard track a repeatedly crashing task for longer, because it may crash late in an attempt.
   const isLong = (task.crashes ?? 0) >= 2
   return { entity: storeId, name: task.name, attemptId, isRetry: false, isLong }
 }

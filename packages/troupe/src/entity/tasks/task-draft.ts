@@ -24,7 +24,7 @@ export class TaskDraft {
     return [...this.changes.values()].some((runs) => [...runs.values()].some(Boolean))
   }
 
-  /** The tasks whose runs must be read before the commit, or undefined if none. */
+  /** The names of tasks whose stored runs must be read before the commit, or undefined if none. */
   get unread(): readonly string[] | undefined {
     const lanes = this.#entity.record.tasks?.lanes
     const unread = [...this.changes].filter(([name, runs]) => lanes?.get(name)?.runs.mustRead(runs))

@@ -27,34 +27,31 @@ import { STOP_GRACE_MS } from './task-runs.ts'
 import type { TaskSlots } from './task-slots.ts'
 import type { Lane, Tasks } from '../../record/work/tasks.ts'
 
-/** The actor whose tasks are driven. */
 export interface TaskHost extends Worker {
   /** Runs the reminders that were due at `arrivedAt`. Returns false if the node is leaving. */
   runReminders(entity: StoredEntity, arrivedAt: number): Promise<boolean>
 }
 
 /**
- * Runs one entity's tasks outside its mailbox. Only their commits go through it.
+ * Runs one entity's tasks outside its mailbox. Only their commits go through the mailbox.
  *
- * An attempt is stored before it runs, and belongs to one `StoredEntity`. It ends when a transaction replaces its run
- * or that object is discarded, so no commit follows a cancellation or an unconfirmed write.
+ * An attempt is stored before it runs. It ends when a transaction cancels or replaces its run, or its `StoredEntity` is
+ * discarded, so no commit follows a cancellation or an unconfirmed write.
  */
 export class TaskDriver implements Supervisor {
   readonly #actor: TaskHost
   readonly #attempts = new Map<StoredTask, TaskAttempt>()
   /** For each lane (one task's runs) waiting for a task slot, a function that cancels the wait. */
   readonly #waits = new Map<Lane, () => void>()
-  /** Each lane's pending store read, during which it starts no task. */
+  /** Each task's pending store read, during which none of its runs start. */
   readonly #busy = new Map<Lane, Promise<void>>()
-  /** Runs suspected of a crash for which the crash guard has no new incident. */
+  /** Task runs suspected of crashing a node, for which the crash guard found no new evidence. */
   readonly #cleared = new WeakSet<StoredTask>()
-  /** The store's rejections of commits, by task id. Each counts as a failure after the reload. */
+  /** Commits that the store refused, by task id. Each counts as a task failure once the entity has reloaded. */
   readonly #refused = new Map<string, Failure>()
   #commits: Commit[] = []
-  /** The attempt whose commit is running. */
   #committing: TaskAttempt | undefined
   #hasTurn = false
-  /** The most recently loaded entity. */
   #entity: StoredEntity | undefined
   #timerAt = Infinity
   #cancelTimer: (() => void) | undefined
@@ -64,7 +61,6 @@ export class TaskDriver implements Supervisor {
     this.#actor = actor
   }
 
-  /** Whether the entity has to stay active. */
   get hasWork(): boolean {
     return this.#attempts.size + this.#waits.size + this.#busy.size > 0
   }
@@ -86,7 +82,6 @@ export class TaskDriver implements Supervisor {
     this.#setTimer(Math.min(renewAt > now ? renewAt : Infinity, dueAt > now ? dueAt : Infinity))
   }
 
-  /** Waits for the pending store reads to be processed. */
   reads(): Promise<unknown> {
     return Promise.all(this.#busy.values())
   }
@@ -96,7 +91,6 @@ export class TaskDriver implements Supervisor {
     this.#askForTurn()
   }
 
-  /** Runs the next queued commit. */
   async turn(): Promise<void> {
     try {
       const [commit] = this.#commits
@@ -170,7 +164,7 @@ export class TaskDriver implements Supervisor {
     )
   }
 
-  /** Starts a lane's due runs until one must wait. `isReserved` means that it already holds a task slot. */
+  /** Starts a task's due runs until one must wait. `isReserved` means that the caller has reserved a task slot. */
   #advance(entity: StoredEntity, lane: Lane, isReserved: boolean): void {
     const { environment, definition } = this.#actor
     const slots = environment.taskSlots.get(definition.name)?.get(lane.name) as TaskSlots
@@ -211,7 +205,7 @@ export class TaskDriver implements Supervisor {
 
   async #read(entity: StoredEntity, lane: Lane, page: Page): Promise<void> {
     await entity.readTaskPage(lane, page)
-    // The record's due time proved stale, so rewrite it.
+    // No run was due after all, so write the entity to correct its stored due time.
     if (lane.dueAt > entity.now()) entity.changed()
   }
 
@@ -284,7 +278,7 @@ export class TaskDriver implements Supervisor {
       lane.isWaiting = false
       this.#waits.delete(lane)
     }
-    // Defer the grant, because slots are freed inside another entity's code.
+    // Use the slot in a microtask, because it is granted from inside another entity's code.
     const grant = (): void =>
       void detached(async () => {
         await Promise.resolve()
@@ -316,7 +310,7 @@ export class TaskDriver implements Supervisor {
     void detached(async () => {
       const returned = environment.taskRuns.add(attempt)
       let cancel: (() => void) | undefined
-      // Free the task slot after a grace period, even if the code ignores its signal.
+      // Free the task slot after a grace period, even if the task ignores its abort signal.
       const abandoned = new Promise<void>((resolve) =>
         attempt.signal.addEventListener('abort', () => {
           const graceMs = this.#isLeaving ? STOP_GRACE_MS : GRACE_MS
@@ -341,7 +335,7 @@ export class TaskDriver implements Supervisor {
     return attempt
   }
 
-  /** Runs the code once its attempt is durable. Resolves when the code has settled. */
+  /** Runs a task's code once the start of its attempt is stored. Resolves when the code has settled. */
   async #supervise(attempt: TaskAttempt, code: () => Promise<unknown>): Promise<void> {
     const { timers } = this.#actor.environment
     const { entity, task, definition, isFinal } = attempt
@@ -386,7 +380,7 @@ export class TaskDriver implements Supervisor {
     if (hasEnded) return
     this.#end(task, reason)
     const next = interrupted(task, entity.now())
-    // Delay the retry if the entity stays, because the cause may persist.
+    // Delay the retry unless the entity is stopping, because the cause may persist.
     this.#put(entity, this.#isStopped ? next : { ...next, dueAt: entity.now() + RELOAD_MS })
   }
 
@@ -397,7 +391,7 @@ export class TaskDriver implements Supervisor {
       failed(task, declared.attempts, failure, this.#moment, withCause(failure, err).message),
     )
     this.#report(entity, next, err)
-    // Run `failed` immediately, because it needs no task slot.
+    // Run the `failed` handler immediately, because it needs no task slot.
     if (isExhausted(next, declared.attempts) && !isExhausted(task, declared.attempts))
       this.#exhausted(entity, next, declared)
   }
@@ -440,7 +434,7 @@ export class TaskDriver implements Supervisor {
     detached(() => tellLast(this.#actor.self, COMMIT))
   }
 
-  /** Waits for the store and due reminders, as a call would. The attempt may end meanwhile. */
+  /** Before a commit, waits for a backlog of writes and runs due reminders. The task attempt may end meanwhile. */
   async #prepare({ attempt, arrivedAt }: Commit): Promise<void> {
     const { timers } = this.#actor.environment
     const { entity } = attempt
@@ -458,7 +452,7 @@ export class TaskDriver implements Supervisor {
     const settle = await runCommit(commit)
     this.#committing = undefined
     const tasks = entity.record.tasks as Tasks
-    // Set the time before applying the change, so that one write stores both.
+    // Set `committedAt` before applying the change, so that one write stores both.
     tasks.lane(task.name).committedAt = entity.now()
     const applied = settle()
     attempt.pending--
@@ -492,7 +486,7 @@ function unconfirmed({ entity, task }: TaskAttempt): Error {
 }
 
 const COMMIT = { type: 'Commit' } as const
-/** Only work due within this time gets a timer. It exceeds the task lease. */
+/** Only work due within this time gets a timer. Longer than a task lease, so that renewals get one. */
 const SOON_MS = 20_000
 const RELOAD_MS = 1_000
 /** How long an ended attempt keeps its task slot while its code still runs. */

@@ -38,6 +38,6 @@ export class TaskRuns {
   }
 }
 
-/** How long a stopping node keeps dependencies alive for an aborted attempt. */
+/** How long a stopping node keeps the app's `deps` open for an aborted task attempt. */
 export const STOP_GRACE_MS = 10_000
 const POLL_MS = 20

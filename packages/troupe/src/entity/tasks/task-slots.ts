@@ -18,7 +18,7 @@ export class TaskSlots {
   #heldMs = 1_000
   #lastTakenAt = 0
   #bookedUntil = 0
-  /** When deferring began. Reset once the slots are half empty. */
+  /** When entities began to be turned away for lack of slots. Reset once half the slots are free. */
   #backlogSince: number | undefined
 
   constructor(concurrency: number, bytesMax: number) {
@@ -56,8 +56,8 @@ export class TaskSlots {
   }
 
   /**
-   * Occupies a reserved slot with a state of `bytes`. Returns its release function, or undefined if the state does not
-   * fit.
+   * Occupies a reserved slot for an entity state of size `bytes`. Returns a function that frees it, or undefined if
+   * memory is short.
    */
   take(bytes: number, now: number): ((now: number) => void) | undefined {
     if (this.#bytes > 0 && this.#bytes + bytes > this.#bytesMax) return undefined
@@ -79,8 +79,8 @@ export class TaskSlots {
   }
 
   /**
-   * Returns a retry time for an entity that cannot wait in memory. The backlog's age caps the delay, because process
-   * pauses distort the rate.
+   * Returns a retry time for an entity that cannot wait in memory for a slot. The delay is capped according to the
+   * backlog's age, because process pauses distort the measured rate.
    */
   book({ now, jitter }: Moment): number {
     const gapMs = Math.max(this.#heldMs, now - this.#lastTakenAt) / this.#concurrency
@@ -101,7 +101,7 @@ export function slotsOf(
   )
 }
 
-/** The limit on entities waiting in memory, each of which renews its task lease with writes. */
+/** The limit on entities waiting in memory for a slot, because each keeps writing to renew its task lease. */
 const WAITING_MAX = 500
 const DEFERRAL_MS_MIN = 1_000
 const HORIZON_MS_MIN = 10_000

@@ -6,15 +6,14 @@ import type { EncodedChange, Progress } from './types.ts'
 
 type Scheduled = ReadonlyMap<string, Reminder | undefined>
 
-/** A transaction's applied changes. An undefined reminder or task was cancelled. */
+/** A transaction's applied changes. In `reminders` and `tasks`, undefined marks a cancellation. */
 export interface Applied {
-  /** The encoded state before the transaction. */
   readonly before: string
   readonly after: string
   readonly isDeleted: boolean
   readonly rows: DataChange | undefined
   readonly reminders: Scheduled | undefined
-  /** The running reminder's id, so that its own removal or repeat is not listed. */
+  /** The running reminder's id, so that its own removal or rescheduling is not listed as an effect. */
   readonly ownReminder: string | undefined
   readonly tasks: ReadonlyMap<string, Scheduled> | undefined
   readonly sends: readonly (Target & { readonly method: string })[] | undefined
@@ -40,7 +39,7 @@ export function summaryOf(applied: Applied): Pick<Progress, 'changes' | 'effects
   return { changes, effects, starts }
 }
 
-/** Replaces an overlong encoded value with an encoded string of its beginning. */
+/** Shortens an overlong encoded value to a JSON string that shows its beginning. */
 export function bounded(text: string): string {
   if (text.length <= VALUE_LENGTH_MAX) return text
   return JSON.stringify(`${text.slice(0, 500)}… (${text.length} characters)`)
@@ -68,7 +67,7 @@ function* changesOf({ before, after, rows }: Applied): Generator<EncodedChange> 
   }
 }
 
-/** A transaction's effect. Its text is built lazily, only if listed. */
+/** A transaction's side effect, such as a send. Its text is built only if it is shown. */
 type Effect = readonly [text: () => string, link?: string | undefined]
 
 function* effectsOf(applied: Applied): Generator<Effect> {
@@ -129,7 +128,7 @@ function* ofArrays(path: string, before: unknown[], after: unknown[]): Generator
     )
 }
 
-/** Returns the members of an encoded object, Map or Set, keyed by path suffix. */
+/** Returns the members of an encoded object, Map or Set, keyed by accessor, such as `.name` or `.get("a")`. */
 function membersOf(json: unknown): Map<string, unknown> | undefined {
   if (typeof json !== 'object' || json === null || Array.isArray(json)) return undefined
   const { value } = json as { readonly value: [unknown, unknown][] }

@@ -15,42 +15,40 @@ import { MethodMetrics } from '../metrics.ts'
 import { stateText } from '../state-text.ts'
 import type { Acknowledgement, Begun, Progress, TimelineEvent } from './types.ts'
 
-/** A recorded actor message or replicated write. It is formatted only if collected. */
+/** A recorded actor message or replicated write. It is formatted only when `collect` returns it. */
 interface Recorded {
-  /** The message. A write appears as a message to `replicator/KEY`, with its consistency as the type. */
+  /** The message. A replicated write appears as a message to `replicator/KEY`, whose type is the consistency level. */
   readonly traced: TracedMessage
   readonly at: number
   readonly startedAt: number
   readonly bytes: number
   /** A write's acknowledgements. Undefined for a message. */
   readonly acknowledgements: Acknowledgement[] | undefined
-  /** The handling time, or undefined while running. */
   durationMs: number | undefined
   /** Whether the record is queued for the next collection. */
   isWaiting: boolean
 }
 
-/** A record of a handler's `entity()` call or stored state. */
+/** Records that a message handler called an entity or persisted its state. */
 interface Called {
   readonly event: Progress
   readonly bytes: number
 }
 
-/** The uncollected records of one kind of flow, oldest first. */
+/** The uncollected records of one flow (causal chains begun by one kind of message), oldest first. */
 interface Waiting {
   readonly records: (Recorded | Called)[]
   bytes: number
 }
 
-/** What a node has recorded since the last collection. */
 export interface Collected {
   readonly events: readonly TimelineEvent[]
   readonly dropped: number
 }
 
 /**
- * Counts actor messages and replicated writes on a `troupe dev` node, and buffers the latest for the timeline. Each
- * kind of flow (the message that began a causal chain) has its own limit, so ticks displace nothing else.
+ * Counts actor messages and replicated writes on a `troupe dev` node, and buffers the latest for the timeline. They are
+ * limited per kind of message that began their causal chain, so frequent ticks do not displace others.
  */
 export class MessageRecorder implements TraceListener {
   readonly isIntercepting = false
@@ -102,7 +100,7 @@ export class MessageRecorder implements TraceListener {
   }
 
   called({ cause: run, flow }: Sender, id: string): void {
-    // Skip entity methods and tasks, which have no flow and report their own calls.
+    // Entity methods and tasks have no `flow`. Skip them, because they report their own calls.
     if (run !== undefined && flow !== undefined)
       this.#keep(flow, { event: { run, starts: [id] }, bytes: RECORD_BYTES })
   }
@@ -272,7 +270,7 @@ function errorOf({ outcome, problem }: TracedMessage): Progress['error'] {
   return { name: problem.name, message, stack: problem.stack?.slice(0, 2_000) }
 }
 
-/** The types of messages that have neither a `type` field nor a class of the app. */
+/** Matches the `type` of unnamed messages, such as numbers, arrays and plain objects. */
 const NAMELESS = /^(bigint|boolean|null|number|object|undefined|Array)$/
 /** Matches strings that name a message, such as `Tick`, rather than data such as ids. */
 const WORD = /^[a-z][a-z_-]*$/i

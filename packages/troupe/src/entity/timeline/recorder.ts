@@ -1,4 +1,4 @@
-/** Records a node's entity runs for the timeline, only under `troupe dev` and in tests. */
+/** Records a node's entity calls, reminders and tasks for the timeline, under `troupe dev` and in tests. */
 import type { TraceListener } from '@troupe/actor/spi'
 import { TroupeError, type TroupeErrorCode, UserError } from '../../errors.ts'
 import type { Timers } from '../../timers.ts'
@@ -13,7 +13,6 @@ interface Subject {
   readonly id: string
 }
 
-/** The part of a loaded entity that reports a write's outcome. */
 interface Writer {
   readonly failure: Reply | undefined
   whenDurable(waiter: (failure?: Reply) => void): void
@@ -41,7 +40,7 @@ export class Recorder {
     this.#timers = timers
   }
 
-  /** Begins the entry of a call, query or send. */
+  /** Begins the timeline entry of a call, query or send. */
   call(subject: Subject, call: Call, isQuery = false): Recording {
     const own = `${call.caller}.${call.sequence}`
     const work = (call.attemptKey ?? call.key)?.id ?? own
@@ -56,7 +55,7 @@ export class Recorder {
     })
   }
 
-  /** Begins the entry of a reminder or task attempt. */
+  /** Begins the timeline entry of a reminder or task attempt. */
   work(subject: Subject, kind: 'reminder' | 'task', { name, key, callId }: Reminder): Recording {
     const args = JSON.stringify(key === '' ? [] : [key])
     return this.#begin(subject, { kind, name, args, work: callId, link: callId })
@@ -66,7 +65,7 @@ export class Recorder {
     return this.#begin(subject, { kind: 'commit', name, args: '[]', work: '', link: run })
   }
 
-  /** Records the load if it fails permanently, since the entity's stored work then never runs. */
+  /** Records a permanent failure to load the entity, because its reminders, sends and tasks then cannot run. */
   watchLoad(subject: Subject, loading: Promise<unknown> | undefined): void {
     loading?.catch((error: unknown) => {
       if (!(error instanceof TroupeError)) return

@@ -1,4 +1,4 @@
-/** The recent events of all nodes of a local or test cluster, bounded in bytes. Pure. */
+/** Keeps the recent events of all nodes of a local or test cluster, up to a size limit. Pure. */
 import { decode } from '../../values.ts'
 import { qualified } from '../../record/record.ts'
 import { STARTS_MAX } from './changes.ts'
@@ -22,7 +22,7 @@ export interface Selection {
   readonly onlyFailures?: boolean | undefined
   /** Selects the root cause of the entry with this `seq`. */
   readonly rootOf?: number | undefined
-  /** Also includes the selected entries' effects, and node events since the first entry. */
+  /** Also includes the entries that the selected ones caused, and node events since the first selected entry. */
   readonly withEffects?: boolean | undefined
   /** The maximum number of entries, keeping the latest. */
   readonly last?: number | undefined
@@ -30,7 +30,7 @@ export interface Selection {
 
 export interface Selected {
   readonly entries: readonly ActorEntry[]
-  /** How many entries match. */
+  /** The number of matching entries, before `last` applies. */
   readonly count: number
 }
 
@@ -55,7 +55,7 @@ export class Timeline {
   readonly #runs = new Map<string, Run>()
   readonly #entities = new Map<string, History>()
   #bytes = 0
-  /** The part of `#bytes` for messages and writes, which must not displace all calls. */
+  /** The part of `#bytes` used by actor messages and replicated writes, capped so that entity calls keep room. */
   #actorBytes = 0
   #seq = 0
 
@@ -106,14 +106,13 @@ export class Timeline {
     }
   }
 
-  /** Whether a run on this node has not ended. */
+  /** Checks whether any entry of `node` is still running. */
   isRunningOn(node: string): boolean {
     return [...this.#runs.values()].some(
       ({ begun, progress }) => begun.node === node && progress.status === undefined,
     )
   }
 
-  /** Returns the matching entries, oldest first. */
   select(selection: Selection = {}): Selected {
     const {
       type,
@@ -163,7 +162,7 @@ export class Timeline {
     if (begun.work !== '') history.latest.set(begun.work, run)
     this.#runs.set(begun.run, run)
     const { runs } = history
-    // Evict only finished calls, so that a running task is not displaced by its own commits.
+    // Evict only an entity's finished entries, so that a running task is not displaced by its own commits.
     if (runs.size >= ENTITY_RUNS_MAX) {
       const ended = [...runs].filter(({ progress }) => progress.status !== undefined)
       this.#drop(
@@ -201,7 +200,7 @@ export class Timeline {
   }
 }
 
-/** Returns the key under which an entry's history is limited: its entity, or its kind of flow. */
+/** Returns the group in which an entry counts toward `ENTITY_RUNS_MAX`: its entity, or its `flow`. */
 function historyOf({ type, id, flow }: Begun): string {
   return flow === undefined ? qualified(type, id) : FLOW + flow
 }
@@ -213,7 +212,7 @@ function failuresLast(runs: ReadonlySet<Run>): Run[] {
   return [...byTime.filter((run) => !kept.has(run)), ...kept]
 }
 
-/** Sorts entries by time, because messages are collected late. Ties keep each node's order, with causes first. */
+/** Sorts entries by time, because actor messages are reported late. Ties keep each node's order, with causes first. */
 function inOrder(all: readonly Run[], causeOf: (run: Run) => Run | undefined): Run[] {
   const [previous, latest] = [new Map<Run, Run | undefined>(), new Map<string, Run>()]
   const byTime = all.toSorted((a, b) => a.begun.at - b.begun.at)
@@ -274,7 +273,7 @@ function addEffects(
   all: readonly Run[],
   effects: ReadonlyMap<unknown, readonly Run[]>,
 ): void {
-  // Iterating a growing Set also visits the additions, so this is transitive.
+  // Iterating a growing Set also visits the additions, so indirect effects are included.
   for (const run of chosen) for (const effect of effects.get(run) ?? []) chosen.add(effect)
   const first = all.findIndex((run) => chosen.has(run))
   for (const run of first < 0 ? [] : all.slice(first))
@@ -321,7 +320,6 @@ function changeOf({ path, before, after }: EncodedChange): TimelineChange {
   }
 }
 
-/** Estimates the heap size of plain data. */
 export function sizeOf(value: unknown): number {
   if (typeof value === 'string') return 24 + 2 * value.length
   if (typeof value !== 'object' || value === null) return 8
@@ -330,7 +328,7 @@ export function sizeOf(value: unknown): number {
   return bytes
 }
 
-/** The prefix of flow keys, which no entity type starts with. */
+/** Prefixes the `#entities` keys of message flows. No entity type starts with it. */
 const FLOW = '#'
 const FAILURES_KEPT = 100
 const BYTES_MAX = 32 * 1024 * 1024

@@ -1,4 +1,7 @@
-/** One attempt of a call, send, reminder or task, or an event of a node. A value over 2 kB is cut to a string. */
+/**
+ * One attempt of a call, send, reminder or task, or a node event. Values over 2,000 characters become truncated
+ * strings.
+ */
 export interface TimelineEntry {
   /** The entry's number, from 1. */
   readonly seq: number
@@ -10,7 +13,7 @@ export interface TimelineEntry {
   readonly at: number
   /** The name of the node that ran it. */
   readonly node: string
-  /** What ran. `commit` is a task's transaction; `load` appears only when stored work cannot read its entity. */
+  /** What ran. `commit` is a task's transaction. `load` is a failed load of an entity with due work. */
   readonly kind: 'call' | 'query' | 'send' | 'reminder' | 'task' | 'commit' | 'load' | 'node'
   /** The entity's type. Empty for the event of a node. */
   readonly type: string
@@ -35,7 +38,7 @@ export interface TimelineEntry {
   readonly error: TimelineError | undefined
   /** The first 20 changes to the state, collections and streams. */
   readonly changes: readonly TimelineChange[]
-  /** Descriptions of its sends, reminders and tasks, with a note on any omitted. */
+  /** Descriptions of the run's sends, reminders, tasks and deletion, with a note if effects or changes were omitted. */
   readonly effects: readonly string[]
   /** The duration, including the write. Undefined while running, or if the node stopped first. */
   readonly durationMs: number | undefined
@@ -44,8 +47,8 @@ export interface TimelineEntry {
 /** An entry of the dashboard's timeline, which also has the messages of behaviors and the writes of replicated data. */
 export interface ActorEntry extends Omit<TimelineEntry, 'kind'> {
   /**
-   * What ran. A `message` has its text as the only argument. A `write` has the key as `id`, and the consistency as
-   * `name`.
+   * What ran. A `message` has its text as the only argument. A `write` has the key as `id`, and the consistency level
+   * as `name`.
    */
   readonly kind: TimelineEntry['kind'] | 'message' | 'write'
   /** The actor that has sent the message or made the write. `node` is empty if it is not known. */
@@ -81,13 +84,12 @@ export interface TimelineChange {
   readonly after?: unknown
 }
 
-/** A change with encoded values. */
 export interface EncodedChange extends TimelineChange {
   readonly before?: string | undefined
   readonly after?: string | undefined
 }
 
-/** What a node reports: plain data with encoded values. */
+/** An event that a node reports for the timeline, as plain data with encoded values. */
 export type TimelineEvent = Begun | Progress
 
 export interface Begun extends Pick<
@@ -100,7 +102,7 @@ export interface Begun extends Pick<
   readonly run: string
   /** An id shared by all attempts of the same work on one entity. */
   readonly work: string
-  /** Identifies the entry's cause, by matching its `run` or one of its `starts`. */
+  /** Identifies the entry that caused this one: it equals that entry's `run` or one of its `starts`. */
   readonly link: string
   readonly args: string
   readonly caller?: string | undefined
@@ -116,9 +118,8 @@ export interface Progress extends Partial<
   readonly starts?: readonly string[]
 }
 
-/** Receives the events of a node. */
 export interface TimelineSink {
   add(event: TimelineEvent): void
-  /** Reports an app error in stored work, which no caller would see. */
+  /** Reports an unexpected error that no caller would see, such as one in a reminder. */
   unexpected?(error: unknown, run: Begun): void
 }

@@ -3,13 +3,12 @@ import type { Batch } from '../../record/work/outbox.ts'
 /**
  * Bounds the memory of one node's in-flight batches of sends. Pure. Times are monotonic.
  *
- * A batch may start while the bytes of its target entity plus those of its type are below the free bytes. So a stalled
- * type takes half the limit, a stalled entity a third, and other sends continue. A type may always start its first
- * batch.
+ * A batch may start while the bytes in flight to its target entity, plus those to the target's type, are below the free
+ * bytes. So a stalled type can take only half the limit, and a stalled entity a third. A type with nothing in flight
+ * may always start a batch.
  */
 export class DeliveryLimit {
   bytes = 0
-  /** How often a batch was postponed. */
   postponed = 0
   readonly #bytesMax: number
   readonly #types = new Map<string, InFlight>()
@@ -29,7 +28,7 @@ export class DeliveryLimit {
     const held = type.bytes + (type.targets.get(batch.id) ?? 0)
     if (held > 0 && held >= this.#bytesMax - this.bytes) {
       this.postponed++
-      // The mean age estimates how fast batches finish. The oldest batch could be an outlier with a busy target.
+      // Wait for the mean age of in-flight batches. The oldest could be an outlier with a busy target.
       const ageMs = now - type.startsSum / type.startedAt.size
       return Math.min(Math.max(ageMs, PAUSE_MS_MIN), PAUSE_MS_MAX)
     }
@@ -55,7 +54,6 @@ export class DeliveryLimit {
   }
 }
 
-/** One entity type's in-flight batches. */
 interface InFlight {
   bytes: number
   /** Bytes by entity id. */

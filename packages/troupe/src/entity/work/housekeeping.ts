@@ -1,11 +1,10 @@
-/** Erases receipts that no retry needs. Runs in the entity's turn. */
+/** Erases receipts (stored call results) that no retry needs. Runs between the entity's calls. */
 import { detached } from '@troupe/actor/spi'
 import { EXPIRIES } from '../../record/history/receipt-rows.ts'
 import type { Receipt } from '../../record/history/receipt.ts'
 import { unqualified } from '../../record/record.ts'
 import type { StoredEntity } from '../stored-entity.ts'
 
-/** Releases the receipts of calls that will not be retried. */
 export async function releaseReceipts(entity: StoredEntity, ids: readonly string[]): Promise<void> {
   const { history } = entity.record
   for (let i = 0; i < ids.length && entity.failure === undefined; i += LOOKUP_MAX) {
@@ -15,15 +14,15 @@ export async function releaseReceipts(entity: StoredEntity, ids: readonly string
       if (history.release(id, entity.now())) entity.record.isUntidy = true
       history.rows.forget(id)
     }
-    // A lost release is recovered by asking the entity that holds the receipt, so it need not cause its own write.
+    // Skip the write if the entity has state and no receipt rows. A later sweep repeats a lost release.
     if (entity.record.isUntidy && (history.hasRows || entity.record.state === undefined))
       entity.changed()
   }
 }
 
 /**
- * Erases a page of expired receipts. `asking` queries the holders of held receipts, and calls `release` for finished
- * work.
+ * Erases a page of expired receipts. For receipts kept for another entity's reminder, send or task, `asking` queries
+ * that entity, and calls `release` if the work has finished.
  */
 export async function sweepReceipts(
   entity: StoredEntity,

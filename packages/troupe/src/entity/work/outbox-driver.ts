@@ -13,7 +13,7 @@ export class OutboxDriver {
     if (entity.failure !== undefined) return this.#abort(entity)
     if (entity.record.sendAt > entity.now()) return
     const { outbox } = entity.record
-    // Detached, so that a batch joins its sends' traces, not the caller's.
+    // Run detached, so that a batch continues the traces of its sends, not the current call's.
     detached(() => {
       if (outbox.unreadRows !== undefined) void entity.readOutbox()
       for (const batch of outbox.start(entity.now())) this.#start(entity, batch)

@@ -15,13 +15,13 @@ import { DUE_TAG } from '../../record/tags.ts'
  * the store, or may not know a new entity type during a rolling deploy.
  *
  * During a long transaction, PostgreSQL keeps dead index entries, and a full scan reads them all. So most scans resume
- * where the last ended. An entry written with an earlier time is run by its active owner. In case that owner crashes, a
- * full scan follows each membership change, and runs every 30 seconds.
+ * where the last ended. They miss entries written with an earlier time, which the loaded entity runs itself. In case
+ * its node crashes, a full scan follows each membership change, and runs every 30 seconds.
  */
 export class Scheduler {
   readonly #environment: Environment
   readonly #log: SparingLog
-  /** By entity type, when wakes resume after a busy reply. */
+  /** By entity type, the time until which wakes are paused after a busy reply. */
   readonly #pausedTypes = new Map<string, number>()
   #waking = 0
 
@@ -30,7 +30,6 @@ export class Scheduler {
     this.#log = new SparingLog(environment.system.log, environment.system.platform.clock)
   }
 
-  /** Polls until the node stops. */
   start(): void {
     const { persistence, hasDueIndex } = this.#environment
     const tagged = async ({ after, limit }: DueQuery): Promise<readonly Due[]> => {
@@ -40,7 +39,7 @@ export class Scheduler {
     if (hasDueIndex) void this.#poll((query) => persistence.due(query), POLL_MS, 'Work')
     else void this.#poll(tagged, 1_000, 'Work')
     if (!persistence.hasRows) return
-    // An owner running 0.2.0 would never remove its entry from the expiry index.
+    // Skip expiry while a member may run release 0.2.0, which never removes entries from the expiry index.
     const expiring = async (query: DueQuery): Promise<readonly Due[]> =>
       this.#environment.mayUseRows ? await persistence.expiring(query) : []
     void this.#poll(expiring, EXPIRY_POLL_MS, 'Expiry')
@@ -57,7 +56,7 @@ export class Scheduler {
       members = cluster.state.members.map(({ node }) => node.uid).join()
       if (members !== before) {
         fullScanAt = 0
-        // Retry failed wakes at once: a new member's release may load those entities.
+        // Retry failed wakes at once, because a new member may run a release that can load those entities.
         for (const entry of scan.entries.values()) entry.notBefore = 0
       }
       if (isLeader || (round % 10 === 0 && cluster.selfMember)) {
@@ -130,11 +129,11 @@ export class Scheduler {
     }
     this.#waking--
     const now = timers.elapsed()
-    // The entry stays indexed until its work finishes. Wake it again in case its node crashes.
+    // The entity stays in the due index until its work finishes. Wake it again later, in case its node crashes.
     entry.notBefore = now + Math.min(REPEAT_MS * entry.wakes, REPEAT_MS_MAX)
     entry.silentSince = isUnanswered ? (entry.silentSince ?? now) : undefined
     if (reason === undefined) entry.failures = 0
-    // Tolerate brief silence: a moving shard may be waiting for a slow method.
+    // Do not report unanswered wakes at first, because a moving shard may be waiting for a slow method.
     if (reason === undefined || now - (entry.silentSince ?? -Infinity) < SILENCE_MS) return
     if (!isUnanswered)
       entry.notBefore = now + backoffMs(++entry.failures, system.platform.random.next())
@@ -146,9 +145,8 @@ export class Scheduler {
   }
 }
 
-/** The state carried between scans. */
 interface Scan {
-  /** Woken entries that may still be indexed. */
+  /** The index entries whose entities were woken, and which may still be in the index. */
   readonly entries: ReadonlyMap<string, Entry>
   /** Apart from `entries`, nothing is due before this time. */
   readonly resumeAt: number
@@ -162,7 +160,7 @@ function startOf({ entries, resumeAt }: Scan, until: number, now: number): numbe
   return from
 }
 
-/** The reason for a wake. Failed expiries are not reported, because the application never waits for them. */
+/** The reason for a wake. Failed `Expiry` wakes are not reported, because the application never waits for them. */
 type Purpose = 'Work' | 'Expiry'
 
 type Index = (query: DueQuery) => Promise<readonly Due[]>

@@ -22,7 +22,6 @@ import type { WorkLimit } from './work-limit.ts'
 import { CallCause } from '../causes/call-cause.ts'
 import { ReminderCause } from '../causes/reminder-cause.ts'
 
-/** The entity actor that a `WorkDriver` serves. */
 export interface Worker extends Owner {
   readonly inbox: Inbox
   /** The loaded entity; undefined between a failure and the next load. */
@@ -36,8 +35,8 @@ export interface Worker extends Owner {
 /**
  * Runs one entity's stored work: reminders, incoming sends and receipt expiry.
  *
- * Work goes through the mailbox, one reminder or batch at a time, so it cannot starve calls. Except in `runBefore`, it
- * needs a `WorkLimit` permit, and calls proceed while it waits for one.
+ * Work goes through the mailbox, one reminder or batch at a time, so it cannot starve calls. Reminders and sends need a
+ * `WorkLimit` permit, except in `runBefore`. Calls proceed while they wait for one.
  */
 export class WorkDriver {
   readonly #actor: Worker
@@ -48,15 +47,15 @@ export class WorkDriver {
   #waitsFor: WorkLimit | undefined
   #granted: WorkLimit | undefined
   #cancelGrantTimer: (() => void) | undefined
-  /** Whether the entity lost a permit while busy with calls, and so gets the next one first. */
+  /** Whether a granted permit expired while the entity was busy with calls, so it goes first for the next one. */
   #isOwed = false
   #onGrant: (() => void) | undefined
-  /** Batches that wait for a permit. */
+  /** Batches of sends that wait for a `WorkLimit` permit. */
   readonly #parked: Arrival[] = []
   #releases: string[] = []
-  /** Sweeps awaiting replies from receipt holders. */
+  /** The number of receipt sweeps awaiting replies from other entities. */
   #askingCount = 0
-  /** The store's reason for each reminder whose write it refused. The reminder's next turn records the failure. */
+  /** By call id, why the store refused a reminder's write. The reminder's next run records that as a failure. */
   readonly #refused = new Map<string, string>()
   #prefersBatch = false
   #lastReminderEndedAt = 0
@@ -72,7 +71,7 @@ export class WorkDriver {
     return !this.#hasTurn && this.#askingCount === 0
   }
 
-  /** Requests a turn for due work, and sets a timer for work due soon. The scheduler handles later work. */
+  /** Queues a `Work` message for due work, and sets a timer for work due soon. The scheduler handles later work. */
   plan(entity: StoredEntity | undefined): void {
     const needsPermit = this.#waitsFor === undefined
     if (this.#releases.length > 0 || (this.#parked.length > 0 && needsPermit)) this.#askForTurn()
@@ -119,8 +118,9 @@ export class WorkDriver {
   }
 
   /**
-   * Runs the reminders whose first attempt was due when the call arrived. Repeats run only briefly, and not if the call
-   * already waited for a reminder. Returns false if the call must move to another node.
+   * Before a call, runs the reminders whose first attempt was due at its arrival. Repeating reminders get only
+   * `BRIEF_MS`, and none if the call already waited for a reminder. Returns false if the call must move to another
+   * node.
    */
   async runBefore(entity: StoredEntity, { arrivedAt, call }: Waiting): Promise<boolean> {
     if (entity.record.freshAt > arrivedAt) return true
@@ -181,7 +181,7 @@ export class WorkDriver {
     return this.#mayStart || this.#servesSetup
   }
 
-  /** Replaces the scheduler during the app's setup: plans later reminders, and reloads after a failure. */
+  /** Stands in for the scheduler during the app's `setup`: polls for due reminders, and reloads a failed entity. */
   async #wakeDuringSetup(): Promise<void> {
     if (this.#isWaking) return
     this.#isWaking = true
@@ -222,11 +222,11 @@ export class WorkDriver {
     const reminder = mayRemind ? entity.record.reminders.next(now) : undefined
     const batch = reminder === undefined || this.#prefersBatch ? this.#parked[0] : undefined
     const callId = batch?.call.key?.id ?? reminder?.callId
-    // Nothing was due, so the due index may be stale; a write corrects it.
+    // If no reminder was due after all, write the entity to correct its stored due time.
     if (callId === undefined) return mayRemind ? entity.changed() : undefined
     let permit = this.#acquire(entity, callId)
     if (permit === undefined && this.#isOwed) {
-      // A busy entity would miss every free permit, so it briefly blocks its mailbox to get one.
+      // A busy entity's permits would keep expiring behind its calls, so block the mailbox briefly to get one.
       await new Promise<void>((resolve) => {
         this.#onGrant = resolve
         this.#actor.environment.timers.after(BRIEF_MS, resolve, resolve)
@@ -293,7 +293,7 @@ export class WorkDriver {
     entity.log.warn(fields, 'reminder failed; it will be retried')
   }
 
-  /** Applies the sends in order, until one fails. Stops early rather than delay waiting calls. */
+  /** Applies a batch's sends in order, until one fails. Stops after `BRIEF_MS`, so that calls do not wait long. */
   async #runBatch(entity: StoredEntity, arrival: Arrival): Promise<void> {
     const { inbox, environment } = this.#actor
     const { history, attempts } = entity.record
@@ -357,8 +357,8 @@ export class WorkDriver {
   }
 
   /**
-   * Stores the attempt's start, unless earlier crashes postpone it. Ignores incidents before `since`, which concern
-   * other work.
+   * Stores that an attempt is starting, unless earlier crashes postpone it. Ignores crashes before `since`, which other
+   * work caused.
    */
   async #storeAttempt(
     entity: StoredEntity,
@@ -385,7 +385,9 @@ export class WorkDriver {
     return undefined
   }
 
-  /** Takes a permit and returns its limit. If none is free, returns undefined and queues for one. */
+  /**
+   * Takes a permit and returns the `WorkLimit` that issued it. If none is free, queues for one and returns undefined.
+   */
   #acquire({ record }: StoredEntity, callId: string): WorkLimit | undefined {
     const { workLimit, suspectLimit } = this.#actor.environment
     const limit = record.attempts.mustRunAlone(callId) ? suspectLimit : workLimit
@@ -420,7 +422,10 @@ export class WorkDriver {
     granted?.release(this.#typeIn(granted))
   }
 
-  /** Returns the key in `limit`. Work suspected of crashing nodes shares one permit across types. */
+  /**
+   * Returns the type under which `limit` counts this entity. Work suspected of crashing nodes shares one permit across
+   * types.
+   */
   #typeIn(limit: WorkLimit): string {
     return limit === this.#actor.environment.workLimit ? this.#actor.definition.name : ''
   }
@@ -476,11 +481,10 @@ function isBriefSince(startedAt: number, entity: StoredEntity): boolean {
 
 const WORK = { type: 'Work' } as const
 const LEAVING = 'the node is leaving'
-/** Work due this soon gets a timer. */
 const SOON_MS = 10_000
-/** How long a permit is reserved for an entity whose turn waits behind calls. */
+/** How long a granted permit stays reserved while the entity's `Work` message waits behind calls. */
 const GRANT_MS = 20
 const BRIEF_MS = 1_000
-/** A reminder this overdue when its entity loaded may have crashed the previous owner. */
+/** A reminder that is this overdue when its entity loads may have crashed the previous node. */
 const OVERDUE_MS = 1_000
 const RELEASES_MAX = 10_000

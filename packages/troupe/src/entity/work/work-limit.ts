@@ -1,8 +1,8 @@
 /**
  * Bounds the reminders and sends that one node runs at once, fairly across entity types. Pure.
  *
- * A freed permit goes to the waiting type with the fewest. A type with none may exceed the limit by one, so other
- * types' hanging work cannot block it.
+ * A freed permit goes to the waiting type that holds the fewest. A type that holds none may exceed the limit by one, so
+ * hanging work of other types cannot block it.
  */
 export class WorkLimit {
   running = 0
@@ -23,7 +23,10 @@ export class WorkLimit {
     return true
   }
 
-  /** Queues `grant`, which is called holding a permit. Use after `tryAcquire` fails. `goesFirst` skips the queue. */
+  /**
+   * Queues `grant`, which is called once a permit is taken for it. Use after `tryAcquire` fails. `goesFirst` queues it
+   * at the front.
+   */
   wait(type: string, grant: () => void, goesFirst = false): void {
     const share = this.#shareOf(type)
     if (goesFirst) share.waiters = new Set([grant, ...share.waiters])
