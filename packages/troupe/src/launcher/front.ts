@@ -13,7 +13,10 @@ import type { Child } from './child.ts'
 import type { Fleet, Slot } from './fleet.ts'
 import type { LaunchedCluster } from './types.ts'
 
-/** Creates a local cluster's front server. Requests wait during a reload; entity calls also survive a node's loss. */
+/**
+ * Creates the proxy for a local cluster's nodes. Requests wait during a reload; entity calls also survive a node's
+ * loss.
+ */
 export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Server {
   let turn = 0
   const isRunning = ({ state, child }: Slot): boolean =>
@@ -65,7 +68,7 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
             ...call,
             // Functions cannot be sent over IPC.
             hasHungUp: undefined,
-            // A refusal means "not started", but an earlier attempt may have run.
+            // A retry must not fail with OVERLOADED, which means "not started": an earlier attempt may have run.
             isRefusable: !isRetry,
             options: { ...options, timeout },
             attempt: { ...attempt, isRetry: attempt.isRetry || isRetry },
@@ -84,11 +87,11 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
           const answer = isRunning(slot)
             ? await Promise.race([
                 child?.request(2_000, 'answer', query).catch(() => undefined),
-                // Real time, because the request's own timeout stops at a breakpoint.
+                // Also time out in real time, because the request's timer stops at a breakpoint.
                 sleep(2_000, undefined, { ref: false }),
               ])
             : undefined
-          // Mark a silent node unreachable, or it would be mistaken for an older release.
+          // Report a node that did not reply as unreachable, or it would be mistaken for an older release.
           const isSilent = state === 'up' && answer === undefined && query.type !== 'Status'
           const isHeld = isIsolated && fleet.isHolding
           return {
@@ -120,7 +123,7 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
         ),
         sleep(2_000, undefined, { ref: false }),
       ]),
-    // Nothing to log: local access returns full errors, and nodes log their own.
+    // Log nothing: local clients get full errors, and nodes log their own.
     logError: () => {},
   }
   const ownRoutes = gateway(backend, 'local')
@@ -137,7 +140,7 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
     // Wait for the socket: Node.js 20 never closes a queued pipelined response whose client disconnects.
     const picked = response.socket === null ? once(response, 'socket').then(() => pick()) : pick()
     picked
-      // The proxy would miss an earlier disconnect, and leak a connection to the node.
+      // Skip a disconnected client, or the proxy would leak a connection to the node.
       .then(({ url }) =>
         request.destroyed ? undefined : proxy.web(request, response, { target: url }),
       )

@@ -66,7 +66,6 @@ async function serve(
       ...(fleet.debugging && { inspectPort: fleet.debugging.portOf(i) }),
     }))
 
-  // Serializes reloads and faults.
   let queue: Promise<unknown> = Promise.resolve()
   const inTurn = <T>(work: () => Promise<T>): Promise<T> => {
     const done = queue.then(work)
@@ -84,7 +83,7 @@ async function serve(
       unlock ??= await lockStore(store)
       await fleet.deploy(version)
     })
-    // Delayed, so that requests queued during the reload run first.
+    // Delay starting spare processes, so that requests queued during the reload run first.
     if (options.watch) setTimeout(() => fleet.prepareReload(), 800).unref()
     onEvent?.({ event: 'ready', url, nodes: nodes() })
   }

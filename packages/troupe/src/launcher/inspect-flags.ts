@@ -11,7 +11,6 @@ export function withoutInspectFlags(nodeOptions: string): string {
   return nodeOptions.replaceAll(/(?<=^|\s)"?--inspect(-brk|-wait)?(=\S*|")?(?=\s|$)/g, '')
 }
 
-/** Returns this process's inspector port, if any. */
 export function inspectorPort(): number | undefined {
   const url = process.features.inspector && process.getBuiltinModule('node:inspector').url()
   return url ? Number(new URL(url).port) : undefined

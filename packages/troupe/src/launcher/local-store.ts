@@ -23,7 +23,6 @@ export function storeOf({ store, data }: LaunchOptions): string {
   return url.href
 }
 
-/** Locks the store against other clusters. Returns the unlock function. */
 export async function lockStore(store: string): Promise<() => void> {
   if (!store.includes('://')) return lockFolder(store, 'launcher')
   return (await import('../store/coordination/postgres-lock.ts')).lockDatabase(store)

@@ -14,7 +14,7 @@ export class MemberNames {
     return this.#names.get(address) ?? address
   }
 
-  /** Creates a log event. Its line keeps raw addresses, because programs parse it. */
+  /** Creates a log event. Its line keeps member addresses instead of node names, because programs parse it. */
   logEvent(node: string, line: string): LaunchEvent {
     const event = { event: 'log', node, line } as const
     namesOf.set(event, this)

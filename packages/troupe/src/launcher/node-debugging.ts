@@ -7,12 +7,11 @@ import { hostMs } from './debugging.ts'
 import { inspectorPort } from './inspect-flags.ts'
 import { firstGrant, type Grant, timeOf } from './shared-clock.ts'
 
-/** Opens the inspector, unless an editor already has, and returns its port. */
 export function openInspector(port: number): number {
   const inspector = process.getBuiltinModule('node:inspector')
   expectDebugger()
   if (inspectorPort() === undefined) inspector.open(port, '127.0.0.1')
-  // Close it at exit, or Node.js would wait for the debugger, stopping the cluster's clock.
+  // Close the inspector at exit, or Node.js would wait for the debugger, stopping the cluster's clock.
   process.on('exit', () => inspector.close())
   const opened = inspectorPort()
   if (opened !== undefined) return opened

@@ -1,4 +1,3 @@
-/** A node process's entry point. */
 import { useCompileCache } from './compile-cache.ts'
 
 useCompileCache()

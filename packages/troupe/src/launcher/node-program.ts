@@ -1,4 +1,3 @@
-/** Runs one node of a local cluster, serving the launcher's IPC requests. */
 import { nodePlatform } from '@troupe/actor'
 import { followAwaits } from '@troupe/actor/spi'
 import { localClusterSettings } from '@troupe/cluster'
@@ -41,7 +40,7 @@ const api: NodeApi = {
       gossipIntervalMs: 100,
       leaderIntervalMs: 50,
       joinRetryMs: 100,
-      // Never give up, or the sides of a partition held overnight would down each other.
+      // Never give up on a remote watch, or the sides of a partition held overnight would down each other.
       watchGiveUpMs: 2 ** 31 - 1,
       ...portableCluster(app.settings),
       roles: localRoles(app, app.settings?.cluster?.roles, roles),
@@ -102,7 +101,7 @@ const api: NodeApi = {
     clock.grant = grant
     return (served as ServedNode | undefined)?.node.caller.isIdle ?? true
   },
-  // Blocks on stdin, because SIGSTOP could freeze the store's writer thread while it holds the shared lock.
+  // Pause by blocking on stdin, because SIGSTOP could freeze the store's writer thread while it holds the shared lock.
   pause: () => void setImmediate(() => readSync(RESUME_FD, Buffer.alloc(1))),
   stop() {
     served.node.cluster.prepareForFullShutdown()
@@ -127,7 +126,7 @@ async function serve({ id, name, args }: ToNode): Promise<void> {
 }
 
 const RESUME_FD = 0
-/** The timeline counts as closed after this long without its once-a-second poll. */
+/** Stop tracking senders across `await` after this long without a poll of the call timeline. */
 const TIMELINE_OPEN_MS = 15_000
 
 process.on('message', (message) => void serve(message as ToNode))

@@ -1,14 +1,14 @@
 /**
- * A slice of the clock shared by a local cluster under a debugger. The launcher grants slices only while every node's
- * event loop runs. A breakpoint therefore stops all clocks, and no timeout, lease or failure detector sees a pause.
- * Pure.
+ * Permission for a local cluster's shared clock to advance under a debugger. The launcher extends it only while every
+ * node's event loop runs. A breakpoint therefore stops all clocks, and no timeout, lease or failure detector sees a
+ * pause. Pure.
  */
 export interface Grant {
-  /** How far the clock is behind the host's monotonic time. */
+  /** How far the shared clock is behind the host's monotonic time. */
   readonly stoppedMs: number
-  /** The clock stops at this reading. */
+  /** The shared clock stops at this time, until the next grant. */
   readonly untilMs: number
-  /** The part of `stoppedMs` that the wall clock has recovered. */
+  /** The part of `stoppedMs` by which the nodes' wall clock has caught up with real time. */
   readonly caughtUpMs: number
 }
 
@@ -20,13 +20,15 @@ export function timeOf({ stoppedMs, untilMs }: Grant, hostMs: number): number {
   return Math.min(hostMs - stoppedMs, untilMs)
 }
 
-/** A node's latest reply to a grant, timed by the shared clock. */
+/** A node's latest reply to a clock `Grant`. `at` is on the shared clock. */
 export interface Heartbeat {
   readonly at: number
   readonly isIdle: boolean
 }
 
-/** Computes the next grant. The wall clock catches up only while no call is open, because call deadlines use it. */
+/**
+ * Computes the next clock grant. The wall clock catches up only while no call is open, because call deadlines use it.
+ */
 export function nextGrant(last: Grant, hostMs: number, nodes: readonly Heartbeat[]): Grant {
   const now = timeOf(last, hostMs)
   const stoppedMs = hostMs - now

@@ -3,7 +3,7 @@ import { dirname } from 'node:path'
 import { isInstalled, stampOf, type Stamps } from '../loader/snapshot.ts'
 
 /**
- * Reports changes to the app's files. It polls, because a file system watcher breaks when a branch switch removes its
+ * Reports changes to the app's files. It polls, because a file system watcher breaks when a Git checkout removes its
  * folder.
  */
 export class SourceWatcher {
@@ -12,7 +12,7 @@ export class SourceWatcher {
   #stamps = new Map<string, string>()
   /** Folder listings, watched after a failed reload because a new file may fix it. */
   #listings = new Map<string, string>()
-  /** The previous poll's changes, reported once two polls agree. */
+  /** The changes seen by the previous poll. They are reported once two polls agree. */
   #pending = ''
   #timer: NodeJS.Timeout
 
@@ -22,7 +22,6 @@ export class SourceWatcher {
     this.#timer = setTimeout(() => this.#poll(), POLL_MS)
   }
 
-  /** Watches these files for changes from their stamps. */
   add(stamps: Stamps): void {
     for (const [path, stamp] of Object.entries(stamps))
       if (!isInstalled(path)) this.#stamps.set(path, stamp)
@@ -32,7 +31,6 @@ export class SourceWatcher {
     return this.#stamps.has(path)
   }
 
-  /** Forgets the files of earlier versions. */
   keepOnly(stamps: Stamps): void {
     this.#stamps = new Map([...this.#stamps].filter(([path]) => path in stamps))
     this.#listings.clear()
@@ -56,7 +54,7 @@ export class SourceWatcher {
     const seen = [...files, ...folders].join()
     const hasSettled = seen !== '' && seen === this.#pending
     this.#pending = hasSettled ? '' : seen
-    // A large project is polled less often, to use at most 4% of a core.
+    // Poll a large project less often, aiming to use at most 4% of a core.
     const pauseMs = Math.min(Math.max(POLL_MS, 25 * (performance.now() - startedAt)), 500)
     this.#timer = setTimeout(() => this.#poll(), this.#pending === '' ? pauseMs : SETTLE_MS)
     if (!hasSettled) return

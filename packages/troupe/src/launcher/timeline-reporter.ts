@@ -4,7 +4,6 @@ import type { TimelineEvent, TimelineSink } from '../entity/timeline/types.ts'
 export interface TimelineReport {
   readonly type: 'Timeline'
   readonly event: TimelineEvent
-  /** Entries dropped since the last report. */
   readonly dropped: number
 }
 

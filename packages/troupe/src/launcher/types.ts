@@ -10,15 +10,15 @@ export interface LaunchOptions {
    * every node has all roles that the app uses.
    */
   readonly roles?: Readonly<Record<string, readonly number[]>>
-  /** The loopback port in front of all nodes; 0 for any. Default 7070. */
+  /** The loopback port that forwards requests to the nodes; 0 for any. Default 7070. */
   readonly port?: number
   /** The folder for the store. One cluster uses it at a time. Default `.troupe`. */
   readonly data?: string
   /** A PostgreSQL URL or a folder, in place of `data`. One cluster uses it at a time. */
   readonly store?: string
   /**
-   * An optional `.env` file for the nodes. The real environment takes precedence. Variables that a file such as
-   * `.env.local` overrides are omitted if the app may load that file. Default: none.
+   * An optional `.env` file for the nodes. The real environment takes precedence. If the app may itself load an
+   * overriding file such as `.env.local`, the overridden variables are omitted. Default: none.
    */
   readonly envFile?: string
   /**
@@ -38,13 +38,13 @@ export interface LaunchOptions {
   readonly signal?: AbortSignal
 }
 
-/** What a local cluster reports. */
+/** An event of a local cluster. */
 export type LaunchEvent =
-  /** The cluster serves calls: after the start, and after each reload. */
+  /** Emitted when the cluster is ready for calls: after the start, and after each reload. */
   | { readonly event: 'ready'; readonly url: string; readonly nodes: readonly LocalNode[] }
   /** One line of a node's output, or a warning under the name `launcher`. */
   | { readonly event: 'log'; readonly node: string; readonly line: string }
-  /** A node was started, stopped or hit by a fault. */
+  /** A node started or stopped, or a fault was injected or healed. */
   | { readonly event: 'node'; readonly node: string; readonly message: string }
   /** A reload failed. The last good version keeps running. */
   | { readonly event: 'error'; readonly message: string }

@@ -11,16 +11,15 @@ export class Versions {
   readonly #onChange: (() => void) | undefined
   readonly #watcher: SourceWatcher | undefined
   readonly #folder = mkdtempSync(join(tmpdir(), 'troupe-'))
-  /** The bytes read so far from the two alternating version files: last good and next. */
+  /** The cached contents of two alternating files: the last good and the next compiled app. */
   readonly #contents = new Map<string, Buffer>()
   readonly #poller: NodeJS.Timeout | undefined
   #count = 0
   readonly #cache = new OutputCache()
-  /** The files that nodes have loaded by a computed path. The next version includes them. */
+  /** The files that nodes have imported by a path computed at run time. The next compilation includes them. */
   readonly #computed = new Map<string, Kind>()
   #retry: NodeJS.Timeout | undefined
 
-  /** Watches the files if there is an `onChange`. */
   constructor(entry: string, onChange: (() => void) | undefined) {
     this.#entry = entry
     this.#onChange = onChange
@@ -28,7 +27,6 @@ export class Versions {
     this.#poller = onChange ? undefined : setInterval(() => this.#poll(), RETRY_MS).unref()
   }
 
-  /** Compiles a version and passes its file to `deploy`. */
   async next(deploy: (file: string) => Promise<void>): Promise<void> {
     clearTimeout(this.#retry)
     this.#retry = undefined
@@ -65,7 +63,10 @@ export class Versions {
     return compile(this.#entry, others, stamps, cache)
   }
 
-  /** Recompiles periodically until the error changes: a missing import may appear anywhere, even in node_modules. */
+  /**
+   * Recompiles periodically until the error changes, because the missing module may be created anywhere, even in
+   * unwatched node_modules.
+   */
   #retryUntilChanged(failure: string): void {
     if (this.#onChange === undefined) return
     const timer = setTimeout(() => {
@@ -90,7 +91,7 @@ export class Versions {
     try {
       this.#readAdditions()
     } catch {
-      // The next poll tries again, and a reload reports the error.
+      // Ignore the error: the next poll tries again, and a reload reports it.
     }
   }
 

@@ -63,7 +63,6 @@ export async function needsBundle(main: string, files: Files): Promise<boolean> 
 
 const EXPORT_ALL = /\bexport\s*\*\s*from\s*["']([^"']+)/g
 
-/** Strips comments and types. `export =` becomes `module.exports =`. */
 async function withoutComments({ contents, loader }: Scanned): Promise<string> {
   const { code } = await transform(contents, {
     loader,
@@ -74,7 +73,6 @@ async function withoutComments({ contents, loader }: Scanned): Promise<string> {
   return code
 }
 
-/** Checks `paths` and their static imports for top-level await. */
 async function hasTopLevelAwait(paths: string[]): Promise<boolean> {
   const isFound = async (plugins: Plugin[]): Promise<boolean> => {
     const { errors = [] } = await build({
@@ -86,7 +84,7 @@ async function hasTopLevelAwait(paths: string[]): Promise<boolean> {
     }).catch((error: Partial<BuildFailure>) => error)
     return errors.some(({ text }) => text.startsWith('Top-level await'))
   }
-  // The plugin costs a round trip per import, so it runs only to confirm a match.
+  // The plugin costs a round trip per import, so use it only to confirm a top-level await found without it.
   return paths.length > 0 && (await isFound([])) && isFound([SKIP_DYNAMIC_IMPORTS])
 }
 
@@ -143,7 +141,8 @@ function externalizePackages(bundler: PluginBuild, folder: string, packages: Pac
     const isAlias = !isInstalled(found) && packageOf(dirname(found)) === packageOf(resolveDir)
     if (!own && (isAlias || isTypeScript(found) || found.endsWith('.json'))) return undefined
     const [url, isRequired] = [pathToFileURL(found).href, kind.startsWith('require')]
-    // Monitoring agents hook packages by name, so keep the name if it resolves identically from the entry's folder.
+    // Monitoring agents hook packages by name, so keep the package name if it resolves identically from the entry's
+    // folder.
     const atEntry = await bundler.resolve(path, { kind, resolveDir: folder, pluginData: true })
     if (atEntry.path !== found) return { path: isRequired ? found : url, external: true }
     packages[isRequired ? 'requires' : 'imports'][path] = url
@@ -151,11 +150,11 @@ function externalizePackages(bundler: PluginBuild, folder: string, packages: Pac
   })
 }
 
-/** Keeps `import.meta` and `__dirname` pointing at each source file. */
+/** Adds a load hook that keeps `import.meta` and `__dirname` pointing at each original file in the bundle. */
 function readFiles(bundler: PluginBuild, files: Files, stamps: Stamps): void {
   bundler.onLoad({ filter: /./, namespace: 'file' }, ({ path, with: { type } }) => {
     stamps[path] ??= stampOf(path)
-    // Fall back for files matching a computed path, which the scan did not read.
+    // The scan did not read files that only a computed import path matches, so choose their loader by extension.
     const loader = files.get(path)?.loader ?? LOADERS[extname(path)]
     if (loader === undefined || type !== undefined) return undefined
     const text = files.get(path)?.contents ?? readFileSync(path, 'utf8')
@@ -165,7 +164,7 @@ function readFiles(bundler: PluginBuild, files: Files, stamps: Stamps): void {
     const prefix = Object.entries({ __troupeMeta: meta, __filename: path, __dirname: meta.dirname })
       .filter(([name]) => !new RegExp(`(const|let|var|import)\\s+(\\{[^}]*)?${name}\\b`).test(text))
       .map(([name, value]) => `const ${name} = ${JSON.stringify(value)};`)
-    // The prefix shares the first line, to preserve line numbers.
+    // Put the prefix on the first line, to preserve line numbers.
     return { loader, contents: prefix.join('') + text.replace(/^#!/, '//') }
   })
 }

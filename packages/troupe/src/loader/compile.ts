@@ -10,36 +10,32 @@ import { Linker } from './link.ts'
 import { ROOT, scan, type Scanned } from './scan.ts'
 import { type Kind, REQUIRE_FOR, type Snapshot, type Source, type Stamps } from './snapshot.ts'
 
-/** A request to compile a specifier computed at run time. */
+/** A request to compile an import specifier computed at run time. */
 export interface CompileRequest {
   readonly specifier: string
   readonly folder: string
   readonly kind: Kind
-  /** The files that are already compiled. */
   readonly known: readonly string[]
-  /** Whether to convert ES modules to CommonJS, for Node.js versions whose `require` skips their module hooks. */
+  /** Whether to convert ES modules to CommonJS, for Node.js versions whose `require` bypasses module hooks. */
   readonly asCommonJs: boolean
 }
 
 interface Output {
   readonly code: string
-  /** The base64 source map. */
   readonly map: string
 }
 
-/** Earlier compiler outputs and their inputs, by path. */
 export class OutputCache {
-  /** The stamps of the tsconfig and package files used for the outputs. */
+  /** The file stamps of the tsconfig and package.json files used for `outputs`. */
   configs = ''
   readonly outputs: Map<string, Output & { readonly input: string }> = new Map()
 }
 
-/** The cache for `compileComputed`, kept while the compiler thread lives. */
 const COMPUTED_OUTPUTS: OutputCache = new OutputCache()
 
 /**
- * Compiles `entry`, `others` and their transitive imports into separate modules. Returns a snapshot, so a node can
- * restart on the last good version while the sources are broken.
+ * Compiles `entry`, `others` and their transitive imports, into separate modules if possible. Returns a snapshot, so a
+ * node can restart on the last good version while the sources are broken.
  */
 export async function compile(
   entry: string,
@@ -98,7 +94,6 @@ function convert(file: Scanned): void {
   Object.assign(file.requires, file.imports)
 }
 
-/** Compiles changed scripts into `cache`. */
 async function emitChanged(
   files: Map<string, Scanned>,
   cache: OutputCache,
@@ -142,7 +137,7 @@ function link(
     const linked = linker.link(source, (specifier) => unwrapsDefault(path, specifier))
     const map = outputs.get(path)?.map
     const { code } = linked
-    // Files written as CommonJS get no hoisting.
+    // Hoist declarations in an import cycle, except in files written as CommonJS.
     const isHoisted =
       files.get(path)?.isInCycle && (source.format === 'module' || source.isConverted)
     const hoisted = {
@@ -171,7 +166,7 @@ async function emit(
     target: `node${process.versions.node}`,
     sourcemap: 'external',
     keepNames: true,
-    // No escapes, because the linker compares names as printed.
+    // Do not escape non-ASCII names, because the linker compares names as printed.
     charset: 'utf8',
     ignoreAnnotations: true,
     logLevel: 'silent',
@@ -220,11 +215,11 @@ function finish(
     prologue = body.includes('__troupeRequire')
       ? `export {}; var __troupeRequire = ${REQUIRE_FOR}(import.meta.filename);`
       : 'export {};'
-    // Some code hides `require` from bundlers in an `eval`.
+    // Define `require` for code that hides it from bundlers in an `eval`.
     if (/\beval\(/.test(body) && !DECLARES_REQUIRE.test(body))
       prologue += ` var require = ${REQUIRE_FOR}(import.meta.filename);`
   } else {
-    // Fix the interop: in a `"type": "module"` package, esbuild assumes that no required file is an ES module.
+    // Fix default imports: in a `"type": "module"` package, esbuild assumes that no required file is an ES module.
     body = body.replace(
       /__toESM\((require\("(.*?)"\))(, 1)?\)/g,
       (call, load, specifier: string) => {
@@ -248,8 +243,8 @@ function finish(
 }
 
 /**
- * Decides whether a default import yields `exports.default`. As in TypeScript, it does, except in native ES modules and
- * for packages.
+ * Decides whether a default import of CommonJS yields `exports.default`. As in TypeScript, it does, unless the importer
+ * is a native ES module or the target is a package.
  */
 function unwrapsDefault(path: string, specifier: string): boolean {
   if (/\.m[jt]s$/.test(path)) return false

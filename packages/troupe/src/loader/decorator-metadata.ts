@@ -4,8 +4,8 @@ import { TroupeError } from '../errors.ts'
 import { applyEdits, type Edit, importStatements, printImport } from './import-statements.ts'
 
 /**
- * Compiles a file that needs `emitDecoratorMetadata` with Oxc, because esbuild lacks that option. Resolves with
- * JavaScript, or undefined for other files.
+ * Compiles a file with Oxc if it needs `emitDecoratorMetadata`, which esbuild lacks. Resolves with JavaScript, or
+ * undefined for other files.
  */
 export async function withDecoratorMetadata(
   path: string,
@@ -50,7 +50,8 @@ export async function withDecoratorMetadata(
     importsOf(transform(false).code).flatMap((each) => [...each.bindings.keys()]),
   )
 
-  // Guard imports used only by metadata: they may be types, or classes in an import cycle.
+  // Guard the imports that only decorator metadata uses: they may be types, or uninitialized classes in an import
+  // cycle.
   const edits: Edit[] = []
   for (const { specifier, bindings, start, end } of importsOf(code)) {
     const kept = [...bindings].filter(([local]) => used.has(local))

@@ -6,7 +6,6 @@ export interface ImportStatement {
   readonly specifier: string
   /** The imported name for each local name; `*` for a namespace. */
   readonly bindings: ReadonlyMap<string, string>
-  /** The `type` attribute. */
   readonly type: string | undefined
   readonly start: number
   readonly end: number

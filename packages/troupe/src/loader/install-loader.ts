@@ -37,11 +37,11 @@ async function registerThreadHooks(sources: Sources, version: Version): Promise<
   addHook((code, path) => sources.get(path, 'require')?.code ?? code, {
     extensions: ['.js', '.cjs', '.mjs', '.jsx', '.ts', '.cts', '.mts', '.tsx', '.json'],
     ignoreNodeModules: false,
-    // Looking up JSON files too gets them watched.
+    // Call `sources.get` for JSON files too, so that the launcher watches them.
     matcher: (path) => (sources.get(path, 'require')?.format ?? 'json') !== 'json',
   })
-  // With thread hooks, `require` bypasses the hooks for an ES module's imports. So link required modules now, behind an
-  // import that throws so that they do not run yet.
+  // With off-thread module hooks, `require` of an ES module bypasses the hooks for that module's imports. So link such
+  // modules now, behind an import that throws so that they do not run yet.
   for (const url of sources.requiredModules) {
     const first = typeof version === 'string' ? writeStandIn(url, dirname(version)) : url
     const code = `import 'data:text/javascript,throw 0'; import ${JSON.stringify(first)}`
@@ -50,12 +50,13 @@ async function registerThreadHooks(sources: Sources, version: Version): Promise<
 }
 
 /**
- * By module path, a file that re-exports its last good version. Without sync hooks, `require` needs an existing file.
+ * Maps a module's path to a stand-in file that re-exports it. Without sync hooks, `require` needs an existing file, and
+ * the original may have been deleted.
  */
 const standIns = new Map<string, string>()
 
 function writeStandIn(url: string, scratch: string): string {
-  // Files in node_modules are neither compiled nor watched.
+  // Write it under node_modules, where files are neither compiled nor watched.
   const file = join(scratch, 'node_modules', `${process.pid}-${standIns.size}.mjs`)
   mkdirSync(dirname(file), { recursive: true })
   writeFileSync(file, `export * as namespace from ${JSON.stringify(url)}`)
@@ -63,7 +64,9 @@ function writeStandIn(url: string, scratch: string): string {
   return pathToFileURL(file).href
 }
 
-/** Whether `registerHooks` is usable. In earlier Node.js versions it changes how CommonJS packages load. */
+/**
+ * Whether this Node.js version has a usable `registerHooks`. Earlier implementations change how CommonJS packages load.
+ */
 const HAS_SYNC_HOOKS = ((): boolean => {
   const [major = 0, minor = 0, patch = 0] = process.versions.node.split('.').map(Number)
   const since = ({ 22: 22_003, 24: 11_001, 25: 1_000 } as Record<number, number>)[major]
@@ -115,7 +118,7 @@ function registerSyncHooks(sources: Sources): void {
   })
 }
 
-/** Creates a compiled file's `require`, which resolves like the compiler and reads from the snapshot. */
+/** Creates a compiled file's `require`, which resolves like the compiler and loads compiled code from `sources`. */
 function requireFor(sources: Sources, from: string, native: NodeJS.Require): NodeJS.Require {
   const parent = pathToFileURL(from).href
   sources.addRequirer(from)

@@ -80,7 +80,8 @@ export class Linker {
   }
 
   /**
-   * Distinguishes imported values from types. A missing export is a type, because the compiler rejects missing values.
+   * Checks whether an imported name is a value. Unexported names are types, because the compiler rejects missing
+   * values.
    */
   #isValue(
     source: Source,
@@ -108,7 +109,7 @@ export class Linker {
     return opaque.length > 0
   }
 
-  /** Finds the `export *` whose file defines `name`. Exporting it from two would make it ambiguous. */
+  /** Picks one `export *` whose file defines `name`, because a name exported through two is ambiguous. */
   #providerOf(
     name: string,
     barrel: Source,

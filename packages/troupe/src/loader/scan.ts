@@ -16,12 +16,11 @@ import {
   type Stamps,
 } from './snapshot.ts'
 
-/** A file of the app, read and not yet compiled. */
 export interface Scanned extends Pick<Source, 'imports' | 'requires'> {
   format: Source['format']
   isConverted?: true
   isInCycle?: true
-  /** The paths that the file loads at top level, and how. */
+  /** The paths that the file imports or requires at top level. */
   readonly loads: Map<string, Kind>
   /** The URLs in the file's `import` and `export` statements. */
   readonly statements: string[]
@@ -30,8 +29,8 @@ export interface Scanned extends Pick<Source, 'imports' | 'requires'> {
 }
 
 /**
- * Reads the files that `statements` in `folder` transitively load, and checks their imports. Installed JavaScript is
- * left to Node.js. `statements` itself has the key `ROOT`. Fills `stamps` even if the scan fails.
+ * Reads the files that the code `statements` transitively loads from `folder`, except installed JavaScript, and checks
+ * their imports. The result also lists `statements`, as `ROOT`. Fills `stamps` even if the scan fails.
  */
 export async function scan(
   statements: string,
@@ -41,7 +40,7 @@ export async function scan(
   try {
     return await scanExcept([], statements, folder, stamps)
   } catch (error) {
-    // Retry without linked packages whose JavaScript esbuild rejects, since Node.js may accept it.
+    // Retry without scanning linked packages whose JavaScript esbuild rejects, since Node.js may accept it.
     const refused = ((error as Partial<BuildFailure>).errors ?? []).flatMap(({ location, text }) =>
       location &&
       /\.[cm]?js$/.test(location.file) &&
@@ -128,7 +127,9 @@ function scanned(contents: string, loader: Loader): Scanned {
   return { contents, loader, format, imports: {}, requires: {}, loads: new Map(), statements: [] }
 }
 
-/** Guesses from indentation whether `specifier` is required at top level. Mistakes matter only in cycles. */
+/**
+ * Guesses from indentation whether `specifier` is required at top level. A wrong guess matters only in import cycles.
+ */
 function requiresAtTopLevel(code: string, specifier: string): boolean {
   const lines = code.match(/^\S.*\brequire\(.*/gm) ?? []
   return lines.some((line) =>
@@ -140,8 +141,8 @@ function requiresAtTopLevel(code: string, specifier: string): boolean {
 }
 
 /**
- * Matches specifiers that are neither paths nor `node:`. Each match costs a round trip, and esbuild's filters lack
- * lookahead.
+ * Matches specifiers that are neither paths nor `node:`. It is spelled out because esbuild's filters lack lookahead,
+ * and each needless match costs a round trip.
  */
 const BARE = /^([^./n]|n([^o]|$)|no([^d]|$)|nod([^e]|$)|node([^:]|$))/
 
@@ -175,7 +176,7 @@ function externalizePackages(bundler: PluginBuild, linked: readonly string[]): v
     const isPackage =
       (isInstalled(found) || isLinked) && !isTypeScript(found) && !found.endsWith('.json')
     if (!isPackage && ownEntry(path) === undefined) return undefined
-    // Encode the specifier in the path, because the metafile omits it for external imports.
+    // Encode the specifier in the path, because esbuild's metafile omits it for external imports.
     return { path: JSON.stringify([path, pathToFileURL(found).href]), external: true }
   })
   bundler.onResolve({ filter: /^\.?\.?\/.*\.node$/ }, () => ({ external: true }))
@@ -235,7 +236,7 @@ export const LOADERS: Record<string, Loader> = {
   '.txt': 'text',
 }
 
-/** Stamps the config files in `folder` and above, even missing ones, whose creation changes the app. */
+/** Adds the config files in `folder` and above to `stamps`, even missing ones, because creating one changes the app. */
 function stampConfigs(folder: string, stamps: Stamps): void {
   if (join(folder, 'jsconfig.json') in stamps) return
   for (const name of ['jsconfig.json', 'tsconfig.json', 'package.json'])

@@ -2,7 +2,6 @@ import { existsSync, readFileSync, statSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 
-/** One compiled file of an app. */
 export interface Source {
   readonly format: 'module' | 'commonjs' | 'json' | 'text'
   /** JavaScript with an inline source map, or the content of a data file. */
@@ -23,11 +22,10 @@ export type Snapshot = Record<string, Source>
 /** Each file's inode, size and modification time when compiled, by path. */
 export type Stamps = Record<string, string>
 
-/** Files that a node compiled at run time for a computed import path. */
+/** Files compiled together: the whole app, or those that a node compiled at run time for a computed import path. */
 export interface Addition {
   readonly snapshot: Snapshot
   readonly stamps: Stamps
-  /** The requested file, and how it was loaded. */
   readonly root?: readonly [path: string, kind: Kind]
 }
 
@@ -36,9 +34,9 @@ export type Kind = 'import' | 'require'
 /** What an ES module imports from a non-ES file. Encoded in the query of that file's URL. */
 export interface Interop {
   readonly names: readonly string[]
-  /** If the file sets `__esModule`, its `default` property is the default export. */
+  /** Whether the default export is the file's `default` property, if it sets `__esModule`. */
   readonly unwrapsDefault?: boolean
-  /** Adds the export `NAMESPACE`, which has every property. */
+  /** Whether to also export all properties as one object, named by `NAMESPACE`. */
   readonly hasNamespace?: boolean
   readonly type?: string | undefined
 }
@@ -72,7 +70,7 @@ export function isTypeScript(path: string): boolean {
   return /\.([cm]?ts|[jt]sx)$/.test(path)
 }
 
-/** Resolves Troupe's packages and decorator helpers to the running copy; undefined for other specifiers. */
+/** Resolves Troupe's packages and decorator helpers within the running installation; undefined for other specifiers. */
 export function ownEntry(specifier: string): string | undefined {
   try {
     return /^(@?troupe(\/|$)|@oxc-project\/runtime\/helpers\/decorate)/.test(specifier)
@@ -83,7 +81,7 @@ export function ownEntry(specifier: string): string | undefined {
   }
 }
 
-/** Reads the version file that the launcher and nodes of `troupe dev` share, one addition per line. */
+/** Reads the file of compiled code that the launcher and nodes of `troupe dev` share, one `Addition` per line. */
 export function readAdditions(file: string, fromByte = 0): Addition[] {
   const lines = readFileSync(file).toString('utf8', fromByte).split('\n')
   // Skip the last line, which is empty or still being written.

@@ -22,10 +22,10 @@ import {
 /** The compiled app, or under `troupe dev` the file that holds it. */
 export type Version = Snapshot | string
 
-/** One thread's view of the app's files: the snapshot, plus files compiled since. */
+/** One thread's view of the app's compiled files, including those compiled at run time. */
 export class Sources {
   readonly #files = new Map<string, Source>()
-  /** Resolved `require` specifiers, for files that the hooks' thread compiled. */
+  /** Resolved `require` specifiers by requiring file, for files compiled by the module hooks' thread. */
   readonly #requires = new Map<string, Record<string, string>>()
   readonly #dataFiles = new Set<string>()
   readonly #shared: string | undefined
@@ -45,13 +45,12 @@ export class Sources {
     return this.#files.keys().next().value as string
   }
 
-  /** The URLs of the ES modules loaded with `require`. */
   get requiredModules(): string[] {
     const urls = [...this.#files.values()].flatMap(({ requires }) => Object.values(requires))
     return [...new Set(urls)].filter((url) => this.#files.get(pathOf(url))?.format === 'module')
   }
 
-  /** Resolves a specifier from the snapshot, if possible. The file may have been deleted. */
+  /** Resolves a specifier among the compiled files, if possible. The result may no longer exist on disk. */
   lookUp(specifier: string, parent: string | undefined, kind: Kind): string | undefined {
     const table = this.#tableOf(parent, kind)
     const url = table && Object.hasOwn(table, specifier) ? table[specifier] : undefined
@@ -91,7 +90,7 @@ export class Sources {
     try {
       this.#compile(path, dirname(path), kind)
     } catch (error) {
-      // Leave JavaScript that failed to compile to Node.js.
+      // If a JavaScript file fails to compile, let Node.js load it.
       if (isTypeScript(path)) throw error
     }
     return this.#files.get(path)
@@ -116,7 +115,6 @@ export class Sources {
     return facade(`${REQUIRE_FOR}(${file})(${file})`, { ...interop, names, unwrapsDefault })
   }
 
-  /** Resolves an extensionless path among the compiled files. */
   #complete(specifier: string, folder: string): string | undefined {
     if (!specifier.startsWith('.') && !isAbsolute(specifier)) return undefined
     const base = resolve(folder, specifier)
@@ -133,7 +131,7 @@ export class Sources {
     return kind === 'import' ? source?.imports : (source?.requires ?? this.#requires.get(path))
   }
 
-  /** Reads a data file with a computed path, uncached because the app may write it. */
+  /** Reads a JSON or text file imported by a computed path. It is not cached, because the app may write it. */
   #readData(path: string): Source {
     if (!this.#dataFiles.has(path)) this.#share({ snapshot: {}, stamps: { [path]: stampOf(path) } })
     this.#dataFiles.add(path)
@@ -164,7 +162,9 @@ export class Sources {
       if (!this.#files.has(path)) this.#files.set(path, source)
   }
 
-  /** Appends to the version file, so that the launcher watches these files and later nodes get the same code. */
+  /**
+   * Appends to the compiled app's file, so that the launcher watches these sources and later nodes get the same code.
+   */
   #share(addition: Addition): void {
     if (this.#shared !== undefined) appendFileSync(this.#shared, `${JSON.stringify(addition)}\n`)
   }
@@ -178,20 +178,18 @@ export function parseJson(path: string, text: string): unknown {
   }
 }
 
-/** Converts a file URL to a path; returns '' otherwise. */
 export function pathOf(url: string | undefined): string {
   return url?.startsWith('file:') ? fileURLToPath(url) : ''
 }
 
 /**
- * Checks whether to accept the `url` from other hooks, which resolve first because monitoring agents hook packages by
- * name. Rejects a file other than the compiler's `found`, such as an alias or a second copy of Troupe.
+ * Checks that a `url` resolved by other hooks is not a different file from the compiler's `found`, such as a second
+ * copy of Troupe. Other hooks resolve first, because monitoring agents hook packages by name.
  */
 export function agreesWith(found: string, url: string): boolean {
   return !url.startsWith('file:') || pathOf(url) === pathOf(found)
 }
 
-/** Generates an ES module that exports the properties of `expression`. */
 function facade(expression: string, { names, unwrapsDefault, hasNamespace }: Interop): string {
   const named = [...new Set(names)].filter((name) => name !== 'default')
   return [

@@ -1,6 +1,6 @@
 /**
- * Inspects and messages the app's actors by name. Inspection reads their cells directly, so it starts no actor and
- * works for a stuck one.
+ * Inspects and messages the app's actors by name. Inspection reads an actor's internals directly, so it starts no actor
+ * and works for a stuck one.
  */
 import { ActorError, type ActorRef, reasonOf } from '@troupe/actor'
 import {
@@ -40,7 +40,7 @@ export interface ActorMessage {
 }
 
 interface Target extends Pick<ActorGroup, 'name' | 'kind'> {
-  /** The key in `entities`, which may differ from the name of the type. */
+  /** The type's key in the app's `entities`, which may differ from its name. */
   readonly key?: string
   readonly running: Pick<ReadonlyMap<string, ActorCell>, 'size' | 'get'> & {
     values(): Iterable<ActorCell>
@@ -48,7 +48,7 @@ interface Target extends Pick<ActorGroup, 'name' | 'kind'> {
   ref(id: string): Pick<ActorRef<unknown>, 'tell' | 'ask'>
 }
 
-/** Describes the named actor group, or lists all groups if the name is missing or unknown. */
+/** Describes this node's actors with the given actor or type name, or lists all names if it is missing or unknown. */
 export function actorGroups(node: RunningNode, { name, id }: ActorQuery): ActorGroup[] {
   const targets = targetsOf(node)
   const groupOf = (each: Target): ActorGroup => ({
@@ -119,7 +119,7 @@ function targetsOf({ system, shards, caller }: RunningNode): Target[] {
   const actors = (top.children as readonly ActorCell[]).flatMap((cell): Target | [] => {
     const ref = (): ActorCell => cell
     const [, name] = /^singleton-proxy-(.+)$/.exec(cell.name) ?? []
-    // Hide a daemon process's keep-alive singleton, which belongs to the runtime.
+    // Hide the runtime's singleton that keeps a sharded daemon process alive.
     if (name?.startsWith('daemon-') && top.child(`sharding-${name}`)) return []
     if (name !== undefined)
       return { name, kind: 'singleton', running: childrenOf(`singleton-${name}`), ref }

@@ -9,7 +9,6 @@ import {
 import { TroupeError } from '../errors.ts'
 import type { EntityCall } from '../client/handles.ts'
 
-/** One attempt of a client's call. */
 export interface Attempt {
   /** The id shared by all attempts of the call. */
   readonly callId: string
@@ -22,7 +21,7 @@ export interface NodeCall extends EntityCall, Origin {
   readonly attempt?: Attempt | undefined
 }
 
-/** Throws CALL_EXPIRED for a request that was delayed, or whose client has a wrong clock. */
+/** Throws CALL_EXPIRED if a request's deadline is long past, or further away than its timeout and clock skew allow. */
 export function checkDeadline(deadline: number, timeoutMs: number, now: number): void {
   if (deadline < now - SKEW_MS) throw expired(`was ${now - deadline} ms ago`)
   if (deadline > now + timeoutMs + SKEW_MS)
@@ -32,8 +31,8 @@ export function checkDeadline(deadline: number, timeoutMs: number, now: number):
 /**
  * Adds the key by which the entity deduplicates attempts. Throws CALL_EXPIRED.
  *
- * An attempt ends by `deadline + SKEW_MS` on its node's clock, and an entity accepts it for another `SKEW_MS`. The key
- * lasts a third `SKEW_MS`, for clock skew between nodes.
+ * The key lasts `3 * SKEW_MS` past the deadline: one for the attempt to end, one during which the entity still accepts
+ * it, and one for clock skew between nodes.
  */
 export function withAttempt(request: Request, attempt: Attempt, now: number): Request {
   const { callId, isRetry, deadline } = attempt
@@ -44,7 +43,7 @@ export function withAttempt(request: Request, attempt: Attempt, now: number): Re
     if (timeoutMs < 1) throw expired(`was ${now - deadline} ms ago`)
     until = Math.max(until, deadline + 3 * SKEW_MS)
   }
-  // Keep the key longer: an earlier attempt may still be in flight, with a missing or wrong deadline.
+  // Keep a retry's key longer: an earlier attempt may still be in flight, with a missing or wrong deadline.
   if (isRetry) until = Math.max(until, now + KEY_RETENTION_MS)
   const key = { id: CLIENT_KEY + (request.user?.scope ?? '') + callId, until }
   const lostMs = deadline === undefined ? 0 : Math.max(now + timeoutMs - deadline, 0)

@@ -10,8 +10,8 @@ interface Node {
 }
 
 /**
- * Explains why a node is not ready, if it awaits an `EntityType` coordinated by another role. Returns undefined if the
- * network, the store or a missing role could be the cause.
+ * Explains that this node is not ready because no node with the required role coordinates an entity type. Returns
+ * undefined if the network, the store or a missing role could be the cause.
  */
 export function awaitedTypesProblem({ app, cluster, shards }: Node): string | undefined {
   if (cluster.selfMember?.status !== 'Up' || cluster.isFenced) return undefined

@@ -1,11 +1,10 @@
-/** Allocates shards during a rolling deploy. */
 import { Cluster, type Member } from '@troupe/cluster'
 import { byAge } from '@troupe/cluster/spi'
 import { type AllocationStrategy, leastShards, type ShardHost } from '@troupe/sharding'
 
 /**
- * Like `leastShards`, but prefers the most recently joined app version over the highest. So a version may be a commit
- * hash, and a rollback moves shards to the nodes that will stay.
+ * Like `leastShards`, but prefers the app version that joined last, rather than the highest. So a version may be a
+ * commit hash, and a rollback moves shards to the nodes that will stay.
  */
 export const deployAllocation: AllocationStrategy = ({ system, shards }) => {
   const even = leastShards({ shards })
@@ -23,16 +22,16 @@ export const deployAllocation: AllocationStrategy = ({ system, shards }) => {
 }
 
 /**
- * Returns the hosts of the version being deployed. A version dates from its oldest member, so a restarted old node
- * attracts no shards. But if a node of the latest version stops after another version's node has started, the deploy
- * counts as rolled back.
+ * Returns the hosts that run the app version being deployed. Versions are ordered by their oldest member, so a
+ * restarted old node attracts no shards. If a node of the newest version stops after another version's node has
+ * started, the deploy counts as rolled back.
  */
 export function stayingHosts(
   hosts: readonly ShardHost[],
   members: readonly Member[],
 ): readonly ShardHost[] {
   const isHost = ({ node }: Member): boolean => hosts.some((host) => host.node.uid === node.uid)
-  // Ignore members without the hosts' common roles, such as API nodes: they never hosted shards.
+  // Ignore members that lack a role common to all hosts, such as API nodes: they never hosted shards.
   const [first = [], ...others] = members.filter(isHost).map(({ roles }) => roles)
   const needed = first.filter((role) => others.every((roles) => roles.includes(role)))
   const oldestFirst = byAge(

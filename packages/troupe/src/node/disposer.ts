@@ -1,7 +1,6 @@
 import type { NodeContext } from '../api/app.ts'
 import type { Timers } from '../timers.ts'
 
-/** A disposable dependency that a factory created for a node. */
 export interface CreatedDep {
   readonly name: string
   readonly dep: object
@@ -19,7 +18,6 @@ export function disposerOf(dep: unknown): (() => unknown) | undefined {
   }
 }
 
-/** Runs a disposer, and rejects if it outlasts `limitMs`. */
 export async function disposeWithin(
   dispose: () => unknown,
   limitMs: number | undefined,

@@ -27,7 +27,7 @@ export class MissingRoles {
     )
   }
 
-  /** Explains which missing role blocks the named entity type or actor, or any without `name`. */
+  /** Explains which missing role blocks the entity type or actor `name`. Without `name`, reports any missing role. */
   problemOf(name?: string): string | undefined {
     const role = this.all.find(
       (each) => name === undefined || this.#needs.get(each)?.includes(name),

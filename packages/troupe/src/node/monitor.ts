@@ -27,7 +27,6 @@ interface Ask {
   readonly replyTo: ActorRef<NodeAnswer & { readonly address: string }>
 }
 
-/** Reports on one node, and collects the reports of all members. */
 export class Monitor {
   readonly #node: RunningNode
   readonly #latestDeadLetters = new Map<string, string>()
@@ -42,7 +41,7 @@ export class Monitor {
     // Resume on failure, because a custom CRDT's `toJSON` may throw.
     const resumed = Behaviors.supervise(behavior).onFailure(SupervisorStrategy.resume)
     Receptionist.get(system).register(MONITORS, system.systemActorOf(resumed, 'troupe-monitor'))
-    // Record in the subscription's filter, so that a flood of dead letters fills no mailbox.
+    // Record dead letters in the subscription's filter, so that a flood of them fills no mailbox.
     system.eventStream.subscribe(
       DeadLetterEvents,
       system.ignoreRef,
@@ -164,7 +163,7 @@ function textOf(value: Crdt | undefined): string {
 }
 
 function replicaOf(value: Crdt | undefined): Replica {
-  // A missing value gets digest zero, like a never-updated value, which is not replicated.
+  // A missing value gets digest zero, to match a never-updated value, which other nodes do not receive.
   const { high = 0, low = 0 } = value?.digest ?? {}
   return {
     json: value && shownCrdt(value),

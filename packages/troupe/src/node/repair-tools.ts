@@ -21,7 +21,10 @@ import type {
 import { workIdOf } from '../record/work/work-items.ts'
 import { listWork, readWork } from './work-reader.ts'
 
-/** Serves the repair commands on any node. Reads go to the store, and changes to the entity's owner. */
+/**
+ * Serves operators' commands to inspect and repair stored entities. Reads go to the store, and changes to the entity's
+ * owner.
+ */
 export class RepairTools {
   readonly #environment: Environment
 
@@ -63,7 +66,9 @@ export class RepairTools {
     }
   }
 
-  /** Resolves a type's name. Unknown names pass through, because the store may hold removed types. */
+  /**
+   * Maps a key of `entities` to its type's name. Unknown names pass through, because the store may hold removed types.
+   */
   #nameOf(type: string): string {
     return this.#environment.caller.types.get(type)?.definition.name ?? type
   }
@@ -71,7 +76,7 @@ export class RepairTools {
   async #list(query: WorkQuery): Promise<WorkPage> {
     const { persistence, caller } = this.#environment
     const type = query.type && this.#nameOf(query.type)
-    // Throw for a mistyped type name, rather than list no work.
+    // Throw for a mistyped type name, rather than return an empty list.
     if (type !== undefined && (await persistence.ids({ tag: type, limit: 1 })).length === 0)
       caller.type(type)
     return await listWork(this.#environment, { ...query, type })
@@ -128,7 +133,7 @@ export class RepairTools {
   async #edit(entity: Target, action: 'Retry' | 'Drop', workId: string): Promise<Repaired> {
     const first = await this.#firstSend(entity, workId)
     if (action === 'Retry' && first !== undefined) {
-      // A send that crashed nodes is postponed by its target, so retry there too.
+      // The target entity also postpones a send that has crashed nodes, so retry it there too.
       const slash = first.key.indexOf('/')
       const target = { type: first.key.slice(0, slash), id: first.key.slice(slash + 1) }
       if (await this.#postpones(target, first.workId))
@@ -138,14 +143,14 @@ export class RepairTools {
   }
 
   /**
-   * Returns the first queued send with the same target as `workId`; undefined for a reminder or task. Rejects for
-   * unknown work.
+   * Returns the first queued send to the target of send `workId`. Returns undefined for a reminder or task, and rejects
+   * for an unknown id.
    */
   async #firstSend(entity: Target, workId: string): Promise<WorkItem | undefined> {
     const { type, id } = entity
     await this.#peek(entity)
     let damage: string | undefined
-    // Read twice, because work can move between the record and its rows during a read.
+    // Read twice, because a concurrent write can move the item between the entity's record and its rows.
     for (let reads = 0; reads < 2; reads++) {
       const found = await readWork(this.#environment, { id: qualified(type, id), dueAt: 0 })
       const item = found.items.find((each) => each.workId === workId)
@@ -178,7 +183,7 @@ export class RepairTools {
       throw new TroupeError('UNKNOWN_ENTITY', message)
     }
     const startedAt = timers.elapsed()
-    // Wait until all members' releases are known, because an owner on 0.2.0 would not reply.
+    // Wait until all members' releases are known, because nodes on release 0.2.0 would not reply.
     while (!cluster.allReadRows && !timers.isStopped) {
       if (timers.elapsed() - startedAt >= RELEASES_MS)
         throw refused(

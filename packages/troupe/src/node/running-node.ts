@@ -85,14 +85,15 @@ import { WorkGauges } from './work-gauges.ts'
 import { Timers } from '../timers.ts'
 import { isTag } from '../record/tags.ts'
 
-/** Link limits under which the largest call fits into one message. */
+/** Network limits under which the largest call fits into one message. */
 export const LINK_SETTINGS: Partial<ClusterSettings> = {
   messageBytesMax: VALUE_BYTES_MAX + 128 * 1024,
   linkBytesMax: 16 * VALUE_BYTES_MAX,
 }
 
 /**
- * Extends a graceful leave, so that a method started at the last moment gets the default `methodTimeout` plus jitter.
+ * Gives a leaving node extra time, so that a method started at the last moment gets the default `methodTimeout` plus
+ * jitter.
  */
 const FINISHING = {
   extraMs: 34_000,
@@ -103,7 +104,6 @@ const FINISHING = {
 }
 
 const DRAIN_MS = 5_000
-/** A shutdown phase's default timeout. */
 const PHASE_MS = 5_000
 
 export interface NodeOptions {
@@ -112,27 +112,26 @@ export interface NodeOptions {
   readonly store: ProbedStore
   /** The store for durable keys; required if the app has any. */
   readonly keyStore: DurableStore | undefined
-  /** Dependencies that replace the app's factories. */
   readonly deps?: object | undefined
   /** Lets a test run the factories, and substitute the dependencies that the app sees. */
   readonly depViews?: ((node: RunningNode) => DepViews) | undefined
-  /** Lets a test own each disposable dependency. Returns a replacement disposer. */
+  /** Lets a test take over disposing a dependency, by returning a replacement disposer. */
   readonly ownDep?: ((created: CreatedDep) => () => unknown) | undefined
   readonly sharding?: Partial<ShardingSettings> | undefined
-  /** The resources to budget. Default: this process's heap, and 10 connections. */
+  /** The node's heap size and database connections. Default: this process's heap, and 10 connections. */
   readonly resources?: Partial<Resources> | undefined
-  /** If true, the caller calls `open` itself, after further setup. */
+  /** If true, `start` does not call `open`, so that its caller can do further setup first. */
   readonly opensLater?: boolean
   /** Detects code that crashes nodes. Default `NO_GUARD`. */
   readonly guard?: CrashGuard | undefined
   readonly timeline?: TimelineSink | undefined
-  /** Records messages under `troupe dev`. */
+  /** Records actor messages for the call timeline of `troupe dev`. */
   readonly messages?: MessageRecorder | undefined
   /** Whether the previous process with this name has certainly exited, as under `troupe dev`. */
   readonly isPredecessorGone?: boolean
   /** How long running tasks may go on after SIGTERM. Default 5 s. */
   readonly drainMs?: number | undefined
-  /** The strategy for types without their own. Default `leastShards`. */
+  /** The shard allocation for types without their own. Default `leastShards`. */
   readonly allocation?: AllocationStrategy | undefined
   /** Receives the warnings about stored data that does not fit the app. Default: the node's log. */
   readonly mismatchLog?: Pick<Logger, 'warn'> | undefined
@@ -168,9 +167,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly messages: MessageRecorder | undefined
   readonly deps: Record<string, unknown> = {}
   readonly client: Client<Entities> = {}
-  /** Every entity type, by its key in `entities`. */
   readonly shards: Map<string, Shards<never>> = new Map()
-  /** The refs of the app's `actors`, by name. */
   actors: ReadonlyMap<string, ActorRef<never>> = new Map()
   readonly workLimit: WorkLimit
   readonly suspectLimit: WorkLimit = new WorkLimit(1)
@@ -193,9 +190,9 @@ export class RunningNode implements AppNode, Environment, Transport {
     const directory = directoryOf(node, app, node.actors)
     directories.set(node.system, directory).set(node.deps, directory)
     node.#drainTasks(options.drainMs ?? DRAIN_MS)
-    // Bypasses `persistence`: this check only warns, so its failure must not affect the store's health.
+    // Use the store directly: this check only warns, so its failure must not mark `persistence` unhealthy.
     node.mismatches.checkTypes(options.store, new Set(definitionsOf(app).keys())).catch(() => {})
-    // Reading `mayUseRows` starts querying the members' releases, in time for the first entity.
+    // Reading `mayUseRows` starts querying the members' features, before the first entity needs them.
     if (node.caller.types.size > 0) void node.mayUseRows
     await app.setup?.(node)
     if (options.opensLater !== true) node.open()
@@ -246,18 +243,18 @@ export class RunningNode implements AppNode, Environment, Transport {
     explainTimeouts(cluster, this.missingRoles)
   }
 
-  /** Ends the setup, so that the node takes its share of shards. */
+  /** Ends the setup phase, so that the node takes its share of shards. */
   open(): void {
     this.caller.isInSetup = false
     if (this.caller.types.size > 0) new Scheduler(this).start()
     this.filler.start()
     appSetups.set(this.system, 'Ended')
     ClusterSharding.get(this.system).endStandby()
-    // Start this even without singletons, to tell other releases that this node lacks theirs.
+    // Start the extension even without singletons, so that other app versions learn that this node lacks theirs.
     ClusterSingleton.get(this.system)
   }
 
-  /** True until `open`. Meanwhile the node gets shards only if no other node is ready. */
+  /** True until `open`. Meanwhile the node gets shards only if too few other nodes are ready. */
   get isInSetup(): boolean {
     return this.caller.isInSetup
   }
@@ -275,7 +272,6 @@ export class RunningNode implements AppNode, Environment, Transport {
     )
   }
 
-  /** Whether this node serves calls. */
   get isReady(): boolean {
     const status = this.cluster.selfMember?.status
     return (
@@ -307,7 +303,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     if (!budget.isFull && !budget.backlog.isShedding(now)) return undefined
     const { share, isBacklog } = caller.loadOf(type, id, now)
     if (budget.refuses(share >= 1 && isBacklog)) return (budget.shed.budget++, NODE_FULL)
-    // A call to a lightly loaded entity waits only behind each entity's first call. Queries never wait.
+    // A call to a lightly loaded entity waits behind at most one call per entity. Queries skip the backlog.
     const ahead = share >= 0.5 ? budget.waiting.calls : budget.waiting.firsts
     if (
       caller.types.get(type)?.definition.queries.has(method) ||
@@ -429,7 +425,7 @@ export class RunningNode implements AppNode, Environment, Transport {
           const dispose = owned ?? disposerOf(dep)
           if (dispose === undefined) return
           await (tasksEnded ??= this.taskRuns.whenAbortedHaveReturned())
-          // With tasks, the phase's timeout includes a grace period for them, which disposers must not use.
+          // If the app has tasks, the phase's timeout includes their grace period, which disposers must not use.
           const limitMs =
             disposesInReverse && this.#hasTasks ? timeoutMs - STOP_GRACE_MS : undefined
           await disposeWithin(dispose, limitMs, this.timers)
@@ -444,9 +440,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     return [...this.taskSlots.values()].some(({ size }) => size > 0)
   }
 
-  /**
-   * Makes shutdown after SIGTERM keep the shards until running tasks finish, for up to `drainMs`. No new task starts.
-   */
+  /** After SIGTERM, keeps this node's shards for up to `drainMs`, until running tasks finish. No new task starts. */
   #drainTasks(drainMs: number): void {
     if (!this.#hasTasks) return
     const { coordinatedShutdown: shutdown } = this.system
@@ -498,7 +492,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     const capacity = entry.mailboxCapacity ?? settings?.mailboxCapacity ?? 10_000
     const shards = sharding.start(entityType(this, entry, capacity), {
       ...common,
-      // The entity limits its own waiting calls.
+      // Unbounded, because the entity limits its own waiting calls.
       settings: { ...settings, mailboxCapacity: 0 },
       standby: true,
       mayHost,
@@ -512,7 +506,10 @@ export class RunningNode implements AppNode, Environment, Transport {
   }
 }
 
-/** Decides from the store's probe whether to use rows. If it was inconclusive, only apps that need rows do. */
+/**
+ * Decides from the store's startup self-test whether to store rows. If it was inconclusive, only apps that need rows
+ * do.
+ */
 function trustsRows(app: App, { rowProbe }: ProbedStore): boolean {
   if (rowProbe?.type !== 'Inconclusive') return rowProbe?.type !== 'Failed'
   return [...definitionsOf(app).values()].some(({ rowFeatures }) => rowFeatures.length > 0)

@@ -1,7 +1,7 @@
 // Warns when a process loads a second installation of `troupe`. Entry points for Node.js import this for its effect.
 
 const COPIES = Symbol.for('troupe.copies')
-/** Matches this file's URL, and captures the package's folder. A bundle has another URL, or none. */
+/** Matches this file's URL, and captures the package's folder. Does not match when Troupe is bundled. */
 const OWN_URL = /^file:\/\/(.*?)(\/lib\/packages\/troupe)?\/(src|dist)\/node\/second-copy\.[jt]s/
 
 function registerCopy(folder: string): void {

@@ -27,17 +27,22 @@ export interface StartOptions<Deps = unknown> extends Pick<
   /** A file with the PostgreSQL password. It overrides the URL's password, and is reread for each new connection. */
   readonly storePasswordFile?: string | undefined
   /**
-   * The node's name. Default `node-1`, `node-2` and so on. With `seeds` it identifies the node's durable keys: keep it
-   * unique and stable.
+   * The node's name. Default `node-1`, `node-2` and so on. With `cluster.seeds`, the node's durable keys are stored
+   * under it, so keep it unique and stable.
    */
   readonly name?: string | undefined
-  /** Address, secret and other cluster settings. Without `seeds`, nodes find each other through the folder or database. */
+  /**
+   * Address, secret and other cluster settings. Without `seeds`, nodes find each other through the store's folder or
+   * database.
+   */
   readonly cluster?: Partial<ClusterSettings> | undefined
   /** Sharding settings for all entity types. */
   readonly sharding?: Partial<ShardingSettings> | undefined
   /** Dependencies to use in place of the app's factories. */
   readonly deps?: Partial<Deps> | undefined
-  /** Cancels the start: the node leaves gracefully and `start` rejects. No effect once it has resolved. */
+  /**
+   * Aborting cancels the start: the node leaves gracefully and `start` rejects. No effect once `start` has resolved.
+   */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -131,7 +136,8 @@ export async function startNode(
     watch =
       records &&
       new StoreWatch(system, records, { isArbiter: settings.arbiter === arbiter, isFolder })
-    // With `entity()` types all members must share one store, so ignore its identity, which an import changes.
+    // With `entity()` types, all members must share one store anyway, so do not compare store identities, which change
+    // when data is imported.
     const isOneStore = definitionsOf(app).size > 0
     if (watch !== undefined) await step(watch.start(isOneStore ? 'any' : opened.store.identity))
     const store = watch?.guardStore(opened.store) ?? opened.store

@@ -22,7 +22,7 @@ import { WorkItems } from '../record/work/work-items.ts'
 import { APP } from '../store/coordination/records.ts'
 import type { Entity, Item, Row } from '../store/transfer/items.ts'
 
-/** A finding's kind. The last five are notes, which do not fail the check. */
+/** The kinds of finding of `troupe check`. The last five are notes, which do not fail the check. */
 export type FindingCode =
   | 'TYPE_MISSING'
   | 'ROWS_UNDECLARED'
@@ -43,41 +43,37 @@ export interface Finding {
   readonly type: string
   /** The field, collection, stream, handler or index. Null if the finding concerns the whole state. */
   readonly name: string | null
-  /** The number of affected entities. */
   count: number
-  /** The first five affected ids. */
   readonly examples: string[]
-  /** Details of the first example, such as an error message. */
   readonly detail: string | undefined
 }
 
 export class StoreCheck {
-  /** The number of checked entities, by type. */
   readonly counts: Map<string, number> = new Map()
   readonly #app: App
   readonly #definitions: ReadonlyMap<string, Definition>
   readonly #limit: number
   readonly #findings = new Map<string, Finding & { lastId?: string }>()
-  /** The checked entities that have rows; tracked only with a limit. */
+  /** The ids of the checked entities that have rows; tracked only if `limit` is finite. */
   readonly #sampled = new Set<string>()
   /** The current era (row key prefix) of each entity whose deleted rows are still being erased. */
   readonly #eras = new Map<string, string | undefined>()
-  /** The id prefixes of persistent behaviors. */
   readonly #prefixes = new Set<string>()
 
-  /** Checks the first `limit` entities of each type. */
   constructor(app: App, limit: number = Infinity) {
     this.#app = app
     this.#definitions = definitionsOf(app)
     this.#limit = limit
   }
 
-  /** The findings, sorted by type, code and name. */
   get findings(): readonly Finding[] {
     return [...this.#findings].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, finding]) => finding)
   }
 
-  /** Checks one item. An entity's rows must come together, after the entity. Throws for another app's store. */
+  /**
+   * Checks one item of the store. An entity's rows must come together, after the entity. Throws for another app's
+   * store.
+   */
   add(item: Item): void {
     if (item.kind === 'setting' && item.name === APP && item.value !== this.#app.name)
       throw new Error(
@@ -102,14 +98,18 @@ export class StoreCheck {
     }
   }
 
-  /** Checks whether the item belongs to a persistent behavior. Those with only events have no `bytes`. */
+  /**
+   * Checks whether the item belongs to a persistent behavior rather than an `entity()` type. Event-only behaviors have
+   * no `bytes`.
+   */
   #isOfBehavior({ id, bytes }: Entity): boolean {
     if (bytes === undefined || !id.includes('|')) return true
     return !this.#definitions.has(unqualified(id).type) && !isEntityRecord(bytes)
   }
 
   /**
-   * Notes a skipped behavior by id prefix. Ids are arbitrary, so only `PREFIXES_MAX` prefixes are listed separately.
+   * Reports a persistent behavior as unchecked. Ids are arbitrary, so at most `PREFIXES_MAX` id prefixes are listed
+   * separately.
    */
   #noteUnchecked({ id, deleted, revision }: Entity): void {
     if (deleted || revision === 0) return

@@ -13,11 +13,11 @@ interface Census {
 }
 
 /**
- * Gauges for the amount and age of the cluster's stored work. Reads the store only while metrics are scraped, and at
- * most 5% of the time.
+ * Gauges for the amount and age of the cluster's stored reminders, sends and tasks. Reads the store only while metrics
+ * are scraped, and at most 5% of the time.
  *
- * A count lists the due or failing entities, but reads only the first few. Each unread entity counts as one item, so
- * large values are lower bounds.
+ * Only the first few due or failing entities are read. Each other one counts as one item, so large values are lower
+ * bounds.
  */
 export class WorkGauges {
   readonly #environment: Environment
@@ -31,7 +31,7 @@ export class WorkGauges {
     MetricSources.get(environment.system).add({ counts, figures: FIGURES })
   }
 
-  /** Waits briefly for a new count, if one is due. */
+  /** Waits up to `WAIT_MS` for a recount, if one is due. */
   async refresh(): Promise<void> {
     const counting = this.#start()
     if (counting !== undefined)
@@ -57,7 +57,8 @@ export class WorkGauges {
     const at = environment.timers.now()
     const marked = await environment.persistence.ids({ tag: FAILING_TAG, limit: LISTED_MAX })
     const due = await dueEntities(environment, { until: at, limit: LISTED_MAX })
-    // Also sample later entries: they include in-flight sends, and failing work that 0.3.0 stored untagged.
+    // Also sample entities due later: they may have in-flight sends, or failing work that release 0.3.0 stored without
+    // `FAILING_TAG`.
     const after = { dueAt: at, id: '' }
     const later = environment.hasDueIndex
       ? await dueEntities(environment, { until: at + PAUSE_MS_MAX, after, limit: READS_MAX })
@@ -78,7 +79,8 @@ export class WorkGauges {
         if (item.attempts > 0) census.failing++
       }
     }
-    // The failing tag may be stale, so the sample must confirm it. Without a due index, `dueAt` is 0.
+    // `FAILING_TAG` may be stale, so trust it only if the sample shows a failure. An unknown due time (0) does not
+    // count as overdue.
     const failing = census.failing > 0 ? marked.filter((id) => !sample.has(id)) : []
     const overdue = due.filter(({ id, dueAt }) => dueAt > 0 && !sample.has(id)).map(({ id }) => id)
     census.failing += failing.length
@@ -110,5 +112,5 @@ const FIGURES: readonly Figure<Counted>[] = [
 const EVERY_MS = 5_000
 const WAIT_MS = 1_000
 const LISTED_MAX = 10_000
-/** Entities read from each list: failing, due and later. */
+/** The most entities read from each list: failing, due now, and due later. */
 const READS_MAX = 8

@@ -1,4 +1,4 @@
-/** Reads stored work directly from the store, without activating entities or moving their fences. */
+/** Reads reminders, sends and tasks directly from the store, without activating entities or fencing their owners. */
 import { reasonOf } from '@troupe/actor'
 import type { Due, DueQuery, Persistence, Stored } from '@troupe/persistence'
 import type { Environment } from '../entity/environment.ts'
@@ -21,7 +21,7 @@ export interface EntityWork {
 
 export interface StoredWork extends EntityWork, Pick<WorkItems, 'repeating'> {}
 
-/** Lists one page of work, grouped by entity in due order. Pages are bounded in size and time. */
+/** Lists one page of reminders, sends and tasks, grouped by entity in due order. Pages are bounded in size and time. */
 export async function listWork(
   environment: Environment,
   query: WorkQuery,
@@ -54,7 +54,7 @@ export async function listWork(
   return { work, unreadable, next: index[INDEX_PAGE - 1] ?? null }
 }
 
-/** Reads one entity's work. Rejects only if the store fails. */
+/** Reads one entity's reminders, sends and tasks. Rejects only if the store fails. */
 export async function readWork(environment: Environment, due: Due): Promise<EntityWork> {
   const { id } = due
   const { persistence, timers } = environment
@@ -62,7 +62,7 @@ export async function readWork(environment: Environment, due: Due): Promise<Enti
   if (state === undefined) return { items: [], damage: undefined }
   const now = timers.now()
   const { items, damage } = await storedWork(persistence, due, state, now)
-  // Add a failed load as an attempt here, because the entity cannot store it.
+  // If the entity cannot load, show that as a failed attempt of each due item, because the entity cannot record it.
   const isDue = (item: WorkItem): boolean => item.dueAt <= now
   const lastError = items.some(isDue) ? await whyNotLoaded(environment, id, state) : undefined
   if (lastError === undefined) return { items, damage }
@@ -75,7 +75,6 @@ export async function readWork(environment: Environment, due: Due): Promise<Enti
   return { items: items.map((item) => (isDue(item) ? failed(item) : item)), damage }
 }
 
-/** Collects the work in a record and its rows. */
 export async function storedWork(
   persistence: Pick<Persistence, 'rowRange'>,
   { id, dueAt }: Due,
@@ -141,7 +140,7 @@ export async function whyNotLoaded(
 }
 
 const INDEX_PAGE = 1_000
-/** Concurrent reads. Few, to leave most pool connections to calls. */
+/** The most concurrent store reads. Few, to leave most pool connections to calls. */
 const READS_MAX = 4
 const PAGE_ITEMS = 500
 const PAGE_MS = 2_000

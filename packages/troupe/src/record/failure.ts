@@ -46,7 +46,8 @@ export function toFailure(error: unknown): Failure {
 }
 
 /**
- * Appends the innermost cause of `error`, as "fetch failed" needs, within the 300 characters that `lastError` keeps.
+ * Appends the innermost cause of `error` to a message such as "fetch failed", shortening it because `lastError` keeps
+ * only 300 characters.
  */
 export function withCause(failure: Failure, error: unknown): Failure {
   let cause = error
@@ -67,7 +68,10 @@ export function withCause(failure: Failure, error: unknown): Failure {
   }
 }
 
-/** Rebuilds the error with the caller's stack. The method's stack becomes its cause. */
+/**
+ * Rebuilds the error with the caller's stack. Except for a `UserError` or `TroupeError`, the original stack is kept in
+ * `cause`.
+ */
 export function toError({ kind, message, code, details, name, stack }: Failure): Error {
   if (kind === 'Troupe') return new TroupeError(code as TroupeErrorCode, message)
   if (kind === 'User') {

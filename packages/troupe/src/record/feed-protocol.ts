@@ -1,8 +1,8 @@
 /**
- * Messages between an entity and a node whose clients subscribe to it. They all share one *feed*.
+ * Messages between an entity and a node whose clients subscribe to it. These clients share one channel, called a feed.
  *
- * Both directions are numbered. After a gap or timeout, the node starts a new feed with all its subscribers. Only one
- * update with content is in flight, so a slow node gets fewer, larger updates.
+ * Messages in both directions are numbered. After a gap or timeout, the node starts a new feed with all its
+ * subscribers. Only one update with content is in flight, so a slow node gets fewer, larger updates.
  */
 import type { ActorRef } from '@troupe/actor'
 import type { Failure } from './failure.ts'
@@ -13,13 +13,13 @@ export interface Subscriber {
   readonly kind: 'Watch' | 'Follow'
   readonly name: string
   readonly args: string
-  /** The encoded caller; undefined for a service. */
+  /** The encoded user; undefined for a trusted service. */
   readonly user: string | undefined
-  /** Whether its query or access rule may have run on a node that has stopped. */
+  /** Whether the subscriber's query or access rule may already have run on a node that has stopped. */
   readonly isRetry: boolean
 }
 
-/** Opens, changes or closes a node's feed. Release 0.2.0 does not reply. */
+/** Opens, changes or closes a node's feed of updates from an entity. Nodes on release 0.2.0 do not reply. */
 export interface FeedRequest {
   readonly type: 'Feed'
   /** The subscribing member's uid. */
@@ -43,13 +43,13 @@ export interface Update extends Partial<News> {
   /** The uid of the entity's node. */
   readonly owner: string
   readonly feed: number
-  /** The update's sequence number, from 1. 0 means an unknown feed. */
+  /** The update's sequence number, from 1. 0 means that the entity does not know this feed. */
   readonly number: number
   /** The last request that the entity has handled. */
   readonly seen: number
 }
 
-/** An update's content. Apply the fields in order, so that a revoked follower sees no new entries. */
+/** An update's content. Apply the fields in order, so that revoked subscribers see no new stream entries. */
 export interface News {
   readonly ended: readonly (readonly [subscriber: number, failure: Failure])[]
   readonly admitted: readonly number[]
@@ -57,7 +57,7 @@ export interface News {
   readonly tails: readonly Tail[]
 }
 
-/** The durable end of a stream. */
+/** A stream's bounds as of the last durable write. */
 export interface StreamEnd {
   readonly trimmed: number
   readonly last: number
@@ -66,7 +66,7 @@ export interface StreamEnd {
 
 export interface Tail extends StreamEnd {
   readonly name: string
-  /** The newest entries, up to `last`. The node reads others from the store. */
+  /** The newest entries, up to `last`. The node reads older ones from the store. */
   readonly entries: readonly string[]
 }
 
@@ -75,7 +75,7 @@ export interface Ticked {
   tick(now: number, isMember: (uid: string) => boolean): boolean
 }
 
-/** Returns the pseudo-query name by which a user requests a `StreamEnd`. */
+/** Returns the reserved query name that asks an entity for a stream's bounds (`StreamEnd`). */
 export function endQueryOf(stream: string): string {
   return END_QUERY + stream
 }
@@ -86,7 +86,7 @@ export function streamOf(method: string): string | undefined {
 
 const END_QUERY = '\0end of '
 export const RENEW_MS = 10_000
-/** A feed without a request for this long is dropped, and its users leave `self.watchers`. */
+/** An entity drops a node's subscriptions after this long without a request, and their users leave `self.watchers`. */
 export const LEASE_MS = 30_000
 export const REPLY_MS = 5_000
 export const TICK_MS = 500

@@ -6,7 +6,6 @@ import { decode } from '../values.ts'
 import { keyOf } from '../client/tuple.ts'
 import type { InspectedIndex } from '../api/index-types.ts'
 
-/** An entity's entry in one index. */
 export interface Entry extends IndexEntry {
   readonly name: string
   readonly parts?: InspectedIndex['parts']
@@ -14,12 +13,14 @@ export interface Entry extends IndexEntry {
   readonly error?: TroupeError
 }
 
-/** Returns an index's stored name. It is versioned by default, because `migrate` may change any entry. */
+/**
+ * Returns an index's stored name. By default it includes the type's version, because `migrate` may change any entry.
+ */
 export function storedName({ name: type, indexVersion }: Definition, name: string): string {
   return `${type}|${name}@${indexVersion}`
 }
 
-/** Computes the index entries, if any, from a decoded copy, so that they match the stored state. */
+/** Computes the index entries, if any. Decodes `encoded` first, so that they match the state as stored. */
 export function entriesOf(
   definition: Definition,
   encoded: string | undefined,
@@ -28,7 +29,6 @@ export function entriesOf(
   return entriesOfState(definition, decode(encoded))
 }
 
-/** Like `entriesOf`, for a state that has just been decoded. */
 export function entriesOfState(definition: Definition, state: unknown): readonly Entry[] {
   return Array.from(definition.indexes, ([name, partsOf]): Entry => {
     const index = storedName(definition, name)

@@ -14,7 +14,6 @@ import { type NewSend, Outbox, type Release } from './work/outbox.ts'
 import { checkReminderCount, type ReminderChanges, Reminders } from './work/reminders.ts'
 import { checkRunCounts, type TaskChanges, Tasks } from './work/tasks.ts'
 
-/** The environment shared by a node's records. */
 export interface RecordEnvironment extends Capacity {
   readonly hasDueIndex: boolean
   readonly memory: Memory
@@ -22,9 +21,7 @@ export interface RecordEnvironment extends Capacity {
 
 /** A record upgraded to its entity type's version. */
 export interface Upgraded extends EntityRecord {
-  /** The decoded `state`, if already available. */
   readonly decoded?: unknown
-  /** Whether `migrate` or the defaults changed `state`. */
   readonly isUpgraded?: boolean
   /** The stored state, if `state` is the result of `migrate`. */
   readonly unmigrated?: {
@@ -37,16 +34,14 @@ export interface Upgraded extends EntityRecord {
   readonly lost?: readonly string[]
 }
 
-/** The result of loading an entity. */
 export interface Load {
   readonly record: Upgraded
   readonly events: readonly Stored[]
   readonly revision: number
-  /** Whether this same actor was the previous owner, which rules out a crash. */
+  /** Whether this same actor loaded the entity last time, which rules out a crash in between. */
   readonly isReload: boolean
 }
 
-/** What one transaction changes. */
 export interface Change {
   /** The new encoded state; undefined if none remains. */
   readonly state: string | undefined
@@ -58,11 +53,11 @@ export interface Change {
   readonly reminders?: ReminderChanges | undefined
   readonly tasks?: TaskChanges | undefined
   readonly sends?: readonly NewSend[] | undefined
-  /** Whether the app's `setup` may be waiting for the sends. */
+  /** Whether the app's `setup` caused this change, and so may be waiting for `sends`. */
   readonly isSetup?: boolean
 }
 
-/** The entity's durable content. */
+/** The entity's content as of its last successful write. */
 export interface Committed {
   readonly state: string | undefined
   readonly data: DataSummary | undefined
@@ -70,37 +65,33 @@ export interface Committed {
   readonly revision: number
 }
 
-/** What a successful write has made durable. */
 export interface Written {
   readonly rows: Changes | undefined
   readonly releases: readonly Release[]
 }
 
 /**
- * One entity's record in memory: state, tags and six parts (call history, collections and streams, reminders, outbox,
- * attempts, tasks). Builds each write. Pure.
+ * One entity's record in memory: state, tags, call history, collections and streams, reminders, outbox, crash counts
+ * and tasks. Builds each write. Pure.
  *
- * The driver calls `nextWrite`, stores the result, and calls `written` on success. Changes applied in between enter the
+ * The caller calls `nextWrite`, stores the result, and calls `written` on success. Changes applied in between enter the
  * following write. After a failed write, the record must be reloaded.
  */
 export class LoadedRecord {
   readonly storeId: string
   readonly loadedAt: number
   readonly history: CallHistory
-  /** Whether there are changes that can wait for the next write. */
+  /** Whether there are cleanup changes, which need no write of their own. */
   isUntidy = false
   readonly #environment: RecordEnvironment
   readonly #definition: Definition
   #state: string | undefined
   #tags: readonly string[] = []
   #indexEntries: readonly Entry[] | undefined
-  /**
-   * The old state, written instead of the migrated one until a method commits, so that a rolled-back release can read
-   * it.
-   */
+  /** The state before `migrate`, written until a method commits, so that a rolled-back app can read it. */
   #unmigrated: Upgraded['unmigrated']
   #isUpgraded: boolean
-  // Parts are created lazily, because most entities use few.
+  // These fields are created lazily, because most entities use few of them.
   #data: EntityData | undefined
   #reminders: Reminders | undefined
   #outbox: Outbox | undefined
@@ -111,9 +102,9 @@ export class LoadedRecord {
   /** The next `#revision` and `#committed`, once the write in flight succeeds. */
   #writingRevision: number
   #committing: Committed
-  /** When to erase results from before a deletion, even if the entity has state again. */
+  /** When to erase call results from before the entity's deletion, even if it has state again. */
   #scrubAt = 0
-  /** The entity's earliest time in the store's indexes; 0 before the first write. */
+  /** The earliest due or expiry time written to the store; 0 before the first write. */
   #listedAt = 0
 
   constructor(
@@ -142,17 +133,15 @@ export class LoadedRecord {
     if (record.running ?? record.suspects) this.#attempts = new Attempts(record, isReload, now)
   }
 
-  /** The encoded state, if any. */
   get state(): string | undefined {
     return this.#state
   }
 
-  /** Whether `migrate` or the defaults changed the state since it was stored. */
   get isUpgraded(): boolean {
     return this.#isUpgraded
   }
 
-  /** The stored state, while it is of an earlier version. */
+  /** The stored state, while it still predates `migrate`. */
   get unmigrated(): Upgraded['unmigrated'] {
     return this.#unmigrated
   }
@@ -176,17 +165,14 @@ export class LoadedRecord {
     return this.#committed
   }
 
-  /** The index entries of `state`, computed lazily. */
   get indexEntries(): readonly Entry[] | undefined {
     return (this.#indexEntries ??= entriesOf(this.#definition, this.#state))
   }
 
-  /** The collections and streams, if ever used. */
   get data(): EntityData | undefined {
     return this.#data
   }
 
-  /** The tasks, if ever used. */
   get tasks(): Tasks | undefined {
     return this.#tasks
   }
@@ -212,7 +198,7 @@ export class LoadedRecord {
     return this.#reminders?.dueAt ?? Infinity
   }
 
-  /** A call arriving before this time waits for no reminder. */
+  /** No reminder, other than a retry, is due before this time, so earlier calls need not wait for one. */
   get freshAt(): number {
     return this.#reminders?.freshAt ?? Infinity
   }
@@ -222,19 +208,19 @@ export class LoadedRecord {
     return this.#outbox?.dueAt ?? Infinity
   }
 
-  /** When to erase expired receipts. The delay lets one write erase many. */
+  /** When to erase expired receipts. It lags the first expiry, so that one write erases many. */
   get sweepAt(): number {
     const { earliest } = this.history
     if (earliest >= UNTIL_RELEASED) return Infinity
     return Math.ceil(earliest) + (this.#state === undefined ? 60_000 : 600_000)
   }
 
-  /** Returns when a reminder or send next needs the entity. */
+  /** Returns when to wake the entity for a reminder or send. */
   wakeAt(now: number): number {
     return Math.min(this.remindAt, this.#outbox?.wakeAt(now) ?? Infinity)
   }
 
-  /** Whether the store may list the entity as due, with no work whose write would correct that. */
+  /** Whether the store may wrongly list the entity as due, with no pending work whose write would correct that. */
   hasStaleListing(now: number): boolean {
     const workAt = Math.min(this.remindAt, this.sweepAt, this.#tasks?.dueAt ?? Infinity)
     const hasWork = workAt <= now || this.isDelivering
@@ -254,7 +240,7 @@ export class LoadedRecord {
     if (tasks) checkRunCounts(isDeleted ? undefined : this.#tasks, tasks, entity)
     // This is the last step that can throw, and the first that changes the record.
     const sendIds = sends && this.outbox.add(sends, { entity, mayUseRows, isSetup, newId })
-    // Keep an equal string, because queries recognize the state by identity.
+    // If the state is equal, keep the old string, because queries recognize the state by identity.
     if (isNewState) this.#state = state
     this.#tags = tags
     this.#indexEntries = entries
@@ -337,7 +323,6 @@ export class LoadedRecord {
     }
   }
 
-  /** Records that the last `nextWrite` was stored. */
   written(now: number): Written {
     this.#revision = this.#writingRevision
     this.#committed = this.#committing
@@ -352,7 +337,10 @@ export class LoadedRecord {
     return hasOnlyTypeTag ? this.#tags : tagsOf(this.#definition, decoded())
   }
 
-  /** Deletes all but the call history and outbox: retries can still come, and sends are still delivered. */
+  /**
+   * Deletes rows, reminders and tasks. Keeps the call history and outbox, because retries can still come and sends are
+   * still delivered.
+   */
   #clear(): void {
     this.#planScrub()
     this.#data?.clear()
@@ -372,7 +360,6 @@ export class LoadedRecord {
     return Math.min(this.sweepAt, scrubAt, eraseAt, resultsAt)
   }
 
-  /** Builds the final write of a deleted entity. */
   #removal(head: WriteHead, rows: Write['rows'], now: number): Write {
     const { after, fence } = head
     const emptied = { ...head, events: [], state: null, forgetUpTo: after, tags: [] }
@@ -393,7 +380,10 @@ function roundUp(time: number, step: number): number {
 
 /** The memory overhead of a reminder, task or tag. */
 const ENTRY_BYTES = 400
-/** Rounds the expiry of client results, so that most writes leave the store's index unchanged. */
+/** The expiry of client results is rounded up to this step, so that most writes leave the store's index unchanged. */
 const RESULTS_STEP_MS = 300_000
-/** Removals are batched at this interval, because each makes its shard's pending creations repeat their write. */
+/**
+ * The batching interval for removing deleted entities. Each removal forces its shard's new entities to retry their
+ * first write.
+ */
 const REMOVAL_BATCH_MS = 5_000

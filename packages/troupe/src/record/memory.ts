@@ -1,13 +1,11 @@
-/** A memory consumer: an entity, or one of its caches. */
 export interface Holder {
   /** Frees the memory, or returns false if it is still needed. */
   release(): boolean
 }
 
-/** A holder's category. `Empty` is an entity without stored state. */
+/** A memory consumer's category. `Empty` is an entity without stored state. */
 export type Kind = 'Cache' | 'Empty' | 'Stored'
 
-/** The entry of one holder in `Memory`. */
 export class Holding<H extends Holder = Holder> {
   readonly holder: H
   bytes = 0
@@ -24,14 +22,13 @@ export class Holding<H extends Holder = Holder> {
 /**
  * Keeps a node's entities and caches within a memory limit. Pure.
  *
- * Over the limit, holders are released, least recently used first: entities without stored state, then other entities,
- * then caches. Caches take at most a quarter, so reading one large collection passivates few entities.
+ * Over the limit, it evicts entities without stored state, then other entities, then caches, each least recently used
+ * first. Caches take at most a quarter, so reading one large collection passivates few entities.
  */
 export class Memory {
   readonly bytesMax: number
-  /** The number of entities evicted. */
   evictions = 0
-  /** The part of `bytesMax` lent to waiting calls that exceed their own limit. */
+  /** The part of `bytesMax` lent to waiting calls, when they exceed their own memory budget. */
   lent = 0
   readonly #lists: Readonly<Record<Kind, RecencyList>> = {
     Cache: new RecencyList(),
@@ -53,7 +50,7 @@ export class Memory {
     return this.bytes > Math.max(this.bytesMax - this.lent, this.bytesMax / 4)
   }
 
-  /** Records a use and the new size. May release any holder, including this one. */
+  /** Marks `holding` as most recently used, and sets its size. May evict any consumer, including this one. */
   use(holding: Holding, kind: Kind, bytes: number): void {
     const { Cache, Empty, Stored } = this.#lists
     holding.list?.remove(holding)
@@ -69,12 +66,10 @@ export class Memory {
     holding.list?.remove(holding)
   }
 
-  /** Yields the holders, most recently used first. */
   *holders(kind: Kind): Iterable<Holder> {
     for (let each = this.#lists[kind].newest; each; each = each.older) yield each.holder
   }
 
-  /** Releases holders while over the limit, and returns their number. */
   #trim(list: RecencyList): number {
     let [released, kept] = [0, 0]
     while (this.#isOverLimit && list.oldest !== undefined && kept < KEPT_MAX) {
@@ -84,7 +79,7 @@ export class Memory {
     return released
   }
 
-  /** Tries to release the oldest holder. A busy one becomes the newest, so the next search skips it. */
+  /** Tries to evict the least recently used consumer. A busy one becomes the newest, so the next search skips it. */
   #releaseOldest(list: RecencyList): boolean {
     const oldest = list.oldest as Holding
     list.remove(oldest)
@@ -126,5 +121,5 @@ class RecencyList {
 
 /** This test is fast: V8 rejects one-byte strings without scanning them. */
 const BEYOND_LATIN_1 = /[\u0100-\uFFFF]/
-/** `#trim` gives up after this many busy holders, to bound its cost. */
+/** `#trim` gives up after this many consumers refuse eviction, to bound its cost. */
 const KEPT_MAX = 8

@@ -11,41 +11,47 @@ export type Command =
   /** Runs due reminders, sends and tasks. */
   | { readonly type: 'Wake'; readonly replyTo: ActorRef<Reply> }
   | { readonly type: 'Inspect'; readonly replyTo: ActorRef<Reply> }
-  /** Asks which of these reminders, sends and tasks can still be retried. 0.2.0 does not reply. */
+  /** Asks which of these reminders, sends and tasks can still be retried. Nodes on release 0.2.0 do not reply. */
   | { readonly type: 'Holds'; readonly work: readonly string[]; readonly replyTo: ActorRef<Reply> }
   /**
-   * Asks which of one node's calls are waiting or running, and so need no retry. The clients of `abandoned` calls have
-   * disconnected. 0.3.0 does not reply.
+   * Asks which of one node's calls are waiting or running, and so need no retry. `abandoned` lists calls whose clients
+   * have disconnected. Nodes on release 0.3.0 do not reply.
    */
   | {
       readonly type: 'Awaits'
       readonly caller: string
       readonly sequences: readonly number[]
       readonly abandoned: readonly number[]
-      /** The caller's node is stopping, so its calls count as `isInterrupted`. */
+      /** The caller's node is stopping, so its clients' calls are marked `isInterrupted`. */
       readonly isStopping?: boolean | undefined
       readonly replyTo: ActorRef<Reply>
     }
-  /** Releases the receipts of sends whose delivery the sender has stored. */
+  /** Lets the receipts of these sends expire, because the sender has durably recorded their delivery. */
   | { readonly type: 'Release'; readonly keys: readonly string[] }
-  /** An operator's repair. 0.2.0 does not reply. */
+  /** An operator's command to retry, drop or purge. Nodes on release 0.2.0 do not reply. */
   | { readonly type: 'Repair'; readonly repair: Repair; readonly replyTo: ActorRef<Reply> }
-  /** Writes the entity's index entries and, with `storesMigration`, its migrated state. 0.2.0 does not reply. */
+  /**
+   * Writes the entity's index entries and, with `storesMigration`, its migrated state. Nodes on release 0.2.0 do not
+   * reply.
+   */
   | {
       readonly type: 'Index'
       readonly index: string
       readonly storesMigration: boolean
       readonly replyTo: ActorRef<Reply>
     }
-  /** Stores the migrated state with its defaults, if the owner's type has this `shape`. 0.3.0 does not reply. */
+  /**
+   * Stores the migrated state with its defaults, if the owner's `shapeOf` equals `shape`. Nodes on release 0.3.0 do not
+   * reply.
+   */
   | { readonly type: 'Rewrite'; readonly shape: string; readonly replyTo: ActorRef<Reply> }
   /** Sent by the entity to itself, to run stored work. */
   | { readonly type: 'Work' }
-  /** Sent by the entity to itself, to commit a task. */
+  /** Sent by the entity to itself, to apply a task's commit. */
   | { readonly type: 'Commit' }
   | { readonly type: 'Stop' }
 
-/** An operator's repair. Each names its exact target, so duplicates and delays are harmless. */
+/** An operator's change to a stored entity. Each names its exact target, so duplicates and delays are harmless. */
 export type Repair =
   | { readonly action: 'Retry' | 'Drop'; readonly workId: string }
   /** Purges the stored record, if it has this `generation`. */
@@ -53,11 +59,11 @@ export type Repair =
 
 export interface Call {
   /**
-   * The call's kind. `Deliver` carries numbered sends, and `CallAs` a `user`. Release 0.2.0 ignores both, because it
-   * cannot deduplicate those sends or apply access rules.
+   * `Deliver` carries sends with sequence numbers, and `CallAs` a `user`. Nodes on release 0.2.0 ignore both, because
+   * they cannot deduplicate those sends or apply access rules.
    */
   readonly type: 'Call' | 'Deliver' | 'CallAs'
-  /** The encoded caller. */
+  /** The encoded end user, for `CallAs`. */
   readonly user?: string | undefined
   readonly method: string
   readonly args: string
@@ -70,8 +76,8 @@ export interface Call {
   /** When the caller stops retrying, on its wall clock. */
   readonly deadline: number
   /**
-   * How long the client still waits. Absent for calls that are never shed under overload: sends, most nested calls, and
-   * those from 0.3.0.
+   * How much longer the client will wait. Absent for calls that are never shed under overload: sends, most nested
+   * calls, and calls from release 0.3.0.
    */
   readonly leftMs?: number | undefined
   readonly key: CallKey | undefined
@@ -80,22 +86,24 @@ export interface Call {
   readonly replyTo: ActorRef<Reply>
   /** The client's call id, when `key` is an idempotency key. */
   readonly attemptKey?: CallKey | undefined
-  /** An app's `setup` caused the call, so a node that is not ready yet may run it. */
+  /** Set if the app's `setup` caused the call, so a node that is not ready yet may run it. */
   readonly isSetup?: boolean | undefined
-  /** Whether this nested call's id derives from a user-chosen id. */
+  /** Whether this nested call's id derives from a call id that an end user chose. */
   readonly isForUser?: boolean | undefined
-  /** A client's call has passed through a stopping node or entity. Releases up to 0.9.0 ignore this. */
+  /**
+   * Set if a client's call passed through a stopping node or entity, so the client may retry it elsewhere. Releases up
+   * to 0.9.0 ignore this.
+   */
   readonly isInterrupted?: boolean | undefined
   /** For a send, the trace that caused it. */
   readonly trace?: Trace | undefined
-  /** The further sends of a batch. 0.2.0 applies only the first send. */
+  /** A batch's sends after the first. Nodes on release 0.2.0 ignore them. */
   readonly more?: readonly Send[] | undefined
 }
 
-/** The headers of an observer, such as W3C Trace Context. */
+/** Trace headers from an observer, such as W3C Trace Context. */
 export type Trace = Readonly<Record<string, string>>
 
-/** One call of `self.send`. */
 export interface Send {
   readonly callId: string
   readonly method: string
@@ -103,16 +111,16 @@ export interface Send {
   readonly trace?: Trace | undefined
 }
 
-/** The id of a call that another node may repeat. */
+/** The deduplication key of a call that may be retried through another node. */
 export interface CallKey {
   readonly id: string
   /** The latest time for a retry. */
   readonly until: number
   /** A hash of method and arguments, for keys that the application chose. */
   readonly fingerprint?: string | undefined
-  /** The entity whose reminder or send can retry the call. The receipt stays until that work finishes. */
+  /** The entity whose reminder, send or task can retry the call. The receipt stays until that work finishes. */
   readonly holder?: string | undefined
-  /** The call id of the holder's reminder or send, if not `id`. */
+  /** The call id of the `holder`'s reminder, send or task, if it differs from `id`. */
   readonly work?: string | undefined
   /** When to ask `holder` whether its work has finished. */
   readonly checkAt?: number | undefined
@@ -132,17 +140,17 @@ export function isFromClient(call: Call): boolean {
   return call.key !== undefined && (call.attemptKey !== undefined || kindOf(call) === 'Client')
 }
 
-/** Checks whether a user made the call or its ancestor. */
+/** Checks whether an end user made this call, or an outer call that led to it. */
 export function isForUser(call: Call): boolean {
   return call.user !== undefined || call.isForUser === true
 }
 
-/** Checks whether the call or its ancestor has an idempotency key. */
+/** Checks whether this call, or an outer call that led to it, has an idempotency key. */
 export function isKeyed({ key }: Call): boolean {
   return key?.fingerprint !== undefined
 }
 
-/** Builds the id of a series: ordered sends to one target, which stores only the last number. */
+/** Builds the id of a series of numbered sends to one target, which stores only the last number that it applied. */
 export function seriesId(random: string): string {
   return SERIES_KEY + random
 }
@@ -167,8 +175,8 @@ export type Reply =
   | (Outcome & {
       readonly isVolatile?: true
       /**
-       * With `isVolatile`: the entity is unchanged, but a nested call may have changed another, or a user's call id was
-       * used.
+       * Set if the entity is unchanged, but a nested call may have changed another entity, or the method read an end
+       * user's `callId`.
        */
       readonly hasNestedChange?: true
       /** How many sends were applied. Default: 1 for a result, 0 for a failure. */
@@ -184,7 +192,6 @@ export type Reply =
       readonly isShed?: true
     }
 
-/** The result of a method that returns nothing. */
 export const NOTHING: Outcome & { readonly type: 'Result' } = {
   type: 'Result',
   value: encode(undefined, 'result'),
@@ -198,32 +205,30 @@ export function shed(reason: string): Reply {
   return { type: 'Retry', reason, isBusy: true, isShed: true }
 }
 
-/** The client for which a node makes a call. */
 export interface Origin {
-  /** Whether the client accepts OVERLOADED. Otherwise a shed call is retried until its timeout. */
+  /** Whether the call may fail with OVERLOADED. Otherwise a shed call is retried until its timeout. */
   readonly isRefusable?: boolean | undefined
   readonly hasHungUp?: (() => boolean) | undefined
 }
 
-/** An outgoing entity call. */
 export interface Request {
   readonly type: string
   readonly id: string
   readonly method: string
   readonly args: string
   readonly timeoutMs: number
-  /** The client; undefined for a call that is never shed. */
+  /** The waiting client; undefined if the call must never be shed under overload. */
   readonly origin?: Origin | undefined
   /** The part of `timeoutMs` that had passed before the request reached this node. */
   readonly lostMs?: number | undefined
-  /** The encoded caller; `scope` is a hash of its id. */
+  /** The end user: `text` is its encoding, and `scope` a hash of its id. */
   readonly user?: { readonly text: string; readonly scope: string } | undefined
   readonly signal?: AbortSignal | undefined
   readonly key?: CallKey | undefined
   /** The key of a client's call, when `key` holds an idempotency key. */
   readonly attemptKey?: CallKey | undefined
   readonly chain?: readonly string[] | undefined
-  /** Whether an earlier attempt went through another node. */
+  /** Whether an earlier attempt may have run, such as through another node. */
   readonly isRetry?: boolean
   /** Whether `setup` caused the call. Default: whether this node is in its `setup`. */
   readonly isSetup?: boolean | undefined
@@ -232,27 +237,25 @@ export interface Request {
   readonly more?: readonly Send[] | undefined
   /** Called if the reply shows that the call has changed no entity. */
   readonly onUnchanged?: (() => void) | undefined
-  /** Called when a nested call is shed unapplied. Returns its error, or undefined to retry it. */
+  /** Called when this nested call is shed under overload without running. Returns an error, or undefined to retry. */
   readonly onShed?: (() => Error | undefined) | undefined
-  /** Receives the id of the call, for a timeline. */
+  /** Receives the call's id, for the call timeline. */
   readonly onSend?: ((id: string) => void) | undefined
 }
 
 /** How long after its deadline a call is still accepted and deduplicated, to allow for clock skew. */
 export const SKEW_MS = 30_000
-/** The prefix of external clients' keys, each identifying one call. */
+/** The key prefix for external clients' call ids. */
 export const CLIENT_KEY = 'client:'
-/** The prefix of application-chosen keys. */
 export const IDEMPOTENCY_KEY = 'key:'
 const SERIES_KEY = 'series:'
-/** How often a receipt's holder is asked whether its work has finished. */
+/** How often an entity asks a receipt's `holder` whether the call can still be retried. */
 export const HOLDER_CHECK_MS: number = 3_600_000
 /** How long idempotency keys are kept. */
 export const KEY_RETENTION_MS: number = 24 * 3_600_000
 /** `CallKey.until` of a send, whose receipt stays until its sender releases it. */
 export const UNTIL_RELEASED: number = Number.MAX_SAFE_INTEGER
 
-/** An encoded result, or a failure. */
 export type StoredOutcome = string | Failure
 
 export function toStored(outcome: Outcome): StoredOutcome {
@@ -263,7 +266,6 @@ export function fromStored(value: StoredOutcome): Outcome {
   return typeof value === 'string' ? { type: 'Result', value } : value
 }
 
-/** Estimates the outcome's size in characters. */
 export function sizeOf(value: StoredOutcome): number {
   if (typeof value === 'string') return value.length
   return value.message.length + (value.details?.length ?? 0) + (value.stack?.length ?? 0)

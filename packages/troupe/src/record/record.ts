@@ -23,22 +23,24 @@ import { revived } from '../values.ts'
 import { digest, type Send, type StoredOutcome, type Trace } from './protocol.ts'
 
 export interface EntityRecord {
-  /** The collections and streams. Stored first, where the SQL views expect it. */
+  /** The summary of collections and streams. Stored first, where the SQL views expect it. */
   readonly data?: DataSummary | undefined
   /** The encoded state; undefined before the first change and after `delete`. */
   readonly state?: string | undefined
   readonly reminders?: readonly Reminder[] | undefined
   readonly outbox?: readonly StoredSend[] | undefined
   readonly sessions?: readonly StoredSession[] | undefined
-  /** The latest deadline of any session that was dropped. */
+  /** The latest deadline of any dropped caller session. Retries with deadlines up to it are refused. */
   readonly forgotten?: number | undefined
   /**
-   * The client sessions, which releases up to 0.3.0 drop. While set, it holds the true `forgotten`, and the record's
-   * own `forgotten` is meant for those releases.
+   * The client sessions, which releases up to 0.3.0 cannot read. While set, this holds the true `forgotten`, and the
+   * outer one is raised for those releases.
    */
   readonly clients?: StoredClients | undefined
   readonly hasReceipts?: true | undefined
-  /** The call id of stored work whose attempt has begun. 0.2.0 drops this field and the next. */
+  /**
+   * The call id of the reminder or send whose attempt has begun. Nodes on release 0.2.0 drop this field and `suspects`.
+   */
   readonly running?: string | undefined
   readonly suspects?: readonly Suspect[] | undefined
   readonly reminderRows?: ReminderSummary | undefined
@@ -48,7 +50,6 @@ export interface EntityRecord {
   readonly receiptRows?: number | undefined
 }
 
-/** Summarizes collections and streams: see `data/layout.ts`. */
 export interface DataSummary {
   readonly era?: string | undefined
   readonly streams?: readonly StreamSummary[] | undefined
@@ -59,13 +60,12 @@ export interface DataSummary {
 /** A stream's bounds. Entries after `trimmed` are visible; those after `erased` are still stored. */
 type StreamSummary = readonly [name: string, erased: number, trimmed: number, last: number]
 
-/** Work that is repeated until it succeeds. */
+/** The retry state of a reminder, send or task. */
 export interface Retried {
-  /** When the next attempt is due. */
   readonly dueAt: number
   readonly failures?: number | undefined
   readonly lastError?: string | undefined
-  /** For a send, when its first attempt failed. 0.2.0 does not set it. */
+  /** For a send, when its first attempt failed. Nodes on release 0.2.0 do not set it. */
   readonly since?: number | undefined
 }
 
@@ -77,7 +77,7 @@ export interface Reminder extends Retried {
   /** When this run was first due. */
   readonly at: number
   readonly everyMs?: number | undefined
-  /** Marks a later occurrence of a repeating reminder. */
+  /** Set on each occurrence of a repeating reminder after the first. */
   readonly isRepeat?: true | undefined
   readonly trace?: Trace | undefined
 }
@@ -103,16 +103,16 @@ export interface Suspect {
   readonly callId: string
   readonly crashes: number
   readonly notBefore: number
-  /** The time of the last counted crash guard report. */
+  /** The time of the last crash guard report included in `crashes`. */
   readonly blamedAt?: number | undefined
   /** Set if the latest attempt failed without crashing its node. */
   readonly hasSurvived?: true | undefined
 }
 
 export interface ReminderSummary {
-  /** The number of index entries, an upper bound on the reminders. */
+  /** The number of due-time index rows, an upper bound on the number of reminders. */
   readonly count: number
-  /** The earliest possible due times of first attempts, repeats and retries; null for none. */
+  /** A lower bound on the due times in each queue (first attempts, repeats, retries); null for an empty queue. */
   readonly dueAts: readonly (number | null)[]
   readonly nextOrder: number
 }
@@ -120,9 +120,9 @@ export interface ReminderSummary {
 export interface TaskSummary {
   /** When a run last committed, by task name. */
   readonly committedAt?: Readonly<Record<string, number>> | undefined
-  /** Until this time, writes tag the entity as failing without reading its runs. */
+  /** Until this time, a task run counts as failing. Lets writes tag the entity without reading its runs. */
   readonly failingUntil?: number | undefined
-  /** When the owner of the running tasks last wrote. */
+  /** When the node that runs the tasks last wrote this record. */
   readonly aliveAt: number
   readonly names: Readonly<Record<string, ReminderSummary>>
 }
@@ -134,7 +134,7 @@ export interface OutboxSummary {
   readonly nextParcel: number
 }
 
-/** A calling node's stored session. A null result is stored as a receipt row. */
+/** A calling node's deduplication state. Null in `results` means that the result is in a receipt row. */
 export type StoredSession = readonly [
   caller: string,
   floor: number,
@@ -142,7 +142,6 @@ export type StoredSession = readonly [
   results: readonly (readonly [sequence: number, value: StoredOutcome | null])[],
 ]
 
-/** The sessions of clients that number their calls. */
 interface StoredClients {
   readonly sessions: readonly StoredClient[]
   readonly forgotten?: number | undefined
@@ -194,7 +193,7 @@ export function hasRows(record: EntityRecord): boolean {
 
 export function encodeRecord(record: EntityRecord, version: number): Encoded {
   const { data, state } = record
-  // Concatenated, because the state is already JSON.
+  // Build the JSON by concatenation, because the state is already JSON.
   let text = `{"troupe":${hasRows(record) ? 2 : 1}`
   if (data !== undefined) text += `,"data":${JSON.stringify(data)}`
   for (const name in record) {
@@ -206,7 +205,7 @@ export function encodeRecord(record: EntityRecord, version: number): Encoded {
   return { bytes: joined(parts), version }
 }
 
-/** Encodes the parts, copying a large text only once, and ASCII without conversion. */
+/** Encodes the parts as one UTF-8 buffer. A large state is copied only once, and ASCII skips conversion. */
 function joined(parts: readonly string[]): Buffer {
   if ((parts[1]?.length ?? 0) < 4_096) return Buffer.from(parts.join(''))
   const lengths = parts.map((part) => Buffer.byteLength(part))
@@ -250,7 +249,7 @@ function parseRecord(text: string, id: string): ParsedRecord {
   return json
 }
 
-/** Reads `data` from a record's first bytes. Returns undefined if they do not suffice. */
+/** Parses the `data` field from a record's first 4 KiB. Returns undefined if they do not suffice. */
 export function dataIn({ bytes }: Encoded): Pick<EntityRecord, 'data'> | undefined {
   const head = Buffer.from(bytes.subarray(0, 4_096)).toString()
   const [found, data] =
@@ -259,7 +258,7 @@ export function dataIn({ bytes }: Encoded): Pick<EntityRecord, 'data'> | undefin
   return data === undefined ? {} : { data: JSON.parse(data) as DataSummary }
 }
 
-/** Runs `read` on stored data, and turns its errors into STATE_UNREADABLE. */
+/** Runs `read` on stored data, and turns its errors, except STATE_TOO_NEW, into STATE_UNREADABLE. */
 export function readable<T>(id: string, read: () => T): T {
   try {
     return read()
@@ -270,7 +269,7 @@ export function readable<T>(id: string, read: () => T): T {
   }
 }
 
-/** Returns a record's state in one parse, or undefined if it needs `decodeRecord` and `decode`. */
+/** Returns a record's state with a single `JSON.parse`, or undefined if it needs `decodeRecord` and `decode`. */
 export function plainStateOf({ bytes }: Encoded): unknown {
   try {
     const text = (Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes)).toString()

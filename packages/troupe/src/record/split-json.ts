@@ -6,7 +6,7 @@
  */
 export class SplitJson {
   readonly text: string
-  /** The parts of `[value]`, a wrapper array. */
+  /** The parts of the value, wrapped in a one-element array. */
   readonly #parts: readonly Part[]
 
   constructor(text: string, parts: readonly Part[] = [{ text, count: 1 }]) {
@@ -14,18 +14,20 @@ export class SplitJson {
     this.#parts = parts
   }
 
-  /** Returns the equivalent of `JSON.parse(text)`. */
   copy(): unknown {
     return copyChildren(this.#parts, true)[0]
   }
 
-  /** Returns the split of `JSON.stringify(json)`, or `this` if unchanged. `json` must hold only JSON values. */
+  /**
+   * Returns a `SplitJson` of `json` that reuses unchanged parts, or `this` if nothing changed. `json` must hold only
+   * JSON values.
+   */
   next(json: unknown): SplitJson {
     const parts = nextParts([json], true, this.#parts)
     if (parts === this.#parts) return this
     const text = textOf(parts)
-    // Reset an overly fragmented split. Parts never merge, so a large item moving through a list leaves many tiny
-    // parts.
+    // Start over with one part if there are too many. Parts never merge, so a large item moving through a list leaves
+    // many tiny parts.
     return new SplitJson(text, partCount(parts) * PART_LENGTH_MIN > text.length ? undefined : parts)
   }
 
@@ -40,9 +42,8 @@ interface Part {
   /** The children's JSON, without the container's brackets. */
   readonly text: string
   readonly count: number
-  /** The children's values, parsed lazily. */
   children?: readonly unknown[]
-  /** The cached count of its entries, including those of nested large dictionaries. */
+  /** The cached number of object entries in this part, including those of large nested objects. */
   entries?: number
   /** Set if the part is one large container, which has parts of its own. */
   readonly inner?: Inner
@@ -61,7 +62,7 @@ function partCount(parts: readonly Part[]): number {
   return parts.reduce((sum, { inner }) => sum + (inner ? partCount(inner.parts) : 0), parts.length)
 }
 
-/** Sums the lengths of slow parts: unparsed ones, and those with many small entries. */
+/** Sums the lengths of the parts that are slow to copy: unparsed ones, and those with many small entries. */
 function costlyLength(parts: readonly Part[], isArray: boolean): number {
   let length = 0
   for (const part of parts) {
@@ -98,7 +99,6 @@ function copyChildren(parts: readonly Part[], isArray: boolean): unknown[] {
   return children
 }
 
-/** Returns the parts for `children`, or `before` itself if unchanged. */
 function nextParts(
   children: readonly unknown[],
   isArray: boolean,
@@ -107,7 +107,7 @@ function nextParts(
   const parts: Part[] = []
   let from = 0
   for (const [i, part] of before.entries()) {
-    // Appended children join the last part.
+    // Appended children join the last part, unless it is a nested container.
     const isOpen = i === before.length - 1 && part.inner === undefined
     const run = children.slice(from, isOpen ? undefined : from + part.count)
     if (run.length === 0) break
@@ -121,7 +121,7 @@ function nextParts(
   return isSame ? before : parts
 }
 
-/** Splits changed children by their earlier size, so that nothing is serialized twice. */
+/** Splits changed children into parts, estimating their size from `before` so that nothing is serialized twice. */
 function divided(run: readonly unknown[], isArray: boolean, before: Part): Part[] {
   if (before.text.length < 2 * PART_LENGTH) return [flat(run, isArray)]
   if (run.length === 1) return [nested(run[0], isArray, before)]
@@ -132,7 +132,6 @@ function divided(run: readonly unknown[], isArray: boolean, before: Part): Part[
   return parts
 }
 
-/** Builds the nested part for one large child. */
 function nested(child: unknown, isInArray: boolean, before: Part): Part {
   const [key, value] = isInArray ? [undefined, child] : (child as Entry)
   if (typeof value !== 'object' || value === null || 'toJSON' in value)
@@ -156,9 +155,9 @@ function flat(run: readonly unknown[], isArray: boolean): Part {
   return { text: JSON.stringify(containerOf(run, isArray)).slice(1, -1), count: run.length }
 }
 
-/** Concatenates the parts; `join` would copy the text at each nesting level. */
+/** Concatenates the parts without `join`, which would copy the text at each nesting level. */
 function textOf(parts: readonly Part[]): string {
-  // Skip empty parts, left by a getter that returned undefined after validation.
+  // Skip empty parts, which occur if a getter returns undefined after the state was validated.
   return parts.reduce((all, { text }) => (all && text ? `${all},${text}` : all || text), '')
 }
 
@@ -205,7 +204,7 @@ function isEqual(json: unknown, parsed: unknown): boolean {
 }
 
 const PART_LENGTH = 4_096
-/** The minimum average part length, about equal to a part's overhead. */
+/** The minimum average part length, about equal to a part's memory overhead. */
 const PART_LENGTH_MIN = 128
 const ENTRY_LENGTH_MIN = 128
 /** From this number of keys, V8 parses an object into a hash table. */

@@ -5,14 +5,14 @@ import { SplitJson } from './split-json.ts'
 /**
  * Decodes and encodes one entity's state, caching a large state as a `SplitJson` until the node needs the memory. Pure.
  *
- * A split slows calls that move most of the state, such as a queue's `shift`, and calls on a large dictionary. Many
- * such calls suspend the caching.
+ * The cache slows calls that move most of the state, such as a queue's `shift`, and calls on a large dictionary, so
+ * many such calls suspend it.
  */
 export class StateCache implements Holder {
   readonly #memory: Memory
   #holding: Holding | undefined
   #split: SplitJson | undefined
-  /** Counts recent calls slowed by the split; if negative, the remaining calls without one. */
+  /** Counts recent calls that the cache slowed. A negative value counts the calls left until caching resumes. */
   #score = 0
 
   constructor(memory: Memory) {
@@ -24,7 +24,6 @@ export class StateCache implements Holder {
     return split === undefined ? decode(text) : revived(split.copy(), text)
   }
 
-  /** Encodes `state`, which replaces the encoded `base`. */
   encode(state: unknown, base: string): string {
     const before = this.#find(base)
     let next: SplitJson | undefined
@@ -57,9 +56,9 @@ function nextScore(score: number, isCostly: boolean): number {
   return score < COSTLY_CALLS_MAX ? score + 1 : -PAUSE_CALLS
 }
 
-/** Estimated bytes per character of a split: typically 4, but 30 for empty containers. */
+/** Estimated bytes of a `SplitJson` per character of text. Actual use is typically 4, but 30 for empty containers. */
 const SPLIT_FACTOR = 8
 const LENGTH_MIN = 16_384
-/** Slow calls tolerated before the split is suspended. A new split needs about one per nesting level. */
+/** Slow calls tolerated before caching is suspended. A new `SplitJson` causes about one per nesting level. */
 const COSTLY_CALLS_MAX = 8
 const PAUSE_CALLS = 256

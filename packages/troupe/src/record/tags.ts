@@ -7,7 +7,7 @@ import { qualified } from './record.ts'
 /** Marks entities with pending work in a store that has no due-time index. */
 export const DUE_TAG = '|due'
 
-/** Marks entities whose stored work may have failed, so that the metrics can skip the rest. */
+/** Marks entities whose reminders, sends or tasks may have failed, so that the metrics can skip other entities. */
 export const FAILING_TAG = '|failing'
 
 /** Returns a state's tags: the type's name, and the application's own. */

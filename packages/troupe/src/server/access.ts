@@ -3,7 +3,7 @@ import { timingSafeEqual } from 'node:crypto'
 
 /**
  * The access policy. `'local'` needs no token, allows only loopback requests, and returns full errors. An undefined
- * `token` leaves only probes and metrics.
+ * `token` disables entity calls and the dashboard.
  */
 export type Access = 'local' | { readonly token: string | undefined }
 

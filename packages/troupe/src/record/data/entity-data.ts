@@ -14,10 +14,9 @@ import {
 import type { Memory } from '../memory.ts'
 import { RowCache } from './row-cache.ts'
 
-/** Encoded values by path. Undefined deletes the row. */
+/** Encoded row values by path (the row key without its prefix). Undefined deletes the row. */
 export type Changes = ReadonlyMap<string, string | undefined>
 
-/** What one transaction has changed. */
 export interface DataChange {
   readonly rows: Changes
   readonly bytes: number
@@ -34,10 +33,10 @@ export interface Garbage extends KeyRange {
 /**
  * The collections and streams of one entity. Pure.
  *
- * Holds only changes that are not yet durable. Other rows come from its cache or the store.
+ * Holds only changes that are not yet durable. Other rows come from `cache` or the store.
  */
 export class EntityData {
-  /** The id that prefixes live row keys. Undefined until the first row, and after a deletion. */
+  /** The random id that prefixes live row keys. Undefined until the first row, and after the entity's deletion. */
   era: string | undefined
   readonly #streams = new Map<string, Stream>()
   #erasing: string | undefined
@@ -46,7 +45,7 @@ export class EntityData {
   #next = new Map<string, string | undefined>()
   #nextBytes = 0
   #writing: Changes = NO_CHANGES
-  /** The keys of garbage rows that the next write deletes. */
+  /** The keys of deleted or trimmed rows that the next write erases. */
   #erased: string[] = []
 
   constructor({ era, streams = [], erasing }: DataSummary, memory: Memory) {
@@ -91,7 +90,7 @@ export class EntityData {
     return changes.has(path) ? (changes.get(path) ?? null) : this.cache.get(path)
   }
 
-  /** Caches a row's value. No transaction may have committed since it was read. */
+  /** Caches a row read from the store. No transaction may have committed since the read. */
   found(path: string, text: string | null): void {
     this.cache.set(path, text)
   }
@@ -100,7 +99,7 @@ export class EntityData {
     return this.#streams.get(name) ?? EMPTY_STREAM
   }
 
-  /** Applies a transaction's changes. Calls `newEra` for the entity's first rows. */
+  /** Applies a transaction's changes. Calls `newEra` for a key prefix if the entity has no rows yet. */
   apply({ rows, bytes, streams }: DataChange, newEra: () => string): void {
     this.era ??= newEra()
     for (const [path, value] of rows) {
@@ -110,7 +109,7 @@ export class EntityData {
     this.#nextBytes += bytes
     for (const [name, { trimmed, last }] of streams) {
       let erased = this.#streams.get(name)?.erased ?? 0
-      // Delete a few trimmed entries in this write, which saves a capped stream a separate write.
+      // Erase a few trimmed entries now, which saves a size-limited stream a separate write.
       if (trimmed - erased <= ERASED_AT_ONCE_MAX)
         while (erased < trimmed) this.#next.set(entryPath(name, ++erased), undefined)
       this.#streams.set(name, { erased, trimmed, last })
@@ -130,9 +129,12 @@ export class EntityData {
     this.cache.release()
   }
 
-  /** Queues `keys`, the first rows of `garbage`, for deletion. Read them only once their removal is durable. */
+  /**
+   * Queues `keys`, the first page of the range `garbage`, for erasure. Read that page only after the delete or trim is
+   * durable.
+   */
   erase(garbage: Garbage, keys: readonly string[], isLastPage: boolean): void {
-    // Skip live rows: an era that began during the read can lie within the range.
+    // Skip live rows: if the entity was recreated during the read, its new rows can lie within the range.
     const live = garbage.stream === undefined && this.era !== undefined && eraPrefix(this.era)
     for (const key of keys) if (live === false || !key.startsWith(live)) this.#erased.push(key)
     if (garbage.deletions !== this.#deletions) return
@@ -169,7 +171,7 @@ export class EntityData {
     return { era, streams: streams.length > 0 ? streams : undefined, erasing: this.#erasing }
   }
 
-  /** Completes the write, and returns its rows unless the entity was deleted since. */
+  /** Marks the write in flight as stored. Returns its rows, or none if the entity was deleted since. */
   written(): Changes {
     const rows = this.#writing
     this.#writing = NO_CHANGES

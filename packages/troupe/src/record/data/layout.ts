@@ -6,8 +6,8 @@
  * | `d/ERA/c/NAME/KEY` | the encoded value |
  * | `d/ERA/s/NAME/SEQ` | `[at, entry]` |
  *
- * The era is random, and `self.delete` ends it. Rows of other eras are hidden until they have been erased.
- * The SQL views read this layout too.
+ * ERA is a random id, replaced after `self.delete`. Rows of other eras are hidden until they have been erased. The SQL
+ * views read this layout too.
  */
 import { TroupeError } from '../../errors.ts'
 import { decode, encode } from '../../values.ts'
@@ -26,7 +26,7 @@ export const ERA_LENGTH = 12
 /** Limits a collection key, so that the full row key fits the stores' 1,024 bytes. */
 export const KEY_BYTES_MAX = 900
 
-/** Returns an era's row key prefix. The rest of a key is its path. */
+/** Returns the key prefix of an entity's live rows. A key without it is called a path. */
 export function eraPrefix(era: string): string {
   return `d/${era}/`
 }
@@ -39,7 +39,6 @@ export function isCollectionPath(path: string): boolean {
   return path.startsWith('c/')
 }
 
-/** Parses a collection row's key; undefined for other rows. */
 export function collectionOf(
   key: string,
 ): { readonly era: string; readonly name: string } | undefined {
@@ -60,7 +59,7 @@ export function inEra(era: string, { from, to }: KeyRange): KeyRange {
   return { from: eraPrefix(era) + from, to: eraPrefix(era) + to }
 }
 
-/** Returns the key range for `prefix`, which needs a character below U+10FFFF. */
+/** Returns the range of keys that start with `prefix`, which must contain a character below U+10FFFF. */
 export function startingWith(prefix: string): KeyRange {
   const points = Array.from(prefix, (character) => character.codePointAt(0) as number)
   while (points.at(-1) === 0x10ffff) points.pop()
@@ -77,7 +76,6 @@ export function decodeEntry(seq: number, text: string, defaults: Defaults): Stre
   return { seq, at, entry: defaults.fill(entry) }
 }
 
-/** Applies defaults to an encoded stream entry. */
 export function fillEntry(text: string, defaults: Defaults): string {
   if (defaults.fields.length === 0) return text
   const [at, entry] = decode(text) as [number, unknown]
@@ -95,7 +93,10 @@ export interface Window {
   readonly before: number
 }
 
-/** Returns the range that `options` select. Throws if the reader would miss an entry. `label` names the stream. */
+/**
+ * Returns the range that `options` select. Throws if the stream was reset or trimmed past the reader's position.
+ * `label` names the stream.
+ */
 export function windowOf({ trimmed, last }: Bounds, options: StreamOptions, label: string): Window {
   const { after: asked, last: count = Infinity } = options
   if (asked !== undefined && asked > last) {

@@ -1,4 +1,4 @@
-/** Overlays stored rows with changes that are not written yet. Pure, given `read`. */
+/** Overlays stored rows with changes that are not written yet. */
 import { isKeyBefore, type Row, type RowRange } from '@troupe/persistence'
 import type { KeyRange } from '../record.ts'
 import type { Changes } from './entity-data.ts'
@@ -6,15 +6,14 @@ import { textOf } from './layout.ts'
 
 export interface Scan extends KeyRange {
   readonly reverse: boolean
-  /** Maximum rows; may be Infinity. */
   readonly limit: number
 }
 
 export type ReadRange = (range: RowRange) => Promise<readonly Row[]>
 
 /**
- * Iterates over the rows in `scan`. `layers` are copied first, later ones overriding earlier ones, so changes during
- * the iteration are not seen.
+ * Iterates over the stored rows in `scan`, overlaid with `layers` of unwritten changes, oldest first. The layers are
+ * copied, so later changes are not seen.
  */
 export function mergedRows(
   scan: Scan,
@@ -67,7 +66,6 @@ async function* merge(
   while (puts.length > 0 && left-- > 0) yield puts.pop() as [string, string]
 }
 
-/** Whether the range has no rows beyond this page. */
 export function isLastPage(page: readonly Row[], { limit, bytesMax }: RowRange): boolean {
   return page.length < limit && page.reduce((sum, { bytes }) => sum + bytes.length, 0) < bytesMax
 }

@@ -33,7 +33,6 @@ export class RowCache implements Holder {
   }
 }
 
-/** Estimates an entry's bytes, including about 100 of overhead. */
 function sizeOf(path: string, text: string | null): number {
   return 2 * path.length + heapBytesOf(text ?? '') + 100
 }

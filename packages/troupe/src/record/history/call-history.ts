@@ -27,17 +27,15 @@ import { ReceiptRows } from './receipt-rows.ts'
 import { isLive, type Receipt, receiptOf } from './receipt.ts'
 import { isOverdue, Sessions } from './sessions.ts'
 
-/** The storage features and limits of a node's entities. */
 export interface Capacity {
   /** Whether the store and all members support rows. */
   readonly mayUseRows: boolean
-  /** Whether an entity's next owner should support client sessions. */
+  /** Whether receipts may be stored in client sessions, which the entity's next owner must be able to read. */
   readonly mayUseClientSessions?: boolean
   /** The memory limit for the receipts of an entity that cannot use rows. */
   readonly resultBytesMax: number
 }
 
-/** One run of a method. */
 export interface Run {
   readonly reply: Reply
   readonly hasChanged: boolean
@@ -48,7 +46,7 @@ export interface Verdict {
   /** The reply, sent once the entity is durable. */
   readonly reply: Reply
   readonly needsWrite: boolean
-  /** A user's new call reused an idempotency key, so the reply needs an access check. */
+  /** Set if a user's new call reused an idempotency key, so the stored reply needs an access check. */
   readonly needsAccess?: true
 }
 
@@ -58,8 +56,8 @@ export type HistoryWrite = Pick<Write, 'events' | 'forgetUpTo'> &
 /**
  * Ensures that a call changes its entity at most once: decides whether it runs, and which receipt is kept. Pure.
  *
- * For each call, one at a time: look up its ids unless `knows`, `decide`, run the method if there is no verdict,
- * `conclude`, `forget`. A conclusion must be in the same write as its change.
+ * For each call, one at a time: read its receipts unless `knows` is true, call `decide`, run the method if there is no
+ * verdict, then call `conclude` and `forget`. The receipt must be in the same write as the method's change.
  */
 export class CallHistory {
   readonly #entity: string
@@ -98,7 +96,7 @@ export class CallHistory {
     return Math.min(this.#log?.earliest ?? Infinity, this.#rows?.earliest ?? Infinity)
   }
 
-  /** Estimated memory of the receipts and results. Each receipt has about 250 bytes of overhead. */
+  /** The estimated memory of the receipts and results, including overhead. */
   get bytes(): number {
     const log = this.#log
     const others = 8 * (this.#clients?.bytes ?? 0) + (this.#rows?.bytes ?? 0)
@@ -114,7 +112,9 @@ export class CallHistory {
     return this.#clients?.firstResultExpiry ?? Infinity
   }
 
-  /** Checks whether client receipts must move to the log, because the next owner might not read them. */
+  /**
+   * Checks whether receipts must move from client sessions to the log, because the next owner may run an older release.
+   */
   needsDowngrade(now: number): boolean {
     if (!this.#clients?.bytes || this.#capacity.mayUseClientSessions) return false
     return this.#clients.lastExpiry >= now
@@ -130,12 +130,11 @@ export class CallHistory {
     return ids
   }
 
-  /** Whether `decide` needs no lookup. */
+  /** Whether `decide` can run without reading receipts from the store. */
   knows(call: Call, now: number): boolean {
     return !this.hasRows || this.idsOf(call, now).every((id) => this.rows.knows(id))
   }
 
-  /** Frees the receipts looked up for `call`. */
   forget(call: Call, now: number): void {
     if (this.#rows !== undefined) for (const id of this.idsOf(call, now)) this.#rows.forget(id)
   }
@@ -161,7 +160,7 @@ export class CallHistory {
     }
     if (!this.#hasRoom(call, now)) {
       const message = `${this.#entity} remembers too many call ids and results, so the call was not run; retry later, return smaller results, or use a store with rows`
-      // Reply `Retry` rather than "not run", because an earlier attempt may still arrive.
+      // Reply `Retry` rather than a definite failure, because an earlier attempt may still arrive and run.
       if (call.isRetry) return { reply: { type: 'Retry', reason: message }, needsWrite: false }
       // Mark the failure as volatile (not final), because an in-flight retry may find room.
       const failure = toFailure(new TroupeError('TOO_MANY_CALL_IDS', message))
@@ -170,7 +169,7 @@ export class CallHistory {
     return known?.reply && this.conclude(call, { reply: known.reply, hasChanged: false }, now)
   }
 
-  /** Records a run's outcome, for retries. */
+  /** Records a method's outcome, so that retries get the same reply. */
   conclude(call: Call, { reply, hasChanged, reach }: Run, now: number): Verdict {
     if (reply.type === 'Retry') return { reply, needsWrite: false }
     if (kindOf(call) === 'Send') return this.#concludeSend(call.key as CallKey, reply, now)
@@ -201,30 +200,32 @@ export class CallHistory {
   }
 
   /**
-   * Returns when the stored failure under this call's key expired, if stored work still holds its receipt. That work
-   * also holds the receipts of the failed run's nested calls, so the new run must use different ids for its nested
-   * calls.
+   * Returns the expiry of an expired failure receipt for this call's key, if pending work still keeps it. The failed
+   * run's nested calls then still have receipts too, so the new run must give its nested calls different ids.
    */
   failureEndedAt(call: Call, now: number): number | undefined {
     const receipt = isKeyed(call) ? this.#find((call.key as CallKey).id, now) : undefined
     return receipt !== undefined && isKeptFailure(receipt) ? receipt.until : undefined
   }
 
-  /** Lets a receipt expire, once its call will not be retried. Look it up first. Returns whether anything changed. */
+  /**
+   * Lets a receipt expire, once its call will not be retried. The receipt must already be loaded. Returns whether
+   * anything changed.
+   */
   release(id: string, now: number): boolean {
     const receipt = this.#find(id, now)
     if (receipt === undefined) return false
     const { until, fingerprint, value, holder } = receipt
     if (holder === undefined && until !== UNTIL_RELEASED) return false
-    // Keep the receipt briefly for in-flight attempts, and for an idempotency key's own lifetime.
+    // Keep the receipt briefly for in-flight attempts, or until its idempotency key expires.
     const ownUntil = kindOf({ key: receipt }) === 'Idempotent' ? until : 0
     this.#put({ id, until: Math.max(ownUntil, now + RELEASED_MS), fingerprint, value }, now)
     return true
   }
 
   /**
-   * Erases the log's expired receipts. Returns those whose holders must be queried, from the log and from `heldRows`,
-   * the looked-up result of `ReceiptRows.sweep`.
+   * Erases the log's expired receipts. Returns the receipts, from the log and `heldRows`, whose `holder` must be asked
+   * whether it still needs them. `heldRows` come from `ReceiptRows.sweep`, and must be loaded.
    */
   sweep(heldRows: readonly string[], now: number): Receipt[] {
     const held: Receipt[] = []
@@ -237,7 +238,6 @@ export class CallHistory {
     return held
   }
 
-  /** Returns the history's part of the write after `revision`. */
   write(revision: number, now: number, rows: RowChange[]): HistoryWrite {
     if (this.needsDowngrade(now)) this.#downgrade(now)
     const clients = this.#clients?.stored(now) ?? []
@@ -271,7 +271,10 @@ export class CallHistory {
     return (this.#clients ??= new ClientSessions()).add(receipt)
   }
 
-  /** Moves client receipts to the log, even a full one, because row changes must not overlap a lookup. */
+  /**
+   * Moves receipts from client sessions to the log, even if it is full, because receipt rows must not change during a
+   * lookup.
+   */
   #downgrade(now: number): void {
     const log = (this.#log ??= new ReceiptLog([], now))
     for (const receipt of this.#clients?.takeReceipts() ?? [])
@@ -279,8 +282,8 @@ export class CallHistory {
   }
 
   /**
-   * Returns the `forgotten` value for releases up to 0.3.0. They cannot see client receipts, so this value makes them
-   * refuse those clients' retries.
+   * Returns the `forgotten` deadline to store for releases up to 0.3.0. They cannot read client sessions, so it is
+   * raised to make them refuse those clients' retries.
    */
   #forgottenByReleased(): number | undefined {
     const { forgotten } = this.#sessions
@@ -307,7 +310,7 @@ export class CallHistory {
       !isKeptFailure(receipt) &&
       kindOf({ key }) !== 'Idempotent' &&
       (key.holder !== undefined || key.until > receipt.until + SKEW_MS)
-    // Postpone asking the holder whether its work has finished, while a copy of this attempt can still be accepted.
+    // Postpone the check that could release the receipt, while a duplicate of this attempt can still be accepted.
     const isCheckedEarly =
       (key.checkAt ?? 0) - HOLDER_CHECK_MS + SKEW_MS > (receipt.checkAt ?? Infinity)
     if (outlives) this.#put(receiptOf(key, receipt.value), now)
@@ -315,7 +318,10 @@ export class CallHistory {
     return { reply: fromStored(receipt.value), needsWrite: outlives || isCheckedEarly }
   }
 
-  /** Stores a send's receipt even without a change: repeated after later sends, it might change something. */
+  /**
+   * Stores a send's receipt even if nothing changed, because a duplicate that arrives after later sends might change
+   * something.
+   */
   #concludeSend(key: CallKey, reply: Outcome, now: number): Verdict {
     if (reply.type === 'Failure') return { reply, needsWrite: false }
     const series = seriesOf(key.id)
@@ -341,7 +347,7 @@ export class CallHistory {
     return isLive(receipt, now) ? receipt : undefined
   }
 
-  /** Stores a receipt. Existing ones stay in place; new ones use the log until it is full. */
+  /** Stores a receipt where it already is. A new one goes into the log, or into a row if the log is full. */
   #put(receipt: Receipt, now: number): void {
     const log = this.#log
     const isRow =
@@ -382,7 +388,7 @@ function isKeptFailure({ fingerprint, value }: Receipt): boolean {
 function asVolatile(call: Call, reply: Outcome, reach: Reach | undefined): Reply {
   if (call.chain && (reach?.hasNestedChange || (call.isForUser && reach?.hasReadCallId)))
     return { ...reply, isVolatile: true, hasNestedChange: true }
-  // Avoids a spread, which would cost an eighth of a read's time.
+  // Avoid a spread, which would take an eighth of a read-only call's time.
   if (reply.type === 'Result') return { type: 'Result', value: reply.value, isVolatile: true }
   return { ...reply, isVolatile: true }
 }
@@ -391,18 +397,18 @@ function refusal(code: TroupeErrorCode, message: string): Verdict {
   return { reply: toFailure(new TroupeError(code, message)), needsWrite: false }
 }
 
-/** Returns the receipt id for a result too large for its session. */
+/** Returns the id of the receipt row for a result too large for its caller's session. */
 function resultId({ caller, sequence }: Call): string {
   return `result:${caller}.${sequence}`
 }
 
 /** The size beyond which the receipt log and the sessions each overflow into rows. */
 export const INLINE_BYTES_MAX: number = 256 * 1024
-/** Results up to this length stay in their session. */
+/** Results up to this length stay in their caller's session, and never move to a row. */
 const SESSION_RESULT_LENGTH = 256
 /** The most receipts in a log that cannot overflow into rows. */
 const RECEIPTS_MAX = 1_000_000
-/** A receipt's lifetime with the default timeout, allowing for a fast client clock. */
+/** The longest receipt lifetime in a client session: the default call timeout, plus clock skew. */
 const CLIENT_SESSION_MS = CALL_TIMEOUT_MS + 4 * SKEW_MS
-/** How long a released receipt stays: a slow clock may still accept a copy of its send. */
+/** How long a released receipt stays, because a node with a slow clock may still accept a duplicate of its send. */
 const RELEASED_MS = CALL_TIMEOUT_MS + 2 * SKEW_MS

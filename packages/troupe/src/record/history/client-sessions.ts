@@ -4,11 +4,10 @@ import type { StoredClient, StoredResult } from '../record.ts'
 import type { Receipt } from './receipt.ts'
 
 /**
- * The receipts of clients that number their calls. They live in the record and are dropped once acknowledged, so they
- * cost no event or row. Pure.
+ * The receipts of clients that number their calls. They are stored in the entity's record and dropped once
+ * acknowledged, so they cost no event or row. Pure.
  */
 export class ClientSessions {
-  /** Approximate characters of the stored results. */
   bytes = 0
   readonly #sessions = new Map<string, Session>()
 
@@ -20,7 +19,6 @@ export class ClientSessions {
     }
   }
 
-  /** When the last session expires; -Infinity if there is none. */
   get lastExpiry(): number {
     let last = -Infinity
     for (const { until } of this.#sessions.values()) last = Math.max(last, until)
@@ -51,7 +49,7 @@ export class ClientSessions {
     )
   }
 
-  /** Adds a receipt, or returns false if its id has no number or there is no room. */
+  /** Adds a receipt, or returns false if its id has no sequence number or there is no room. */
   add({ id, until, value }: Receipt): boolean {
     const number = numberIn(id)
     if (number === undefined || sizeOf(value) > RESULT_LENGTH_MAX) return false
@@ -66,7 +64,7 @@ export class ClientSessions {
     return true
   }
 
-  /** Removes and returns the receipts, keeping the acknowledgments. */
+  /** Removes and returns the receipts, but remembers which calls were acknowledged. */
   takeReceipts(): Receipt[] {
     const receipts: Receipt[] = []
     for (const [session, { until, results }] of this.#sessions) {
@@ -78,7 +76,6 @@ export class ClientSessions {
     return receipts
   }
 
-  /** Drops expired sessions, and returns the rest for storage. */
   stored(now: number): StoredClient[] {
     const stored: StoredClient[] = []
     for (const [id, session] of this.#sessions) {
@@ -112,11 +109,10 @@ interface Session {
   floor: number
   /** After this time, no attempt of the session's calls is accepted. */
   until: number
-  /** Results by sequence number. */
   readonly results: Map<number, StoredResult>
 }
 
-/** Parses a client key's call number. Users' keys start with a scope, so they have none. */
+/** Parses the sequence number in a client's call key. Returns undefined for users' keys, which have an extra prefix. */
 function numberIn(keyId: string): CallNumber | undefined {
   return keyId.startsWith(CLIENT_KEY) ? parseCallId(keyId.slice(CLIENT_KEY.length)) : undefined
 }

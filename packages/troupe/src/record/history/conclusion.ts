@@ -1,4 +1,4 @@
-/** Decides what an entity keeps of a finished call. Pure. Sends follow other rules. */
+/** Decides how an entity remembers a finished call for retries. Pure. Does not apply to `self.send`. */
 import {
   type Call,
   type CallKey,
@@ -24,11 +24,11 @@ export interface Reach {
   readonly keepsFailures: boolean
 }
 
-/** What the calling node's session keeps for a retry. */
+/** What the entity keeps for a retry, in its session for the calling node. */
 export type SessionEntry =
-  /** The session keeps nothing: the reply is a large read, which a retry runs again. */
+  /** The session keeps nothing: the call changed nothing and has a large reply, so a retry runs it again. */
   | 'Forgotten'
-  /** The reply, in memory only. */
+  /** The session keeps the reply, in memory only. */
   | 'Volatile'
   /** The session keeps nothing: a stored receipt outlives every retry. */
   | 'CoveredByReceipt'
@@ -82,7 +82,7 @@ function hasLastingEffect(call: Call, reply: Outcome, reach: Reach): boolean {
     return call.user !== undefined && (reach.hasNestedChange || reach.hasReadCallId)
   if (call.user !== undefined && isResult && reach.hasReadCallId)
     return kindOf(call) === 'Idempotent'
-  // A run with nested calls may have changed other entities, and a second run could choose different ones.
+  // A run with nested calls may have changed other entities, and a second run could call different ones.
   return (
     reach.hasCalled &&
     (isResult ? kindOf(call) === 'Idempotent' : reach.keepsFailures && isKeyed(call))
@@ -90,8 +90,9 @@ function hasLastingEffect(call: Call, reply: Outcome, reach: Reach): boolean {
 }
 
 /**
- * Returns a receipt's expiry. A user can deliberately resend a call id, so a used id is kept for a day. Receipts of a
- * user's own calls, and stored failures, outlive those of their nested calls, which a second run would otherwise skip.
+ * Returns a receipt's expiry. An end user can deliberately resend a call id, so such ids are kept for a day. Receipts
+ * of users' calls and of failures outlive those of their nested calls; otherwise a second run would skip the nested
+ * calls.
  */
 function retainedUntil(call: Call, reply: Outcome, reach: Reach, now: number): number {
   const { until } = call.key as CallKey
@@ -113,9 +114,9 @@ const STORED_REPLY: Conclusion = {
   attemptReceipt: undefined,
 }
 /**
- * The extra retention for nested calls. With default timeouts, each level's receipts outlive its caller's by about two
- * minutes.
+ * How much longer a receipt is kept to outlive its nested calls' receipts. With default timeouts, each nesting level
+ * needs about two minutes.
  */
 const NESTED_MARGIN_MS = 15 * 60_000
-/** A longer result without a change counts as a read, and is not stored. */
+/** If a call had no effect, a result longer than this is not kept for retries. */
 const READ_LENGTH_MIN = 4_096

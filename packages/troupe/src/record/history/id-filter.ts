@@ -1,6 +1,5 @@
 /** A Bloom filter of ids that grows in layers. It has false positives, but no false negatives. Pure. */
 export class IdFilter {
-  /** The number of additions. */
   size = 0
   bytes = 0
   readonly #layers: Int32Array[] = []

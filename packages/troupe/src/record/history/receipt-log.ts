@@ -6,12 +6,11 @@ import { expiryOf, isLive, type Receipt } from './receipt.ts'
 /**
  * Receipts stored as events, and all held in memory (format 1). Pure.
  *
- * A write appends new receipts and drops expired events from the front, so its cost is independent of the log's size. A
- * long-lived receipt would block the front, so whenever the log doubles, later writes gradually copy the live receipts
- * to the end.
+ * A write appends new receipts and drops the oldest events once they expire, so its cost is independent of the log's
+ * size. A long-lived receipt would block that trimming, so whenever the log doubles, later writes gradually copy the
+ * live receipts to the end.
  */
 export class ReceiptLog {
-  /** The receipts' estimated memory. */
   bytes = 0
   /** No stored receipt expires before this time. */
   earliest: number = Infinity
@@ -56,12 +55,14 @@ export class ReceiptLog {
     this.earliest = Math.min(this.earliest, expiryOf(receipt))
   }
 
-  /** Drops expired receipts from memory, not from the store. */
   dropExpired(now: number): void {
     for (const receipt of this.#receipts.values()) this.#keep(receipt, now)
   }
 
-  /** Makes the next write erase expired receipts. Passes receipts due for a holder check through `renew`. */
+  /**
+   * Makes the next write erase expired receipts. Replaces each receipt whose `checkAt` has passed with the result of
+   * `renew`.
+   */
   sweep(now: number, renew: (held: Receipt) => Receipt): void {
     this.dropExpired(now)
     for (const receipt of this.#receipts.values()) {
@@ -71,7 +72,6 @@ export class ReceiptLog {
     this.#isSwept = true
   }
 
-  /** Returns the log's part of the write after `revision`. */
   write(revision: number, now: number): Pick<Write, 'events' | 'forgetUpTo'> {
     const appended = [...this.#unwritten.values()].filter((each) => this.#keep(each, now))
     this.#unwritten.clear()
@@ -138,7 +138,7 @@ export function bytesOf({ id, value }: Receipt): number {
 }
 
 const EVENT_RECEIPTS = 32
-/** A sweep rewrites a log up to this size, and only trims a larger one's front. */
+/** A sweep rewrites a log up to this size. From a larger log, it drops only the oldest expired events. */
 const REWRITE_BYTES_MAX = 1024 * 1024
-/** Limits receipts copied per write. Exceeds what `REWRITE_BYTES_MAX` can hold. */
+/** Limits receipts copied per write. Large enough to rewrite a log of `REWRITE_BYTES_MAX` in one write. */
 const COPIES_MAX = 30_000

@@ -7,8 +7,8 @@ import { expiryOf, type Receipt } from './receipt.ts'
  * Receipts stored as rows (format 2). Memory holds only unwritten changes, and receipts looked up for the next calls.
  * Pure.
  *
- * A Bloom filter of stored ids spares most new calls the lookup. After a load, it is unused until the existing rows are
- * scanned, one page every few lookups.
+ * A Bloom filter of stored ids spares most new calls the lookup. After the entity loads, the filter is unused until the
+ * existing rows have been scanned into it, one page every few lookups.
  *
  * Lookups and sweeps must not overlap each other or a change.
  */
@@ -20,9 +20,9 @@ export class ReceiptRows {
   #unwritten = new Map<string, Change>()
   #writing: ReadonlyMap<string, Change> | undefined
   #filter = new IdFilter()
-  /** The key at which scanning rows into the filter resumes; undefined once the filter is complete. */
+  /** The row key at which filling the Bloom filter resumes; undefined once it is complete. */
   #unscanned: string | undefined
-  /** Receipts erased or replaced since the filter was created. */
+  /** The number of receipts erased or replaced since the Bloom filter was created. */
   #outdated = 0
   #lookups = 0
 
@@ -35,7 +35,7 @@ export class ReceiptRows {
     return this.#filter.bytes
   }
 
-  /** Counts a store lookup. If a scan is due, returns the range to read for `scanned`. */
+  /** Counts a store lookup. Periodically returns a row range to pass to `scanned`, which fills the Bloom filter. */
   nextScan(): KeyRange | undefined {
     if (this.#unscanned === undefined || ++this.#lookups % LOOKUPS_PER_SCAN !== 0) return undefined
     return { from: this.#unscanned, to: EXPIRIES.to }
@@ -77,12 +77,11 @@ export class ReceiptRows {
     return this.#known.size === 0 ? undefined : this.#known.get(rowId(id))
   }
 
-  /** Frees the result of a lookup. */
   forget(id: string): void {
     if (this.#known.size > 0) this.#known.delete(rowId(id))
   }
 
-  /** Stores a receipt. If its id may have a row, look it up first. */
+  /** Stores a receipt. If it may already have a row, call `lookUp` first. */
   put(receipt: Receipt): void {
     const row = rowId(receipt.id)
     const before = this.#known.get(row)
@@ -92,11 +91,11 @@ export class ReceiptRows {
   }
 
   /**
-   * Erases the expired receipts in `page`, the first page of `EXPIRIES`, read with no unwritten changes. Returns the
-   * ids due for a holder check: look them up, and `put` each again.
+   * Erases the expired receipts in `page`, the first page of `EXPIRIES`, which must be read with no unwritten changes.
+   * Returns the ids of receipts whose `checkAt` has passed: look them up, and `put` each again.
    */
   sweep(page: readonly Row[], isLastPage: boolean, now: number): string[] {
-    // Rebuild the Bloom filter, which cannot remove ids. Its scan must begin with no unwritten changes, as here.
+    // Rebuild the Bloom filter, which cannot remove ids. This is safe here, because there are no unwritten changes.
     if (this.#outdated > this.#filter.size / 2) this.#resetFilter()
     const held: string[] = []
     for (const { key, bytes } of page) {
@@ -110,7 +109,6 @@ export class ReceiptRows {
     return held
   }
 
-  /** Adds the changes to the next write. */
   write(rows: RowChange[]): void {
     if (this.#unwritten.size === 0) return
     for (const [row, { receipt, storedExpiry }] of this.#unwritten) {
@@ -151,7 +149,7 @@ export class ReceiptRows {
 
 interface Change {
   readonly receipt: Receipt | undefined
-  /** The expiry row that this change replaces. */
+  /** The key of the expiry index row that this change replaces. */
   readonly storedExpiry: string | undefined
 }
 
@@ -161,10 +159,11 @@ function expiryKey(row: string, receipt: Receipt): string {
 
 export const EXPIRIES: KeyRange = rowsOf('x')
 const RECEIPTS = rowsOf('c')
-/** The most held receipts per sweep. Few, because each may have a 1 MiB result. */
+/** The most receipt ids that one `sweep` returns. Few, because each may have a 1 MiB result. */
 const HELD_MAX = 32
 /**
- * Lookups per page scanned into the filter. A quiet entity never scans, and a busy one scans faster than it adds rows.
+ * One page of rows is scanned into the Bloom filter per this many lookups. So a quiet entity never scans, and a busy
+ * one scans faster than it adds rows.
  */
 const LOOKUPS_PER_SCAN = 8
 const EMPTY = new Uint8Array(0)

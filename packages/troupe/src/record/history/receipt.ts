@@ -1,16 +1,16 @@
 import type { CallKey, StoredOutcome } from '../protocol.ts'
 
-/** The outcome of a call with a key. */
+/** A call's stored outcome, kept under the call's key to deduplicate retries. */
 export interface Receipt extends CallKey {
   readonly value: StoredOutcome
 }
 
-/** Checks that a receipt is unexpired. Held receipts never expire by themselves. */
+/** Checks that a receipt is unexpired. One with a `holder` lasts until it is released. */
 export function isLive(receipt: Receipt | undefined, now: number): receipt is Receipt {
   return receipt !== undefined && (receipt.until >= now || receipt.holder !== undefined)
 }
 
-/** Returns when to erase the receipt, or query its holder. */
+/** Returns when to erase the receipt, or to ask its `holder` whether it is still needed. */
 export function expiryOf({ checkAt, until }: Receipt): number {
   return checkAt ?? until
 }

@@ -10,8 +10,8 @@ import {
 import type { EntityRecord, StoredSession } from '../record.ts'
 
 /**
- * Deduplicates the retries of calling nodes. Each call acknowledges its node's finished calls, so an entity keeps
- * replies only for calls in flight. Pure.
+ * Deduplicates the retries of calling nodes. Each call acknowledges its node's finished calls, so an entity keeps only
+ * unacknowledged replies. Pure.
  */
 export class Sessions {
   /** Approximate characters of the replies. */
@@ -44,7 +44,8 @@ export class Sessions {
     const isExpired =
       call.sequence < (session?.floor ?? 0) ||
       isOverdue(call, now) ||
-      // This check works even if a node with a wrong clock dropped the session.
+      // The retry may belong to a dropped session, even before its deadline if the node that dropped it had a wrong
+      // clock.
       (call.isRetry && call.deadline <= (this.#forgotten ?? -Infinity))
     return isExpired ? 'Expired' : undefined
   }
@@ -71,7 +72,6 @@ export class Sessions {
     session.replies.set(call.sequence, known)
   }
 
-  /** Returns the unexpired sessions for storage. */
   stored(now: number, hasRows: boolean): StoredSession[] {
     this.expire(now)
     const stored: StoredSession[] = []
@@ -86,7 +86,6 @@ export class Sessions {
     return stored
   }
 
-  /** When the last session expires; -Infinity if there is none. */
   lastExpiry(): number {
     let last = -Infinity
     for (const { deadline } of this.#sessions.values()) last = Math.max(last, deadline + SKEW_MS)
@@ -112,7 +111,6 @@ interface Session {
 export interface Known {
   /** The reply; undefined if stored as a receipt row. */
   readonly reply: Outcome | undefined
-  /** False if the reply is only in memory. */
   readonly isStored: boolean
 }
 

@@ -5,7 +5,6 @@ export function backoffMs(failures: number, jitter: number): number {
   return Math.round(Math.min(500 * 2 ** failures, BACKOFF_MS_MAX) * (1 - jitter / 4))
 }
 
-/** Returns the retry state after a failed attempt. */
 export function afterFailure(work: Retried, reason: string, now: number, jitter: number): Retried {
   const failures = (work.failures ?? 0) + 1
   return { dueAt: now + backoffMs(failures, jitter), failures, lastError: reason.slice(0, 300) }
@@ -17,7 +16,7 @@ export function crashPauseMs(crashes: number): number {
 }
 
 /**
- * Stops one entity's stored work from crashing node after node. Pure.
+ * Stops one entity's reminders and sends from crashing node after node. Pure.
  *
  * Work that is on time just runs. Work that a new owner finds overdue may have crashed the previous owner, so its
  * attempt is stored before it runs. An owner that finds a stored attempt counts a crash, making that work a suspect.
@@ -30,7 +29,7 @@ export class Attempts {
   /** Set after a crash: every overdue attempt is then stored, not only the first. */
   #isCareful = false
 
-  /** `isReload` means that this actor was the previous owner, which rules out a crash. */
+  /** `isReload` means that this same actor loaded the entity last time, which rules out a crash. */
   constructor({ running, suspects = [] }: EntityRecord, isReload: boolean, now: number) {
     this.#suspects = [...suspects]
     if (running === undefined || isReload) return
@@ -38,15 +37,18 @@ export class Attempts {
     this.#count(running, (this.#find(running)?.crashes ?? 0) + 1, now)
   }
 
-  /** Checks whether a suspect must run alone. A single crash probably had another cause. */
+  /**
+   * Checks whether this work must run apart from other suspects. A single crash probably had another cause, so that
+   * takes two.
+   */
   mustRunAlone(callId: string): boolean {
     const suspect = this.#find(callId)
     return suspect !== undefined && suspect.crashes >= 2 && suspect.hasSurvived !== true
   }
 
   /**
-   * Checks whether to store the attempt before it runs. Storing the first overdue attempt suffices: if a later one
-   * crashes the node, the next owner finds the stored attempt, or runs the culprit first.
+   * Checks whether to store an attempt before it runs, to detect a crash. Storing the first overdue attempt suffices:
+   * if a later one crashes the node, the next owner finds the stored attempt, or runs the culprit first.
    */
   mustStore(callId: string, isOverdue: boolean, isFirst: boolean): boolean {
     return this.#find(callId) !== undefined || (isOverdue && (isFirst || this.#isCareful))
@@ -59,7 +61,6 @@ export class Attempts {
     this.#count(callId, Math.max(suspect?.crashes ?? 0, BLAMED_CRASHES), now, at)
   }
 
-  /** Returns the suspect if the work is still postponed. */
   postponed(callId: string, now: number): Suspect | undefined {
     const suspect = this.#find(callId)
     return suspect !== undefined && suspect.notBefore > now ? suspect : undefined
@@ -70,8 +71,8 @@ export class Attempts {
   }
 
   /**
-   * Records that the attempt ended without a crash. Failed work need not run alone, but keeps its crash count: it may
-   * not have reached the harmful code.
+   * Records that the attempt ended without a crash. After a failure, the work need not run alone, but keeps its crash
+   * count, because it may not have reached the crashing code.
    */
   end(callId: string, hasSucceeded: boolean): void {
     this.#running = undefined
@@ -81,7 +82,7 @@ export class Attempts {
     })
   }
 
-  /** Returns when an entity without state may drop its attempts and suspects; -Infinity if it has none. */
+  /** Returns when an entity without state may drop its crash records; -Infinity if it has none. */
   lastExpiry(now: number): number {
     const times = this.#suspects.map(({ notBefore }) => notBefore + KEPT_MS)
     return Math.max(this.#running === undefined ? -Infinity : now + KEPT_MS, ...times)
@@ -107,9 +108,9 @@ export class Attempts {
 }
 
 export const BACKOFF_MS_MAX = 300_000
-/** The crashes counted for a first crash guard report: a pause of about four minutes. */
+/** The crash count for work first blamed by the crash guard, which postpones it about four minutes. */
 export const BLAMED_CRASHES = 4
 export const PAUSE_MS_MAX: number = 6 * 3_600_000
-/** A suspect overdue by this long is presumed canceled. */
+/** A crash record is dropped this long after its work became due, because the work was presumably canceled. */
 const KEPT_MS = 24 * 3_600_000
 const SUSPECTS_MAX = 64

@@ -14,7 +14,6 @@ import type { Tasks } from './tasks.ts'
 import { reminderId, type Reminders } from './reminders.ts'
 import { workIdOf } from './work-items.ts'
 
-/** All stored work of an entity. */
 export interface StoredWork {
   readonly record: EntityRecord
   /** The record's reminders, fully read. The edit mutates them. */
@@ -27,13 +26,12 @@ export interface StoredWork {
 export interface Edit {
   readonly record: EntityRecord
   readonly rows: readonly RowChange[]
-  /** When the remaining work is due; Infinity without any. */
+  /** When the remaining work is due; Infinity if there is none. */
   readonly dueAt: number
-  /** The edited work; undefined if the entity only counted its crashes, as a send's target does. */
+  /** The edited reminder, send or task. Undefined if this entity, as a send's target, held only its crash count. */
   readonly work: Reminder | StoredSend | StoredTask | undefined
 }
 
-/** Applies the edit, or returns undefined for unknown work. */
 export function editWork(
   { record, reminders, tasks, sendRows }: StoredWork,
   action: 'Retry' | 'Drop',
@@ -85,7 +83,10 @@ interface EditedSends {
   readonly parts: Pick<EntityRecord, 'outbox' | 'sendRows'>
 }
 
-/** Edits a send stored in the record. Sends keep their order, so a retry applies to the target's first send. */
+/**
+ * Edits a send stored inline in the record. Sends keep their order, so a retry applies to the first send to that
+ * target.
+ */
 function editInline(
   { outbox = [] }: EntityRecord,
   isIt: (callId: string) => boolean,
@@ -123,7 +124,7 @@ function editParcels(
       rows.push({ type: 'Put', key: first.key, bytes: toBytes({ ...first.parcel, dueAt: 0 }) })
       return { send, parts: { sendRows: { ...summary, dueAt: now } } }
     }
-    // A parcel's retry state belongs to its first send.
+    // The row's retry state belongs to its first send, so reset it if that send is dropped.
     const left = {
       type,
       id,

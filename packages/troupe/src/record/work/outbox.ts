@@ -24,13 +24,15 @@ export interface NewSend extends Target, Omit<Send, 'callId'> {}
 /** Sends to one target that travel together. Report the outcome to `finished`. */
 export interface Batch extends Target {
   readonly sends: readonly [Send, ...Send[]]
-  /** Whether the sender's previous owner may have attempted the batch. */
+  /** Whether the sending entity's previous owner may already have attempted the batch. */
   readonly isInherited: boolean
-  /** Whether the app's `setup` may await these or later sends. Can become true in flight. */
+  /**
+   * Whether the app's `setup` may be waiting for these or later sends. Can become true while the batch is in flight.
+   */
   readonly isSetup: boolean
 }
 
-/** Receipts that a target may erase. */
+/** The keys of delivered sends, whose receipts the target may erase. */
 export interface Release extends Target {
   readonly keys: readonly string[]
 }
@@ -38,28 +40,31 @@ export interface Release extends Target {
 /**
  * One entity's unconfirmed sends: a queue per target, each with at most one batch in flight. Pure.
  *
- * A few sends are stored in the record, each with its own receipt at the target, as 0.2.0 expects. More become rows,
- * one per parcel. Sends added after that are numbered, so their target stores one receipt for all.
+ * A few sends are stored in the entity's record, each with its own receipt at the target, as release 0.2.0 expects.
+ * More are stored as rows, one per `Parcel`. Sends added after that get sequence numbers, so their target stores one
+ * receipt for all.
  */
 export class Outbox {
-  /** The number of unconfirmed sends. */
   count = 0
   #characters = 0
   readonly #queues = new Map<string, Queue>()
-  /** Idle queues whose first parcel is durable, by due time. */
+  /** The queues that have durable sends and no batch in flight, by due time. */
   readonly #waiting = new Heap<Queue>()
   #inFlight = 0
   /** Slow batches, which do not count toward `IN_FLIGHT_MAX`. */
   readonly #slow = new Set<Batch>()
-  /** Summarizes the rows until they are read. They precede all parcels in memory. */
+  /** The summary of the stored sends, until their rows are read. They precede all sends in memory. */
   #unread: OutboxSummary | undefined
   /** The parcels that the next write changes; undefined unless sends are stored as rows. */
   #dirty: Set<Parcel> | undefined
   #nextParcel = 0
-  /** Parcels numbered below `#closedBelow` are in a write; those below `#storedBelow` are durable. */
+  /**
+   * Parcels numbered below `#closedBelow` have entered a write and take no more sends; those below `#storedBelow` are
+   * durable.
+   */
   #closedBelow = 0
   #storedBelow = 0
-  /** Queues whose first parcel is not durable yet. */
+  /** Queues whose first send is not durable yet. */
   #unstored: Queue[] = []
   #deliveredSinceWrite = 0
   #releases: Release[] = []
@@ -82,18 +87,17 @@ export class Outbox {
     this.written(now)
   }
 
-  /** The rows to pass to `read`; undefined when memory has all sends. */
+  /** The row range to read and pass to `read`; undefined when memory has all sends. */
   get unreadRows(): KeyRange | undefined {
     return this.#unread && { from: SEND_ROWS.from, to: parcelKey(this.#unread.nextParcel) }
   }
 
-  /** The estimated memory of the loaded sends. */
   get bytes(): number {
     const { count = 0, characters = 0 } = this.#unread ?? {}
     return this.#characters - characters + 300 * (this.count - count)
   }
 
-  /** Whether a send has failed, or the rows are unread. */
+  /** True if a send has failed, or might have because the stored rows are unread. */
   get mayHaveFailed(): boolean {
     if (this.#unread !== undefined) return true
     for (const { parcels } of this.#queues.values()) if (parcels[0]?.retry.failures) return true
@@ -112,8 +116,8 @@ export class Outbox {
   }
 
   /**
-   * Whether deliveries warrant a write. Each write repeats all sends in the record, so a long list waits until a fifth
-   * is delivered.
+   * Whether to write now, to remove delivered sends. Each write repeats all inline sends, so a long list waits until a
+   * fifth is delivered.
    */
   get needsWrite(): boolean {
     const delivered = this.#deliveredSinceWrite
@@ -123,7 +127,6 @@ export class Outbox {
     )
   }
 
-  /** Returns the loaded sends, in order per target. */
   all(): StoredSend[] {
     return [...this.#queues.values()].flatMap(({ type, id, parcels }) =>
       parcels.flatMap(({ sends, retry }) =>
@@ -132,7 +135,7 @@ export class Outbox {
     )
   }
 
-  /** Returns the ids of all sends and series, including delivered ones not yet removed by a write. */
+  /** Returns the ids of all loaded sends and their series, including delivered ones not yet removed by a write. */
   ids(): string[] {
     const waiting = this.all().flatMap(({ callId }) => [callId, seriesOf(callId) ?? callId])
     return [...waiting, ...this.#releases.flatMap(({ keys }) => keys)]
@@ -174,7 +177,7 @@ export class Outbox {
     this.#offerStored(now)
   }
 
-  /** Starts and returns the due batches. */
+  /** Marks the due batches as in flight, and returns them. */
   start(now: number): Batch[] {
     const batches: Batch[] = []
     while (this.#unread === undefined && this.dueAt <= now) {
@@ -206,7 +209,7 @@ export class Outbox {
     return batches
   }
 
-  /** Defers a started batch until `dueAt` without counting a failure, when the node has no room. */
+  /** Defers a started batch until `dueAt` without counting a failure, when the node is at its delivery limit. */
   postpone(batch: Batch, dueAt: number): void {
     const queue = this.#queueOf(batch)
     const first = queue.parcels[0] as Parcel
@@ -251,7 +254,6 @@ export class Outbox {
     return this.#inFlight > 0 || this.#unstored.length > 0 ? Math.min(dueAt, recoveryAt) : dueAt
   }
 
-  /** Returns the outbox's part of the next write. */
   write(
     mayUseRows: boolean,
     now: number,
@@ -271,7 +273,7 @@ export class Outbox {
     return { sendRows: { count, characters, dueAt: this.wakeAt(now), nextParcel } }
   }
 
-  /** Marks the last write durable. Returns the receipts to release. */
+  /** Marks the last write durable. Returns the receipts that targets may now erase. */
   written(now: number): Release[] {
     this.#storedBelow = this.#closedBelow
     if (this.#unread === undefined) this.#offerStored(now)
@@ -340,7 +342,7 @@ export class Outbox {
       if (parcel.sends.length === 0) parcels.shift()
     }
     if (series !== undefined && !parcels.some((parcel) => parcel.series === series)) {
-      // Never continue a released series: its receipt is about to expire.
+      // Start a new series for later sends, because the target's receipt for this one is about to expire.
       if (queue.series === series) queue.series = undefined
       keys.push(series)
     }
@@ -362,7 +364,6 @@ export class Outbox {
 }
 
 export interface AddOptions {
-  /** The sender, for error messages. */
   readonly entity: string
   readonly mayUseRows: boolean
   readonly isSetup: boolean
@@ -378,7 +379,7 @@ interface Queue extends Target {
   parcels: Parcel[]
   series: string | undefined
   lastNumber: number
-  /** Limits the next batch after a partial delivery, to a slow target or one on 0.2.0. */
+  /** Limits the next batch after a target applied only part of one, because it is slow or runs release 0.2.0. */
   sendsMax: number
   /** Whether the app's `setup` added sends. Not stored. */
   hasSetup: boolean
@@ -391,7 +392,6 @@ interface Parcel {
   readonly series: string | undefined
   readonly sends: Send[]
   size: number
-  /** The first send's retry state. */
   retry: Retried
   isInherited: boolean
 }
@@ -418,7 +418,6 @@ function parcelKey(number: number): string {
   return SEND_ROWS.from + sortable(number)
 }
 
-/** Estimates a send's characters in a message. */
 function sizeOf({ method, args, trace }: Send): number {
   return (
     method.length + args.length + (trace === undefined ? 80 : 80 + JSON.stringify(trace).length)

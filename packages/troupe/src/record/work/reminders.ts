@@ -18,10 +18,10 @@ export type ReminderChanges = ReadonlyMap<string, Reminder | undefined>
 /**
  * One entity's reminders, in the order in which they run. Pure.
  *
- * A few are stored in the record. More become rows, indexed by queue and due time, and read by page as they fall due. A
- * change does not read the reminder that it replaces, so it leaves a stale index entry, deleted when its page is read.
+ * A few are stored in the entity's record. More become rows, indexed by queue and due time, and read by page as they
+ * fall due. Replacing an unread reminder leaves a stale index entry, which is deleted when its page is read.
  *
- * With another `Layout`, this holds one task's runs.
+ * With another `Layout`, this class holds one task's runs instead.
  */
 export class Reminders {
   readonly #layout: Layout
@@ -30,14 +30,14 @@ export class Reminders {
   readonly #queues: readonly [Queue, Queue, Queue]
   /** The number of unread index entries, including stale ones. */
   #unreadCount = 0
-  /** Changed ids, which unread rows must not overwrite. */
+  /** The ids of reminders changed in memory, which rows read later must not overwrite. */
   readonly #changed = new Set<string>()
-  /** The ids that the next write changes; undefined unless reminders are stored as rows. */
+  /** The ids of reminders that the next write changes; undefined unless reminders are stored as rows. */
   #dirty: Set<string> | undefined
   /** Index entries that the next write deletes. */
   #stale: string[] = []
   #erasesRows = false
-  /** The first `order` assigned since the record was read. */
+  /** The first `order` assigned since the entity was loaded. */
   readonly #ownOrder: number = 0
   #nextOrder = 0
   #writes = 0
@@ -82,7 +82,6 @@ export class Reminders {
     return Math.min(this.#queues[FIRSTS].dueAt, this.#queues[REPEATS].dueAt)
   }
 
-  /** Returns the loaded reminders, in scheduling order. */
   all(): Reminder[] {
     const entries = [...this.#entries.values()].sort((a, b) => a.order - b.order)
     return entries.map(({ reminder }) => reminder)
@@ -114,7 +113,7 @@ export class Reminders {
     return count
   }
 
-  /** Returns the next due reminder, if any. Read `pageFor(now, 'All')` first. */
+  /** Returns the next due reminder, if any. The caller must first load the page that `pageFor(now, 'All')` returns. */
   next(now: number): Reminder | undefined {
     const dueAt = this.dueAt
     return dueAt > now ? undefined : this.#queues.find((queue) => queue.dueAt === dueAt)?.first
@@ -135,18 +134,17 @@ export class Reminders {
     return queue?.page(DUE_PAGE)
   }
 
-  /** Returns the next unread index page. */
   nextPage(): Page | undefined {
     return this.#queues.find(({ unreadAt }) => unreadAt < Infinity)?.page(FULL_PAGE)
   }
 
-  /** Returns one queue's next unread page, due or not. */
+  /** Returns one queue's next unread index page, even if nothing in it is due. */
   pageOf(number: QueueNumber): Page | undefined {
     const queue = this.#queues[number]
     return queue.unreadAt < Infinity ? queue.page(FULL_PAGE) : undefined
   }
 
-  /** Checks that a reminder is stored. It must not run earlier, or its call id could be lost. */
+  /** Checks that a reminder is durable. It must not run before then, or a crash could lose its call id. */
   isDurable(reminder: Reminder): boolean {
     return (this.#entries.get(reminderId(reminder))?.write ?? 0) <= this.#durableWrites
   }
@@ -170,7 +168,10 @@ export class Reminders {
     this.#leaveRows()
   }
 
-  /** Loads a page's index entries and the `values` at their `reminderKeys`, read any time after the record. */
+  /**
+   * Loads one index page. `values` are the reminder rows that its entries point to, read any time after the entity was
+   * loaded.
+   */
   read(page: Page, index: readonly Row[], values: readonly (Uint8Array | undefined)[]): void {
     const queue = this.#queues.find((each) => each.number === page.queue)
     if (queue === undefined || queue.unreadAt === Infinity || queue.from !== page.from) return
@@ -190,7 +191,6 @@ export class Reminders {
     if (this.isRead) this.#forgetUnread()
   }
 
-  /** Returns the reminders' part of the next write. */
   write(mayUseRows: boolean, rows: RowChange[]): Pick<EntityRecord, 'reminders' | 'reminderRows'> {
     const { count } = this
     const { index, rows: own, inlineMax } = this.#layout
@@ -247,7 +247,7 @@ export class Reminders {
   }
 }
 
-/** Where entries are stored, and in which queue each one waits. */
+/** The row ranges and queue assignment for either reminders or one task's runs. */
 export interface Layout {
   readonly rows: KeyRange
   readonly index: KeyRange
@@ -258,14 +258,13 @@ export interface Layout {
 
 type QueueNumber = 0 | 1 | 2
 
-/** One kind of reminders by due time: the loaded ones, and the index's read position. */
+/** One queue of reminders by due time: those in memory, and the read position in its stored index. */
 class Queue {
   readonly number: number
   readonly #index: KeyRange
   readonly heap: Heap<Entry> = new Heap(moved)
   /** No unread entry is due before this time. Infinity if there is none. */
   unreadAt = Infinity
-  /** The index key where reading resumes. */
   from = ''
 
   constructor(number: number, index: KeyRange) {
@@ -309,7 +308,7 @@ interface Entry {
   readonly reminder: Reminder
   /** The scheduling order, which breaks ties in due time. */
   readonly order: number
-  /** The number of the write that stores the reminder. */
+  /** The sequence number of the write that makes the reminder durable. */
   readonly write: number
   index: number
 }
@@ -318,7 +317,6 @@ function moved(entry: Entry, index: number): void {
   entry.index = index
 }
 
-/** Returns the row keys that index entries point to. */
 export function reminderKeys(index: readonly Row[]): string[] {
   return index.map(({ bytes }) => parseBytes(bytes) as string)
 }
@@ -337,7 +335,6 @@ export const REMINDER_ROWS: KeyRange = rowsOf('r')
 const DUE_PAGE = 32
 const FULL_PAGE = 1_000
 export const REMINDERS_MAX = 10_000
-/** Beyond this many, reminders are stored as rows. */
 export const INLINE_REMINDERS_MAX = 64
 // Do not renumber the queues: their numbers are part of stored keys.
 const [FIRSTS, REPEATS, RETRIES] = [0, 1, 2] as const

@@ -5,13 +5,13 @@ import type { Reminder } from '../record.ts'
 import { afterFailure, BLAMED_CRASHES, crashPauseMs, PAUSE_MS_MAX } from './attempts.ts'
 
 /**
- * A stored task run. `callId` is the `taskId`, and `at` the time of `self.start`. `failures` counts all kinds of
- * failure; `since` is when the run began to wait or fail.
+ * A stored task run. `callId` is the `taskId`, and `at` the time of `self.start`. `failures` counts all failed
+ * attempts; `since` is when the run began to wait or fail.
  */
 export interface StoredTask extends Reminder {
   /** The latest attempt's number, stored before it runs. */
   readonly attempt?: number | undefined
-  /** The number of failures of `run`, which count toward `attempts`. */
+  /** The number of failures of `run`, which count toward the task's `attempts` limit. */
   readonly spent?: number | undefined
   /** The latest failure of `run`, passed to the `failed` handler. */
   readonly error?: Failure | undefined
@@ -23,15 +23,14 @@ export interface StoredTask extends Reminder {
   readonly node?: string | undefined
   /** The number of node crashes during this run. */
   readonly crashes?: number | undefined
-  /** Like `crashes`, but reset only by an attempt lasting an hour. Read it with `streakOf`. */
+  /** The number of crashes since an attempt last lasted an hour. Read it with `streakOf`. */
   readonly streak?: number | undefined
-  /** The crashes in `streak`, weighted: a crash after the attempt has committed counts a quarter. */
+  /** The crashes in `streak`, weighted: a crash counts a quarter if the attempt committed after its first seconds. */
   readonly suspicion?: number | undefined
-  /** The time of the last counted crash guard report. */
+  /** The time of the last crash guard report included in `crashes`. */
   readonly blamedAt?: number | undefined
 }
 
-/** The current time, and a random jitter from 0 to 1. */
 export interface Moment {
   readonly now: number
   readonly jitter: number
@@ -66,7 +65,10 @@ export function postponed(task: StoredTask, reason: string, { now, jitter }: Mom
   return { ...stopped(task, now), ...afterFailure(task, reason, now, jitter) }
 }
 
-/** Marks the run as failed. It is revisited hourly, so it stays listed and a later release can handle it. */
+/**
+ * Marks the run as permanently failed. It stays due hourly, so that operators see it and a later app version can handle
+ * it.
+ */
 export function givenUp(task: StoredTask, now: number): StoredTask {
   return { ...task, isFailed: true, dueAt: now + REVISIT_MS }
 }
@@ -80,10 +82,11 @@ export function interrupted(task: StoredTask, now: number): StoredTask {
 
 /**
  * Records a crash of the run's node, last alive at `aliveAt`, without using up an attempt. Repeated crashes postpone
- * the run, but long attempts are less suspect. Jitter separates runs that crashed together.
+ * the run, less so after long attempts. Jitter separates runs that crashed together.
  *
  * A run that slowly exhausts memory resembles a healthy run on failing nodes, so the time between starts grows only
- * quadratically. A committing run is probably nearer completion, but may only be reporting progress.
+ * quadratically. Crashes count less if the run makes commits, which probably, but not certainly, bring it nearer
+ * completion.
  */
 export function crashed(
   task: StoredTask,
@@ -105,16 +108,18 @@ export function crashed(
   const dueAt = pauseMs > 0 ? now + pauseMs : Math.min(task.at, now)
   const next = { ...stopped(task, now), crashes, streak, suspicion, dueAt }
   if (!keepsCrashing(next)) return next
-  // Repeated crashes replace any earlier error as the cause of failure.
+  // Clear `lastError`, so that the repeated crashes are reported as the cause of failure.
   return { ...next, lastError: undefined, since: (keepsCrashing(task) && task.since) || now }
 }
 
-/** Returns the crash streak, allowing for release 0.4.0, which maintains only `crashes`. */
+/**
+ * Returns the number of consecutive crashes. Falls back to `crashes`, because release 0.4.0 does not maintain `streak`.
+ */
 export function streakOf({ crashes, streak }: StoredTask): number {
   return crashes === undefined ? 0 : (streak ?? crashes)
 }
 
-/** Checks for repeated crashes; the first few probably had another cause. */
+/** Checks for `FAILING_STREAK` consecutive crashes; fewer probably had another cause. */
 export function keepsCrashing(task: StoredTask): boolean {
   return streakOf(task) >= FAILING_STREAK
 }
@@ -141,19 +146,22 @@ export function blamed(
   return { ...next, crashes, blamedAt: at, dueAt }
 }
 
-/** Makes the run due now, for an operator. A permanently failed run regains all its attempts. */
+/** Makes a waiting run due now, at an operator's request. A permanently failed run regains all its attempts. */
 export function retried(task: StoredTask, now: number): StoredTask {
   if (task.startedAt !== undefined) return task
   const spent = task.isFailed ? undefined : task.spent
   return { ...task, spent, isFailed: undefined, dueAt: Math.min(task.dueAt, now) }
 }
 
-/** Whether an earlier attempt may have crashed its node, even from a callback after failing. */
+/**
+ * Whether an earlier attempt may have crashed its node. A failed attempt on another node counts, because its leftover
+ * callbacks could have.
+ */
 export function isSuspect(task: StoredTask, node: string): boolean {
   return task.crashes !== undefined || (task.failures !== undefined && task.node !== node)
 }
 
-/** Returns how long an attempt must last to count as recovered. */
+/** Returns how long an attempt must last before its task no longer counts as failing. */
 export function recoveryMs(isAfterCrashes: boolean): number {
   return isAfterCrashes ? LONG_MS : RECOVERED_MS
 }

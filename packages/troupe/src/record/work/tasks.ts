@@ -10,14 +10,13 @@ export type TaskChanges = ReadonlyMap<string, ReadonlyMap<string, StoredTask | u
 /**
  * One entity's tasks. Pure.
  *
- * While a run is active or awaits a task slot, the entity holds a task lease: it is listed as due shortly, and writes
- * postpone that time. So the scheduler ignores a healthy owner, and wakes a crashed owner's successor.
+ * While a run is active or awaits a task slot, the entity holds a task lease: the store lists it as due shortly, and
+ * writes keep postponing that time. So the scheduler wakes the entity only if its node stops writing, as after a crash.
  */
 export class Tasks {
   readonly lanes: Map<string, Lane> = new Map()
-  /** When the previous owner last wrote. */
+  /** When the entity's previous owner last wrote its record. */
   readonly aliveAt: number
-  /** The number of writes begun. */
   writes = 0
   #isAnswered = true
   #leaseEndsAt = 0
@@ -55,7 +54,7 @@ export class Tasks {
     return this.needsLease ? this.#leaseEndsAt - RENEWAL_MS : Infinity
   }
 
-  /** When a run must next be read or started. */
+  /** When a run must next be started, or read from the store. */
   get dueAt(): number {
     return Math.min(...Array.from(this.lanes.values(), ({ dueAt }) => dueAt))
   }
@@ -65,7 +64,6 @@ export class Tasks {
     return Math.min(this.dueAt || now, this.needsLease ? this.#leaseEndsAt : Infinity)
   }
 
-  /** Returns the loaded runs. */
   all(): StoredTask[] {
     return [...this.lanes.values()].flatMap(({ runs }) => runs.all())
   }
@@ -76,7 +74,6 @@ export class Tasks {
     return lane
   }
 
-  /** Stores a run, replacing any with its name and key. */
   put(task: StoredTask): void {
     this.#failingUntil = Math.max(this.#failingUntil, failingUntil(task))
     this.lane(task.name).set(reminderId(task), task)
@@ -94,7 +91,6 @@ export class Tasks {
     for (const lane of this.lanes.values()) lane.clear()
   }
 
-  /** Returns the tasks' part of the next write. */
   write(now: number, rows: RowChange[]): TaskSummary | undefined {
     this.writes++
     this.#isAnswered = false
@@ -120,33 +116,37 @@ export class Tasks {
     }
   }
 
-  /** Records that the last write's outcome is known. */
   answered(): void {
     this.#isAnswered = true
   }
 
-  /** Whether an unconfirmed change, made at write count `writes`, may still be stored. */
+  /**
+   * Whether a change may still be stored by a write whose outcome is unknown. `writes` is `this.writes` at the time of
+   * the change.
+   */
   isInDoubt(writes: number): boolean {
     return this.writes > writes && !this.#isAnswered
   }
 }
 
-/** The runs of one task. Separate queues keep a task without free slots from delaying others. */
+/** The runs of one task. Each task has its own queue, so that one without free task slots cannot delay others. */
 export class Lane {
   readonly name: string
-  /** The task's `StoredTask`s, queued like reminders. */
   readonly runs: Reminders
-  /** This owner's running attempts, by `reminderId`. */
+  /** The attempts running on this node, by `reminderId`. */
   readonly active: Map<string, StoredTask> = new Map()
-  /** Whether the rows hold an earlier owner's attempts. Nothing starts until `takeInherited`. */
+  /**
+   * Whether the store lists attempts as running on the entity's previous owner. No run starts until `takeInherited` is
+   * called.
+   */
   isInherited: boolean
   /** Whether a due run is queued for a task slot. */
   isWaiting = false
   /** No run starts before this time, because the task slot queue was full. */
   deferredUntil = 0
-  /** When a run last committed, under any owner. */
+  /** When a run of this task last committed, on any node. */
   committedAt = 0
-  /** Attempts ended by a change, kept until the driver takes them. */
+  /** Running attempts that were replaced or removed, kept until the task driver handles them. */
   readonly ended: StoredTask[] = []
 
   constructor(name: string, reminderRows: ReminderSummary | undefined) {
@@ -158,7 +158,7 @@ export class Lane {
     this.isInherited = this.runs.pageOf(RUNNING_QUEUE) !== undefined
   }
 
-  /** When the next run is due; 0 while an earlier owner's attempts are unread. */
+  /** When the next run is due; 0 until the previous owner's attempts are taken over. */
   get dueAt(): number {
     if (this.isInherited) return 0
     const { dueAt } = this.runs
@@ -171,7 +171,7 @@ export class Lane {
     return this.isInherited ? this.runs.pageOf(RUNNING_QUEUE) : this.runs.pageFor(now, 'All')
   }
 
-  /** Returns an earlier owner's attempts. The caller must store each one's outcome. */
+  /** Returns the attempts that the entity's previous owner left running. The caller must store each one's outcome. */
   takeInherited(): StoredTask[] {
     this.isInherited = false
     return this.runs.all().filter((task) => queueOf(task) === RUNNING_QUEUE)

@@ -1,4 +1,4 @@
-/** Describes a stored record's work without loading its entity. Pure. */
+/** Describes the reminders, sends and tasks in a stored record without loading its entity. Pure. */
 import type { Row } from '@troupe/persistence'
 import { createHash } from 'node:crypto'
 import {
@@ -13,12 +13,12 @@ import {
 import { keepsCrashing, recoveryMs, type StoredTask, streakOf } from './stored-task.ts'
 import type { WorkItem } from '../../client/repair-reports.ts'
 
-/** Derives an id for the CLI, which would parse a call id starting with `-` as an option. */
+/** Hashes a call id for use in the CLI, which would parse an id starting with `-` as an option. */
 export function workIdOf(callId: string): string {
   return `w${createHash('sha256').update(callId).digest('hex').slice(0, 15)}`
 }
 
-/** Checks for failed attempts, except on a task whose retry has run long enough to recover. */
+/** Checks whether an item has failed attempts. A task stops counting as failing once its retry has run long enough. */
 export function isFailing({ attempts, status, dueAt, lastError }: WorkItem, now: number): boolean {
   return attempts > 0 && !(status === 'running' && now - dueAt >= recoveryMs(lastError === CRASHED))
 }
@@ -26,11 +26,9 @@ export function isFailing({ attempts, status, dueAt, lastError }: WorkItem, now:
 /** Collects one entity's work items. Each `add` method throws on damaged data. */
 export class WorkItems {
   readonly all: WorkItem[] = []
-  /** The `workId` of each repeating reminder. */
   readonly repeating: Set<string> = new Set()
   readonly #entity: Target
   readonly #record: EntityRecord
-  /** The next attempt's time, by send target. */
   readonly #turns = new Map<string, number>()
   readonly #sendAt: number
 
@@ -56,7 +54,7 @@ export class WorkItems {
     if (reminder.everyMs !== undefined) this.repeating.add(workIdOf(callId))
   }
 
-  /** Adds a send. Call in outbox order. */
+  /** Adds a send. Sends must be added in their outbox order. */
   addSend(send: Omit<StoredSend, 'args'>): void {
     const { type, id, method, since = this.#sendAt } = send
     const dueAt = this.#turns.get(qualified(type, id)) ?? (send.dueAt || this.#sendAt)

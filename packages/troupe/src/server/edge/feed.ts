@@ -12,7 +12,7 @@ export class Feed {
     this.#isDerived = isDerived
   }
 
-  /** Restarts the feed after the client was told to drop its copy. */
+  /** Makes the next delta start from scratch, after the client was told to drop its replica. */
   reset(): void {
     this.#cursor = undefined
   }
@@ -24,9 +24,9 @@ export class Feed {
     writer.reset()
     const changes =
       since === value.changes ? since : value.writeChanges(writer, since ?? 0, DELTA_BYTES)
-    // Append the layout after the state, where clients without layout support ignore it.
+    // Append layout metadata, such as key order, after the state, where older clients ignore it.
     writer.raw(writer.layout())
-    // The delta is also the last if no changes were written: the index's last entries may have been pruned.
+    // A delta without changes is also the last, because the change index's final entries may have been pruned.
     const isLast = changes >= value.changes || changes === (since ?? 0)
     this.#cursor = isLast
       ? { epoch, changes: value.changes, digest }
@@ -46,5 +46,4 @@ export class Feed {
 }
 
 const DELTA_BYTES = 32_768
-// A shared scratch buffer.
 const writer = new LayoutWriter()

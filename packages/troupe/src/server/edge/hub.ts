@@ -58,7 +58,7 @@ export class Hub {
     return epoch
   }
 
-  /** Reads from a majority, so that a lagging node cannot roll back a client's copy. */
+  /** Reads from a majority, so that a lagging node cannot roll back a client's replica. */
   async refresh({ key, from }: Exposed): Promise<void> {
     await Promise.all((from?.keys ?? [key]).map((each) => this.#readMajority(each)))
   }
@@ -97,8 +97,8 @@ export class Hub {
     if (reply.type === 'ModifyFailure') throw reply.cause
     if (reply.type !== 'UpdateSuccess')
       throw new Unavailable(`too few nodes stored a write (${reply.type})`)
-    // If only some writes changed the counter, confirm the rest with an empty update, which replicates the whole value.
-    // A repeated write may exist only on this node.
+    // A write that changed nothing here may still be missing on other nodes, and the delta of a mixed batch omits it.
+    // So follow with an empty update, which replicates the whole value.
     if (changed > 0 && changed < writes.length) await this.#store(key, [])
   }
 }

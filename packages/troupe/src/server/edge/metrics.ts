@@ -10,7 +10,6 @@ export class EdgeMetrics {
   dropped = 0
 }
 
-/** The edge metrics, shared by all of a node's HTTP servers. */
 export const edgeMetrics: Extension<EdgeMetrics> = {
   name: 'edge-metrics',
   create(system: ActorSystem) {

@@ -22,10 +22,9 @@ import { Feed } from './feed.ts'
 import { type Hub, Unavailable } from './hub.ts'
 import type { EdgeAccess, Exposed } from '../../edge/options.ts'
 
-/** A session's underlying connection. */
 export interface Peer {
   authorize(token: string | undefined): EdgeAccess | Promise<EdgeAccess>
-  /** Calls `onSent` in a later turn, once the frame has left this process. */
+  /** Sends a frame, and calls `onSent` asynchronously once it has left this process. */
   send(frame: Uint8Array, onSent: () => void): void
   close(code: number, reason: string): void
 }
@@ -91,7 +90,6 @@ export class Session {
     this.#peer.close(code, reason)
   }
 
-  /** Cleans up after the connection ends. */
   release(): void {
     if (this.#state === 'closed') return
     this.#state = 'closed'
@@ -191,7 +189,7 @@ export class Session {
 
   async #write(channel: Channel, message: Extract<ToNode, { type: 'Write' }>): Promise<void> {
     const { id, writer } = channel
-    // Ignore a write sent before the client saw the channel's refusal.
+    // Ignore a write that the client sent before it learned that the channel was refused.
     if (writer === undefined) return
     const { exposed, replica } = writer
     const { total, wasStored } = message
@@ -229,7 +227,7 @@ export class Session {
     this.#flush()
   }
 
-  /** Sends the first change at once, and coalesces those that follow it closely. */
+  /** Sends the pending replies now, and coalesces further changes for `COALESCE_MS`. */
   #flushAndPause(): void {
     this.#cancelPause = undefined
     if (this.#due.size === 0) return

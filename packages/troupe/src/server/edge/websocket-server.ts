@@ -33,7 +33,7 @@ export function serveEdge(node: NodeContext, server: Server, options?: UpgradeOp
   acceptClients(node, server, false)
 }
 
-/** Accepts edge clients. `isLocal` requires a loopback Host, against DNS rebinding. */
+/** Accepts edge clients. With `isLocal`, the Host header must be loopback, to prevent DNS rebinding. */
 export function acceptClients(node: RunningNode, server: Server, isLocal: boolean): void {
   const { edge } = node.app
   if (edge === undefined) return

@@ -1,4 +1,3 @@
-/** The gateway's routes for an app's actors and replicated data. */
 import type { Context, Hono } from 'hono'
 import type { IncomingMessage } from 'node:http'
 import { type KeyReport, problemOf } from '../../client/actor-reports.ts'
@@ -80,7 +79,7 @@ function isDeeperThan(levels: number, value: unknown): boolean {
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null
 
-/** Limits message nesting. Messages to other nodes have a lower limit. */
+/** Limits the nesting depth of a message. Messages to other nodes have a lower limit. */
 const DEPTH_MAX = 5_000
 
 export async function keyReport(
@@ -99,7 +98,8 @@ export async function keyReport(
       `no node has the key "${shortened(name)}"; the keys are: ${keys}`,
     )
   }
-  // Compare contents too: a node that joined after a value was mutated in place cannot detect the mutation itself.
+  // Compare content hashes as well as digests: a node that joined after a value was mutated in place cannot detect that
+  // mutation.
   const contents = new Set(replicas.flatMap((each) => each?.content ?? []))
   return {
     agree:

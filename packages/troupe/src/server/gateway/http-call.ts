@@ -1,4 +1,3 @@
-/** The gateway's route for entity calls. */
 import { randomUUID } from 'node:crypto'
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import { type Attempt, checkDeadline } from '../../node/attempt.ts'
@@ -19,8 +18,8 @@ import {
 } from './http-replies.ts'
 
 /**
- * Serves an authorized call with a plain path, bypassing the router, which takes a third of a call's time. Returns
- * undefined for other requests.
+ * Serves an authorized entity call whose path needs no decoding, bypassing the router, which takes a third of a call's
+ * time. Returns undefined for other requests.
  */
 export function serveCall(
   backend: Backend,
@@ -46,7 +45,7 @@ export function serveCall(
   )
 }
 
-/** Makes the call and builds its reply. Calls `id` after checking the headers. */
+/** Makes an entity call and builds its HTTP reply. `id` is a function, so that the headers are checked first. */
 export async function callReply(
   backend: Backend,
   request: IncomingMessage,
@@ -174,6 +173,6 @@ function percentDecoded(text: string): string {
 }
 
 const PLAIN_CALL = /^\/_troupe\/entities\/([\w-]+)\/([\w:-][\w.:-]*)\/(\w+)$/
-/** Matches call ids from `connect` up to 0.3.0, which retries a 503 only if it has no error code. */
+/** Matches the call ids of `connect` clients up to release 0.3.0, which retry a 503 only if it has no error code. */
 const RELEASED_CALL_ID = /^[0-9a-z]{28}$/
 const UTF_8 = new TextDecoder('utf-8', { fatal: true })

@@ -40,7 +40,7 @@ export function gateway(backend: Backend, access: Access): HttpListener {
     const message = `no route for ${c.req.method} ${c.req.path}; call an entity with POST /_troupe/entities/TYPE/ID/METHOD`
     return refuse(new TroupeError('NOT_FOUND', message), c)
   })
-  // Any page may import the client, without a token.
+  // Any web page may import `client.js`, without a token.
   routes.get('/client.js', async (c) => {
     const { text, type } = await browserClient()
     return c.body(text, 200, {
@@ -78,7 +78,8 @@ export function gateway(backend: Backend, access: Access): HttpListener {
   }
   const isAuthorized = (c: Context): boolean =>
     access === 'local' || hasToken(c.req.header('authorization'), access.token)
-  // The dashboard's files hold no data. Without a token, its page is served as a 401, and prompts for one.
+  // The dashboard's files hold no data, so they need no token. Without one, the page gets status 401 and prompts for
+  // it.
   routes.get('*', async (c, next) => {
     // A relative redirect keeps a proxy's path prefix.
     if (c.req.path === '/_troupe') return c.redirect('_troupe/')

@@ -1,4 +1,3 @@
-/** Shared by the gateway's routes: their backend and error replies. */
 import { randomUUID } from 'node:crypto'
 import type { Timeline } from '../../entity/timeline/timeline.ts'
 import { TroupeError, type TroupeErrorCode, UserError } from '../../errors.ts'
@@ -12,11 +11,11 @@ import type { Duration } from '../../duration.ts'
 /** The gateway's backend: one node, or the launcher in front of several. */
 export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 'repair'> {
   call: RunningNode['callEncoded']
-  /** Returns the reason to shed a call. The launcher has neither this nor `count`. */
+  /** Returns the reason to shed a call under overload, if any. The launcher's backend has neither this nor `count`. */
   refusalOf?: RunningNode['refusalOf']
-  /** Adds to the node's count of waiting bytes. */
+  /** Counts buffered request bytes toward the node's memory budget. */
   count?(bytes: number): void
-  /** Whether a failure, such as an eviction, stopped the node. */
+  /** Whether a failure, such as being downed, stopped the node. */
   hasFailed?(): boolean
   isReady(): boolean
   isCutOff?(): boolean
@@ -24,7 +23,6 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   missingRoles?(): readonly string[]
   /** Explains why the node is not ready, if the deploy order may be the cause. */
   deployProblem?(): string | undefined
-  /** Reads the wall clock used for deadlines. */
   now(): number
   metrics(): Promise<string>
   gather(query: Query): Promise<readonly NodeAnswer[]>
@@ -38,7 +36,7 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   send?(message: ActorMessage, node: string | undefined): Promise<string>
   /** The call timeline, under `troupe dev` only. */
   readonly timeline?: Timeline
-  /** Brings the timeline's messages and writes up to date. */
+  /** Fetches the nodes' latest actor messages and store writes into the call timeline. */
   readonly collectMessages?: () => Promise<unknown>
   logError(fields: object, phrase: string): void
 }
@@ -51,7 +49,7 @@ export interface HttpReply {
 
 /** Returns JSON reply headers. `Troupe-Time` also lets clients distinguish gateway errors from a proxy's. */
 export function timedHeaders(backend: Backend): Record<string, string> {
-  // Repeats `JSON_HEADERS`, because extending a spread is slow in Node.js 20.
+  // Repeat the values of `JSON_HEADERS`, because an object spread with extra fields is slow in Node.js 20.
   return {
     'content-type': 'application/json',
     'cache-control': 'no-store',

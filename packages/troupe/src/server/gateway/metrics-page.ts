@@ -3,8 +3,8 @@ import type { Metric, Registry } from 'prom-client'
 import type { RunningNode } from '../../node/running-node.ts'
 
 /**
- * Returns the metrics page renderer, which loads prom-client lazily. Includes the default registries, where apps add
- * series.
+ * Returns the metrics page renderer, which loads prom-client lazily. The page includes the default registries, where
+ * apps add their own metrics.
  */
 export function metricsOf({
   system,
@@ -39,7 +39,8 @@ export function metricsOf({
         for (const metric of await successorInTime())
           if (!registries.some((each) => each.getSingleMetric(metric.name)))
             copied.registerMetric(metric as unknown as Metric)
-        // Match the app's format: exemplars need OpenMetrics, which allows one `# EOF` and no empty line.
+        // Use the format of the app's registry, because exemplars need OpenMetrics. That format allows only one `# EOF`
+        // and no empty line.
         for (const each of [register, copied]) each.setContentType(shared.contentType)
         const texts = await Promise.all(registries.map((each) => each.metrics()))
         return texts.reduce((page, text) => page.replace(/# EOF\n$/, '') + text.trimStart())
@@ -81,7 +82,7 @@ async function copiesOf(registry: Registry): Promise<Copy[]> {
   }))
 }
 
-/** A reading that prom-client can format like a metric. */
+/** A metric value from `@prometheus-io/client`, in a shape that prom-client can format. */
 interface Copy {
   readonly name: string
   get(): unknown
@@ -91,6 +92,6 @@ interface Client {
   readonly register?: Registry
 }
 
-/** Limits metric collection, well below the default 10 s scrape timeout. */
+/** The timeout for collecting `@prometheus-io/client` metrics, well below the default 10 s scrape timeout. */
 const COLLECT_MS = 3_000
 const SUCCESSOR = /[\\/]@prometheus-io[\\/]client[\\/]index\.js$/

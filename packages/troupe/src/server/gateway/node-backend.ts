@@ -1,4 +1,3 @@
-/** Connects the gateway to one node. */
 import type { ServerResponse } from 'node:http'
 import { NODE_FULL } from '../../entity/budget.ts'
 import { refusalText, TroupeError } from '../../errors.ts'
@@ -16,7 +15,6 @@ export interface Served {
   metrics(): Promise<string>
 }
 
-/** Returns the node's `Served`, shared by all its servers. */
 export function servedOf(node: RunningNode): Required<Served> {
   const served = byNode.get(node) ?? { node, monitor: new Monitor(node), metrics: metricsOf(node) }
   byNode.set(node, served)
@@ -66,7 +64,7 @@ export function backendOf(
   }
 }
 
-/** Sheds a request to the app's routes if the node is full. Returns whether it did. */
+/** Replies 429 to an app request if the node is overloaded. Returns whether it did. */
 export function shedsRequest({ budget }: RunningNode, response: ServerResponse): boolean {
   if (!budget.refuses(false)) return false
   budget.shed.budget++

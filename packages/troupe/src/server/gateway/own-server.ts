@@ -12,7 +12,7 @@ import { backendOf, servedOf, shedsRequest } from './node-backend.ts'
 
 /** Options of `serveGateway`. */
 export interface GatewayOptions extends UpgradeOptions {
-  /** The token for services and the dashboard. Without it, only probes and metrics are served. */
+  /** The token for services and the dashboard. Without it, only probes, metrics and `client.js` are served. */
   readonly token?: string | undefined
 }
 
@@ -40,7 +40,7 @@ export function serveGateway(
     backendOf(() => served),
     access,
   )
-  // This server never listens. Requests pass through its `emit`, so that tracing agents see them.
+  // This server never listens. It only emits the gateway's requests, so that tracing agents see them.
   const inner = createServer((request, response) => void routes(request, response))
   intercept(server, 'request', (request: IncomingMessage, response: ServerResponse) => {
     if (!isGatewayPath(request)) return !node.timers.isStopped && shedsRequest(node, response)
